@@ -3,7 +3,7 @@ import { isGone, type Member } from './membership/member.js';
 import type { MemberTable } from './membership/member-table.js';
 import { budgetsOf } from './ports/budgets.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
-import type { Counter, Metrics, Rng } from './ports/ports.js';
+import { type Counter, counters, countersBy, type Metrics, type Rng } from './ports/ports.js';
 import type { SendOutcome } from './ports/transport.js';
 import { hasStalled, type Stalls } from './replication/stalls.js';
 import { backoffMs } from './timers.js';
@@ -13,21 +13,12 @@ export type MessageCounters = Readonly<Record<Message['type'], Counter>>;
 
 /** Creates one counter per message type. */
 export function countMessages(metrics: Metrics, name: string, help: string): MessageCounters {
-  const counter = (type: Message['type']) => metrics.counter(name, help, { type });
-  return {
-    PUT: counter('PUT'),
-    PUTS: counter('PUTS'),
-    ACK: counter('ACK'),
-    PING: counter('PING'),
-    PONG: counter('PONG'),
-    SYNC: counter('SYNC'),
-    LEAVE: counter('LEAVE'),
-    NEWS: counter('NEWS'),
-    PINGREQ: counter('PINGREQ'),
-    PINGACK: counter('PINGACK'),
-    CONSENT: counter('CONSENT'),
-    MOVE: counter('MOVE'),
-  };
+  return countersBy(metrics, {
+    name,
+    help,
+    label: 'type',
+    values: ['PUT', 'PUTS', 'ACK', 'PING', 'PONG', 'SYNC', 'LEAVE', 'NEWS', 'PINGREQ', 'PINGACK', 'CONSENT', 'MOVE'],
+  });
 }
 
 /** Maximum number of messages waiting for a retry, per member. */
@@ -101,9 +92,7 @@ export class Sender {
   readonly #stalls: Stalls;
   readonly #sent: MessageCounters;
   readonly #retries: RetryBudget;
-  readonly #busy: Counter;
-  readonly #failed: Counter;
-  readonly #overflows: Counter;
+  readonly #counters;
 
   constructor(ports: Omit<GossipPorts, 'store'>, members: MemberTable, stalls: Stalls) {
     this.#ports = ports;
@@ -112,12 +101,11 @@ export class Sender {
     this.replies = new EventQueue(ports.log, 'replies');
     this.#sent = countMessages(ports.metrics, 'repram_messages_sent_total', 'Gossip messages sent, by type.');
     this.#members = members;
-    this.#busy = ports.metrics.counter('repram_sends_busy_total', 'Sends that a peer answered with 429 or 503.');
-    this.#overflows = ports.metrics.counter(
-      'repram_peer_queue_overflows_total',
-      'Messages dropped because the queue for the peer was full.',
-    );
-    this.#failed = ports.metrics.counter('repram_sends_failed_total', 'Sends that failed to reach the peer.');
+    this.#counters = counters(ports.metrics, {
+      repram_sends_busy_total: 'Sends that a peer answered with 429 or 503.',
+      repram_peer_queue_overflows_total: 'Messages dropped because the queue for the peer was full.',
+      repram_sends_failed_total: 'Sends that failed to reach the peer.',
+    });
   }
 
   /**
@@ -186,13 +174,13 @@ export class Sender {
   #pauseBeforeRetry(outcome: SendOutcome, attempt: number, resets: number, rng: Rng): number | undefined {
     if (outcome.kind === 'reset') return resets === 0 ? RESET_BACKOFF_MS : undefined;
     if (outcome.kind !== 'busy') return undefined;
-    this.#busy.inc();
+    this.#counters.repram_sends_busy_total.inc();
     return Math.max(backoffMs(rng, attempt, BUSY_BACKOFF), outcome.retryAfterMs ?? 0);
   }
 
   #conclude(outcome: SendOutcome): SendOutcome {
-    if (outcome.kind !== 'ok') this.#failed.inc();
-    if (outcome.kind === 'overflow') this.#overflows.inc();
+    if (outcome.kind !== 'ok') this.#counters.repram_sends_failed_total.inc();
+    if (outcome.kind === 'overflow') this.#counters.repram_peer_queue_overflows_total.inc();
     return outcome;
   }
 }

@@ -4,7 +4,7 @@ import { isAvailableFor, isGone, isQuiet, type Member, type MemberEvent } from '
 import { addressOf } from '../membership/transitions.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter } from '../ports/ports.js';
+import { counters } from '../ports/ports.js';
 import { quorumSize } from '../replication/quorum.js';
 import { Ticker, within } from '../timers.js';
 import type { ClusterIdentity, JoinerLinks, NodeExtension, NodeInfo, OtherCluster } from '../wire/message.js';
@@ -99,7 +99,7 @@ export class Belonging {
   readonly #quorum: number;
   readonly #startedMs: number;
   readonly #ticker: Ticker;
-  readonly #merges: Counter;
+  readonly #counters;
   readonly #hadSeeds: boolean;
   readonly #hasChosenId: boolean;
   readonly #released: Promise<void>;
@@ -134,10 +134,9 @@ export class Belonging {
     this.#roster = new Roster(members);
     this.#sightings = new Sightings(ports, this.#roster);
     this.#ticker = new Ticker(clock, CHECK_MS, () => this.#checkAlone());
-    this.#merges = metrics.counter(
-      'repram_cluster_merges_total',
-      'Number of times this node has joined another cluster.',
-    );
+    this.#counters = counters(metrics, {
+      repram_cluster_merges_total: 'Number of times this node has joined another cluster.',
+    });
     this.actions = new EventQueue(log, 'belonging');
     this.book = new SeedBook(clock, self, members, (id) => this.#cutOff.some((entry) => entry.id === id));
     this.reachability = new Reachability(ports, peers, {
@@ -451,7 +450,7 @@ export class Belonging {
     this.#save();
     if (previous === id) return;
     this.#ports.log.info('joined another cluster', { clusterId: id, previous });
-    this.#merges.inc();
+    this.#counters.repram_cluster_merges_total.inc();
     this.#roster.dropAbsent();
     this.#handle('switched');
     if (this.isSettled) this.actions.add('announce');

@@ -1,6 +1,6 @@
 import { sameHostPort } from '../address.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter, Ports, Timer } from '../ports/ports.js';
+import { counters, type Ports, type Timer } from '../ports/ports.js';
 import { Ticker } from '../timers.js';
 import { isGone, isLive, type Member, type MemberEvent } from './member.js';
 import type { MemberTable } from './member-table.js';
@@ -44,8 +44,7 @@ export class FailureDetector {
   readonly #rota: ProbeRota;
   readonly #dead: DeadMemberRetry;
   readonly #ticker: Ticker;
-  readonly #failures: Counter;
-  readonly #congestions: Counter;
+  readonly #counters;
   readonly #verifiedLane = new ProbeLane(MAX_PROBES_IN_FLIGHT);
   readonly #unverifiedLane = new ProbeLane(MAX_PROBES_IN_FLIGHT);
   /** Time of each member's last probe triggered by `hint`, within the last period. Bounded by the member table. */
@@ -86,11 +85,10 @@ export class FailureDetector {
     this.#rota = new ProbeRota(selfId, timing.periodMs);
     this.#dead = new DeadMemberRetry(ports, members);
     this.#ticker = new Ticker(ports.clock, timing.periodMs, (lateMs) => this.#tick(lateMs));
-    this.#failures = ports.metrics.counter('repram_ping_failures_total', 'Failed probes of live members.');
-    this.#congestions = ports.metrics.counter(
-      'repram_probes_queued_total',
-      'Times that probes were queued because too many were in flight.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_ping_failures_total: 'Failed probes of live members.',
+      repram_probes_queued_total: 'Times that probes were queued because too many were in flight.',
+    });
     members.subscribe((event) => this.memberChanged(event));
   }
 
@@ -205,7 +203,7 @@ export class FailureDetector {
       if (member === undefined) lane.done(id);
       else void this.#probe(member).then(() => this.#probed(lane, member.id));
     }
-    if (lane.isCongested) this.#congestions.inc();
+    if (lane.isCongested) this.#counters.repram_probes_queued_total.inc();
   }
 
   #probed(lane: ProbeLane, id: string): void {
@@ -278,7 +276,7 @@ export class FailureDetector {
   #failed(member: Member, result: Exclude<RoundResult, 'answered' | 'vouched' | 'open'>): void {
     const sinceLastMs = this.#ports.clock.monotonicMs() - member.failedProbeMs;
     if (member.strikes > 0 && sinceLastMs < this.#timing.periodMs / 2) return;
-    if (isLive(member)) this.#failures.inc();
+    if (isLive(member)) this.#counters.repram_ping_failures_total.inc();
     const isCertain = !isSilence(result);
     const isEnough = member.state === 'dead' || member.refusals + 1 >= REFUSALS_TO_EVICT;
     if (result === 'misdirected' && isEnough) this.#members.replaced(member.id);

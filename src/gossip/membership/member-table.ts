@@ -2,7 +2,7 @@ import { sameHostPort } from '../address.js';
 import { Identity } from '../belonging/identity.js';
 import { OtherClusters } from '../belonging/other-clusters.js';
 import { EventQueue } from '../event-queue.js';
-import type { Clock, Counter, Metrics, Ports } from '../ports/ports.js';
+import type { Clock, Metrics, Ports } from '../ports/ports.js';
 import { isForeign, type Self } from '../self.js';
 import type { JoinGate } from '../topology/join-gate.js';
 import type { NodeInfo, Tombstone } from '../wire/message.js';
@@ -461,10 +461,10 @@ export class MemberTable {
 }
 
 class MemberMetrics {
-  readonly joins: Counter;
-  readonly evictions: Counter;
-  readonly refusedFull: Counter;
-  readonly barred: Counter;
+  readonly joins;
+  readonly evictions;
+  readonly refusedFull;
+  readonly barred;
 
   constructor(metrics: Metrics, members: Pick<MemberTable, 'live' | 'dead' | 'replicaCount'>) {
     this.joins = metrics.counter('repram_peer_joins_total', 'Nodes that joined or rejoined.');

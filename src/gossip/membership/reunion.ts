@@ -1,6 +1,6 @@
 import { EventQueue } from '../event-queue.js';
 import type { Peers } from '../peers.js';
-import type { Clock, Counter, Log, Ports } from '../ports/ports.js';
+import { type Clock, counters, type Log, type Ports } from '../ports/ports.js';
 import { SEND_TIMEOUT_MS } from '../sender.js';
 import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
@@ -26,7 +26,7 @@ export class Reunion {
   readonly #log: Log;
   readonly #peers: Peers;
   readonly #updates: Pick<UpdateSender, 'tell'>;
-  readonly #count: Counter;
+  readonly #counters;
   #liftedMs = Number.NEGATIVE_INFINITY;
 
   constructor({ clock, log, metrics }: Ports, peers: Peers, updates: Pick<UpdateSender, 'tell'>) {
@@ -36,7 +36,9 @@ export class Reunion {
     this.#peers = peers;
     this.#updates = updates;
     const help = 'Times that the cluster was reunited after two halves had removed each other.';
-    this.#count = metrics.counter('repram_cluster_splits_total', help);
+    this.#counters = counters(metrics, {
+      repram_cluster_splits_total: help,
+    });
   }
 
   /**
@@ -65,7 +67,7 @@ export class Reunion {
   lift(tombstone: Tombstone): boolean {
     if (!this.#peers.members.restore(tombstone)) return false;
     if (this.#clock.monotonicMs() - this.#liftedMs >= SAME_SPLIT_MS) {
-      this.#count.inc();
+      this.#counters.repram_cluster_splits_total.inc();
       this.splits.add();
       this.#log.warn(
         'reuniting two halves of the cluster that had removed each other; both may have granted the same lock',

@@ -1,4 +1,4 @@
-import type { Clock, Counter, Ports, Timer } from '../ports/ports.js';
+import { type Clock, counters, type Ports, type Timer } from '../ports/ports.js';
 import { lastSignMs, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { RoundResult } from './probe.js';
@@ -278,7 +278,7 @@ export class SuspicionWatch {
   readonly #members: MemberTable;
   readonly #health: LocalHealth;
   readonly #updates: Pick<UpdateSender, 'accuse'>;
-  readonly #pauses: Counter;
+  readonly #counters;
   #timer: Timer | undefined;
   #dueMs = 0;
   #stopped = false;
@@ -297,10 +297,10 @@ export class SuspicionWatch {
     this.#health = health;
     this.#updates = updates;
     this.suspicions = new Suspicions(ports.clock, timing);
-    this.#pauses = ports.metrics.counter(
-      'repram_detector_pauses_total',
-      'Times that this node was paused while it had suspects, and extended their deadlines.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_detector_pauses_total:
+        'Times that this node was paused while it had suspects, and extended their deadlines.',
+    });
   }
 
   start(): void {
@@ -408,7 +408,7 @@ export class SuspicionWatch {
   #look(): void {
     const lateMs = this.#ports.clock.monotonicMs() - this.#dueMs;
     if (lateMs > LATE_MS && this.#health.isConsidered) {
-      this.#pauses.inc();
+      this.#counters.repram_detector_pauses_total.inc();
       this.#health.degrade();
       this.suspicions.postpone(lateMs);
     }

@@ -1,4 +1,4 @@
-import type { Clock, Counter, Metrics } from '../ports/ports.js';
+import { type Clock, counters, type Metrics } from '../ports/ports.js';
 import { MAX_TIMESTAMP_MS } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
 import { incarnationOf, isAvailableFor, type Member, memberInfo, supports } from './member.js';
@@ -34,7 +34,7 @@ interface StoredTombstone extends Tombstone {
  */
 export class Tombstones {
   readonly #clock: Clock;
-  readonly #forgotten: Counter;
+  readonly #counters;
   /** Keyed by node id. Beyond `MAX_TOMBSTONES` entries, the tombstone closest to expiry is dropped. */
   readonly #tombstones = new Map<string, StoredTombstone>();
   /**
@@ -45,10 +45,9 @@ export class Tombstones {
 
   constructor(ports: { readonly clock: Clock; readonly metrics: Metrics }) {
     this.#clock = ports.clock;
-    this.#forgotten = ports.metrics.counter(
-      'repram_tombstones_forgotten_early_total',
-      'Tombstones dropped before their expiry because the table was full.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_tombstones_forgotten_early_total: 'Tombstones dropped before their expiry because the table was full.',
+    });
     ports.metrics.gauge('repram_tombstones', 'Tombstones of removed nodes.', () => this.#tombstones.size);
   }
 
@@ -147,7 +146,7 @@ export class Tombstones {
     }
     if (first === undefined) return;
     this.#tombstones.delete(first.id);
-    if (!this.#isOver(first)) this.#forgotten.inc();
+    if (!this.#isOver(first)) this.#counters.repram_tombstones_forgotten_early_total.inc();
   }
 
   #isOver({ untilMs }: StoredTombstone): boolean {

@@ -1,5 +1,5 @@
 import type { Peers } from '../peers.js';
-import { type Clock, type Counter, type Ports, sample, type Timer } from '../ports/ports.js';
+import { type Clock, counters, type Ports, sample, type Timer } from '../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, PingMessage, Tombstone } from '../wire/message.js';
 import { subjectOf, updateBytes } from '../wire/update-codec.js';
 import { incarnationOf, isGone, lastSignMs, type Member, type MemberEvent, memberInfo, supports } from './member.js';
@@ -148,7 +148,7 @@ export interface UpdateQueueOptions {
 export class UpdateQueue {
   readonly #clock: Clock;
   readonly #options: UpdateQueueOptions;
-  readonly #dropped: Counter;
+  readonly #counters;
   /** Sorted by `order`, so the next update to send is at the end. Bounded by `MAX_QUEUED_UPDATES`. */
   readonly #queue: QueuedUpdate[] = [];
   /**
@@ -161,10 +161,10 @@ export class UpdateQueue {
   constructor(ports: Pick<Ports, 'clock' | 'metrics'>, options: UpdateQueueOptions) {
     this.#clock = ports.clock;
     this.#options = options;
-    this.#dropped = ports.metrics.counter(
-      'repram_news_dropped_total',
-      'Membership updates dropped before their last retransmission because the queue was full.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_news_dropped_total:
+        'Membership updates dropped before their last retransmission because the queue was full.',
+    });
     ports.metrics.gauge('repram_news_queued', 'Membership updates queued for sending.', () => this.size);
   }
 
@@ -235,7 +235,7 @@ export class UpdateQueue {
   #dropMostTold(): void {
     const [item] = this.#queue;
     if (item !== undefined) this.#remove(item);
-    this.#dropped.inc();
+    this.#counters.repram_news_dropped_total.inc();
   }
 
   #insert(item: QueuedUpdate): void {

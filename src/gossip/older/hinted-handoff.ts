@@ -1,7 +1,7 @@
 import { isGone, type Member, supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter } from '../ports/ports.js';
+import { counters } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
 import { Ticker } from '../timers.js';
 import { compareVersions, type Version } from '../version.js';
@@ -37,9 +37,7 @@ export class HintedHandoff {
   /** Keyed by member id. Bounded by `MAX_HINTS` in total. */
   readonly #hints = new Map<string, Hints>();
   #count = 0;
-  readonly #kept: Counter;
-  readonly #delivered: Counter;
-  readonly #dropped: Counter;
+  readonly #counters;
 
   constructor(ports: GossipPorts, peers: Peers) {
     const { clock, metrics } = ports;
@@ -49,12 +47,11 @@ export class HintedHandoff {
     peers.members.subscribe(({ member }) => {
       if (isGone(member)) this.#forget(member.id);
     });
-    this.#kept = metrics.counter('repram_hints_kept_total', 'Hints stored for writes that an older node missed.');
-    this.#delivered = metrics.counter('repram_hints_delivered_total', 'Hints delivered to older nodes.');
-    this.#dropped = metrics.counter(
-      'repram_hints_dropped_total',
-      'Hints dropped because there were too many or they were not delivered in time.',
-    );
+    this.#counters = counters(metrics, {
+      repram_hints_kept_total: 'Hints stored for writes that an older node missed.',
+      repram_hints_delivered_total: 'Hints delivered to older nodes.',
+      repram_hints_dropped_total: 'Hints dropped because there were too many or they were not delivered in time.',
+    });
     metrics.gauge('repram_hints', 'Hints waiting to be delivered to older nodes.', () => this.#count);
   }
 
@@ -77,14 +74,14 @@ export class HintedHandoff {
     const { id, verified } = member;
     const held = this.#ports.store.entry(key);
     if (held === undefined || isGone(this.#peers.members.get(id) ?? member)) return;
-    if (this.#count >= (verified ? MAX_HINTS : MAX_HINTS / 2)) return this.#dropped.inc();
+    if (this.#count >= (verified ? MAX_HINTS : MAX_HINTS / 2)) return this.#counters.repram_hints_dropped_total.inc();
     const hints = this.#hints.get(id) ?? { versions: new Map<string, Version>() };
     this.#hints.set(id, hints);
     this.#remove(hints, key);
     // Use the store's copy of the key. The message's copy may be a string slice that keeps the whole request in memory.
     hints.versions.set(held.key, held.version);
     this.#count++;
-    this.#kept.inc();
+    this.#counters.repram_hints_kept_total.inc();
   }
 
   keptFor(memberId: string): number {
@@ -140,13 +137,14 @@ export class HintedHandoff {
     const { composer, sender } = this.#peers;
     for (const [key, version] of hints.versions) {
       const entry = this.#stillHeld(key, version);
-      if (entry !== undefined && this.#ports.clock.nowMs() - entry.createdMs >= RESEND_TO_OLDER_MS) this.#dropped.inc();
+      if (entry !== undefined && this.#ports.clock.nowMs() - entry.createdMs >= RESEND_TO_OLDER_MS)
+        this.#counters.repram_hints_dropped_total.inc();
       else if (entry !== undefined) {
         if (member.state !== 'alive' || !member.verified) return;
         const put = composer.put(key, entry.bytes, entry.ttlSeconds, version);
         const outcome = await sender.once(member, { ...put, wantsReply: true }, RESEND_TIMEOUT_MS);
         if (outcome.kind !== 'ok') return;
-        this.#delivered.inc();
+        this.#counters.repram_hints_delivered_total.inc();
       }
       if (hints.versions.get(key) === version) this.#remove(hints, key);
     }

@@ -2,7 +2,7 @@ import type { Belonging } from '../belonging/belonging.js';
 import { countsForQuorum, type Member, supports } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import { type Counter, shuffled, type Uplink } from '../ports/ports.js';
+import { counters, countersBy, shuffled, type Uplink } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
 import { within } from '../timers.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
@@ -74,8 +74,8 @@ export class QuorumReader {
   readonly #decisions: Decisions;
   readonly #belonging: Arrival;
   readonly #progress: Pick<Repair, 'hasCaughtUp'>;
-  readonly #outcomes: Readonly<Record<ReadOutcome['kind'], Counter>>;
-  readonly #repaired: Counter;
+  readonly #outcomes;
+  readonly #counters;
   #uplink: Uplink | undefined;
   #pending = 0;
 
@@ -99,18 +99,15 @@ export class QuorumReader {
     this.#decisions = decisions;
     this.#belonging = belonging;
     const { metrics } = ports;
-    const outcome = (name: ReadOutcome['kind']) =>
-      metrics.counter('repram_quorum_reads_total', 'Quorum reads by clients, by outcome.', { outcome: name });
-    this.#outcomes = {
-      found: outcome('found'),
-      absent: outcome('absent'),
-      unreached: outcome('unreached'),
-      overloaded: outcome('overloaded'),
-    };
-    this.#repaired = metrics.counter(
-      'repram_read_repairs_total',
-      'Entries sent to replicas that a quorum read found to be stale.',
-    );
+    this.#outcomes = countersBy(metrics, {
+      name: 'repram_quorum_reads_total',
+      help: 'Quorum reads by clients, by outcome.',
+      label: 'outcome',
+      values: ['found', 'absent', 'unreached', 'overloaded'],
+    });
+    this.#counters = counters(metrics, {
+      repram_read_repairs_total: 'Entries sent to replicas that a quorum read found to be stale.',
+    });
     metrics.gauge('repram_quorum_reads_pending', 'Quorum reads in progress.', () => this.#pending);
   }
 
@@ -292,7 +289,7 @@ export class QuorumReader {
     const entry = this.#newestOf(key, reading);
     if (entry === undefined) return;
     for (const member of reading.lacking(entry.version)) {
-      this.#repaired.inc();
+      this.#counters.repram_read_repairs_total.inc();
       void this.#client.ask(member, { op: 'give', entries: [entry] }, this.#options.timeoutMs);
     }
   }

@@ -2,7 +2,7 @@ import type { Member } from '../membership/member.js';
 import type { DetectorTiming } from '../membership/timing.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter } from '../ports/ports.js';
+import { counters } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
 import { hasStalled } from './stalls.js';
@@ -46,7 +46,7 @@ export class ReplicaClient {
   readonly #peers: Peers;
   readonly #applier: Applier;
   readonly #answerTimeoutMs: number;
-  readonly #failed: Counter;
+  readonly #counters;
 
   /** @param timing the failure detector's timing. Repair requests time out after twice its probe timeout */
   constructor(ports: GossipPorts, peers: Peers, applier: Applier, timing: DetectorTiming) {
@@ -54,10 +54,9 @@ export class ReplicaClient {
     this.#peers = peers;
     this.#applier = applier;
     this.#answerTimeoutMs = 2 * timing.timeoutMs;
-    this.#failed = ports.metrics.counter(
-      'repram_replica_questions_failed_total',
-      'Requests to other replicas that failed.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_replica_questions_failed_total: 'Requests to other replicas that failed.',
+    });
   }
 
   /**
@@ -74,7 +73,7 @@ export class ReplicaClient {
     let outcome = await this.#once(member, question, timeoutMs);
     const remainingMs = deadlineMs - clock.monotonicMs();
     if (outcome.kind === 'reset' && remainingMs > 0) outcome = await this.#once(member, question, remainingMs);
-    if (outcome.kind !== 'ok') this.#failed.inc();
+    if (outcome.kind !== 'ok') this.#counters.repram_replica_questions_failed_total.inc();
     return outcome;
   }
 

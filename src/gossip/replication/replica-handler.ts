@@ -2,7 +2,7 @@ import type { ClusterClock } from '../cluster-clock.js';
 import { isGone, type Member, mayBeProcessOf } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Counter } from '../ports/ports.js';
+import { counters, countersBy } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
 import { isForeign } from '../self.js';
 import { compareVersions } from '../version.js';
@@ -56,8 +56,8 @@ export class ReplicaHandler {
   readonly #voters: VoteAnswers;
   readonly #repair: RepairAnswers;
   readonly #progress: Pick<Repair, 'hasCaughtUp'>;
-  readonly #asked: Readonly<Record<ReplicaOp, Counter>>;
-  readonly #refused: Counter;
+  readonly #asked;
+  readonly #counters;
 
   constructor(
     ports: GossipPorts,
@@ -75,28 +75,29 @@ export class ReplicaHandler {
     this.#local = local;
     this.#voters = voters;
     this.#repair = new RepairAnswers(ports.clock, local);
-    const asked = (op: ReplicaOp) =>
-      ports.metrics.counter('repram_replica_questions_total', 'Requests from other replicas that were answered.', {
-        op,
-      });
-    this.#asked = {
-      read: asked('read'),
-      give: asked('give'),
-      digest: asked('digest'),
-      leaves: asked('leaves'),
-      list: asked('list'),
-      fetch: asked('fetch'),
-      pull: asked('pull'),
-      vote: asked('vote'),
-      change: asked('change'),
-      voters: asked('voters'),
-      succeed: asked('succeed'),
-      learn: asked('learn'),
-    };
-    this.#refused = ports.metrics.counter(
-      'repram_replica_questions_refused_total',
-      'Replica requests rejected because the sender is not a member of this enclave.',
-    );
+    this.#asked = countersBy(ports.metrics, {
+      name: 'repram_replica_questions_total',
+      help: 'Requests from other replicas that were answered.',
+      label: 'op',
+      values: [
+        'read',
+        'give',
+        'digest',
+        'leaves',
+        'list',
+        'fetch',
+        'pull',
+        'vote',
+        'change',
+        'voters',
+        'succeed',
+        'learn',
+      ],
+    });
+    this.#counters = counters(ports.metrics, {
+      repram_replica_questions_refused_total:
+        'Replica requests rejected because the sender is not a member of this enclave.',
+    });
   }
 
   /** Never throws. */
@@ -108,7 +109,7 @@ export class ReplicaHandler {
     const isRefused = isElsewhere || isForeign(self, request);
     const isMember = asker !== undefined && !isGone(asker) && mayBeProcessOf(asker, request.instance);
     if (isRefused || !(isMember || this.#isParting(request, asker))) {
-      this.#refused.inc();
+      this.#counters.repram_replica_questions_refused_total.inc();
       return { kind: isRefused ? 'foreign' : 'stranger' };
     }
     members.heard(request.from);
@@ -128,7 +129,7 @@ export class ReplicaHandler {
   /** Answers an attached node, which may send requests although it isn't a member. Never throws. */
   receiveOfAttached(request: ReplicaRequest): ReplicaReceipt {
     if (request.enclave !== this.#peers.self.enclave) {
-      this.#refused.inc();
+      this.#counters.repram_replica_questions_refused_total.inc();
       return { kind: 'foreign' };
     }
     return { kind: 'ok', answer: this.#answer(request) };

@@ -5,7 +5,7 @@ import { wordToRemoved } from '../membership/tombstones.js';
 import { addressOf, isSameProcess } from '../membership/transitions.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import { type Counter, sample } from '../ports/ports.js';
+import { counters, sample } from '../ports/ports.js';
 import { isForeign, selfInfo } from '../self.js';
 import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
@@ -51,7 +51,7 @@ export class JoinAdmission {
   readonly #peers: Peers;
   readonly #belonging: Belonging;
   readonly #tokens: JoinTokens | undefined;
-  readonly #busy: Counter;
+  readonly #counters;
   #dialBacks = 0;
 
   /** @param tokens only set if unknown nodes need a join token */
@@ -60,10 +60,9 @@ export class JoinAdmission {
     this.#ports = ports;
     this.#peers = peers;
     this.#tokens = tokens;
-    this.#busy = ports.metrics.counter(
-      'repram_joiners_put_off_total',
-      'Join requests deferred because too many reachability checks were in progress.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_joiners_put_off_total: 'Join requests deferred because too many reachability checks were in progress.',
+    });
   }
 
   /** Handles a join request. Never rejects. */
@@ -97,7 +96,7 @@ export class JoinAdmission {
     if (!request.wantsReach || request.nodeId === this.#peers.self.id) return this.#receive(request);
     if (this.#hasAnswered(infoOf(request))) return withReach(this.#receive(request));
     if (this.#dialBacks < MAX_DIAL_BACKS) return this.#receiveAfterLook(request);
-    this.#busy.inc();
+    this.#counters.repram_joiners_put_off_total.inc();
     return { kind: 'busy' };
   }
 

@@ -1,6 +1,6 @@
 import { formatHostPort, type HostPort, sameHostPort } from '../address.js';
 import { addressOf } from '../membership/transitions.js';
-import type { Counter, Log, Ports } from '../ports/ports.js';
+import { counters, type Log, type Ports } from '../ports/ports.js';
 import type { NodeInfo } from '../wire/message.js';
 
 /** Maximum number of rejected nodes to remember as already logged. The oldest entry is dropped first. */
@@ -13,17 +13,17 @@ const MAX_REPORTED = 64;
 export class JoinGate {
   readonly #log: Log;
   readonly #exempt: readonly HostPort[];
-  readonly #refused: Counter;
+  readonly #counters;
   /** Ids that were already logged. Bounded by `MAX_REPORTED`. */
   readonly #reported = new Set<string>();
 
   constructor(ports: Pick<Ports, 'log' | 'metrics'>, exempt: readonly HostPort[]) {
     this.#log = ports.log;
     this.#exempt = exempt;
-    this.#refused = ports.metrics.counter(
-      'repram_strangers_refused_total',
-      'Introductions from unknown or removed nodes that were rejected for lack of a join token.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_strangers_refused_total:
+        'Introductions from unknown or removed nodes that were rejected for lack of a join token.',
+    });
   }
 
   isExempt(address: HostPort): boolean {
@@ -35,12 +35,12 @@ export class JoinGate {
    * that node.
    */
   refused(): void {
-    this.#refused.inc();
+    this.#counters.repram_strangers_refused_total.inc();
   }
 
   /** Counts a rejected join request. Logged only once per node, because the node retries forever. */
   turnedAway(info: NodeInfo, why: string): void {
-    this.#refused.inc();
+    this.#counters.repram_strangers_refused_total.inc();
     if (this.#reported.has(info.id)) return;
     const [first] = this.#reported;
     if (this.#reported.size >= MAX_REPORTED && first !== undefined) this.#reported.delete(first);

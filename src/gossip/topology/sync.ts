@@ -2,7 +2,7 @@ import { isGone, type Member, type MemberEvent, supports } from '../membership/m
 import type { Membership } from '../membership/membership.js';
 import { syncOneByOne } from '../older/one-by-one-sync.js';
 import type { Peers } from '../peers.js';
-import { type Counter, type Ports, randomInt, sample, type Timer } from '../ports/ports.js';
+import { counters, type Ports, randomInt, sample, type Timer } from '../ports/ports.js';
 import { FULL_FAN_OUT } from '../replication/quorum.js';
 import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, SyncMessage, Task } from '../wire/message.js';
@@ -50,7 +50,7 @@ export class TopologySync {
   readonly #membership: Pick<Membership, 'detector' | 'updateReceiver' | 'tasks'>;
   readonly #intervalMs: number;
   readonly #view: View;
-  readonly #suppressed: Counter;
+  readonly #counters;
   /** When each peer was last answered. Bounded by the member table and pruned on every tick. */
   readonly #answered = new Map<string, SyncSent>();
   /** When each peer was last sent a sync request. Bounded by the member table and pruned on every tick. */
@@ -73,10 +73,9 @@ export class TopologySync {
     this.#intervalMs = intervalMs;
     this.#view = new View(ports.rng, peers.self, peers.members);
     this.#pauseMs = intervalMs;
-    this.#suppressed = ports.metrics.counter(
-      'repram_syncs_suppressed_total',
-      'Repeated SYNC requests that were not answered.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_syncs_suppressed_total: 'Repeated SYNC requests that were not answered.',
+    });
     peers.members.subscribe((event) => this.#memberChanged(event));
   }
 
@@ -129,7 +128,7 @@ export class TopologySync {
 
   #answer(member: Member, { wantsReply, digest, tasks }: SyncMessage): ViewAnswer | undefined {
     if (!this.#claim(this.#answered, member)) {
-      this.#suppressed.inc();
+      this.#counters.repram_syncs_suppressed_total.inc();
       return undefined;
     }
     if (!wantsReply) {

@@ -1,6 +1,6 @@
 import type { ClusterClock } from '../cluster-clock.js';
 import { type Budgets, budgetsOf } from '../ports/budgets.js';
-import type { Counter, Metrics, Uplink } from '../ports/ports.js';
+import { countersBy, type Metrics, type Uplink } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import { PendingValues } from '../replication/writes/writer.js';
@@ -47,7 +47,7 @@ export class ConditionalWriter {
   readonly #voters: Pick<Voters, 'list' | 'isLost' | 'waitsMs'>;
   readonly #keeper: Pick<VoterKeeper, 'allow' | 'search'>;
   readonly #decider: Decider;
-  readonly #outcomes: Readonly<Record<ChangeOutcome['kind'], Counter>>;
+  readonly #outcomes;
   /**
    * For each key, a promise that resolves when this node's latest proposal finishes. Bounded by `MAX_PENDING_CHANGES`.
    */
@@ -81,24 +81,12 @@ export class ConditionalWriter {
     this.#values = new PendingValues(ports);
     this.#registers = registers;
     this.#maxUnsharedBytes = budgetsOf(ports).writes;
-    const outcome = (name: ChangeOutcome['kind']): Counter =>
-      ports.metrics.counter(
-        'repram_conditional_writes_total',
-        'Conditional writes and deletes by clients, by outcome.',
-        {
-          outcome: name,
-        },
-      );
-    this.#outcomes = {
-      written: outcome('written'),
-      deleted: outcome('deleted'),
-      absent: outcome('absent'),
-      unmet: outcome('unmet'),
-      undecided: outcome('undecided'),
-      unknown: outcome('unknown'),
-      full: outcome('full'),
-      overloaded: outcome('overloaded'),
-    };
+    this.#outcomes = countersBy(ports.metrics, {
+      name: 'repram_conditional_writes_total',
+      help: 'Conditional writes and deletes by clients, by outcome.',
+      label: 'outcome',
+      values: ['written', 'deleted', 'absent', 'unmet', 'undecided', 'unknown', 'full', 'overloaded'],
+    });
   }
 
   /**

@@ -5,7 +5,7 @@
 import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { formatHostPort, type HostPort } from '../../gossip/address.js';
 import { type ClusterClock, mostOnItsWayMs } from '../../gossip/cluster-clock.js';
-import type { Counter, Log, Metrics, Ports } from '../../gossip/ports/ports.js';
+import { type Counter, counters, type Log, type Metrics, type Ports } from '../../gossip/ports/ports.js';
 import type { Sent } from '../../gossip/replication/requests.js';
 import type { TokenKeys } from '../../gossip/topology/join-tokens.js';
 import type { Message } from '../../gossip/wire/message.js';
@@ -163,7 +163,7 @@ export class AgeBound {
   readonly #log: Log;
   readonly #standstill: { readonly isRecent: boolean } | undefined;
   readonly #maxAgeMs: number;
-  readonly #stale: Counter;
+  readonly #counters;
   #warnedMs = Number.NEGATIVE_INFINITY;
   /** Peers already reported for clock skew. Bounded by `MAX_WARNED_PEERS`. */
   readonly #warnedPeers = new Set<string>();
@@ -187,10 +187,10 @@ export class AgeBound {
     this.#log = ports.log;
     this.#standstill = ports.standstill;
     this.#maxAgeMs = options.maxAgeMs;
-    this.#stale = ports.metrics.counter(
-      'repram_stale_messages_total',
-      'Messages and replies rejected as too old, because they were delayed or the sender had not synced its cluster clock yet.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_stale_messages_total:
+        'Messages and replies rejected as too old, because they were delayed or the sender had not synced its cluster clock yet.',
+    });
   }
 
   /** Whether a message or reply is recent enough. Stale ones are counted and logged with their sender. */
@@ -273,7 +273,7 @@ export class AgeBound {
     this.clock.follow({ ms: sentMs, logical: 0 });
     const ageMs = this.clock.sinceMs(sentMs);
     if (ageMs <= maxAgeMs) return true;
-    this.#stale.inc();
+    this.#counters.repram_stale_messages_total.inc();
     const why = 'the sender or the network stalled, or the sender has just started';
     this.#warn(`rejected a stale message (${why}); repair will fetch any missing data`, { peer: sender, ageMs });
     return false;

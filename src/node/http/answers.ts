@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
-import type { Counter, Ports } from '../../gossip/ports/ports.js';
+import { type Counter, counters, type Ports } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import { Turns } from '../../gossip/timers.js';
 import { BodyWatch } from './bodies.js';
@@ -155,8 +155,7 @@ type AnswerAudience = 'clients' | 'peers';
 /** Aborts responses that clients don't read, and keeps the memory of unread responses within budget. */
 export class UnreadAnswers {
   readonly #trustProxy: boolean;
-  readonly #displaced: Counter;
-  readonly #slow: Counter;
+  readonly #counters;
   readonly #watch: BodyWatch;
   readonly #budgets: Readonly<Record<AnswerAudience, UnreadBudget>>;
 
@@ -166,11 +165,10 @@ export class UnreadAnswers {
     this.#budgets = { clients: new UnreadBudget(unread), peers: new UnreadBudget(unread) };
     this.#trustProxy = options.trustProxy;
     this.#watch = new BodyWatch(ports, MAX_UNREAD_MS);
-    this.#displaced = metrics.counter(
-      'repram_answers_displaced_total',
-      'Longest-stalled responses aborted to free memory.',
-    );
-    this.#slow = metrics.counter('repram_answers_slow_total', 'Responses aborted because the client stopped reading.');
+    this.#counters = counters(metrics, {
+      repram_answers_displaced_total: 'Longest-stalled responses aborted to free memory.',
+      repram_answers_slow_total: 'Responses aborted because the client stopped reading.',
+    });
     metrics.gauge('repram_answers_held_bytes', 'Bytes held only for unread responses.', () => {
       const { clients, peers } = this.#budgets;
       return clients.heldBytes + peers.heldBytes;
@@ -189,7 +187,9 @@ export class UnreadAnswers {
   count(res: ServerResponse, reader: AnswerAudience): void {
     const bytes = res.writableLength;
     if (bytes === 0 || res.destroyed) return;
-    const share = this.#budgets[reader].open(this.#addressOf(res), bytes, () => cut(res.req.socket, this.#displaced));
+    const share = this.#budgets[reader].open(this.#addressOf(res), bytes, () =>
+      cut(res.req.socket, this.#counters.repram_answers_displaced_total),
+    );
     onceClosed(res, share.release);
   }
 
@@ -200,14 +200,14 @@ export class UnreadAnswers {
   follow(res: ServerResponse, memory: ArrayBufferLike | number): UnreadShare {
     const { clients } = this.#budgets;
     const address = this.#addressOf(res);
-    const onDisplaced = (): void => cut(res.req.socket, this.#displaced);
+    const onDisplaced = (): void => cut(res.req.socket, this.#counters.repram_answers_displaced_total);
     const share =
       typeof memory === 'number'
         ? clients.open(address, memory, onDisplaced)
         : clients.openStored(address, memory, onDisplaced);
     const { socket } = res.req;
     const readBytes = (): number => socket.bytesWritten - socket.writableLength;
-    const endWatch = this.#watch.begin(readBytes, () => cut(res.req.socket, this.#slow));
+    const endWatch = this.#watch.begin(readBytes, () => cut(res.req.socket, this.#counters.repram_answers_slow_total));
     onceClosed(res, () => {
       endWatch();
       share.release();
@@ -219,9 +219,11 @@ export class UnreadAnswers {
   followWritten(socket: Socket): void {
     const address = networkOf(socket);
     const bytes = socket.writableLength;
-    const share = this.#budgets.clients.open(address, bytes, () => cut(socket, this.#displaced));
+    const share = this.#budgets.clients.open(address, bytes, () =>
+      cut(socket, this.#counters.repram_answers_displaced_total),
+    );
     const readBytes = (): number => socket.bytesWritten - socket.writableLength;
-    const endWatch = this.#watch.begin(readBytes, () => cut(socket, this.#slow));
+    const endWatch = this.#watch.begin(readBytes, () => cut(socket, this.#counters.repram_answers_slow_total));
     // The callback runs once all earlier writes are flushed or the connection closes.
     socket.write('', () => {
       endWatch();

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { Node, Yallist } from 'yallist';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
-import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
+import { type Clock, type Counter, counters, type Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
 import { MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
 import { clientAddress } from './request-admission.js';
@@ -318,9 +318,7 @@ export type BodyResult =
  * `Response` reads and discards the rest while it sends the error.
  */
 export class BodyReader {
-  readonly #tooLarge: Counter;
-  readonly #busy: Counter;
-  readonly #slow: Counter;
+  readonly #counters;
   readonly #trustProxy: boolean;
   readonly #watch: BodyWatch;
   /**
@@ -334,18 +332,11 @@ export class BodyReader {
     this.#trustProxy = options.trustProxy;
     this.#watch = new BodyWatch(ports);
     this.#budgets = { clients: new BodyBudget(ports), peers: new BodyBudget(ports) };
-    this.#tooLarge = metrics.counter(
-      'repram_bodies_too_large_total',
-      'Requests rejected because the body was too large.',
-    );
-    this.#busy = metrics.counter(
-      'repram_bodies_busy_total',
-      'Requests rejected because too many bodies were being read.',
-    );
-    this.#slow = metrics.counter(
-      'repram_bodies_slow_total',
-      'Requests rejected because the body stalled or arrived too slowly.',
-    );
+    this.#counters = counters(metrics, {
+      repram_bodies_too_large_total: 'Requests rejected because the body was too large.',
+      repram_bodies_busy_total: 'Requests rejected because too many bodies were being read.',
+      repram_bodies_slow_total: 'Requests rejected because the body stalled or arrived too slowly.',
+    });
     metrics.gauge('repram_bodies_held_bytes', 'Bytes of request bodies being read.', () => {
       const { clients, peers } = this.#budgets;
       return clients.heldBytes + peers.heldBytes;
@@ -369,7 +360,7 @@ export class BodyReader {
   read(req: IncomingMessage, maxBytes: number, sender: BodySource): Promise<BodyResult> {
     const announcedBytes = Number(req.headers['content-length'] ?? 0);
     if (announcedBytes > maxBytes) {
-      this.#tooLarge.inc();
+      this.#counters.repram_bodies_too_large_total.inc();
       return Promise.resolve({ ok: false, reason: 'too-large' });
     }
     this.#beforeReading.get(req)?.();
@@ -393,13 +384,13 @@ export class BodyReader {
       };
       const onData = (chunk: Buffer): void => {
         const size = chunks.size + chunk.length;
-        if (size > maxBytes) return refuse('too-large', this.#tooLarge);
+        if (size > maxBytes) return refuse('too-large', this.#counters.repram_bodies_too_large_total);
         const reserves = announcedBytes > SMALL_BODY_BYTES && size >= announcedBytes * RESERVE_AT_SHARE;
         const fits = reserves ? share.grow(announcedBytes) && chunks.allocate(announcedBytes) : share.grow(size);
-        if (!fits) return refuse('busy', this.#busy);
+        if (!fits) return refuse('busy', this.#counters.repram_bodies_busy_total);
         chunks.add(chunk);
       };
-      const tooSlow = (): void => refuse('slow', this.#slow);
+      const tooSlow = (): void => refuse('slow', this.#counters.repram_bodies_slow_total);
       const share = this.#budgets[sender].open(address, announcedBytes, tooSlow);
       const endWatch = this.#watch.begin(() => chunks.size, tooSlow);
       req.on('data', onData);

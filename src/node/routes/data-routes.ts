@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { DATA_PREFIX, parseDuration } from '../../client/http-api.js';
-import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
+import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
 import type { ChangeOutcome, Condition } from '../../gossip/voting/outcomes.js';
@@ -81,7 +81,7 @@ export class DataRoutes {
   /** Client writes in progress, counted from the start of the request until the response. */
   readonly writes: InFlight = new InFlight();
   readonly waits: Waits;
-  readonly #malformed: Counter;
+  readonly #malformed;
   readonly #core: DataCore;
   readonly #bodies: BodyReader;
   readonly #writer: AnswerWriter;

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Counter, Metrics } from '../../gossip/ports/ports.js';
+import { counters, type Metrics } from '../../gossip/ports/ports.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
 import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
 import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
@@ -69,9 +69,7 @@ const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
 export class PeerHandler {
   readonly #core: Pick<Core, 'gossip' | 'keys' | 'ageBound' | 'tree'>;
   readonly #admitsJoiners: () => boolean;
-  readonly #unsigned: Counter;
-  readonly #malformed: Counter;
-  readonly #unknown: Counter;
+  readonly #counters;
 
   /**
    * @param admitsJoiners whether nodes may join through this one. On a public network with a root list, only roots
@@ -84,18 +82,17 @@ export class PeerHandler {
   ) {
     this.#core = core;
     this.#admitsJoiners = admitsJoiners;
-    this.#unsigned = metrics.counter(
-      'repram_signature_failures_total',
-      'Gossip rejected because of a missing or invalid signature.',
-    );
-    this.#malformed = metrics.counter('repram_malformed_messages_total', 'Gossip rejected as malformed.');
-    this.#unknown = metrics.counter('repram_unknown_messages_total', 'Gossip messages of an unknown type.');
+    this.#counters = counters(metrics, {
+      repram_signature_failures_total: 'Gossip rejected because of a missing or invalid signature.',
+      repram_malformed_messages_total: 'Gossip rejected as malformed.',
+      repram_unknown_messages_total: 'Gossip messages of an unknown type.',
+    });
   }
 
   /** Returns an error reply if a required signature is missing. This can be checked before the body is read. */
   refusalOf(signature: string | undefined): PeerReply | undefined {
     if (!this.#core.keys.areRequired || (signature !== undefined && signature !== '')) return undefined;
-    this.#unsigned.inc();
+    this.#counters.repram_signature_failures_total.inc();
     return MISSING_SIGNATURE;
   }
 
@@ -154,7 +151,7 @@ export class PeerHandler {
   #checkSignature(body: Uint8Array, signature: string | undefined): PeerReply | undefined {
     const check = this.#core.keys.verify(body, signature);
     if (check === 'ok') return undefined;
-    this.#unsigned.inc();
+    this.#counters.repram_signature_failures_total.inc();
     return check === 'missing' ? MISSING_SIGNATURE : INVALID_SIGNATURE;
   }
 
@@ -171,7 +168,7 @@ export class PeerHandler {
   /** @param isCbor true for a batch of writes in CBOR, which is acknowledged in CBOR too */
   #take(message: DecodedMessage, arrivingMs: number, isCbor = false): PeerReply {
     if (message.type === 'UNKNOWN') {
-      this.#unknown.inc();
+      this.#counters.repram_unknown_messages_total.inc();
       return ACCEPTED;
     }
     const { gossip, ageBound } = this.#core;
@@ -269,7 +266,7 @@ export class PeerHandler {
   }
 
   #refuse(error: string): PeerReply {
-    this.#malformed.inc();
+    this.#counters.repram_malformed_messages_total.inc();
     return textAnswer(400, error);
   }
 }

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
 import type { Repram } from '../../client/index.js';
 import { SESSION_PATH } from '../../client/session-format.js';
-import type { Clock, Counter, Log } from '../../gossip/ports/ports.js';
+import type { Clock, Log } from '../../gossip/ports/ports.js';
 import type { Self } from '../../gossip/self.js';
 import type { AskNode } from '../../operations/removal.js';
 import type { NodeConfig } from '../config/node-config.js';
@@ -111,7 +111,7 @@ export class Router {
   /** Serves the WebSockets over which clients multiplex calls. */
   readonly sessions: SessionServer;
   readonly #log: Log;
-  readonly #malformed: Counter;
+  readonly #malformed;
   readonly #bodies: BodyReader;
   readonly #unread: UnreadAnswers;
   readonly #peers: PeerRoutes;

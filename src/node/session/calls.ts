@@ -1,6 +1,6 @@
 import { BY_HTTP, IF_ABSENT, MAX_BODY_BYTES, MAX_HELD_S, OPERATIONS } from '../../client/session-format.js';
 import { faultOf } from '../../gossip/error.js';
-import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
+import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
 import { type ChangeOutcome, type Condition, IF_ABSENT as NOTHING_THERE } from '../../gossip/voting/outcomes.js';
@@ -39,20 +39,22 @@ export interface CallParts {
 export class SessionCalls {
   readonly #log: Log;
   readonly #parts: CallParts;
-  readonly #made: Counter;
-  readonly #malformed: Counter;
+  readonly #counters;
+  readonly #malformed;
 
   constructor({ log, metrics }: { readonly log: Log; readonly metrics: Metrics }, parts: CallParts) {
     this.#log = log;
     this.#parts = parts;
-    this.#made = metrics.counter('repram_session_calls_total', 'Client calls received over sessions.');
+    this.#counters = counters(metrics, {
+      repram_session_calls_total: 'Client calls received over sessions.',
+    });
     this.#malformed = countMalformed(metrics);
   }
 
   /** Catches errors, so that they fail the call instead of crashing the process. */
   make(session: Session, call: DecodedCall): void {
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
-    this.#made.inc();
+    this.#counters.repram_session_calls_total.inc();
     session.canFailOver ||= call.canFailOver;
     try {
       const refusal = this.#refusalOf(session, call);

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../client/session-format.js';
 import { type Budgets, budgetsOf } from '../../gossip/ports/budgets.js';
-import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
+import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import type { AccessRefusal } from '../http/admin-access.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
 import { type Opened, WebSocketEndpoint } from '../transport/websocket-endpoint.js';
@@ -187,8 +187,7 @@ export class SessionServer extends WebSocketEndpoint {
   readonly #trustProxy: boolean;
   /** Maximum unread response bytes across all sessions. Above this, the session with the largest backlog is closed. */
   readonly #maxUnreadBytes: number;
-  readonly #faults: Counter;
-  readonly #displaced: Counter;
+  readonly #counters;
   /** Bounded by `MAX_SESSIONS`. */
   readonly #open = new Map<WebSocket, Session>();
   /** Sessions that have responses to send. */
@@ -209,14 +208,10 @@ export class SessionServer extends WebSocketEndpoint {
     this.#parts = parts;
     this.#maxUnreadBytes = budgetsOf({ budgets }).sessions;
     this.#trustProxy = options.trustProxy;
-    this.#faults = metrics.counter(
-      'repram_session_faults_total',
-      'Sessions closed because of a protocol violation by the client.',
-    );
-    this.#displaced = metrics.counter(
-      'repram_sessions_displaced_total',
-      'Sessions closed to free the memory of unread responses.',
-    );
+    this.#counters = counters(metrics, {
+      repram_session_faults_total: 'Sessions closed because of a protocol violation by the client.',
+      repram_sessions_displaced_total: 'Sessions closed to free the memory of unread responses.',
+    });
     parts.core.serving.removals.subscribe(() => this.leave());
     metrics.gauge('repram_sessions_open', 'Open client sessions.', () => this.#open.size);
   }
@@ -239,7 +234,7 @@ export class SessionServer extends WebSocketEndpoint {
 
   /** Counts a protocol violation. */
   refused(): void {
-    this.#faults.inc();
+    this.#counters.repram_session_faults_total.inc();
   }
 
   readonly #flush = (): void => {
@@ -265,7 +260,7 @@ export class SessionServer extends WebSocketEndpoint {
       if (session.unreadBytes > (most?.unreadBytes ?? 0)) most = session;
     }
     if (all <= this.#maxUnreadBytes) return;
-    this.#displaced.inc();
+    this.#counters.repram_sessions_displaced_total.inc();
     most?.cut();
   }
 
@@ -283,7 +278,7 @@ export class SessionServer extends WebSocketEndpoint {
     socket.setTimeout(IDLE_TIMEOUT_MS, () => ws.terminate());
     if (this.#open.size >= MAX_SESSIONS) this.#makeRoom();
     this.#open.set(ws, session);
-    ws.on('error', () => this.#faults.inc());
+    ws.on('error', () => this.#counters.repram_session_faults_total.inc());
     ws.on('close', () => {
       this.#open.delete(ws);
       for (const end of session.onGone) end();

@@ -1,6 +1,6 @@
 import { LRUCache } from 'lru-cache';
 import { formatHostPort, formatSeed, type HostPort, type Seed } from '../../gossip/address.js';
-import type { Counter, Metrics } from '../../gossip/ports/ports.js';
+import { counters, type Metrics } from '../../gossip/ports/ports.js';
 import type {
   AnswerTimeout,
   BootstrapOutcome,
@@ -75,8 +75,7 @@ export class HttpTransport implements Transport {
   readonly #joinHeaders: SignedBody['headers'];
   readonly #dial: DialPeer;
   readonly #peers: LRUCache<string, PeerLink>;
-  readonly #skippedPeers: Counter;
-  readonly #skippedNodes: Counter;
+  readonly #counters;
   readonly #encoded = new EncodedOnce((message: Message) =>
     this.#named(this.#sign(encodeMessage(message)), largeWriteIn(message)),
   );
@@ -102,14 +101,10 @@ export class HttpTransport implements Transport {
         link.close();
       },
     });
-    this.#skippedPeers = metrics.counter(
-      'repram_bootstrap_peers_skipped_total',
-      'Nodes in seed responses that were skipped as malformed or over the limit.',
-    );
-    this.#skippedNodes = metrics.counter(
-      'repram_sync_nodes_skipped_total',
-      'Nodes in SYNC responses that were skipped as malformed or over the limit.',
-    );
+    this.#counters = counters(metrics, {
+      repram_bootstrap_peers_skipped_total: 'Nodes in seed responses that were skipped as malformed or over the limit.',
+      repram_sync_nodes_skipped_total: 'Nodes in SYNC responses that were skipped as malformed or over the limit.',
+    });
     metrics.gauge('repram_peer_connections', 'Peers in the connection pool.', () => this.#peers.size);
   }
 
@@ -216,7 +211,7 @@ export class HttpTransport implements Transport {
   #welcomeIn(seed: Seed, received: PeerAnswer): BootstrapOutcome {
     const decoded = decodeBootstrapAnswer(received.body);
     if (!decoded.ok) return { kind: 'failed', reason: decoded.error, status: received.status };
-    this.#skippedPeers.inc(decoded.skipped);
+    this.#counters.repram_bootstrap_peers_skipped_total.inc(decoded.skipped);
     const { atMs, other, ...answer } = decoded.answer;
     if (other !== undefined) {
       // This response can make the whole cluster merge into another one, so it must be signed. Don't change the reason
@@ -287,7 +282,7 @@ export class HttpTransport implements Transport {
     const list = decodeNodesAnswer(answer.body);
     if (list === undefined) return outcome;
     if (!this.#ageBound.admitsFrom(list.nodes[0]?.id ?? '', list.sentMs ?? 0)) return { kind: 'stale' };
-    this.#skippedNodes.inc(list.skipped);
+    this.#counters.repram_sync_nodes_skipped_total.inc(list.skipped);
     return { kind: 'ok', nodes: list.nodes, ...(list.updates && { updates: list.updates }) };
   }
 

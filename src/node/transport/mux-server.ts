@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
 import { faultOf } from '../../gossip/error.js';
-import type { Counter, Log, Ports } from '../../gossip/ports/ports.js';
+import { counters, type Log, type Ports } from '../../gossip/ports/ports.js';
 import { SIGNATURE_HEADER } from '../envelope/authentication.js';
 import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/paths.js';
 import { FIRST_REPORT_MS } from '../envelope/transfers.js';
@@ -61,7 +61,7 @@ export class MuxServer extends WebSocketEndpoint {
   readonly #handler: Pick<PeerHandler, 'message' | 'question'>;
   readonly #admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'serving'>;
   readonly #trustProxy: boolean;
-  readonly #faults: Counter;
+  readonly #counters;
   /**
    * When each WebSocket last received a post, in monotonic milliseconds, oldest first. Bounded by `MAX_MUXES` plus the
    * handshakes in progress.
@@ -82,10 +82,9 @@ export class MuxServer extends WebSocketEndpoint {
     this.#handler = handler;
     this.#admission = admission;
     this.#trustProxy = options.trustProxy;
-    this.#faults = metrics.counter(
-      'repram_mux_faults_total',
-      'Multiplexed peer WebSockets closed because of a protocol violation.',
-    );
+    this.#counters = counters(metrics, {
+      repram_mux_faults_total: 'Multiplexed peer WebSockets closed because of a protocol violation.',
+    });
     metrics.gauge('repram_muxes_open', 'Open multiplexed peer WebSockets.', () => this.#open.size);
   }
 
@@ -105,7 +104,7 @@ export class MuxServer extends WebSocketEndpoint {
     socket.setTimeout(IDLE_TIMEOUT_MS, () => ws.terminate());
     if (this.#open.size >= MAX_MUXES) this.#makeRoom();
     this.#used(ws);
-    ws.on('error', () => this.#faults.inc());
+    ws.on('error', () => this.#counters.repram_mux_faults_total.inc());
     ws.on('close', () => this.#open.delete(ws));
     ws.on('message', (data) => this.#receive(ws, socket, data, address));
     reportProgress(ws, socket);
@@ -161,7 +160,7 @@ export class MuxServer extends WebSocketEndpoint {
 
   /** Closes the WebSocket and ignores further messages on it. A well-behaved peer falls back to HTTP requests. */
   #refuse(ws: WebSocket, reason: string): void {
-    this.#faults.inc();
+    this.#counters.repram_mux_faults_total.inc();
     ws.removeAllListeners('message');
     ws.close(POLICY, reason);
   }

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { faultOf } from '../../gossip/error.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
-import type { Counter, Log, Ports } from '../../gossip/ports/ports.js';
+import { counters, type Log, type Ports } from '../../gossip/ports/ports.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import { MAX_FRAME_BYTES } from '../../tree/messages/payloads.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../../tree/ports.js';
@@ -210,7 +210,7 @@ export class WsLinks {
   /** The bytes of incomplete messages on each link. Bounded by the number of accepted and dialled connections. */
   readonly #open = new Map<WsLink, number>();
   readonly #observer: LinkObserver;
-  readonly #overflows: Counter;
+  readonly #counters;
   readonly #maxHeldBytes: number;
   #heldBytes = 0;
 
@@ -222,10 +222,9 @@ export class WsLinks {
       'repram_link_failures_total',
       'Tree links closed because an event handler failed.',
     );
-    this.#overflows = metrics.counter(
-      'repram_link_overflows_total',
-      'Tree links closed because incomplete messages exceeded the memory limit.',
-    );
+    this.#counters = counters(metrics, {
+      repram_link_overflows_total: 'Tree links closed because incomplete messages exceeded the memory limit.',
+    });
     metrics.gauge('repram_links_open', 'Open tree WebSockets.', () => this.size);
     this.#observer = {
       log,
@@ -270,7 +269,7 @@ export class WsLinks {
     let most = 0;
     for (const [link, bytes] of this.#open) if (bytes > most) [largest, most] = [link, bytes];
     if (largest === undefined) return;
-    this.#overflows.inc();
+    this.#counters.repram_link_overflows_total.inc();
     this.#closed(largest);
     largest.terminate();
   }

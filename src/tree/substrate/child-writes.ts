@@ -1,6 +1,14 @@
 import type { Composer } from '../../gossip/composer.js';
 import type { Gossip } from '../../gossip/gossip.js';
-import type { Clock, Counter, Metrics, Ports, Timer } from '../../gossip/ports/ports.js';
+import {
+  type Clock,
+  type Counter,
+  counters,
+  countersBy,
+  type Metrics,
+  type Ports,
+  type Timer,
+} from '../../gossip/ports/ports.js';
 import { Dedup } from '../../gossip/replication/writes/dedup.js';
 import { withRemark } from '../../gossip/replication/writes/receiver.js';
 import type { Self } from '../../gossip/self.js';
@@ -115,9 +123,12 @@ function withoutReply(put: PutMessage): PutMessage {
 }
 
 function outcomeCounters(metrics: Metrics): Readonly<Record<ChildWriteResult, Counter>> {
-  const of = (outcome: ChildWriteResult): Counter =>
-    metrics.counter('repram_tree_child_writes_total', 'Writes received from children, by outcome.', { outcome });
-  return { held: of('held'), passed: of('passed'), dropped: of('dropped'), misplaced: of('misplaced') };
+  return countersBy(metrics, {
+    name: 'repram_tree_child_writes_total',
+    help: 'Writes received from children, by outcome.',
+    label: 'outcome',
+    values: ['held', 'passed', 'dropped', 'misplaced'],
+  });
 }
 
 /** Sending runs for `TURN_MS`, then yields to other work for at least `PAUSE_MS`. */
@@ -147,7 +158,7 @@ class WriteRounds {
   readonly #clock: Clock;
   readonly #gossip: Gossip;
   readonly #children: Children;
-  readonly #copies: Counter;
+  readonly #counters;
   /**
    * The writes for the next batch. The queue can exceed its limits, but only by the writes that arrive in one turn of
    * the event loop.
@@ -161,7 +172,9 @@ class WriteRounds {
     this.#clock = clock;
     this.#gossip = gossip;
     this.#children = children;
-    this.#copies = metrics.counter('repram_tree_writes_down_total', 'Copies of writes sent to children.');
+    this.#counters = counters(metrics, {
+      repram_tree_writes_down_total: 'Copies of writes sent to children.',
+    });
   }
 
   add(write: WriteDown): void {
@@ -195,7 +208,7 @@ class WriteRounds {
       for (const child of this.#children.all()) {
         const frames = isAliveMember(this.#gossip, child.id) ? [] : round.framesFor(child);
         if (frames.length > 0) child.sendAll(frames);
-        this.#copies.inc(frames.length);
+        this.#counters.repram_tree_writes_down_total.inc(frames.length);
         yield;
       }
       this.#children.dropSlowest();

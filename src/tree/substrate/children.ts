@@ -1,4 +1,4 @@
-import type { Clock, Counter, Metrics, Timer } from '../../gossip/ports/ports.js';
+import { type Clock, counters, type Metrics, type Timer } from '../../gossip/ports/ports.js';
 import type { ChildSocket } from './child-socket.js';
 
 /**
@@ -18,17 +18,17 @@ export class Children {
   readonly #byId = new Map<string, ChildSocket>();
   readonly #max: number;
   readonly #maxOwnBytes: number;
-  readonly #dropped: Counter;
+  readonly #counters;
   #isClosed = false;
 
   /** @param maxOwnBytes the limit for the queued frames that children don't share */
   constructor(metrics: Metrics, max: number, maxOwnBytes: number) {
     this.#maxOwnBytes = maxOwnBytes;
     this.#max = max;
-    this.#dropped = metrics.counter(
-      'repram_tree_queues_relieved_total',
-      'Slow children disconnected because the send buffers of all children exceeded the total limit.',
-    );
+    this.#counters = counters(metrics, {
+      repram_tree_queues_relieved_total:
+        'Slow children disconnected because the send buffers of all children exceeded the total limit.',
+    });
     metrics.gauge('repram_tree_queued_bytes', 'Bytes queued for children.', () => this.#sum(allBytes));
     metrics.gauge('repram_tree_children', 'Attached children.', () => this.size);
   }
@@ -90,7 +90,7 @@ export class Children {
     for (const [child, bytes] of queued.sort(([, a], [, b]) => b - a)) {
       if (total <= maxBytes) return;
       total -= bytes;
-      this.#dropped.inc();
+      this.#counters.repram_tree_queues_relieved_total.inc();
       child.feed('overfull');
     }
   }

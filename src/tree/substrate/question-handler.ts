@@ -1,6 +1,6 @@
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Gossip } from '../../gossip/gossip.js';
-import type { Counter } from '../../gossip/ports/ports.js';
+import { counters, countersBy } from '../../gossip/ports/ports.js';
 import type { ReplicaReply, ReplicaRequest } from '../../gossip/replication/requests.js';
 import type { Self } from '../../gossip/self.js';
 import { Turns } from '../../gossip/timers.js';
@@ -33,8 +33,8 @@ export class QuestionHandler {
   readonly #gossip: Gossip;
   readonly #children: Children;
   readonly #turns: Turns;
-  readonly #answered: Readonly<Record<AnswerStatus, Counter>>;
-  readonly #excessive: Counter;
+  readonly #answered;
+  readonly #counters;
 
   constructor(ports: Pick<TreePorts, 'clock' | 'metrics' | 'age'>, self: Self, gossip: Gossip, children: Children) {
     this.#clock = ports.clock;
@@ -43,22 +43,20 @@ export class QuestionHandler {
     this.#gossip = gossip;
     this.#children = children;
     this.#turns = new Turns(ports);
-    const answered = (status: AnswerStatus): [AnswerStatus, Counter] => [
-      status,
-      ports.metrics.counter('repram_tree_questions_total', 'Requests from children, by response status.', {
-        status,
-      }),
-    ];
-    this.#answered = Object.fromEntries(ANSWER_STATUSES.map(answered)) as Record<AnswerStatus, Counter>;
-    this.#excessive = ports.metrics.counter(
-      'repram_tree_questions_excessive_total',
-      'Requests rejected because the child had too many in flight.',
-    );
+    this.#answered = countersBy(ports.metrics, {
+      name: 'repram_tree_questions_total',
+      help: 'Requests from children, by response status.',
+      label: 'status',
+      values: ANSWER_STATUSES,
+    });
+    this.#counters = counters(ports.metrics, {
+      repram_tree_questions_excessive_total: 'Requests rejected because the child had too many in flight.',
+    });
   }
 
   receive(child: ChildSocket, ask: AskFrame): void {
     if (child.questionsUnderWay >= MAX_QUESTIONS_UNDER_WAY) {
-      this.#excessive.inc();
+      this.#counters.repram_tree_questions_excessive_total.inc();
       return this.#reply(child, ask.id, REFUSED);
     }
     const request = this.#requestIn(child, ask);

@@ -1,5 +1,5 @@
 import { formatSeed, type HostPort, type Seed, sameHostPort, seedIsAt } from '../../gossip/address.js';
-import { type Counter, type Ports, type Rng, shuffledByWeight } from '../../gossip/ports/ports.js';
+import { counters, type Ports, type Rng, shuffledByWeight } from '../../gossip/ports/ports.js';
 import type { Self } from '../../gossip/self.js';
 import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js';
 import type { SeedList } from '../ports.js';
@@ -29,16 +29,15 @@ export class Candidates {
   readonly #ownAddresses = new Set<string>();
   /** The most recently lost parent. */
   #lost: ParentTarget | undefined;
-  readonly #dropped: Counter;
+  readonly #counters;
 
   constructor(ports: Pick<Ports, 'rng' | 'metrics'>, self: Self, seeds: SeedList) {
     this.#rng = ports.rng;
     this.#self = self;
     this.#seeds = seeds;
-    this.#dropped = ports.metrics.counter(
-      'repram_tree_candidates_dropped_total',
-      'Candidate parents dropped because too many were known.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_tree_candidates_dropped_total: 'Candidate parents dropped because too many were known.',
+    });
   }
 
   /** The members that the parent has reported. */
@@ -75,7 +74,7 @@ export class Candidates {
     const [own, others] = this.#byEnclave(members.map(targetOf).filter((target) => this.#isUsable(target)));
     const known = [...own, ...others];
     this.#members = known.slice(0, MAX_VIEW_MEMBERS);
-    this.#dropped.inc(known.length - this.#members.length);
+    this.#counters.repram_tree_candidates_dropped_total.inc(known.length - this.#members.length);
   }
 
   /** Adds a member that the parent has reported. */
@@ -101,7 +100,7 @@ export class Candidates {
   /** Excludes an address that leads to this node itself, or to a node with the same id. */
   exclude(address: HostPort): void {
     if (this.#ownAddresses.size < MAX_OWN_ADDRESSES) this.#ownAddresses.add(formatSeed(address));
-    else this.#dropped.inc();
+    else this.#counters.repram_tree_candidates_dropped_total.inc();
   }
 
   /** Returns true if a node in this node's enclave is known, other than the one at `parent`. */

@@ -1,6 +1,6 @@
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
-import type { Clock, Counter, Timer, UplinkWrite } from '../../gossip/ports/ports.js';
+import { type Clock, type Counter, counters, type Timer, type UplinkWrite } from '../../gossip/ports/ports.js';
 import { quorumSize } from '../../gossip/replication/quorum.js';
 import { Bandwidth } from '../../gossip/replication/repair/bandwidth.js';
 import type { Remark } from '../../gossip/replication/writes/receiver.js';
@@ -20,14 +20,14 @@ export class QuorumView {
   #named: Set<string> | undefined;
   /** The replica count that the parent last reported. Set only if the parent runs repram-node. */
   #told: number | undefined;
-  readonly #uncounted: Counter;
+  readonly #counters;
 
   constructor(ports: Pick<TreePorts, 'metrics'>, self: Self) {
     this.#self = self;
-    this.#uncounted = ports.metrics.counter(
-      'repram_tree_members_uncounted_total',
-      'Nodes that an older parent reported beyond the limit, and that do not count towards a quorum.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_tree_members_uncounted_total:
+        'Nodes that an older parent reported beyond the limit, and that do not count towards a quorum.',
+    });
   }
 
   /** The number of substrates, which determines the quorum size. `undefined` until the parent reports it. */
@@ -53,7 +53,7 @@ export class QuorumView {
   named({ id, enclave }: { readonly id: string; readonly enclave: string }): void {
     if (this.#named === undefined || id === this.#self.id || enclave !== this.#self.enclave) return;
     if (this.#named.size <= MAX_WELCOME_MEMBERS) this.#named.add(id);
-    else if (!this.#named.has(id)) this.#uncounted.inc();
+    else if (!this.#named.has(id)) this.#counters.repram_tree_members_uncounted_total.inc();
   }
 
   /**
@@ -112,7 +112,7 @@ export class Outbox {
   #isOver = false;
   readonly #expired: Counter;
   readonly #evicted: Counter;
-  readonly #resent: Counter;
+  readonly #counters;
 
   constructor(ports: Pick<TreePorts, 'clock' | 'metrics' | 'budgets'>, options: OutboxOptions) {
     const { metrics } = ports;
@@ -125,7 +125,9 @@ export class Outbox {
       });
     this.#expired = dropped('expired');
     this.#evicted = dropped('full');
-    this.#resent = metrics.counter('repram_tree_writes_resent_total', 'Writes resent to a parent.');
+    this.#counters = counters(metrics, {
+      repram_tree_writes_resent_total: 'Writes resent to a parent.',
+    });
     metrics.gauge(
       'repram_tree_outbox_writes',
       'Writes in the outbox that are waiting for a quorum.',
@@ -234,7 +236,7 @@ export class Outbox {
         this.#expire(id, write);
         continue;
       }
-      if (write.wasSent) this.#resent.inc();
+      if (write.wasSent) this.#counters.repram_tree_writes_resent_total.inc();
       write.wasSent = true;
       const ageMs = Math.round(this.#clock.monotonicMs() - write.addedMs);
       return { ...write.message, sentMs: this.#clock.clusterMs(), ageMs };

@@ -1,5 +1,5 @@
 import { formatSeed, type HostPort, sameHostPort } from '../../gossip/address.js';
-import type { Counter, Log, Timer } from '../../gossip/ports/ports.js';
+import { counters, type Log, type Timer } from '../../gossip/ports/ports.js';
 import { type Self, UNIQUE_IDS } from '../../gossip/self.js';
 import {
   type Frame,
@@ -157,7 +157,7 @@ export class ParentSearch {
   readonly #listener: SearchListener;
   readonly #objections: Objections;
   readonly #clusters: ClusterCheck;
-  readonly #cut: Counter;
+  readonly #counters;
   #round: SearchRound | undefined;
   #greeted: UpstreamLink | undefined;
   /**
@@ -175,10 +175,9 @@ export class ParentSearch {
     this.#listener = listener;
     this.#objections = new Objections(ports.log);
     this.#clusters = new ClusterCheck(self, candidates);
-    this.#cut = ports.metrics.counter(
-      'repram_tree_rounds_cut_total',
-      'Parent searches cut short because they reached the dial limit.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_tree_rounds_cut_total: 'Parent searches cut short because they reached the dial limit.',
+    });
   }
 
   /** `greeting` means that a hello was sent and the candidate hasn't answered yet. */
@@ -268,7 +267,7 @@ export class ParentSearch {
       const name = formatSeed(target.address);
       if (round.tried.has(name) || (round.parent && sameHostPort(target.address, round.parent))) continue;
       if (round.tried.size >= MAX_DIALS) {
-        this.#cut.inc();
+        this.#counters.repram_tree_rounds_cut_total.inc();
         round.waiting = [];
         return undefined;
       }

@@ -1,5 +1,5 @@
 import type { HostPort, Seed } from '../../gossip/address.js';
-import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
+import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
 import { type Question, Questions, type Silence } from '../../gossip/questions.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import type { Self } from '../../gossip/self.js';
@@ -166,7 +166,7 @@ export class Parent {
   readonly #listener: ParentListener;
   readonly #heartbeat: Silence;
   readonly #questions: Questions<ParentAnswer, TimeoutStep>;
-  readonly #refused: Counter;
+  readonly #counters;
   #resolveClosed: () => void = () => undefined;
   #isClosed = false;
   #isLeft = false;
@@ -193,10 +193,9 @@ export class Parent {
         for (const question of overdue) this.#timedOut(question);
       },
     });
-    this.#refused = ports.metrics.counter(
-      'repram_tree_questions_refused_total',
-      'Requests not sent to the parent because too many were in flight.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_tree_questions_refused_total: 'Requests not sent to the parent because too many were in flight.',
+    });
     this.closed = new Promise((resolve) => {
       this.#resolveClosed = resolve;
     });
@@ -244,7 +243,7 @@ export class Parent {
   ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
     if (this.#isClosed) return Promise.resolve(UNREACHED);
     if (!this.#questions.hasRoomFor()) {
-      this.#refused.inc();
+      this.#counters.repram_tree_questions_refused_total.inc();
       return Promise.resolve(OVERLOADED);
     }
     const { id, answer } = this.#questions.open(timeoutMs, { next: kind === 'replica' ? 'confirm-request' : 'fail' });

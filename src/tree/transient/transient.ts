@@ -1,5 +1,13 @@
 import type { Gossip } from '../../gossip/gossip.js';
-import type { Clock, Counter, Histogram, Ports, Uplink, UplinkRead, UplinkWrite } from '../../gossip/ports/ports.js';
+import {
+  type Clock,
+  counters,
+  type Histogram,
+  type Ports,
+  type Uplink,
+  type UplinkRead,
+  type UplinkWrite,
+} from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import type { QuestionOf } from '../../gossip/replication/requests.js';
@@ -73,7 +81,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #sweeper: Ticker;
   /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
-  readonly #ignoredAcks: Counter;
+  readonly #counters;
   #isUsed = false;
   #hasCaughtUp = false;
   #leftBehind: number | undefined;
@@ -94,10 +102,9 @@ export class Transient implements Uplink, AttachmentListener {
       this.#sender.send();
     });
     this.#attachment = new Attachment(ports, self, seeds, this);
-    this.#ignoredAcks = ports.metrics.counter(
-      'repram_tree_acks_ignored_total',
-      'ACKs ignored because their sender does not count towards a quorum.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_tree_acks_ignored_total: 'ACKs ignored because their sender does not count towards a quorum.',
+    });
     ports.metrics.gauge('repram_tree_attached', 'Whether this node is attached to a parent: 0 or 1.', () =>
       this.#attachment.parent === undefined ? 0 : 1,
     );
@@ -315,7 +322,7 @@ export class Transient implements Uplink, AttachmentListener {
     const { from, messageId } = ack;
     const { info } = parent;
     const isTrusted = parent === this.#attachment.parent || (info.isOurs && from !== info.id);
-    if (!isTrusted || !this.#quorum.counts(from)) this.#ignoredAcks.inc();
+    if (!isTrusted || !this.#quorum.counts(from)) this.#counters.repram_tree_acks_ignored_total.inc();
     else this.#outbox.acked(messageId, from, remarkIn(ack));
   }
 

@@ -1,7 +1,7 @@
 import type { Belonging } from '../../belonging/belonging.js';
 import type { ClusterClock } from '../../cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import type { Counter, Log, Timer } from '../../ports/ports.js';
+import { countersBy, type Log, type Timer } from '../../ports/ports.js';
 import { AntiEntropySession, type AskReplica, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
 import { BRANCHES } from './key-space.js';
 import type { LocalReplica } from './local-replica.js';
@@ -101,7 +101,7 @@ export class AntiEntropy {
   readonly #local: LocalReplica;
   readonly #partners: Partners;
   readonly #catchUp: CatchUp;
-  readonly #outcomes: Readonly<Record<SessionOutcome, Counter>>;
+  readonly #outcomes;
   #stopping: AbortController | undefined;
   #timer: Timer | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
@@ -133,16 +133,12 @@ export class AntiEntropy {
     this.#local = local;
     this.#partners = partners;
     this.#catchUp = new CatchUp(ports, partners, belonging);
-    const counter = (outcome: SessionOutcome): Counter =>
-      ports.metrics.counter('repram_repair_sessions_total', 'Anti-entropy sessions with other replicas, by outcome.', {
-        outcome,
-      });
-    this.#outcomes = {
-      equal: counter('equal'),
-      repaired: counter('repaired'),
-      differs: counter('differs'),
-      failed: counter('failed'),
-    };
+    this.#outcomes = countersBy(ports.metrics, {
+      name: 'repram_repair_sessions_total',
+      help: 'Anti-entropy sessions with other replicas, by outcome.',
+      label: 'outcome',
+      values: ['equal', 'repaired', 'differs', 'failed'],
+    });
   }
 
   /** Starts the schedule. The first session runs immediately if there is a partner. */

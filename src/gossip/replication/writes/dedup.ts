@@ -1,5 +1,5 @@
 import { budgetsOf, FULL_BUDGETS } from '../../ports/budgets.js';
-import type { Clock, Counter, Ports } from '../../ports/ports.js';
+import type { Clock, Ports } from '../../ports/ports.js';
 
 /** Minimum time that a message id is remembered (wire v1). */
 export const DEDUP_WINDOW_MS = 60_000;
@@ -17,7 +17,7 @@ export const MAX_DEDUP_IDS: number = FULL_BUDGETS.ids / ID_BYTES;
  */
 export class Dedup {
   readonly #clock: Clock;
-  readonly #early: Counter;
+  readonly #early;
   readonly #maxBytes: number;
   /** Each set is bounded by half of `#maxBytes`. */
   #newer = new Set<string>();

@@ -2,7 +2,7 @@ import { countsForQuorum, isGone } from '../../membership/member.js';
 import type { OlderNodes } from '../../older/older-nodes.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import type { Counter, OnAck, Timer } from '../../ports/ports.js';
+import { counters, type OnAck, type Timer } from '../../ports/ports.js';
 import type { AckMessage, PutMessage } from '../../wire/message.js';
 import { type QuorumOptions, quorumSize } from '../quorum.js';
 import { type Applier, withRemark } from './receiver.js';
@@ -46,8 +46,7 @@ export class ProxyWriter {
   readonly #options: QuorumOptions;
   /** Keyed by message id. Bounded by `MAX_PROXIED_WRITES`; the oldest entry is evicted first. */
   readonly #proxied = new Map<string, Proxied>();
-  readonly #writes: Counter;
-  readonly #displaced: Counter;
+  readonly #counters;
 
   constructor(
     ports: GossipPorts,
@@ -63,11 +62,11 @@ export class ProxyWriter {
     this.#spreader = spreader;
     this.#older = older;
     this.#options = options;
-    this.#writes = ports.metrics.counter('repram_relayed_writes_total', 'Writes forwarded for attached nodes.');
-    this.#displaced = ports.metrics.counter(
-      'repram_relayed_writes_displaced_total',
-      'Forwarded writes whose acknowledgements were abandoned because too many writes were pending.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_relayed_writes_total: 'Writes forwarded for attached nodes.',
+      repram_relayed_writes_displaced_total:
+        'Forwarded writes whose acknowledgements were abandoned because too many writes were pending.',
+    });
   }
 
   /**
@@ -85,7 +84,7 @@ export class ProxyWriter {
     const outcome = isOurs && isNew ? this.#applier.apply(entry) : undefined;
     if (outcome === 'expired' || outcome === 'full') dedup.remove(message.messageId);
     if (outcome === 'expired') return 'dropped';
-    this.#writes.inc();
+    this.#counters.repram_relayed_writes_total.inc();
     const acks = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
     const waiter = this.#await(message, enclave, acks, onAck);
     if (isOurs) this.#spreader.begin({ message, waiter }, acks);
@@ -118,7 +117,7 @@ export class ProxyWriter {
     this.#forget(messageId);
     const [oldest] = this.#proxied.keys();
     if (oldest !== undefined && this.#proxied.size >= MAX_PROXIED_WRITES) {
-      this.#displaced.inc();
+      this.#counters.repram_relayed_writes_displaced_total.inc();
       this.#forget(oldest);
     }
     const acked = new Set<string>();

@@ -4,7 +4,7 @@ import { supports } from '../../membership/member.js';
 import { UnversionedWrites } from '../../older/unversioned-writes.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import type { Counter } from '../../ports/ports.js';
+import { counters } from '../../ports/ports.js';
 import { type Entry, endOf, expiredEntry, type PutOutcome, type Store } from '../../ports/store.js';
 import { isForeign } from '../../self.js';
 import { compareVersions, type Version, versionOf, writeIdOf } from '../../version.js';
@@ -39,7 +39,7 @@ export class Applier {
   readonly #store: Store;
   readonly #ttl: TtlRange;
   readonly #unversioned: UnversionedWrites;
-  readonly #merged: Counter;
+  readonly #counters;
 
   constructor(ports: Omit<GossipPorts, 'transport'>, peers: Peers, ttl: TtlRange) {
     this.#unversioned = new UnversionedWrites(ports, peers);
@@ -48,10 +48,10 @@ export class Applier {
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#ttl = ttl;
-    this.#merged = ports.metrics.counter(
-      'repram_replica_entries_adopted_total',
-      'Entries adopted from other replicas because they were newer than the local copy.',
-    );
+    this.#counters = counters(ports.metrics, {
+      repram_replica_entries_adopted_total:
+        'Entries adopted from other replicas because they were newer than the local copy.',
+    });
   }
 
   /**
@@ -97,7 +97,7 @@ export class Applier {
     }
     const applied = this.apply(entry);
     const outcome = applied === 'expired' && this.#store.entryOrMarker(entry.key) !== undefined ? 'stored' : applied;
-    if (outcome === 'stored') this.#merged.inc();
+    if (outcome === 'stored') this.#counters.repram_replica_entries_adopted_total.inc();
     return outcome;
   }
 
@@ -161,9 +161,7 @@ export class Receiver {
   readonly #peers: Peers;
   readonly #applier: Applier;
   readonly #registers: Pick<Registers, 'mayOvertake'>;
-  readonly #applied: Counter;
-  readonly #repeated: Counter;
-  readonly #foreign: Counter;
+  readonly #counters;
 
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'metrics'>,
@@ -176,12 +174,11 @@ export class Receiver {
     this.#peers = peers;
     this.#applier = applier;
     const { metrics } = ports;
-    this.#applied = metrics.counter('repram_writes_received_total', 'Writes from other nodes that were applied.');
-    this.#repeated = metrics.counter('repram_writes_repeated_total', 'Duplicate writes received from other nodes.');
-    this.#foreign = metrics.counter(
-      'repram_writes_foreign_total',
-      'Writes dropped because they were for another enclave or cluster.',
-    );
+    this.#counters = counters(metrics, {
+      repram_writes_received_total: 'Writes from other nodes that were applied.',
+      repram_writes_repeated_total: 'Duplicate writes received from other nodes.',
+      repram_writes_foreign_total: 'Writes dropped because they were for another enclave or cluster.',
+    });
   }
 
   /**
@@ -229,11 +226,11 @@ export class Receiver {
     const { dedup, writes } = this.#applier;
     const isStamped = message.writeId !== undefined;
     if (!isStamped && !dedup.add(message.messageId)) {
-      this.#repeated.inc();
+      this.#counters.repram_writes_repeated_total.inc();
       return 'repeated';
     }
     if (this.#applier.holds(message)) {
-      this.#repeated.inc();
+      this.#counters.repram_writes_repeated_total.inc();
       return 'applied';
     }
     const outcome = this.#applier.apply(this.#applier.entryOf(message));
@@ -242,7 +239,7 @@ export class Receiver {
       if (outcome === 'full') writes.add(message);
       return outcome === 'full' ? 'full' : 'ignored';
     }
-    this.#applied.inc();
+    this.#counters.repram_writes_received_total.inc();
     if (outcome === 'stale') return 'outdated';
     writes.add(message);
     return 'applied';
@@ -256,7 +253,7 @@ export class Receiver {
     const { self, members } = this.#peers;
     const enclave = message.enclave ?? members.get(message.from)?.enclave ?? self.enclave;
     const isOurs = enclave === self.enclave && !isForeign(self, message);
-    if (!isOurs) this.#foreign.inc();
+    if (!isOurs) this.#counters.repram_writes_foreign_total.inc();
     return isOurs;
   }
 }

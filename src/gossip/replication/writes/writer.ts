@@ -5,7 +5,7 @@ import { countsForQuorum, isAnotherProcess, type Member, type MemberEvent } from
 import type { Peers } from '../../peers.js';
 import { type Budgets, budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import type { Counter, Log, Uplink } from '../../ports/ports.js';
+import { counters, countersBy, type Log, type Uplink } from '../../ports/ports.js';
 import type { Entry } from '../../ports/store.js';
 import { Deadlines, within } from '../../timers.js';
 import { compareVersions, type Version } from '../../version.js';
@@ -164,8 +164,8 @@ export class Writer {
   #held = 0;
   #verdict: AckTally | undefined;
   #uplink: Uplink | undefined;
-  readonly #outcomes: Readonly<Record<WriteOutcome, Counter>>;
-  readonly #repeated: Counter;
+  readonly #outcomes;
+  readonly #counters;
 
   /** @param belonging decides whether this node's own copy may count as a quorum */
   constructor(
@@ -189,18 +189,16 @@ export class Writer {
     this.#belonging = belonging;
     this.#values = new PendingValues(ports);
     this.#pending = new Deadlines(ports.clock, options.writeTimeoutMs, (write) => write.settle(false));
-    const outcome = (name: WriteOutcome) =>
-      ports.metrics.counter('repram_writes_total', 'Client writes, by outcome.', { outcome: name });
-    this.#outcomes = {
-      quorum: outcome('quorum'),
-      pending: outcome('pending'),
-      full: outcome('full'),
-      overloaded: outcome('overloaded'),
-    };
-    this.#repeated = ports.metrics.counter(
-      'repram_writes_rewritten_total',
-      'Writes repeated under a new version because a conditional write or a lagging clock would have discarded them.',
-    );
+    this.#outcomes = countersBy(ports.metrics, {
+      name: 'repram_writes_total',
+      help: 'Client writes, by outcome.',
+      label: 'outcome',
+      values: ['quorum', 'pending', 'full', 'overloaded'],
+    });
+    this.#counters = counters(ports.metrics, {
+      repram_writes_rewritten_total:
+        'Writes repeated under a new version because a conditional write or a lagging clock would have discarded them.',
+    });
     ports.metrics.gauge('repram_writes_pending', 'Writes waiting for a quorum.', () => this.#pending.size);
     peers.members.subscribe((event) => this.#memberChanged(event));
   }
@@ -327,7 +325,7 @@ export class Writer {
     if (fate === 'stands') return entry;
     if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || this.#uplink?.hasCapacity === false)
       return undefined;
-    this.#repeated.inc();
+    this.#counters.repram_writes_rewritten_total.inc();
     return new Promise((resolve) => {
       this.#write(value, (outcome, next, nextRemark) => {
         if (outcome !== 'quorum' || next === undefined) resolve(undefined);
