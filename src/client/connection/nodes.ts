@@ -14,7 +14,7 @@ import {
   unreachable,
   unsendableKey,
 } from '../errors.js';
-import { CUT_OFF_HEADER, MAX_MOVES, mayMove, parseNodeUrl, READY_PATH } from '../http-api.js';
+import { CUT_OFF_HEADER, HEALTH_PATH, MAX_MOVES, mayMove, parseNodeUrl, READY_PATH } from '../http-api.js';
 import { KeyPaths } from '../key-paths.js';
 import { OPERATIONS } from '../session-format.js';
 import { pause, TimeUp, within } from '../time.js';
@@ -25,7 +25,6 @@ import type { SessionAnswer } from './session-frames.js';
 import { answerOf, Sessions } from './sessions.js';
 
 /** Every node responds to this path immediately and without a token. */
-const HEALTH_PATH = '/v1/health';
 
 export interface NodeRequest {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';

@@ -1,8 +1,8 @@
-import { READY_PATH } from '../../client/http-api.js';
+import { HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
 import { SESSION_PATH } from '../../client/session-format.js';
 import { TOPOLOGY_PATH } from '../envelope/paths.js';
 import { NODE_EVENT_KINDS } from '../events/node-event.js';
-import { HEALTH_PATH, LIVE_PATH, METRICS_PATH, OPENAPI_PATH, STATUS_PATH } from '../routes/control-routes.js';
+import { LIVE_PATH, METRICS_PATH, OPENAPI_PATH, STATUS_PATH } from '../routes/control-routes.js';
 import { EVENTS_PATH } from '../routes/event-routes.js';
 import { MCP_PATH } from '../routes/mcp-routes.js';
 import { OVERVIEW_PATH, PAGE_PATH } from '../routes/page-routes.js';

@@ -1,14 +1,15 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { HEALTH_PATH } from '../../client/http-api.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../envelope/paths.js';
 import { type AccessRefusal, shownToken, unauthorized } from '../http/admin-access.js';
 import type { ClientTokens } from '../http/client-tokens.js';
 import { onceClosed } from '../http/connections.js';
 import { isRead, replyText } from '../http/replies.js';
-import { HEALTH_PATH, METRICS_PATH } from '../routes/control-routes.js';
 import { MCP_PATH } from '../routes/mcp-routes.js';
 import { PAGE_PATH } from '../routes/page-routes.js';
 import { quoted } from '../text.js';
+import { METRICS_PATH } from './control-routes.js';
 
 /**
  * Paths that need no token because they reveal nothing about the cluster. These are the health check, the status page

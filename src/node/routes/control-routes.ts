@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { READY_PATH } from '../../client/http-api.js';
+import { HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
 import type { Gossip } from '../../gossip/gossip.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import type { Self } from '../../gossip/self.js';
@@ -30,7 +30,6 @@ import { Survey } from '../status/survey.js';
 
 export const LIVE_PATH = '/livez';
 export const METRICS_PATH = '/v1/metrics';
-export const HEALTH_PATH = '/v1/health';
 export const STATUS_PATH = '/v1/status';
 export const OPENAPI_PATH = '/v1/openapi.json';
 
