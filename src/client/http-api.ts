@@ -17,6 +17,8 @@ export const DATA_PREFIX = '/v1/data/';
 
 /** Returns 200 if the node is ready for clients. It needs no token and isn't rate limited. */
 export const READY_PATH = '/readyz';
+
+/** Every node responds to this path immediately and without a token. */
 export const HEALTH_PATH = '/v1/health';
 
 /** Syntax of a bearer token (RFC 6750 section 2.1). */

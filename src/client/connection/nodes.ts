@@ -24,8 +24,6 @@ import { Pulse } from './pulse.js';
 import type { SessionAnswer } from './session-frames.js';
 import { answerOf, Sessions } from './sessions.js';
 
-/** Every node responds to this path immediately and without a token. */
-
 export interface NodeRequest {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';
   /** Includes the query string. */

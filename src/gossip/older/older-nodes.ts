@@ -68,7 +68,8 @@ export class OlderNodes {
   }
 
   /**
-   * Sends each write separately to the `members` that don't accept batches. The relays of other groups skip them.
+   * Sends each write separately to the `members` that don't accept batches. This includes members of other groups,
+   * because their relays only send batches.
    *
    * @param except a member that already has the writes
    */

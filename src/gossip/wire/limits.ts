@@ -66,7 +66,7 @@ export const MAX_HASH: number = 2 ** 32 - 1;
 
 /**
  * Maximum number of JSON values in a bootstrap response. The limit allows 16 values per peer, and a peer's entry
- * usually has 13.
+ * usually has 14.
  */
 export const MAX_BOOTSTRAP_ANSWER_VALUES: number = 16 * MAX_BOOTSTRAP_PEERS;
 

@@ -1,5 +1,5 @@
 // Building blocks for the schemas of responses. Each response is declared once, as a schema: its TypeScript type, its
-// parser in `ApiClient` and its entry in the OpenAPI description all come from that.
+// parser in `ApiClient` and its entry in the OpenAPI description all come from the schema.
 //
 // Loading zod slows startup, so the node imports modules with schemas only with `import type` or `await import`.
 // Don't re-export `z` or pass it around: the bundler would then have to keep all of zod.

@@ -13,7 +13,7 @@ const overviewNode = z.object({
   last_heard_ms: whole.exactOptional(),
   failed_probes: whole,
   self: z.boolean(),
-  /** Ids of the node's children. The node reports this and the next fields itself, so they wait for its response. */
+  /** Ids of the node's children. This field, `keys` and `version` are absent until the node has responded. */
   children: z.array(z.string()).exactOptional(),
   keys: whole.exactOptional(),
   version: z.string().exactOptional(),

@@ -271,7 +271,7 @@ export class Mux {
   });
   /** Counts the peer's messages and progress reports. */
   #received = 0;
-  /** Since when we have been waiting for the peer's next message. Infinite if the peer owes us nothing. */
+  /** When we started waiting for the peer's next message. Infinite if no response is expected. */
   #waitingSinceMs = Number.POSITIVE_INFINITY;
   #isOver = false;
   /** When the last post or PING was sent. */
