@@ -157,7 +157,7 @@ export interface SilenceRules {
   /** Returns a number that changes whenever something arrives, such as a count of bytes. */
   received(): number;
   /** Called at every tick except the last, for example to send a ping. */
-  onTick(isQuiet: boolean): void;
+  onTick?(isQuiet: boolean): void;
   /** Called once. The watch has already stopped. */
   onSilence(): void;
 }
@@ -204,6 +204,6 @@ export class Silence {
       return this.#rules.onSilence();
     }
     this.#schedule();
-    this.#rules.onTick(this.#quietTicks > 0);
+    this.#rules.onTick?.(this.#quietTicks > 0);
   }
 }

@@ -264,9 +264,6 @@ export class Mux {
     ticks: SILENT_MS / SILENCE_TICK_MS,
     nextTickMs: () => SILENCE_TICK_MS,
     received: () => this.#received,
-    onTick: () => {
-      if (this.#waitingSinceMs === Number.POSITIVE_INFINITY) this.#silence.stop();
-    },
     onSilence: () => this.#end('reset'),
   });
   /** Counts the peer's messages and progress reports. */
@@ -361,6 +358,7 @@ export class Mux {
     for (const answer of answers) this.#answered(answer);
     this.#received++;
     this.#waitingSinceMs = this.isIdle ? Number.POSITIVE_INFINITY : performance.now();
+    if (this.isIdle) this.#silence.stop();
   }
 
   /** The peer reports that a message is still arriving. Its pong has a payload, unlike the pong that answers a ping. */
