@@ -1,6 +1,6 @@
 import { AFTER_FAULTS_MS, Buggify, EQUAL_AFTER_FAULTS_MS } from './buggify.js';
 import { running, SimCluster } from './cluster.js';
-import { between } from './drawn.js';
+import { between } from './random.js';
 import type { Scenario } from './scenario.js';
 import { Workload } from './workload.js';
 

@@ -3,8 +3,8 @@ import type { Conditions, Machine, Path } from '../world/links.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { isUp, type Seat, type SimCluster, seatName } from './cluster.js';
-import { arrivalMs, between, chance, pick } from './drawn.js';
 import { CUTS, type Episode, type FaultSite, LINK_FAULTS, type LinkFault, LinkLayers } from './link-faults.js';
+import { arrivalMs, between, chance, pick } from './random.js';
 
 /**
  * Most clock jumps are small, as on well-maintained machines. A few are large and may exceed `MAX_CLOCK_SKEW_MS` (60

@@ -5,8 +5,9 @@ import type { World } from '../world/world.js';
 import { Buggify } from './buggify.js';
 import { isUp, reached, type Seat, SimCluster } from './cluster.js';
 import { Contention } from './contention.js';
-import { arrivalMs, between, chance, drawWorld, pick, wholeBetween } from './drawn.js';
+import { drawWorld } from './drawn.js';
 import { Movers } from './moves.js';
+import { arrivalMs, between, chance, pick, wholeBetween } from './random.js';
 import type { Scenario } from './scenario.js';
 
 const SECOND_MS = 1000;

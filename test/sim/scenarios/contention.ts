@@ -2,7 +2,7 @@ import { type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 import type { ContenderAnswer, TaggedValue } from '../world/contenders.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { arrivalMs, between, chance, pick, wholeBetween } from './drawn.js';
+import { arrivalMs, between, chance, pick, wholeBetween } from './random.js';
 
 interface ContentionOptions {
   /** Returns the nodes that clients can use. Called for each request. */

@@ -1,5 +1,5 @@
 import { reached, running, type Seat, SimCluster } from './cluster.js';
-import { between } from './drawn.js';
+import { between } from './random.js';
 import type { Scenario } from './scenario.js';
 import { expectStatus, Workload } from './workload.js';
 

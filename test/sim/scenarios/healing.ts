@@ -4,7 +4,7 @@ import { placeOf, SimManagers } from '../world/managers.js';
 import { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { reached } from './cluster.js';
-import { arrivalMs, between, chance, pick, wholeBetween } from './drawn.js';
+import { arrivalMs, between, chance, pick, wholeBetween } from './random.js';
 import type { Scenario } from './scenario.js';
 
 /** A manager's consent always expires within this time. */

@@ -6,7 +6,8 @@ import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { reached, running, type Seat, SimCluster } from './cluster.js';
 import { Contention } from './contention.js';
-import { between, chance, drawWorld, pick, wholeBetween } from './drawn.js';
+import { drawWorld } from './drawn.js';
+import { between, chance, pick, wholeBetween } from './random.js';
 import type { Scenario } from './scenario.js';
 
 const SECOND_MS = 1000;

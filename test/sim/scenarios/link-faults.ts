@@ -4,7 +4,7 @@ import type { Network } from '../world/network.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import type { SimCluster } from './cluster.js';
-import { between, chance, pick, wholeBetween } from './drawn.js';
+import { between, chance, pick, wholeBetween } from './random.js';
 
 /** Everything that a fault can act on. */
 export interface FaultSite {

@@ -5,8 +5,8 @@ import type { SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import type { World } from '../world/world.js';
 import { isUp, reached, running, SimCluster } from './cluster.js';
-import { arrivalMs, between, pick } from './drawn.js';
 import { equalWithin } from './partitions.js';
+import { arrivalMs, between, pick } from './random.js';
 import type { Scenario } from './scenario.js';
 
 /** Tracks which processes have one write. */

@@ -4,7 +4,7 @@ import { SimDisk } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { AFTER_FAULTS_MS, EQUAL_AFTER_FAULTS_MS } from './buggify.js';
 import { reached } from './cluster.js';
-import { arrivalMs, between, chance, pick, wholeBetween } from './drawn.js';
+import { arrivalMs, between, chance, pick, wholeBetween } from './random.js';
 import type { Scenario } from './scenario.js';
 import { Workload } from './workload.js';
 

@@ -2,7 +2,7 @@ import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import { DOMAIN, PUBLIC_KEY, type Weather } from '../world/discovery.js';
 import type { World } from '../world/world.js';
 import { isUp, type Seat, SimCluster } from './cluster.js';
-import { between, pick, wholeBetween } from './drawn.js';
+import { between, pick, wholeBetween } from './random.js';
 import type { Scenario } from './scenario.js';
 
 const CONFIG: Partial<NodeConfig> = { network: 'public', omegaDomain: DOMAIN, omegaPublicKeys: [PUBLIC_KEY] };

@@ -2,7 +2,7 @@ import { type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 import type { PutStatus, SimHost, WriteOperation } from '../world/host.js';
 import type { World } from '../world/world.js';
 import { isUp, type Seat } from './cluster.js';
-import { arrivalMs, chance, pick, wholeBetween } from './drawn.js';
+import { arrivalMs, chance, pick, wholeBetween } from './random.js';
 
 interface WorkloadOptions {
   /** Total request rate of all clients. */
