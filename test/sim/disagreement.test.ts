@@ -104,7 +104,7 @@ describe('a value', () => {
   });
 
   it('of the maximum size reaches a node over a 1.5 MB/s link', async () => {
-    const world = new World(21, { logs: false });
+    const world = new World(21);
     const [first, second, other] = await threeNodes(world, {});
     for (const one of [first, second]) {
       world.network.setLink(one.machine, other.machine, { bytesPerSecond: 1_500_000 });

@@ -6,7 +6,8 @@ import { runScenario } from './scenarios/scenario.js';
 test.each(['mixed', 'tree-faults'])('%s violates no invariant and is deterministic for a given seed', async (name) => {
   const scenario = CATALOGUE.get(name);
   if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
-  const [one, again] = [await runScenario(scenario, 1), await runScenario(scenario, 1)];
+  const logged = () => runScenario(scenario, 1, () => undefined);
+  const [one, again] = [await logged(), await logged()];
   expect(one.violation).toBeUndefined();
   expect(one.events).toBeGreaterThan(0);
   expect(again).toEqual(one);

@@ -15,7 +15,7 @@ interface Standing {
 }
 
 async function standing(size: number, config: Parameters<typeof standingCluster>[2] = {}): Promise<Standing> {
-  const world = new World(1, { logs: false });
+  const world = new World(1);
   const nodes = standingCluster(world, size, config);
   await world.run(PHASES_MS + 1000);
   const acquaintance = new Acquaintance();

@@ -14,7 +14,7 @@ interface Failure {
   readonly detail: string;
 }
 
-/** The result of a run. A run that crashed has no digest and no events. */
+/** The result of a run. A run that crashed, or that was one of many, has no digest and no events. */
 export interface RunResult extends Job {
   readonly failure: Failure | undefined;
   /** SHA-256 of the event log. */

@@ -75,7 +75,7 @@ export async function playOne({ scenario, seed = freshSeed(), filter, print }: O
   const job = { scenario, seed };
   const output = new LinePrinter(process.stdout);
   if (print === 'timeline') return showTimeline(job, filter, output);
-  const { outcome } = await play(job);
+  const { outcome } = await play(job, () => undefined);
   if (print === 'json') output.line(JSON.stringify(outcome));
   else printDigest(outcome, output);
   return outcome.failure === undefined;

@@ -121,7 +121,7 @@ function detectionOf(name: string, fault: NodeFault): Measurement {
     name,
     seeds: seedsAt,
     take: async (size, seed) => {
-      const world = new World(seed, { logs: false });
+      const world = new World(seed);
       const nodes = standingCluster(world, size, size < SYNCS_BELOW ? {} : { syncIntervalMs: NEVER_MS });
       await world.run(SETTLED_MS);
       const rng = world.fork('victims');

@@ -124,7 +124,7 @@ function underTrouble({ name, sizes, durationMs, config, begin }: Trouble): Meas
     sizes,
     seeds: () => SEEDS,
     take: async (size, seed) => {
-      const world = new World(seed, { logs: false });
+      const world = new World(seed);
       const nodes = startedCluster(world, size, config);
       await world.run(FORMED_MS);
       const { faulty, figures } = begin(world, nodes);

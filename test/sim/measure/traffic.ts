@@ -50,7 +50,7 @@ export const START: Measurement = {
   name: 'start',
   seeds: (size) => (size <= 30 ? 10 : size <= 100 ? 5 : 1),
   take: async (size, seed) => {
-    const world = new World(seed, { logs: false });
+    const world = new World(seed);
     const acquaintance = new Acquaintance();
     world.observe(acquaintance);
     startedCluster(world, size);
@@ -74,7 +74,7 @@ export const JOIN: Measurement = {
   name: 'join',
   seeds: (size) => (size <= 30 ? 10 : size <= 100 ? 2 : 1),
   take: async (size, seed) => {
-    const world = new World(seed, { logs: false });
+    const world = new World(seed);
     const [first] = standingCluster(world, size);
     await world.run(PHASES_MS + 1000);
     const { traffic } = world.network;
@@ -152,7 +152,7 @@ export const IDLE: Measurement = {
   name: 'idle',
   seeds: (size) => (size <= 30 ? 5 : size <= 100 ? 3 : 1),
   take: async (size, seed) => {
-    const world = new World(seed, { logs: false });
+    const world = new World(seed);
     const nodes = standingCluster(world, size);
     // Each node announces itself at startup and the others forward the announcement. Wait for that traffic to die down.
     await world.run(2 * PHASES_MS);
@@ -239,7 +239,7 @@ const writing = (name: string, loss: number, watchedMs: number): Measurement => 
   name,
   seeds: (size) => (size <= 100 ? 3 : size <= 300 ? 1 : 0),
   take: async (size, seed) => {
-    const world = new World(seed, { logs: false });
+    const world = new World(seed);
     const nodes = standingCluster(world, size);
     const rng = world.fork('writes');
     await world.run(PHASES_MS);

@@ -51,17 +51,31 @@ const ACK_OPENING = 0x82;
 
 type WireFields = Readonly<Record<string, unknown>>;
 
-/** The same buffer is sent to many peers, so it is parsed only once. */
-const read = new WeakMap<Uint8Array, WireMessage | undefined>();
+const MAX_REMEMBERED = 256;
+
+/**
+ * Remembers the latest results of `parse`, because several invariants read each buffer, and one buffer may go to many
+ * peers. A `WeakMap` would cost more in garbage collection.
+ */
+function remembering<Parsed>(parse: (body: Uint8Array) => Parsed): (body: Uint8Array) => Parsed {
+  const results = new Map<Uint8Array, Parsed>();
+  return (body) => {
+    const known = results.get(body);
+    if (known !== undefined || results.has(body)) return known as Parsed;
+    if (results.size >= MAX_REMEMBERED) results.clear();
+    const result = parse(body);
+    results.set(body, result);
+    return result;
+  };
+}
 
 /**
  * Parses a gossip message or join request independently of the node's decoder. Returns `undefined` if the body is
  * neither.
  */
-export function readMessage(body: Uint8Array): WireMessage | undefined {
-  if (!read.has(body)) read.set(body, messageOf(parsed(body)));
-  return read.get(body);
-}
+export const readMessage: (body: Uint8Array) => WireMessage | undefined = remembering((body) =>
+  messageOf(parsed(body)),
+);
 
 /** Returns the writes in a gossip message, which may be a single write or a batch. */
 export function writesIn(body: Uint8Array): readonly WireMessage[] {
@@ -70,17 +84,14 @@ export function writesIn(body: Uint8Array): readonly WireMessage[] {
   return message?.puts ?? NONE;
 }
 
-/** Several invariants read each reply, so it is parsed only once too. */
-const replies = new WeakMap<Uint8Array, WireMessage | undefined>();
+const replyIn = remembering((body) => {
+  const fields = parsed(body);
+  return messageOf(body[0] === ACK_OPENING ? fields : objectIn(objectIn(fields, 'x'), 'reply'));
+});
 
 /** Extracts the reply from the HTTP response to a gossip message. */
 export function readReply({ status, body }: Pick<HostAnswer, 'status' | 'body'>): WireMessage | undefined {
-  if (status !== 200) return undefined;
-  if (!replies.has(body)) {
-    const fields = parsed(body);
-    replies.set(body, messageOf(body[0] === ACK_OPENING ? fields : objectIn(objectIn(fields, 'x'), 'reply')));
-  }
-  return replies.get(body);
+  return status === 200 ? replyIn(body) : undefined;
 }
 
 function messageOf(fields: WireFields | undefined): WireMessage | undefined {
@@ -148,9 +159,10 @@ function fieldsOfPuts(body: Uint8Array): WireFields {
 
 function parsed(body: Uint8Array): WireFields | undefined {
   try {
+    if (body.length === 0) return undefined;
     if (body[0] === PUTS_OPENING) return fieldsOfPuts(body);
     if (body[0] === ACK_OPENING) return { type: 'ACK', from: String(decode(body)[0]) };
-    return object(JSON.parse(Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString()));
+    return object(JSON.parse(textOf(body)));
   } catch {
     return undefined;
   }
@@ -185,17 +197,14 @@ interface WireFrame {
   readonly enclave: string;
 }
 
-/** The same buffer is sent to many children, so it is parsed only once. */
-const readFrames = new WeakMap<Uint8Array, WireFrame | undefined>();
+const frameIn = remembering(frameOf);
 
 /**
  * Parses a binary frame between two repram-node processes, independently of the node's decoder. Returns `undefined` for
  * anything else.
  */
 export function readFrame(data: string | Uint8Array): WireFrame | undefined {
-  if (typeof data === 'string') return undefined;
-  if (!readFrames.has(data)) readFrames.set(data, frameOf(data));
-  return readFrames.get(data);
+  return typeof data === 'string' ? undefined : frameIn(data);
 }
 
 function frameOf(data: Uint8Array): WireFrame | undefined {
@@ -215,6 +224,7 @@ function frameOf(data: Uint8Array): WireFrame | undefined {
 /** This protocol encodes text as CBOR byte strings. */
 function textOf(value: unknown): string {
   if (typeof value === 'string') return value;
+  if (Buffer.isBuffer(value)) return value.toString();
   return value instanceof Uint8Array ? Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString() : '';
 }
 

@@ -52,7 +52,6 @@ const TRAPS: readonly Scenario[] = [
 const SCRIPTED: readonly Scenario[] = [
   cleanStart(3, 5000),
   cleanStart(10, 10_000),
-  cleanStart(50, 20_000),
   cleanStart(100, 20_000),
   crashOfEach,
   rollingRestart,
@@ -87,8 +86,9 @@ const TREE: readonly Scenario[] = [treeLosses, treeCrowd, treeFaults, treeRough,
 /** Randomized scenarios, which differ for every seed. */
 export const DRAWN: readonly Scenario[] = [mixed, rough, rootLists, healing, moves, ...CLAIMS, histories];
 
-/** Scenarios that take about half a minute. The soak runs them; run them yourself if you change what they cover. */
+/** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [
+  cleanStart(50, 20_000),
   cleanStart(300, 30_000),
   loss(50, 20),
   lossyWrites('lossy-writes-of-40', 400, 40, 3),

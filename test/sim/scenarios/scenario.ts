@@ -26,8 +26,8 @@ interface RunReport {
   readonly seed: number;
   /** The first violated invariant, if any. */
   readonly violation: Violation | undefined;
-  /** SHA-256 of the event log. */
-  readonly digest: string;
+  /** SHA-256 of the event log. Undefined if the run wasn't logged. */
+  readonly digest: string | undefined;
   /** Lines in the event log. */
   readonly events: number;
   readonly simulatedMs: number;
@@ -36,7 +36,7 @@ interface RunReport {
 /**
  * Runs a scenario in a new world and checks every invariant. Never rejects.
  *
- * @param onEvent called for each event as it happens
+ * @param onEvent called for each event as it happens. Without it, the run is faster but isn't logged.
  */
 export async function runScenario(
   scenario: Scenario,
@@ -49,7 +49,7 @@ export async function runScenario(
     scenario: scenario.name,
     seed,
     violation,
-    digest: world.log.digest(),
+    digest: world.isLogged ? world.log.digest() : undefined,
     events: world.log.count,
     simulatedMs: world.elapsedMs,
   };

@@ -145,7 +145,7 @@ export function createNode(world: World, secret: string | undefined, options: No
       provisioner: options.provisioner,
       disk: options.disk,
       reached: options.reached,
-      log: (kind, text) => world.note(kind, text, id),
+      log: world.isLogged ? (kind, text) => world.note(kind, text, id) : undefined,
     },
     config,
   );
@@ -193,7 +193,7 @@ interface NodeParts {
   readonly disk?: SimDisk | undefined;
   /** Called at each checkpoint of a migration. */
   readonly reached?: Reached | undefined;
-  readonly log: (kind: string, text: string) => void;
+  readonly log: ((kind: string, text: string) => void) | undefined;
 }
 
 /**

@@ -60,6 +60,8 @@ export interface LoggedEvent {
   readonly text: string;
 }
 
+const HASHED_AT_ONCE = 8192;
+
 /**
  * Passes every event of a run to a listener, in order, and hashes it. Two runs have the same digest if and only if they
  * had the same events.
@@ -67,6 +69,8 @@ export interface LoggedEvent {
 export class EventLog {
   readonly #hash: Hash = createHash('sha256');
   readonly #listener: ((event: LoggedEvent) => void) | undefined;
+  /** Lines that haven't been hashed yet. Hashing them one by one is slow. */
+  #unhashed = '';
   #count = 0;
 
   constructor(listener?: (event: LoggedEvent) => void) {
@@ -75,7 +79,11 @@ export class EventLog {
 
   add(event: LoggedEvent): void {
     this.#count++;
-    this.#hash.update(formatEvent(event));
+    this.#unhashed += formatEvent(event);
+    if (this.#unhashed.length >= HASHED_AT_ONCE) {
+      this.#hash.update(this.#unhashed);
+      this.#unhashed = '';
+    }
     this.#listener?.(event);
   }
 
@@ -85,7 +93,7 @@ export class EventLog {
 
   /** Returns the hex SHA-256 of all events so far. */
   digest(): string {
-    return this.#hash.copy().digest('hex');
+    return this.#hash.copy().update(this.#unhashed).digest('hex');
   }
 }
 
@@ -94,28 +102,28 @@ function formatEvent({ atMs, node, kind, text }: LoggedEvent): string {
   return `${atMs.toFixed(3)} ${node === '' ? '-' : node} ${kind} ${text}\n`;
 }
 
-/** Forwards a node's log messages to the world's event log. */
+/** Forwards a node's log messages to the world's event log, if that is turned on. */
 export class NodeLog implements Log {
-  readonly #write: (kind: string, text: string) => void;
+  readonly #write: ((kind: string, text: string) => void) | undefined;
 
-  constructor(write: (kind: string, text: string) => void) {
+  constructor(write: ((kind: string, text: string) => void) | undefined) {
     this.#write = write;
   }
 
   debug(message: string, fields?: LogFields): void {
-    this.#write('debug', format(message, fields));
+    this.#write?.('debug', format(message, fields));
   }
 
   info(message: string, fields?: LogFields): void {
-    this.#write('info', format(message, fields));
+    this.#write?.('info', format(message, fields));
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#write('warn', format(message, fields));
+    this.#write?.('warn', format(message, fields));
   }
 
   error(message: string, fields?: LogFields): void {
-    this.#write('error', format(message, fields));
+    this.#write?.('error', format(message, fields));
   }
 }
 
@@ -145,61 +153,51 @@ export interface WorldObserver extends NetworkObserver, LinkObserver {
   stepped?(ran: ReadonlySet<SimProcess>): void;
 }
 
-/** Returns an observer that forwards each call to all `observers` in order, including any added to the array later. */
-export function broadcast(observers: readonly WorldObserver[]): WorldObserver {
-  return {
-    posted: (post) => {
-      for (const observer of observers) observer.posted?.(post);
-    },
-    settled: (post, result) => {
-      for (const observer of observers) observer.settled?.(post, result);
-    },
-    sent: (exchange) => {
-      for (const observer of observers) observer.sent?.(exchange);
-    },
-    lost: (exchange, what) => {
-      for (const observer of observers) observer.lost?.(exchange, what);
-    },
-    taken: (exchange, by, answer) => {
-      for (const observer of observers) observer.taken?.(exchange, by, answer);
-    },
-    concluded: (exchange, result) => {
-      for (const observer of observers) observer.concluded?.(exchange, result);
-    },
-    linkSaid: (link, data) => {
-      for (const observer of observers) observer.linkSaid?.(link, data);
-    },
-    linkHeard: (link, data) => {
-      for (const observer of observers) observer.linkHeard?.(link, data);
-    },
-    started: (host) => {
-      for (const observer of observers) observer.started?.(host);
-    },
-    ended: (host, how) => {
-      for (const observer of observers) observer.ended?.(host, how);
-    },
-    stored: (node, entry, outcome) => {
-      for (const observer of observers) observer.stored?.(node, entry, outcome);
-    },
-    memberChanged: (node, event) => {
-      for (const observer of observers) observer.memberChanged?.(node, event);
-    },
-    removed: (node, tombstone) => {
-      for (const observer of observers) observer.removed?.(node, tombstone);
-    },
-    writing: (operation) => {
-      for (const observer of observers) observer.writing?.(operation);
-    },
-    wrote: (operation) => {
-      for (const observer of observers) observer.wrote?.(operation);
-    },
-    read: (operation) => {
-      for (const observer of observers) observer.read?.(operation);
-    },
-    stepped: (ran) => {
-      for (const observer of observers) observer.stepped?.(ran);
-    },
-  };
+type Hook = keyof WorldObserver;
+type Listener = (first: never, second: never, third: never) => void;
+
+/** The keys of a record, so that the compiler notices a missing hook. */
+const HOOKS = Object.keys({
+  posted: true,
+  settled: true,
+  sent: true,
+  lost: true,
+  taken: true,
+  concluded: true,
+  linkSaid: true,
+  linkHeard: true,
+  started: true,
+  ended: true,
+  stored: true,
+  memberChanged: true,
+  removed: true,
+  writing: true,
+  wrote: true,
+  read: true,
+  stepped: true,
+} satisfies Record<Hook, true>) as Hook[];
+
+/** Forwards each call to the observers that have this hook, in the order in which they were added. */
+export class Broadcast {
+  readonly observer: WorldObserver = {};
+  readonly #listeners = new Map<Hook, Listener[]>();
+
+  constructor() {
+    for (const hook of HOOKS) {
+      const listeners: Listener[] = [];
+      this.#listeners.set(hook, listeners);
+      this.observer[hook] = (first: unknown, second?: unknown, third?: unknown): void => {
+        for (const listener of listeners) listener(first as never, second as never, third as never);
+      };
+    }
+  }
+
+  add(observer: WorldObserver): void {
+    for (const [hook, listeners] of this.#listeners) {
+      const listener: Listener | undefined = observer[hook];
+      if (listener !== undefined) listeners.push(listener.bind(observer));
+    }
+  }
 }
 
 /**

@@ -7,7 +7,7 @@ import { Discovery } from './discovery.js';
 import { SimClients, type SimHost } from './host.js';
 import { Network } from './network.js';
 import { createNode, type NodeOptions, SimNode, watchNode } from './node.js';
-import { broadcast, EventLog, type LoggedEvent, logTo, type WorldObserver } from './observer.js';
+import { Broadcast, EventLog, type LoggedEvent, logTo, type WorldObserver } from './observer.js';
 import { type SimProcess, Stepper } from './process.js';
 import { ProcessTable } from './process-table.js';
 import { SimLinks } from './sim-link.js';
@@ -22,8 +22,7 @@ export function forkSeed(seed: number, purpose: string): number {
 export interface WorldOptions {
   /** The cluster secret for all nodes. */
   readonly secret?: string;
-  /** Set to false to disable the event log, which takes a tenth of the time of a large run. */
-  readonly logs?: boolean;
+  /** Turns on the event log, which takes a tenth of the time of a large run. */
   readonly onEvent?: (event: LoggedEvent) => void;
 }
 
@@ -45,8 +44,8 @@ export class World {
   /** Serves root lists to the nodes that are configured to use them. */
   readonly discovery: Discovery = new Discovery(() => this.fork('discovery'));
   readonly #options: WorldOptions;
-  readonly #observers: WorldObserver[] = [];
-  readonly #observer: WorldObserver;
+  readonly #broadcast = new Broadcast();
+  readonly #observer = this.#broadcast.observer;
   readonly #processes: ProcessTable;
   readonly #stepper: Stepper;
 
@@ -54,18 +53,22 @@ export class World {
     this.seed = seed;
     this.#options = options;
     this.log = new EventLog(options.onEvent);
-    this.#observer = broadcast(this.#observers);
     this.network = new Network({ clock: this.clock, rng: this.fork('network') }, this.#observer);
     const linkPorts = { clock: this.clock, network: this.network, rng: this.fork('links') };
     this.links = new SimLinks(linkPorts, this.#observer);
     this.clients = new SimClients(this.clock, this.#observer);
     // These come first, so that a write's version is recorded before other observers see its entry.
-    this.#observers.push(this.clients, this.contenders);
+    this.observe(this.clients);
+    this.observe(this.contenders);
     const parts = { clock: this.clock, network: this.network, observer: this.#observer };
     this.#processes = new ProcessTable(parts);
     this.#stepper = new Stepper(parts, seed);
     const note = (node: string, kind: string, text: string): void => this.note(kind, text, node);
-    if (options.logs !== false) this.#observers.push(logTo(note, (entry) => this.clients.writeOf(entry)));
+    if (this.isLogged) this.observe(logTo(note, (entry) => this.clients.writeOf(entry)));
+  }
+
+  get isLogged(): boolean {
+    return this.#options.onEvent !== undefined;
   }
 
   /** Running and stalled processes, in start order. */
@@ -103,7 +106,7 @@ export class World {
   }
 
   observe(observer: WorldObserver): void {
-    this.#observers.push(observer);
+    this.#broadcast.add(observer);
   }
 
   /** Returns an independent random generator, so that one component's use of randomness doesn't affect another's. */
@@ -124,7 +127,7 @@ export class World {
 
   /** Adds a line to the event log. */
   note(kind: string, text: string, node = ''): void {
-    if (this.#options.logs === false) return;
+    if (!this.isLogged) return;
     this.log.add({ atMs: this.elapsedMs, node, kind, text });
   }
 
