@@ -1,13 +1,22 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 
+/**
+ * Node.js loads the code itself. Vite's module runner would turn every use of an import into a getter call, which makes
+ * simulations much slower. In exchange, `vi.mock` doesn't work, and neither does syntax that Node.js lacks.
+ */
+const NATIVE_IMPORTS = {
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  execArgv: ['--import', new URL('test/support/register-typescript.mjs', import.meta.url).href],
+};
+
 /** CPU-bound tests use every core (by default Vitest leaves one idle) and share loaded modules between files. */
 const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence: { groupOrder: 0 } };
 /**
  * Tests that open sockets or start processes mostly wait, so several files run at once. They start after the CPU-bound
  * tests.
  */
-const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
+const TIMED = { ...NATIVE_IMPORTS, maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 
 /** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
@@ -35,10 +44,11 @@ const project = (name: string, options: Record<string, unknown>, folders: readon
 export default defineConfig({
   test: {
     projects: [
+      // Keeps Vite's module runner, because a few tests rely on `vi.mock` to stay off the network.
       project('computing', COMPUTING, ['unit', 'property', 'compat']),
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
-      project('sim', COMPUTING),
+      project('sim', { ...COMPUTING, ...NATIVE_IMPORTS }),
       project('cluster', { ...TIMED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
       // Needs system programs.
       project('deploy', TIMED),

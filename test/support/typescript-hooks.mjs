@@ -1,0 +1,29 @@
+// Module hooks that let Node.js import this repository's TypeScript files. `vitest.config.ts` explains why.
+import { existsSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { transformSync } from 'rolldown/utils';
+
+const isTypeScript = (url) => url?.startsWith('file:') && new URL(url).pathname.endsWith('.ts');
+
+/** TypeScript files import each other as `.js`. */
+export function resolve(specifier, context, next) {
+  if (specifier.startsWith('.') && specifier.endsWith('.js') && isTypeScript(context.parentURL)) {
+    const source = new URL(specifier.replace(/\.js$/, '.ts'), context.parentURL);
+    if (existsSync(source)) return { url: source.href, shortCircuit: true };
+  }
+  return next(specifier, context);
+}
+
+export function load(url, context, next) {
+  if (!isTypeScript(url)) return next(url, context);
+  const path = fileURLToPath(url);
+  const { code, map, errors } = transformSync(path, readFileSync(path, 'utf8'), {
+    sourcemap: true,
+    tsconfig: false,
+    typescript: { onlyRemoveTypeImports: true },
+  });
+  if (errors.length > 0) throw new SyntaxError(errors.map(({ message }) => message).join('\n'));
+  const inlineMap = Buffer.from(JSON.stringify({ ...map, sourcesContent: undefined })).toString('base64');
+  const source = `${code}\n//# sourceMappingURL=data:application/json;base64,${inlineMap}`;
+  return { format: 'module', source, shortCircuit: true };
+}
