@@ -115,6 +115,8 @@ describe('posts that share a WebSocket', () => {
 
   it('are not accepted once more are in flight than could be resent', async () => {
     peer.behave = silence;
+    // On a busy machine, the first post would be overdue before the last one is sent.
+    vi.useFakeTimers({ toFake: ['performance'] });
     for (let i = 0; i < MAX_WAITING_MESSAGES; i++) {
       expect(mux.takesMore).toBe(true);
       void post('x');

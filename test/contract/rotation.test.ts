@@ -106,12 +106,16 @@ async function changeNodeByNode(
   });
   await Promise.all([changed, writing()]);
   expect(missed).toEqual([]);
-  for (const node of nodes) {
-    const held = await Promise.all(
-      Array.from({ length: count }, async (_, i) => (await ask(node, 'GET', `/v1/data/k${i}`)).status),
-    );
-    expect(held.filter((status) => status !== 200)).toEqual([]);
-  }
+  // One read at a time per node. Concurrent reads would each need a TLS handshake, and time out on a busy machine.
+  const lost: string[] = [];
+  const readBack = async (node: RunningNode): Promise<void> => {
+    for (let i = 0; i < count; i++) {
+      const { status } = await ask(node, 'GET', `/v1/data/k${i}`);
+      if (status !== 200) lost.push(`k${i} on ${node.nodeId}: ${status}`);
+    }
+  };
+  await Promise.all(nodes.map(readBack));
+  expect(lost).toEqual([]);
 }
 
 const refusals = () => Promise.all(nodes.map((node) => metric(node, 'repram_signature_failures_total')));

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { FULL_BUDGETS } from '../../src/gossip/ports/budgets.js';
 import { MAX_MESSAGE_BYTES, MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
 import { AnswerWriter, MAX_UNREAD_MS, UnreadAnswers } from '../../src/node/http/answers.js';
@@ -26,11 +26,11 @@ const address = (i: number): string => `127.${1 + (i >> 16)}.${(i >> 8) & 255}.$
 let node: RunningNode;
 const escaped = watchEscapes();
 
-beforeAll(async () => {
+/** Stops the node with the test. Otherwise it would keep probing the members that a flood made up. */
+async function startNode(): Promise<void> {
   node = await startTestNode({ pingIntervalMs: 100, pingTimeoutMs: 50 });
-});
-
-afterAll(() => node.stop());
+  onTestFinished(() => node.stop());
+}
 
 async function expectServing(): Promise<void> {
   expect(statusOf(await exchange(node.port, requestText('GET', '/v1/health')))).toBe(200);
@@ -57,6 +57,7 @@ async function flood(target: string, bodies: readonly string[]): Promise<Map<str
 }
 
 test('500 half-sent requests block no other client, and are freed when they disconnect', async () => {
+  await startNode();
   const halves = [
     'GET /v1/health HTTP/1.1\r\nHos',
     requestText('PUT', '/v1/data/half', ['Content-Length: 99'], 'half'),
@@ -71,6 +72,7 @@ test('500 half-sent requests block no other client, and are freed when they disc
 });
 
 test('the node keeps serving after 500 distinct joiners and gossip about 500 more nodes', async () => {
+  await startNode();
   const joiners = Array.from({ length: 500 }, (_, i) =>
     JSON.stringify({ node_id: `joiner-${i}`, address: address(i), http_port: 1 }),
   );

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
+import { INSTALL_MS } from './support/programs.js';
 
 /** Scenarios that need features this server lacks, grouped by reason. All others must pass. */
 const NOT_HERE = {
@@ -50,11 +51,9 @@ let node: NodeProcess;
 
 beforeAll(async () => {
   const install = ['install', '--prefix', folder, '--no-save', '--no-audit', '--no-fund'];
-  [node] = await Promise.all([
-    new NodeProcess('node-1', await freePort(), {}).start(),
-    promisify(execFile)('npm', [...install, ...PACKAGES]),
-  ]);
-});
+  node = new NodeProcess('node-1', await freePort(), {});
+  await Promise.all([node.start(), promisify(execFile)('npm', [...install, ...PACKAGES])]);
+}, INSTALL_MS);
 afterAll(async () => {
   await node.stop();
   rmSync(folder, { recursive: true });

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eventually, freePort, freePorts } from '../../scripts/lib/node-process.js';
+import { INSTALL_MS } from '../deploy/support/programs.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { endWine, interrupted, node, nodeCommand, prepare, repram, WINE_ENV, windowsPath } from './support/wine.js';
 
@@ -10,9 +11,10 @@ const folder = mkdtempSync(join(tmpdir(), 'repram on Windows '));
 const cluster = new ProcessCluster({ REPRAM_PROFILE: 'local' });
 const JSON_TEXT = '{"a": "b  c", "path": "C:\\\\x\\\\"}';
 
+beforeAll(() => prepare(), INSTALL_MS);
+
 /** Nodes 0 and 1 run on Windows, node 2 on this machine. */
 beforeAll(async () => {
-  prepare();
   const ports = await freePorts(3);
   const peers = { REPRAM_PEERS: ports.map((port) => `127.0.0.1:${port}`).join(',') };
   for (const [i, port] of ports.entries()) {

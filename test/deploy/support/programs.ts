@@ -2,6 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 
+/** Time limit for a hook that downloads and installs programs. */
+export const INSTALL_MS = 600_000;
+
 /** Runs a program and returns its output. If the program fails, throws an error containing the output. */
 export function run(program = '', args: readonly string[], cwd = '.'): string {
   const { status, error, stdout, stderr } = spawnSync(program, args, { cwd, encoding: 'utf8' });
