@@ -3,7 +3,7 @@ import { defineConfig } from 'vitest/config';
 
 /**
  * Node.js loads the code itself. Vite's module runner would turn every use of an import into a getter call, which makes
- * simulations much slower. In exchange, `vi.mock` doesn't work, and neither does syntax that Node.js lacks.
+ * simulations slower. In exchange, `vi.mock` doesn't work, and neither does syntax that Node.js lacks.
  */
 const NATIVE_IMPORTS = {
   experimental: { viteModuleRunner: false, nodeLoader: false },
@@ -16,7 +16,7 @@ const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence
  * Tests that open sockets or start processes mostly wait, so several files run at once. They start after the CPU-bound
  * tests.
  */
-const TIMED = { ...NATIVE_IMPORTS, maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
+const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 
 /** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
@@ -44,7 +44,6 @@ const project = (name: string, options: Record<string, unknown>, folders: readon
 export default defineConfig({
   test: {
     projects: [
-      // Keeps Vite's module runner, because a few tests rely on `vi.mock` to stay off the network.
       project('computing', COMPUTING, ['unit', 'property', 'compat']),
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.

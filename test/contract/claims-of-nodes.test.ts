@@ -51,13 +51,11 @@ test.each(WAYS)('a claim has one holder at a time across all nodes, over %s', as
   let holders = 0;
   const fences: number[] = [];
   const work = async (repram: Repram) => {
-    const claim = await repram.claim(`name/${how}`);
+    await using claim = await repram.claim(`name/${how}`);
     expect(++holders).toBe(1);
     fences.push(claim.fence);
     await new Promise((resolve) => setImmediate(resolve));
     holders--;
-    // This is what `await using` calls. Node.js 20 can't parse that syntax.
-    await claim[Symbol.asyncDispose]();
   };
   await Promise.all(clients(12, { WebSocket: Socket }).map(work));
   expect(fences).toEqual([...fences].sort((a, b) => a - b));

@@ -71,17 +71,18 @@ test('500 half-sent requests block no other client, and are freed when they disc
   expect(await metric(node.port, 'repram_bodies_held_bytes')).toBe(0);
 });
 
-test('the node keeps serving after 500 distinct joiners and gossip about 500 more nodes', async () => {
+test('the node keeps serving after 200 distinct joiners and gossip about 800 more nodes', async () => {
   await startNode();
-  const joiners = Array.from({ length: 500 }, (_, i) =>
+  // Each joiner is announced to all earlier ones, so the cost grows with the square of this number.
+  const joiners = Array.from({ length: 200 }, (_, i) =>
     JSON.stringify({ node_id: `joiner-${i}`, address: address(i), http_port: 1 }),
   );
-  expect([...(await flood('/v1/bootstrap', joiners))]).toEqual([['200', 500]]);
-  const hearsay = Array.from({ length: 500 }, (_, i) => {
-    const info = { id: `heard-of-${i}`, address: address(500 + i), http_port: 1 };
+  expect([...(await flood('/v1/bootstrap', joiners))]).toEqual([['200', 200]]);
+  const hearsay = Array.from({ length: 800 }, (_, i) => {
+    const info = { id: `heard-of-${i}`, address: address(200 + i), http_port: 1 };
     return JSON.stringify({ type: 'SYNC', from: 'gossip', timestamp: 1, node_info: info });
   });
-  expect([...(await flood('/v1/gossip/message', hearsay))]).toEqual([['200', 500]]);
+  expect([...(await flood('/v1/gossip/message', hearsay))]).toEqual([['200', 800]]);
   await expectServing();
 });
 

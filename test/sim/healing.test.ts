@@ -256,7 +256,9 @@ describe('two sides of a partition that have each restored the group', () => {
       world = new World(seed);
       const { managers, nodes } = await started(4);
       world.network.partition([machines(nodes.slice(0, 2)), machines(nodes.slice(2))]);
-      await world.run(5 * MINUTE_MS);
+      // Long enough for each side to start the two managers that it lacks.
+      await world.run(2 * MINUTE_MS);
+      expect(managers.live).toHaveLength(8);
       world.network.heal();
       expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
       expect(new Set(managers.live)).toEqual(new Set(nodes));
