@@ -1,6 +1,15 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 
+/**
+ * Node.js loads the code itself. Vite's module runner would turn every use of an import into a getter call, which makes
+ * simulations slower. In exchange, `vi.mock` doesn't work, and neither does syntax that Node.js lacks.
+ */
+const NATIVE_IMPORTS = {
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  execArgv: ['--import', new URL('test/support/register-typescript.mjs', import.meta.url).href],
+};
+
 /** CPU-bound tests use every core (by default Vitest leaves one idle) and share loaded modules between files. */
 const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence: { groupOrder: 0 } };
 /**
@@ -38,7 +47,7 @@ export default defineConfig({
       project('computing', COMPUTING, ['unit', 'property', 'compat']),
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
-      project('sim', COMPUTING),
+      project('sim', { ...COMPUTING, ...NATIVE_IMPORTS }),
       project('cluster', { ...TIMED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
       // Needs system programs.
       project('deploy', TIMED),
