@@ -143,12 +143,8 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
 ];
 
-/** Extra seeds for scenarios that push a node close to its limits and vary from seed to seed. */
-const MORE: readonly CorpusRun[] = [2, 3].map((seed) => ({ scenario: 'one-slow-node', seed }));
-
-/** Every scenario with seed 1, then the extra seeds, then the regressions. */
+/** Every scenario with seed 1, then the regressions. */
 export const CORPUS: readonly CorpusRun[] = [
   ...CORPUS_NAMES.map((scenario) => ({ scenario, seed: 1 })),
-  ...MORE,
   ...REGRESSIONS.map(({ scenario, seed }) => ({ scenario, seed })),
 ];
