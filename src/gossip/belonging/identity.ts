@@ -83,12 +83,13 @@ export class Identity {
    */
   open(theirs: ClusterIdentity): (() => void) | undefined {
     const ours = this.#self.identity;
+    // A late answer from a second seed can name the cluster that this node has just joined. That isn't a merge.
+    const isMerge = ours.id !== '' && ours.id !== theirs.id;
     // Raise the epoch, so that this node's current members adopt the new identity too. The higher epoch also tells the
     // other cluster about the merge.
-    const identity =
-      ours.id === ''
-        ? theirs
-        : { id: theirs.id, epoch: Math.min(Math.max(ours.epoch, theirs.epoch) + 1, Number.MAX_SAFE_INTEGER) };
+    const identity = isMerge
+      ? { id: theirs.id, epoch: Math.min(Math.max(ours.epoch, theirs.epoch) + 1, Number.MAX_SAFE_INTEGER) }
+      : theirs;
     this.#joining ??= { identity, requests: 0 };
     const joining = this.#joining;
     if (joining.identity.id !== theirs.id) return undefined;

@@ -111,6 +111,13 @@ describe('joining another cluster', () => {
     expect(identity.excludes(nodeIn('other'), undefined)).toBe(true);
   });
 
+  it('keeps the epoch if this node has joined that cluster while the request was in flight', async () => {
+    const close = identity.open(OURS);
+    identity.seen(OURS);
+    close?.();
+    expect([self.identity, await delivered()]).toEqual([OURS, []]);
+  });
+
   it('blocks joining a third cluster until the last request has finished', () => {
     for (const close of [identity.open(cluster('other')), identity.open(cluster('other'))]) {
       expect(identity.open(cluster('third'))).toBeUndefined();
