@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { PlainHandler } from '../../src/node/http/fast-lane.js';
 import { HttpServer } from '../../src/node/http/http-server.js';
 import type { RunningNode } from '../../src/node/node.js';
@@ -50,6 +50,11 @@ describe('a node responds the same with and without the fast lane', () => {
   beforeAll(async () => {
     const start = (hasFastLane: boolean) => startTestNode({}, silentLog, { hasFastLane });
     nodes = [await start(true), await start(false)];
+    // A new node answers conditional writes with 503 until it has voters, and the two nodes get them at different times.
+    const remove = requestText('DELETE', '/v1/data/absent');
+    for (const { port } of nodes) {
+      await vi.waitFor(async () => expect(await converse(port, [remove])).toContain('404 Not Found'), 60_000);
+    }
   });
   afterAll(() => Promise.all(nodes.map((node) => node.stop())));
 
