@@ -17,6 +17,7 @@ import { Peers } from './peers.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
 import type { Uplink } from './ports/ports.js';
 import { QuorumReader } from './replication/quorum-reader.js';
+import { Quorums, type ReplicationOptions } from './replication/quorums.js';
 import { LocalReplica, type LocalReplicaOptions } from './replication/repair/local-replica.js';
 import { Repair } from './replication/repair/repair.js';
 import { ReplicaClient } from './replication/replica-client.js';
@@ -35,6 +36,7 @@ import { Joiner } from './topology/joiner.js';
 import { TopologySync } from './topology/sync.js';
 import type { ConditionalWriter } from './voting/conditional-writer.js';
 import type { VoterKeeper } from './voting/voter-keeper.js';
+import type { VoterTable } from './voting/voter-table.js';
 import { Voting, type VotingOptions } from './voting/voting.js';
 import type {
   ConsentMessage,
@@ -47,7 +49,7 @@ import type {
   Tombstone,
 } from './wire/message.js';
 
-export interface GossipOptions extends MembershipOptions, WriterOptions, LocalReplicaOptions {
+export interface GossipOptions extends MembershipOptions, WriterOptions, ReplicationOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
   readonly tagOf: VotingOptions['tagOf'];
   /** The file that records when this node's votes expire, so that the expiry survives a restart. */
@@ -75,6 +77,10 @@ export class Gossip {
   readonly members: MemberTable;
   /** The configured number of copies of each value. */
   readonly replication: number;
+  /** Says what a write and a quorum read need. */
+  readonly quorums: Quorums;
+  /** Holds the voter list, and says whether this node reaches a majority. */
+  readonly voterTable: VoterTable;
   readonly otherClusters: OtherClusters;
   /** The number of free child slots on this node and on each member. */
   readonly rooms: RoomTable;
@@ -82,7 +88,7 @@ export class Gossip {
   readonly writer: Writer;
   /** Performs conditional writes and deletes. */
   readonly conditional: ConditionalWriter;
-  /** Maintains the set of voters that decide conditional writes. */
+  /** Maintains the voter list. */
   readonly voters: VoterKeeper;
   readonly reader: QuorumReader;
   /** Forwards the writes of attached nodes to the cluster. */
@@ -166,13 +172,24 @@ export class Gossip {
     this.voters = voting.keeper;
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair);
     this.replication = options.replication;
-    const quorum = { replication: options.replication, timeoutMs };
-    this.reader = new QuorumReader(ports, quorum, members, client, applier, this.conditional, belonging, this.repair);
-    this.receiver = new Receiver(ports, peers, applier, voting.registers);
+    this.voterTable = peers.voters;
+    this.quorums = new Quorums(ports.clock, peers, options);
+    const context = { peers, quorums: this.quorums };
+    this.reader = new QuorumReader(ports, timeoutMs, context, client, applier, voting, belonging, this.repair);
+    this.receiver = new Receiver(ports, peers, applier, voting.voters);
     this.older = new OlderNodes(ports, peers, this.receiver, this.repair, hints, timeoutMs);
-    this.#spreader = new Spreader(ports, peers, this.repair, this.older, this.voters, quorum);
-    this.writer = new Writer(ports, options, peers, applier, this.repair, this.#spreader, belonging, this.conditional);
-    this.proxyWriter = new ProxyWriter(ports, peers, applier, this.#spreader, this.older, quorum);
+    this.#spreader = new Spreader(ports, peers, this.repair, this.older, this.quorums, timeoutMs);
+    this.writer = new Writer(
+      ports,
+      options,
+      context,
+      applier,
+      this.repair,
+      this.#spreader,
+      belonging,
+      this.conditional,
+    );
+    this.proxyWriter = new ProxyWriter(ports, context, applier, this.#spreader, this.older, timeoutMs);
 
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);

@@ -7,16 +7,18 @@ import type { Self } from './self.js';
 import { Sender } from './sender.js';
 import { Serving } from './serving.js';
 import type { JoinGate } from './topology/join-gate.js';
+import { VoterTable } from './voting/voter-table.js';
 
 /**
- * Bundles what most gossip components need: this node's identity, the member table, and the objects that build and send
- * messages.
+ * Bundles what most gossip components need: this node's identity, the member table, the voter list, and the objects
+ * that build and send messages.
  */
 export class Peers {
   readonly self: Self;
   readonly identity: Identity;
   readonly serving: Serving;
   readonly members: MemberTable;
+  readonly voters: VoterTable;
   readonly composer: Composer;
   readonly sender: Sender;
   readonly stalls: Stalls;
@@ -26,6 +28,7 @@ export class Peers {
     this.identity = new Identity(ports.log, self);
     this.serving = new Serving(ports.log);
     this.members = new MemberTable(ports, self, gate, this.identity);
+    this.voters = new VoterTable(ports.log, self, this.members);
     this.composer = new Composer(ports.clock, self);
     this.stalls = new Stalls(ports);
     this.sender = new Sender(ports, this.members, this.stalls);

@@ -81,7 +81,6 @@ export function createCore(config: NodeConfig, self: Self, platform: CorePorts, 
       place: placeOf(config),
       healAfterMs: config.healAfterMs ?? HEAL_AFTER_MS,
       healTimeoutMs: config.healTimeoutMs ?? HEAL_TIMEOUT_MS,
-      replication: config.replication,
       abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS,
     },
   );
@@ -109,7 +108,19 @@ function buildDataPlane(
   const gossip = buildGossip(
     { ...ports, transport, store },
     self,
-    { ...config, ttl, timing, localHealth, tokens, requiresToken, tagOf: entityTag, claimsFile: platform.claimsFile },
+    {
+      ...{
+        ...config,
+        ttl,
+        timing,
+        localHealth,
+        tokens,
+        requiresToken,
+        tagOf: entityTag,
+        claimsFile: platform.claimsFile,
+      },
+      isReplicationSet: config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback,
+    },
     {
       seeds,
       network: config.network,

@@ -1,7 +1,9 @@
-import type { Member, MemberState } from '../gossip/membership/member.js';
+import type { Gossip } from '../gossip/gossip.js';
+import { holdsForMajority, majorityOf } from '../gossip/membership/majority.js';
+import { type Member, type MemberState, supports } from '../gossip/membership/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/replication/quorum.js';
 import { listed } from '../gossip/text.js';
-import { majorityOf } from '../gossip/voting/voter-list.js';
+import { MAX_VOTERS } from '../gossip/voting/voter-list.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
 
@@ -35,6 +37,8 @@ export interface NodeFacts {
   readonly state: MemberState;
   /** Set if the node's copies don't count towards a quorum. A learner still counts towards the enclave's size. */
   readonly standing?: 'unverified' | 'learner';
+  /** Set if writes need a majority of the enclave's voters, and the node is one of them. */
+  readonly isVoter?: true;
   /** What the node reported about itself. */
   readonly answer?: Problems | undefined;
 }
@@ -49,6 +53,7 @@ export interface EnclaveCount {
   readonly name: string;
   /** Includes dead replicas. */
   readonly replicas: number;
+  /** The live replicas, or the live voters if they are too few. */
   readonly live: number;
   /** The number of copies that a write needs. */
   readonly quorum: number;
@@ -57,6 +62,27 @@ export interface EnclaveCount {
 export function standingOf({ verified, extension }: Member): Pick<NodeFacts, 'standing'> {
   if (!verified) return { standing: 'unverified' };
   return extension?.learner === undefined ? {} : { standing: 'learner' };
+}
+
+/**
+ * Marks the nodes whose majority a write needs. This node doesn't know the lists of other enclaves, but in a small
+ * enclave every replica is a voter.
+ */
+export function withVoters<Facts extends NodeFacts>(
+  nodes: readonly Facts[],
+  { voterTable, quorums, members }: Pick<Gossip, 'voterTable' | 'quorums' | 'members'>,
+): readonly Facts[] {
+  const self = nodes.find(({ isSelf }) => isSelf);
+  const ids = new Set<string | undefined>();
+  for (const enclave of new Set(nodes.map((node) => node.enclave))) {
+    const counted = voterTable.nodesIn(enclave);
+    const { voters = [] } = (voterTable.decidesFor(enclave) && voterTable.list) || {};
+    const isAlike = counted.every((node) => typeof node !== 'object' || supports(node, 'lists'));
+    const isSmall = isAlike && members.replicaCount(enclave) <= MAX_VOTERS && quorums.covers(counted.length);
+    if (!(enclave === self?.enclave ? quorums.writesNeedVoters : isSmall)) continue;
+    for (const [at, node] of counted.entries()) ids.add(node === 'self' ? self?.id : (node ?? voters[at])?.id);
+  }
+  return nodes.map((node) => (ids.has(node.id) ? { ...node, isVoter: true } : node));
 }
 
 /**
@@ -74,7 +100,7 @@ export function assess(nodes: readonly NodeFacts[], replication: number, attachm
   if (link !== undefined && (link.state !== 'healthy' || problems.length === 0)) return link;
   const enclaves = enclavesOf(nodes, replication);
   const home = enclaves.find(({ name }) => name === self?.enclave);
-  const advice = adviceFor(nodes, home);
+  const advice = adviceFor(nodes, self?.enclave);
   if (home !== undefined && home.live < home.quorum) {
     return { state: 'no quorum', detail: [...problems, 'writes return 202'].join('; '), ...advice };
   }
@@ -96,20 +122,28 @@ export function stopWarning(nodes: readonly NodeFacts[], replication: number): s
   const because = (result: string): string => [...problemsOf(others), result].join('; ');
   if (left.live === 0) return because('no other node in its enclave is up, so its values may be lost');
   if (left.live < left.quorum) return because('no quorum will be left, so writes will return 202');
-  return canRead(left, replication) ? undefined : because('too few nodes will be left for quorum reads');
+  return canRead(others, left, replication) ? undefined : because('too few nodes will be left for quorum reads');
 }
 
 /** Counts the replicas of each enclave, in the order of `nodes`. Enclaves without replicas are left out. */
 export function enclavesOf(nodes: readonly NodeFacts[], replication: number): readonly EnclaveCount[] {
-  const counts = new Map<string, { replicas: number; live: number }>();
-  for (const { enclave, state, standing, isSelf } of nodes) {
-    if (standing === 'unverified' || state === 'left' || (state === 'removed' && !isSelf)) continue;
-    const count = counts.get(enclave) ?? { replicas: 0, live: 0 };
-    counts.set(enclave, count);
-    count.replicas++;
-    if (state === 'alive' && standing === undefined) count.live++;
-  }
-  return [...counts].map(([name, count]) => ({ name, ...count, quorum: quorumSize(count.replicas, replication) }));
+  const names = new Set(nodes.filter(isReplica).map(({ enclave }) => enclave));
+  return [...names].map((name) => {
+    const replicas = nodes.filter((node) => node.enclave === name && isReplica(node));
+    const voters = nodes.filter((node) => node.enclave === name && node.isVoter);
+    const [live, votes] = [replicas.filter(isUp).length, voters.filter(isUp).length];
+    const needed = voters.length === 0 ? 0 : majorityOf(voters.length);
+    const quorum = Math.max(needed, quorumSize(replicas.length, replication));
+    return { name, replicas: replicas.length, live: votes < needed ? votes : live, quorum };
+  });
+}
+
+function isReplica({ state, standing, isSelf, isVoter }: NodeFacts): boolean {
+  return isVoter === true || !(standing === 'unverified' || state === 'left' || (state === 'removed' && !isSelf));
+}
+
+function isUp({ state, standing }: NodeFacts): boolean {
+  return state === 'alive' && standing === undefined;
 }
 
 function ownProblem({ id, state, answer }: NodeFacts): Assessment | undefined {
@@ -136,6 +170,10 @@ function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
   return [
     ...clause(stalled, 'unable to replicate', stalled[0]?.answer?.stalled),
     ...clause(inState('dead'), 'down'),
+    ...clause(
+      inState('left').filter(({ isVoter }) => isVoter),
+      'stopped, but still on the voter list',
+    ),
     ...clause(inState('suspect'), 'not answering'),
     ...clause(waiting, 'not ready', waiting[0]?.answer?.waiting),
     ...clause(reporting(nodes, 'full'), 'out of storage'),
@@ -164,7 +202,7 @@ function whatWorks(
 ): string {
   const lost = enclaves.filter(({ live, quorum }) => live < quorum).map(({ name }) => name);
   const except = lost.length === 0 ? '' : ` outside ${lost.length === 1 ? 'enclave' : 'enclaves'} ${listed(lost)}`;
-  const canReadHome = home === undefined || canRead(home, replication);
+  const canReadHome = home === undefined || canRead(nodes, home, replication);
   if (reporting(nodes, 'full').length > 0)
     return `writes may return 507${canReadHome ? '' : ', and quorum reads fail'}`;
   // Conditional writes have their own voters, which may be among the missing nodes.
@@ -173,16 +211,23 @@ function whatWorks(
   return canVote ? `writes still work${except}` : `plain writes still work${except}, but claims may fail`;
 }
 
-function canRead({ live, replicas }: EnclaveCount, replication: number): boolean {
-  return live >= readQuorumSize(replicas, replication);
+function canRead(
+  nodes: readonly NodeFacts[],
+  { name, live, replicas, quorum }: EnclaveCount,
+  replication: number,
+): boolean {
+  const hasVoters = nodes.some(({ enclave, isVoter }) => enclave === name && isVoter);
+  return live >= (hasVoters ? quorum : readQuorumSize(replicas, replication));
 }
 
-function adviceFor(nodes: readonly NodeFacts[], home: EnclaveCount | undefined): Pick<Assessment, 'advice'> {
+function adviceFor(nodes: readonly NodeFacts[], home: string | undefined): Pick<Assessment, 'advice'> {
   const dead = nodes.filter(({ state }) => state === 'dead').length;
   if (dead === 0) return {};
   const [subject, them] = dead === 1 ? ['the dead node', 'it'] : ['the dead nodes', 'them'];
   // Without a majority, a removal is rejected, and forcing it could split the cluster.
-  if (home !== undefined && home.live < majorityOf(home.replicas)) {
+  const replicas = nodes.filter((node) => node.enclave === home && isReplica(node));
+  const voters = replicas.filter(({ isVoter }) => isVoter);
+  if (home !== undefined && !holdsForMajority(voters.length > 0 ? voters : replicas, isUp)) {
     return { advice: `restart ${subject}, or check the network: this node may be cut off from ${them}` };
   }
   return { advice: `restart ${subject}, or remove ${them} with "repram-node nodes rm --dead"` };

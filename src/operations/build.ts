@@ -37,7 +37,7 @@ interface Layers {
   readonly answer: () => NodeAnswer;
 }
 
-interface Options extends Pick<MoveParts, 'replication' | 'abortAfterMs'> {
+interface Options extends Pick<MoveParts, 'abortAfterMs'> {
   /** Only set if this node is a manager. */
   readonly place: ConfiguredSlot | undefined;
   readonly healAfterMs: number;

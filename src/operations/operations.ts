@@ -1,6 +1,7 @@
-import type { HostPort } from '../gossip/address.js';
+import { type HostPort, parseHostPort } from '../gossip/address.js';
 import type { ClusterClock } from '../gossip/cluster-clock.js';
 import type { Gossip } from '../gossip/gossip.js';
+import { majorityOf } from '../gossip/membership/majority.js';
 import {
   isAnotherProcess,
   isGone,
@@ -15,9 +16,8 @@ import { newMember } from '../gossip/membership/transitions.js';
 import type { Log } from '../gossip/ports/ports.js';
 import type { Self } from '../gossip/self.js';
 import type { VotersReport } from '../gossip/voting/voter-keeper.js';
-import { majorityOf } from '../gossip/voting/voter-list.js';
 import type { NodeInfo, Task, TaskStep } from '../gossip/wire/message.js';
-import { type NodeFacts, type Problems, standingOf } from './assessment.js';
+import { type NodeFacts, type Problems, standingOf, withVoters } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MOVE } from './migration/record.js';
 import { ASK_MS, type AskNode, Removal } from './removal.js';
@@ -55,6 +55,8 @@ export interface NodeReport extends NodeFacts {
   /** Time since the node was last heard from. Absent if it has never been heard from. */
   readonly silentMs?: number;
   readonly strikes: number;
+  /** Set for older nodes and earlier releases. They keep the voter list at one, three or five nodes. */
+  readonly isEarlier?: true;
   /** The status that the node reported. Absent if it didn't answer. */
   readonly answer?: NodeAnswer;
 }
@@ -151,8 +153,8 @@ export class ClusterOperations implements Operations {
     const { gossip, self } = this.#parts;
     const known = await Promise.all([...gossip.members.all()].map((member) => this.#reportOf(member)));
     const answers = known.map(({ answer }) => answer);
-    const lost = await Promise.all(lostMembers(gossip, self.id, answers).map((member) => this.#reportOf(member)));
-    return [this.#ownReport(), ...[...known, ...lost].sort((a, b) => (a.id < b.id ? -1 : 1))];
+    const lost = await Promise.all(lostMembers(gossip, self, answers).map((member) => this.#reportOf(member)));
+    return withVoters([this.#ownReport(), ...[...known, ...lost].sort((a, b) => (a.id < b.id ? -1 : 1))], gossip);
   }
 
   async node(id: string): Promise<NodeReport | undefined> {
@@ -166,7 +168,7 @@ export class ClusterOperations implements Operations {
   async #lost(): Promise<readonly Member[]> {
     const { self, gossip, askNode } = this.#parts;
     const answers = await Promise.all(gossip.members.live().map(({ address }) => askNode(address, ASK_MS)));
-    return lostMembers(gossip, self.id, answers);
+    return lostMembers(gossip, self, answers);
   }
 
   async remove(id: string, options: RemovalOptions): Promise<RemovalAnswer> {
@@ -238,21 +240,21 @@ export class ClusterOperations implements Operations {
   }
 
   /**
-   * The nodes that answer must be a majority of the whole enclave, whatever `--replication` says. Otherwise both sides
+   * The nodes that answer must be a majority of the enclave's voters, whatever `--replication` says. Otherwise both sides
    * of a partition could remove each other. Members are probed because, just after a partition, they all still count as
    * alive.
    *
    * @param lost dead members that only other nodes know about
    */
   async #quorumObjection({ id, enclave, verified }: Member, lost: readonly Member[]): Promise<BelowQuorum | undefined> {
-    const { gossip, self } = this.#parts;
-    if (!verified) return undefined;
-    const others = gossip.members
-      .live()
-      .filter((member) => member.enclave === enclave && member.verified && member.id !== id);
-    const replicas = gossip.members.replicaCount(enclave) + lost.filter((member) => member.enclave === enclave).length;
-    const live = (await gossip.presence.countAnswering(others, LIVES_MS)) + Number(self.enclave === enclave);
-    const needed = majorityOf(replicas);
+    const { voterTable, presence } = this.#parts.gossip;
+    const counted = voterTable.nodesIn(enclave);
+    const members = counted.filter((node) => typeof node === 'object');
+    if (!verified && !members.some((member) => member.id === id)) return undefined;
+    const others = members.filter((member) => isLive(member) && member.id !== id);
+    const unknown = voterTable.decidesFor(enclave) ? [] : lost.filter((member) => member.enclave === enclave);
+    const live = (await presence.countAnswering(others, LIVES_MS)) + Number(counted.includes('self'));
+    const needed = majorityOf(counted.length + unknown.length);
     return live < needed ? { kind: 'below-quorum', enclave, live, needed } : undefined;
   }
 
@@ -343,6 +345,7 @@ export class ClusterOperations implements Operations {
       state,
       strikes,
       ...standingOf(member),
+      ...(!supports(member, 'lists') && { isEarlier: true }),
       ...(member.extension && { incarnation: member.extension.incarnation }),
       ...(lastMs > Number.NEGATIVE_INFINITY && { silentMs: Math.round(clock.monotonicMs() - lastMs) }),
       ...(answer && { answer }),
@@ -356,17 +359,24 @@ export function ownFacts({ id, enclave, learner }: Self, { serving }: Pick<Gossi
 }
 
 /**
- * Returns the dead members that only other nodes know about, because they died before this node started. Those nodes
- * count them towards the quorum, so they are marked dead and verified here too.
+ * Returns the dead members that only the voter list or other nodes know about, because they died before this node
+ * started. They count towards the quorum, so they are marked dead and verified here too.
  */
 export function lostMembers(
-  { members }: Pick<Gossip, 'members'>,
-  selfId: string,
+  { members, voterTable }: Pick<Gossip, 'members' | 'voterTable'>,
+  self: Pick<Self, 'id' | 'enclave'>,
   answers: readonly (NodeAnswer | undefined)[],
 ): readonly Member[] {
   const lost = new Map<string, Member>();
-  for (const info of answers.flatMap((answer) => answer?.dead ?? [])) {
-    const isKnown = info.id === selfId || members.get(info.id) !== undefined;
+  const voters = voterTable.list?.voters ?? [];
+  const listed = voters.flatMap((voter): readonly NodeInfo[] => {
+    const { id, instance, incarnation } = voter;
+    const address = voterTable.nodeOf(voter, voters) === undefined ? parseHostPort(voter.address) : undefined;
+    const info = { id, port: 0, enclave: self.enclave, extension: { instance, incarnation } };
+    return address === undefined ? [] : [{ ...info, address: address.host, httpPort: address.port }];
+  });
+  for (const info of [...listed, ...answers.flatMap((answer) => answer?.dead ?? [])]) {
+    const isKnown = info.id === self.id || members.get(info.id) !== undefined;
     if (isKnown || members.tombstones.get(info.id) !== undefined) continue;
     lost.set(info.id, { ...newMember(info, 'hearsay', Number.NEGATIVE_INFINITY), state: 'dead', verified: true });
   }

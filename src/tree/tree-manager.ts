@@ -30,7 +30,8 @@ export class TreeManager {
     this.transient = new Transient(ports, self, options, gossip, seeds);
     gossip.writes.subscribe((put) => this.substrate.sendDown(put));
     gossip.members.subscribe((event) => this.substrate.memberChanged(event));
-    void gossip.belonging.settled.then(() => this.substrate.settled());
+    void gossip.belonging.settled.then(() => this.substrate.checkMajority());
+    gossip.voterTable.changes.subscribe(() => this.substrate.checkMajority());
     gossip.belonging.attachment = () => {
       if (this.role === 'substrate') return undefined;
       const { parent, objection } = this.transient.status;
@@ -49,7 +50,7 @@ export class TreeManager {
    * so clients should prefer another node.
    */
   get isCutOff(): boolean {
-    return this.role === 'substrate' ? this.#gossip.members.isMinority : this.transient.isCutOff;
+    return this.role === 'substrate' ? this.#gossip.voterTable.isMinority : this.transient.isCutOff;
   }
 
   /**

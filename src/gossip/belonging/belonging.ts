@@ -131,7 +131,7 @@ export class Belonging {
       network: start?.network ?? '',
       seeds: this.#seeds.options,
     });
-    this.#roster = new Roster(members);
+    this.#roster = new Roster(peers);
     this.#sightings = new Sightings(ports, this.#roster);
     this.#ticker = new Ticker(clock, CHECK_MS, () => this.#checkAlone());
     this.#counters = counters(metrics, {
@@ -160,6 +160,7 @@ export class Belonging {
     this.#isHolding = this.#hadSeeds;
     this.#released = this.#hold();
     members.subscribe((event) => this.#memberChanged(event));
+    peers.voters.changes.subscribe(() => this.#reviewMembers());
     identity.changes.subscribe((previous) => this.#identityChanged(previous));
   }
 
@@ -189,6 +190,14 @@ export class Belonging {
   /** The members saved in the data directory. Empty once this node has settled. */
   get remembered(): readonly RosterEntry[] {
     return this.isSettled ? [] : (this.#record?.members ?? []);
+  }
+
+  /**
+   * Whether the voter list in the data directory still applies. It doesn't if the directory names another cluster or
+   * enclave.
+   */
+  get isSameAsBefore(): boolean {
+    return !this.#memory.wasSaved || this.#record?.enclave === this.#peers.self.enclave;
   }
 
   /** The addresses at which this node looks for its cluster: the seeds and former members. */
@@ -375,9 +384,9 @@ export class Belonging {
   }
 
   #judgeStart(): StartVerdict {
-    const { self, members } = this.#peers;
+    const { self, members, voters } = this.#peers;
     return judgeStart({
-      ...{ self, members, seeds: this.#seeds, book: this.book, remembered: this.#record, quorum: this.#quorum },
+      ...{ self, members, voters, seeds: this.#seeds, book: this.book, remembered: this.#record, quorum: this.#quorum },
       hasListened: this.#ageMs >= LISTEN_MS,
       isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
       cameFirst: this.#cameFirst,

@@ -1,6 +1,9 @@
 import { type HostPort, sameHostPort } from '../address.js';
+import { holdsForMajority } from '../membership/majority.js';
 import { isGone, isLive, lastSignMs, type Member } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
+import type { Peers } from '../peers.js';
+import type { Counted } from '../voting/voter-table.js';
 
 export interface RosterEntry {
   readonly id: string;
@@ -9,19 +12,23 @@ export interface RosterEntry {
 }
 
 /**
- * The members that count towards a majority. The data directory stores the same list.
+ * The members of the whole cluster, which this node looks for after a restart or a partition. The data directory stores
+ * the same list.
  *
- * The member table drops a member when an unrelated node takes over its address. A node that loses its members this way
- * must not conclude that it is a majority on its own. The roster therefore drops such members only while it still has a
- * majority.
+ * The voter list says whether the cluster has a majority here. A cluster with several enclaves has no common list, so
+ * all members count there. The member table drops a member when an unrelated node takes over its address. A node that
+ * loses its members this way must not conclude that it is a majority on its own. The roster therefore drops such
+ * members only while it still has a majority.
  */
 export class Roster {
+  readonly #peers: Pick<Peers, 'self' | 'voters'>;
   readonly #members: MemberTable;
   /** Keyed by node id. Bounded by the member table, plus any members dropped from it while there was no majority. */
   readonly #entries = new Map<string, RosterEntry>();
 
-  constructor(members: MemberTable) {
-    this.#members = members;
+  constructor(peers: Pick<Peers, 'self' | 'members' | 'voters'>) {
+    this.#peers = peers;
+    this.#members = peers.members;
   }
 
   get entries(): readonly RosterEntry[] {
@@ -80,12 +87,14 @@ export class Roster {
   }
 
   #isMajority(counts: (member: Member) => boolean): boolean {
-    let present = 1;
-    for (const id of this.#entries.keys()) {
-      const member = this.#live(id);
-      if (member !== undefined && counts(member)) present++;
-    }
-    return 2 * present > this.#entries.size + 1;
+    const { self, voters } = this.#peers;
+    const { entries } = this;
+    const hasList =
+      voters.decidesFor(self.enclave) && !voters.isLarge && entries.every(({ enclave }) => enclave === self.enclave);
+    const nodes: readonly Counted[] = hasList
+      ? voters.nodesIn(self.enclave)
+      : ['self', ...entries.map(({ id }) => this.#live(id))];
+    return holdsForMajority(nodes, (node) => node === 'self' || (node !== undefined && isLive(node) && counts(node)));
   }
 
   #live(id: string): Member | undefined {

@@ -1,7 +1,10 @@
 import { formatHostPort, formatSeed, type Seed, sameHostPort } from '../address.js';
+import { holdsForMajority } from '../membership/majority.js';
 import type { Member } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
 import type { Self } from '../self.js';
+import { MAX_VOTERS } from '../voting/voter-list.js';
+import { isAlive, type VoterTable } from '../voting/voter-table.js';
 import type { ClusterRecord } from './memory.js';
 import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 
@@ -9,6 +12,7 @@ import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 export interface StartFacts {
   readonly self: Self;
   readonly members: Pick<MemberTable, 'live'>;
+  readonly voters: Pick<VoterTable, 'list' | 'nodesOf'>;
   readonly seeds: ConfiguredSeeds;
   readonly book: Pick<SeedBook, 'findingOf' | 'stateOf' | 'refusalOf' | 'oddAnswerOf' | 'onePerMachine'>;
   readonly remembered: ClusterRecord | undefined;
@@ -73,7 +77,9 @@ function judgeCluster(facts: StartFacts): StartVerdict {
   const { members, seeds, book, remembered } = facts;
   const closed = seeds.current().find((seed) => book.stateOf(seed) === 'closed');
   if (closed !== undefined) return refused(facts, closed);
-  if (remembered !== undefined && remembered.members.length > 0) return judgeReturn(facts, remembered, 'a cluster');
+  const hadOthers =
+    (remembered?.members.length ?? 0) > 0 || facts.voters.list?.voters.some(({ id }) => id !== facts.self.id);
+  if (remembered !== undefined && hadOthers) return judgeReturn(facts, remembered, 'a cluster');
   const returning = members.live().find(({ extension }) => extension?.returning);
   if (returning !== undefined && !areMostSeedsNew(facts))
     return orBegin('a cluster', `${returning.id} is waiting for its former members`);
@@ -91,31 +97,57 @@ function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
   return 2 * (here.length - returning.length) > all.length;
 }
 
+/** A node that a returning node waits for. */
+interface Awaited {
+  readonly id: string;
+  readonly address: string;
+  readonly isBack: boolean;
+}
+
 /**
  * Decides whether to resume the cluster or enclave saved in the data directory. Resuming is safe once a majority of the
- * enclave's former members are restarting, since the enclave can't also be running elsewhere. A node that has met no
- * other node always waits.
+ * latest voter list is restarting, since the enclave can't also be running elsewhere.
  */
-function judgeReturn(
-  { self, members, book, hasListened }: StartFacts,
-  remembered: ClusterRecord,
-  what: Started,
-): StartVerdict {
-  const met = members.live().filter(({ verified }) => verified);
-  // A member that answers with a different --cluster name has left for good.
-  const former = remembered.members.filter(({ address }) => book.refusalOf(address)?.cause !== 'cluster');
-  const counted = met.length === 0 ? former : former.filter(({ enclave }) => enclave === self.enclave);
-  const missing = counted.filter(
-    ({ id, address }) => !met.some((member) => member.id === id || sameHostPort(member.address, address)),
-  );
+function judgeReturn(facts: StartFacts, remembered: ClusterRecord, what: Started): StartVerdict {
+  const awaited = awaitedVoters(facts, remembered) ?? awaitedMembers(facts, remembered);
+  const missing = awaited.filter(({ isBack }) => !isBack);
   if (missing.length === 0) return { kind: 'start', what };
-  if (2 * missing.length <= counted.length) return hasListened ? { kind: 'start', what } : WAIT;
-  const named = missing.slice(0, MAX_NAMED).map(({ id, address }) => `${id} at ${formatHostPort(address)}`);
+  if (holdsForMajority(awaited, ({ isBack }) => isBack)) return facts.hasListened ? { kind: 'start', what } : WAIT;
+  const named = missing.slice(0, MAX_NAMED).map(({ id, address }) => `${id} at ${address}`);
   const more = missing.length > MAX_NAMED ? ` and ${missing.length - MAX_NAMED} more` : '';
   const reason =
     `waiting for members of cluster ${remembered.identity.id} saved in --data-dir: ${named.join(', ')}${more}. ` +
     'If they are gone for good, run "repram-node begin" on this node';
   return { kind: 'wait', reason };
+}
+
+/**
+ * Returns `undefined` if the list doesn't decide: an earlier release saved none, a large enclave can run without its
+ * voters, and a node that has met no other node waits for the other enclaves too.
+ */
+function awaitedVoters(
+  { self, members, voters }: StartFacts,
+  remembered: ClusterRecord,
+): readonly Awaited[] | undefined {
+  const { list } = voters;
+  const own = remembered.members.filter(({ enclave }) => enclave === self.enclave);
+  const awaitsOthers = own.length < remembered.members.length && !members.live().some(({ verified }) => verified);
+  if (list === undefined || own.length >= MAX_VOTERS || awaitsOthers) return undefined;
+  const nodes = voters.nodesOf(list.voters);
+  return list.voters.map(({ id, address }, at) => ({ id, address, isBack: isAlive(nodes[at]) }));
+}
+
+function awaitedMembers({ self, members, book }: StartFacts, remembered: ClusterRecord): readonly Awaited[] {
+  const met = members.live().filter(({ verified }) => verified);
+  // A member that answers with a different --cluster name has left for good.
+  const former = remembered.members.filter(({ address }) => book.refusalOf(address)?.cause !== 'cluster');
+  const counted = met.length === 0 ? former : former.filter(({ enclave }) => enclave === self.enclave);
+  const others = counted.map(({ id, address }) => ({
+    id,
+    address: formatHostPort(address),
+    isBack: met.some((member) => member.id === id || sameHostPort(member.address, address)),
+  }));
+  return [{ id: self.id, address: formatHostPort(self.address), isBack: true }, ...others];
 }
 
 /**

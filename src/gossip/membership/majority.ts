@@ -1,40 +1,22 @@
-import { countsForQuorum, isGone, isLive, type Member } from './member.js';
-
 /**
- * Whether a node reaches more than half of an enclave's replicas.
+ * Whether a node reaches a majority of the nodes that decide for an enclave.
  *
- * - `held`: it does, or it knows no replicas in that enclave.
+ * - `held`: it does, or it knows no such nodes.
  * - `doubtful`: it does only if recent suspects turn out to be alive.
- * - `lost`: it doesn't. The other replicas may be running behind a partition.
+ * - `lost`: it doesn't. The other nodes may be running behind a partition.
  */
 export type Majority = 'held' | 'doubtful' | 'lost';
 
-/** The other replicas of one enclave. Learners are left out, so that a migration doesn't shift the majority. */
-export interface Headcount {
-  /** Includes dead replicas. */
-  known: number;
-  /** Replicas that are alive, or suspect but not yet overdue. */
-  expected: number;
-  alive: number;
+export function majorityOf(count: number): number {
+  return Math.floor(count / 2) + 1;
 }
 
-const NOBODY: Readonly<Headcount> = { known: 0, expected: 0, alive: 0 };
-
-export function headcounts(members: Iterable<Member>, overdue: ReadonlySet<string>): ReadonlyMap<string, Headcount> {
-  const counts = new Map<string, Headcount>();
-  for (const member of members) {
-    if (!countsForQuorum(member) || isGone(member)) continue;
-    const count = counts.get(member.enclave) ?? { ...NOBODY };
-    counts.set(member.enclave, count);
-    count.known++;
-    if (isLive(member) && !overdue.has(member.id)) count.expected++;
-    if (member.state === 'alive') count.alive++;
-  }
-  return counts;
+/** Returns the size of the smallest group that overlaps every majority: half of `count`, rounded up. */
+export function overlapOf(count: number): number {
+  return count - majorityOf(count) + 1;
 }
 
-/** @param own 1 if this node is one of the enclave's replicas */
-export function majorityOf(own: 0 | 1, { known, expected, alive }: Headcount = NOBODY): Majority {
-  if (known === 0 || 2 * (alive + own) > known + own) return 'held';
-  return 2 * (expected + own) > known + own ? 'doubtful' : 'lost';
+/** Whether `test` holds for a majority of the nodes. */
+export function holdsForMajority<Node>(nodes: readonly Node[], test: (node: Node) => boolean): boolean {
+  return nodes.filter(test).length >= majorityOf(nodes.length);
 }

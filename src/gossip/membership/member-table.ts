@@ -8,7 +8,6 @@ import type { JoinGate } from '../topology/join-gate.js';
 import type { NodeInfo, Tombstone } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
 import { FlapDamping } from './flap-damping.js';
-import { type Headcount, headcounts, type Majority, majorityOf } from './majority.js';
 import {
   countsForQuorum,
   isGone,
@@ -81,8 +80,6 @@ export class MemberTable {
   #live: readonly Member[] | undefined;
   #dead: readonly Member[] | undefined;
   #enclavePeers: readonly Member[] | undefined;
-  #liveOthers: number | undefined;
-  #headcounts: ReadonlyMap<string, Headcount> | undefined;
   #verified: ReadonlyMap<string, number> | undefined;
   /**
    * Set when the table had no room for a node reported by a peer. Avoids searching for room again until the table
@@ -90,6 +87,7 @@ export class MemberTable {
    */
   #isCrowded = false;
   #arrivals = 0;
+  #revision = 0;
 
   constructor(
     ports: Pick<Ports, 'clock' | 'log' | 'metrics'>,
@@ -149,20 +147,14 @@ export class MemberTable {
     return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave);
   }
 
-  /** The number of live replicas in this node's enclave that count towards a quorum, including this node. */
-  get liveReplicas(): number {
-    this.#liveOthers ??= this.enclavePeers().filter(countsForQuorum).length;
-    return this.#liveOthers + this.ownCopies;
+  /** Whether the member is alive, or a suspect that isn't overdue yet. */
+  isExpected(member: Member): boolean {
+    return isLive(member) && !this.#overdue.has(member.id);
   }
 
-  majorityIn(enclave: string): Majority {
-    this.#headcounts ??= headcounts(this.#members.values(), this.#overdue);
-    return majorityOf(enclave === this.#self.enclave ? this.ownCopies : 0, this.#headcounts.get(enclave));
-  }
-
-  /** True if this node reaches at most half of its enclave's replicas, counting itself. */
-  get isMinority(): boolean {
-    return this.majorityIn(this.#self.enclave) === 'lost';
+  /** Rises with every change that can affect a majority, so that callers can cache what they have counted. */
+  get revision(): number {
+    return this.#revision;
   }
 
   /** 1 if this node's own copy counts towards a quorum, or 0 while the node is a learner (see `countsForQuorum`). */
@@ -293,7 +285,6 @@ export class MemberTable {
     const member = this.#members.get(id);
     if (member?.state !== 'suspect' || !member.verified || this.#overdue.has(id)) return;
     this.#overdue.add(id);
-    this.#headcounts = undefined;
     this.#emit({ kind: 'overdue', member, previous: { ...member } });
   }
 
@@ -444,13 +435,13 @@ export class MemberTable {
     this.#live = undefined;
     this.#dead = undefined;
     this.#enclavePeers = undefined;
-    this.#liveOthers = undefined;
-    this.#headcounts = undefined;
+    this.#revision++;
     this.#verified = undefined;
     this.#isCrowded = false;
   }
 
   #emit(event: MemberEvent): void {
+    this.#revision++;
     if (event.kind === 'joined' || event.kind === 'returned') {
       this.#metrics.joins.inc();
       this.otherClusters.joined(event.member.extension?.cluster);

@@ -1,13 +1,18 @@
 import type { Belonging } from '../belonging/belonging.js';
-import { countsForQuorum, type Member, supports } from '../membership/member.js';
+import { majorityOf } from '../membership/majority.js';
+import { countsForQuorum, isLive, type Member, supports } from '../membership/member.js';
 import type { MemberTable } from '../membership/member-table.js';
+import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters, countersBy, shuffled, type Uplink } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
-import { within } from '../timers.js';
+import { ceilingMs, within } from '../timers.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
-import type { ConditionalWriter } from '../voting/conditional-writer.js';
-import { forwards, type QuorumOptions, readQuorumSize } from './quorum.js';
+import { compareLists, isIn, type VoterList } from '../voting/voter-list.js';
+import { isUp } from '../voting/voter-table.js';
+import type { Voting } from '../voting/voting.js';
+import { forwards, readQuorumSize } from './quorum.js';
+import type { Quorums } from './quorums.js';
 import type { Repair } from './repair/repair.js';
 import type { ReplicaClient } from './replica-client.js';
 import type { ReplicaReply } from './requests.js';
@@ -16,9 +21,13 @@ import type { Applier } from './writes/receiver.js';
 /** Maximum number of concurrent quorum reads. */
 export const MAX_PENDING_READS = 1000;
 
+/** Delay before asking the voters again. They may be changing the list, or catching up. */
+const AGAIN = { baseMs: 5, capMs: 200 } as const;
+
 const NO_VOTERS = 'no majority of the voters is answering, or this node does not know the voters yet';
 const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';
 const DEAD_NODES = 'dead nodes count until they return or are removed with "repram-node nodes rm --dead"';
+const LEARNING = 'too few voters are answering or have caught up';
 const CATCHING_UP = 'one replica is still catching up and another is not answering';
 
 /**
@@ -34,10 +43,17 @@ export type ReadOutcome =
   | { readonly kind: 'overloaded' }
   | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number; readonly why?: string };
 
+const ABSENT: ReadOutcome = { kind: 'absent' };
+const NO_LIST: ReadOutcome = { kind: 'unreached', answered: 0, needed: 1, why: NO_VOTERS };
+
 type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
 
-/** Looks up the voters' decision for a key. */
-export type Decisions = Pick<ConditionalWriter, 'recall'>;
+/** What a read needs to know about the voters and their decisions. */
+export interface ReadVoting {
+  readonly writer: Pick<Voting['writer'], 'recall'>;
+  readonly keeper: Pick<Voting['keeper'], 'search'>;
+  readonly voters: Pick<Voting['voters'], 'mayRead' | 'mayUseList'>;
+}
 
 type Arrival = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
 
@@ -62,16 +78,19 @@ interface ReadRound {
  * Reads the newest version of a key from a quorum of replicas, so that the read sees every write that returned 201. It
  * also repairs stale replicas: this node immediately, and the others after the client has its answer.
  *
- * A replica that is still catching up may have lost a write when it restarted. Its answer therefore counts only if
- * every live member has answered too. In that case, no other copy can have been missed.
+ * The quorum is a majority of the voters, unless `Quorums` says that writes may do without them. The read must then
+ * overlap every group of `--replication` copies. A replica that is still catching up may have lost a write when it
+ * restarted, so its answer counts only if every live member has answered too.
  */
 export class QuorumReader {
   readonly #ports: GossipPorts;
-  readonly #options: QuorumOptions;
+  readonly #timeoutMs: number;
+  readonly #peers: Peers;
+  readonly #quorums: Quorums;
   readonly #members: MemberTable;
   readonly #client: ReplicaClient;
   readonly #applier: Applier;
-  readonly #decisions: Decisions;
+  readonly #voting: ReadVoting;
   readonly #belonging: Arrival;
   readonly #progress: Pick<Repair, 'hasCaughtUp'>;
   readonly #outcomes;
@@ -82,21 +101,23 @@ export class QuorumReader {
   /** @param belonging delays reads on a starting node, so that the node doesn't mistake itself for the only replica */
   constructor(
     ports: GossipPorts,
-    options: QuorumOptions,
-    members: MemberTable,
+    timeoutMs: number,
+    { peers, quorums }: { readonly peers: Peers; readonly quorums: Quorums },
     client: ReplicaClient,
     applier: Applier,
-    decisions: Decisions,
+    voting: ReadVoting,
     belonging: Arrival,
     progress: Pick<Repair, 'hasCaughtUp'>,
   ) {
     this.#progress = progress;
     this.#ports = ports;
-    this.#options = options;
-    this.#members = members;
+    this.#timeoutMs = timeoutMs;
+    this.#peers = peers;
+    this.#quorums = quorums;
+    this.#members = peers.members;
     this.#client = client;
     this.#applier = applier;
-    this.#decisions = decisions;
+    this.#voting = voting;
     this.#belonging = belonging;
     const { metrics } = ports;
     this.#outcomes = countersBy(metrics, {
@@ -126,7 +147,7 @@ export class QuorumReader {
   async #read(key: string): Promise<ReadOutcome> {
     if (this.#pending >= MAX_PENDING_READS) return { kind: 'overloaded' };
     this.#pending++;
-    await this.#belonging.arrival(this.#options.timeoutMs);
+    await this.#belonging.arrival(this.#timeoutMs);
     const uplink = this.#uplink;
     const outcome = uplink === undefined ? await this.#askAll(key) : await this.#askUplink(uplink, key);
     this.#pending--;
@@ -137,10 +158,21 @@ export class QuorumReader {
   async #askAll(key: string): Promise<ReadOutcome> {
     const { isSettled, mayBeAlone, settled } = this.#belonging;
     // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
-    if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#options.timeoutMs);
-    const [outcome, recalled] = await Promise.all([this.#ask(key), this.#decisions.recall(key)]);
+    if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#timeoutMs);
+    if (this.#peers.voters.list === undefined && (await this.#voting.keeper.search()) === 'unknown') return NO_LIST;
+    const asksVoters = this.#quorums.readsAskVoters;
+    const reading = asksVoters ? this.#askVoters(key) : this.#askReplicas(key);
+    // Without enough voters, the recall would only time out.
+    const isHopeless = asksVoters && !this.#peers.voters.hasVoters;
+    const [replicated, recalled] = await Promise.all([
+      reading,
+      isHopeless ? undefined : this.#voting.writer.recall(key),
+    ]);
+    // Locks need only their voters, even if a plain write would need more replicas.
+    const isLock = !asksVoters && typeof recalled === 'object' && recalled.isDecided;
+    const outcome = replicated.kind === 'unreached' && isLock ? ABSENT : replicated;
     if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
-    if (recalled === 'undecided') return { kind: 'unreached', answered: 0, needed: 1, why: NO_VOTERS };
+    if (recalled === 'undecided') return NO_LIST;
     if (recalled?.version === undefined) return outcome;
     const version = versionIn(outcome);
     const order = version === undefined ? -1 : compareVersions(version, recalled.version);
@@ -150,13 +182,73 @@ export class QuorumReader {
     return entry === undefined ? { kind: 'absent', version: recalled.version } : { kind: 'found', entry };
   }
 
+  /** Queries the voters until a majority has answered under this node's list. */
+  async #askVoters(key: string): Promise<ReadOutcome> {
+    const { clock } = this.#ports;
+    const { voters } = this.#peers;
+    const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
+    for (let attempts = 0; ; attempts++) {
+      const list = voters.list as VoterList;
+      const needed = majorityOf(list.voters.length);
+      if (!voters.hasVoters) return this.#tooFewVoters(list);
+      const reading = new ReadTally(this.#ports.store.lastVersion(key), 0, false);
+      const answered = this.#voting.voters.mayUseList ? await this.#pollVoters(key, list, reading, deadlineMs) : 0;
+      if (answered >= needed) return this.#conclude(key, reading);
+      await clock.sleep(ceilingMs(attempts, AGAIN));
+      if (clock.monotonicMs() >= deadlineMs) return { kind: 'unreached', answered, needed, why: LEARNING };
+    }
+  }
+
+  /** Resolves with the number of answers that count, as soon as they are a majority or can't become one. */
+  #pollVoters(key: string, list: VoterList, reading: ReadTally, deadlineMs: number): Promise<number> {
+    const { voters } = this.#peers;
+    const needed = majorityOf(list.voters.length);
+    const members = voters
+      .nodesOf(list.voters)
+      .filter((node) => typeof node === 'object')
+      .filter(isLive);
+    const timeoutMs = Math.min(deadlineMs - this.#ports.clock.monotonicMs(), this.#timeoutMs / 2);
+    const held = reading.known;
+    let [answered, open] = [Number(this.#voting.voters.mayRead), members.length];
+    return new Promise((resolve) => {
+      const ask = async (member: Member): Promise<void> => {
+        const outcome = await this.#client.ask<'read'>(member, { op: 'read', key, ...(held && { held }) }, timeoutMs);
+        open--;
+        if (outcome.kind === 'ok') {
+          const { answer } = outcome;
+          const theirs = answer.witness?.list;
+          reading.add(member, answer);
+          if (theirs === undefined || compareLists(theirs, list) !== 0) voters.doubts.add(member);
+          else if (answer.canRead && isIn(list.voters, answer)) answered++;
+          // A voter that doesn't count yet may do so in a moment, so don't wait for the silent ones.
+          if (!answer.canRead || theirs === undefined || compareLists(theirs, list) !== 0)
+            void this.#ports.clock.sleep(AGAIN.capMs).then(() => resolve(answered));
+        }
+        if (answered >= needed || answered + open < needed) resolve(answered);
+      };
+      void Promise.all(members.map(ask)).then(() => this.#repair({ key, reading }));
+      if (answered >= needed || open === 0) resolve(answered);
+    });
+  }
+
+  #tooFewVoters({ voters }: VoterList): ReadOutcome {
+    const up = this.#peers.voters.nodesOf(voters).filter(isUp).length;
+    const needed = majorityOf(voters.length);
+    return {
+      kind: 'unreached',
+      answered: 0,
+      needed,
+      why: `${needed} replicas must answer, but only ${up} can; ${DEAD_NODES}`,
+    };
+  }
+
   /**
    * Queries all peers if there are at most ten, just as a write goes to all of them. With more peers, it queries a
    * random subset large enough for the quorum. Older nodes can't be queried and don't count.
    */
-  async #ask(key: string): Promise<ReadOutcome> {
+  async #askReplicas(key: string): Promise<ReadOutcome> {
     const members = this.#members;
-    const { replication, timeoutMs } = this.#options;
+    const [{ replication }, timeoutMs] = [this.#quorums, this.#timeoutMs];
     const peers = members.enclavePeers();
     const others = readQuorumSize(members.replicaCount(), replication) - members.ownCopies;
     const needed = members.ownCopies + (this.#belonging.mayBeAlone ? others : Math.max(1, others));
@@ -260,7 +352,7 @@ export class QuorumReader {
     const outcome = await this.#client.ask(member, question, Math.min(remainingMs, round.askTimeoutMs));
     if (outcome.kind !== 'ok') return false;
     reading.add(member, outcome.answer);
-    round.needed = Math.max(round.needed, readQuorumSize(reading.replicas, this.#options.replication));
+    round.needed = Math.max(round.needed, readQuorumSize(reading.replicas, this.#quorums.replication));
     return true;
   }
 
@@ -285,12 +377,12 @@ export class QuorumReader {
     return compareVersions(held.version, newest) >= 0 ? held : stillAlive(found, clock.nowMs());
   }
 
-  #repair({ key, reading }: ReadRound): void {
+  #repair({ key, reading }: Pick<ReadRound, 'key' | 'reading'>): void {
     const entry = this.#newestOf(key, reading);
     if (entry === undefined) return;
     for (const member of reading.lacking(entry.version)) {
       this.#counters.repram_read_repairs_total.inc();
-      void this.#client.ask(member, { op: 'give', entries: [entry] }, this.#options.timeoutMs);
+      void this.#client.ask(member, { op: 'give', entries: [entry] }, this.#timeoutMs);
     }
   }
 }

@@ -1,28 +1,21 @@
+import { majorityOf } from '../membership/majority.js';
 import type { Member } from '../membership/member.js';
 import { type Rng, sample } from '../ports/ports.js';
 
-/** Quorum settings for reads and writes. */
-export interface QuorumOptions {
-  /** The configured number of copies of each value. */
-  readonly replication: number;
-  /** How long to wait for a quorum. */
-  readonly timeoutMs: number;
-}
-
 /**
- * Returns the number of copies that make a write durable, including the writer's own: floor(min(replicas, replication)
- * / 2) + 1.
+ * Returns the number of copies that `--replication` asks for, including the writer's own: floor(min(replicas,
+ * replication) / 2) + 1.
  *
  * @param replicas number of nodes in the enclave that count towards a quorum, including this one
  * @param replication the configured number of copies
  */
 export function quorumSize(replicas: number, replication: number): number {
-  return Math.floor(Math.min(replicas, replication) / 2) + 1;
+  return majorityOf(Math.min(replicas, replication));
 }
 
 /**
- * Returns the number of copies that a read must check to see every durable write, including the reader's own copy. That
- * is replicas - quorumSize + 1, but never less than the write quorum. If `replication` covers all nodes, this is a
+ * Returns the number of copies that a read must check if writes don't need the voters, including the reader's own.
+ * That is replicas - quorumSize + 1, but never less than the write quorum. If `replication` covers all nodes, this is a
  * majority. A lower `replication` needs a larger read quorum, because a write may then be on any small subset of the
  * nodes.
  */

@@ -4,7 +4,7 @@ import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
-import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
+import type { QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaRequest } from './requests.js';
 import { hasStalled } from './stalls.js';
 import type { Applier } from './writes/receiver.js';
 
@@ -87,7 +87,7 @@ export class ReplicaClient {
     question: QuestionOf<Op>,
     bytes = 0,
     tellWhy: (reason: string) => void = () => undefined,
-  ): Promise<ReplicaReply<Op> | undefined> {
+  ): Promise<ReplicaAnswer<Op> | undefined> {
     for (let attempt = 1; ; attempt++) {
       const outcome = await this.ask(member, question, askTimeoutMs(attempt * this.#answerTimeoutMs, bytes));
       if (outcome.kind === 'ok') return outcome.answer;

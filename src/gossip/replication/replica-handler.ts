@@ -28,10 +28,12 @@ type VoteOp = 'vote' | 'change' | 'voters' | 'succeed' | 'learn';
 
 /** Handles requests between voters. */
 export interface VoteAnswers {
+  /** Whether this node's answer counts for a quorum read. */
+  readonly mayRead: boolean;
   receiveVote(question: ReplicaRequest<'vote'>): ReplicaReply<'vote'>;
   receiveList(question: QuestionOf<'voters'>): ReplicaReply<'voters'>;
-  receiveSuccession(question: QuestionOf<'succeed'>): ReplicaReply<'succeed'>;
-  receiveLearner(question: QuestionOf<'learn'>): ReplicaReply<'learn'>;
+  receiveSuccession(question: QuestionOf<'succeed'>): Promise<ReplicaReply<'succeed'>>;
+  receiveLearner(question: ReplicaRequest<'learn'>): ReplicaReply<'learn'>;
 }
 
 /**
@@ -100,8 +102,8 @@ export class ReplicaHandler {
     });
   }
 
-  /** Never throws. */
-  receive(request: ReplicaRequest): ReplicaReceipt {
+  /** Returns a promise only for a vote on the next list, which is saved first. Never throws or rejects. */
+  receive(request: ReplicaRequest): ReplicaReceipt | Promise<ReplicaReceipt> {
     const { self, members } = this.#peers;
     const { enclave } = self;
     const asker = members.get(request.from);
@@ -113,7 +115,8 @@ export class ReplicaHandler {
       return { kind: isRefused ? 'foreign' : 'stranger' };
     }
     members.heard(request.from);
-    return { kind: 'ok', answer: this.#answer(request) };
+    if (request.op !== 'succeed') return this.#answer(this.#replyTo(request));
+    return this.#voters.receiveSuccession(request).then((reply) => this.#answer(reply));
   }
 
   /**
@@ -132,18 +135,24 @@ export class ReplicaHandler {
       this.#counters.repram_replica_questions_refused_total.inc();
       return { kind: 'foreign' };
     }
-    return { kind: 'ok', answer: this.#answer(request) };
+    return this.#answer(this.#replyTo(request));
   }
 
-  #answer(request: ReplicaRequest): ReplicaAnswer {
+  #answer(reply: ReplicaReply): ReplicaReceipt {
     const { id, instance } = this.#peers.self;
-    this.#asked[request.op].inc();
-    return { ...this.#replyTo(request), from: id, instance, ...this.#clock.sent() };
+    this.#asked[reply.op].inc();
+    return { kind: 'ok', answer: { ...reply, from: id, instance, ...this.#clock.sent() } };
   }
 
   #read(question: QuestionOf<'read'>): ReplicaReply<'read'> {
-    const replicas = this.#peers.members.replicaCount();
-    return { ...this.#copyOf(question), replicas, ...(!this.#progress.hasCaughtUp && { isCatchingUp: true }) };
+    const { members, voters } = this.#peers;
+    return {
+      ...this.#copyOf(question),
+      replicas: members.replicaCount(),
+      witness: voters.witness,
+      ...(!this.#progress.hasCaughtUp && { isCatchingUp: true }),
+      ...(this.#voters.mayRead && { canRead: true }),
+    };
   }
 
   #copyOf({ key, held }: QuestionOf<'read'>): ReplicaReply<'read'> {
@@ -179,7 +188,8 @@ export class ReplicaHandler {
       case 'voters':
         return this.#voters.receiveList(question);
       case 'succeed':
-        return this.#voters.receiveSuccession(question);
+        // Attached nodes have no say in the list.
+        return { op: 'succeed' };
       case 'learn':
         return this.#voters.receiveLearner(question);
       default:

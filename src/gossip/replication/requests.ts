@@ -3,7 +3,7 @@ import type { Version } from '../version.js';
 import type { ChangeOutcome, ConditionalChange } from '../voting/outcomes.js';
 import type { Ballot, StepResult, VoteStep } from '../voting/register.js';
 import type { RegisterPage } from '../voting/registers.js';
-import type { VoterList } from '../voting/voter-list.js';
+import type { ListName, VoterList, Witness } from '../voting/voter-list.js';
 
 /**
  * Types for the replica channel, a request-reply protocol between members of an enclave. It carries the traffic that
@@ -67,10 +67,11 @@ export interface HeldKey extends KeyVersion {
  * - `vote`: runs steps of conditional writes on a voter of the named list.
  * - `change`: makes a conditional write for the sender. Only attached nodes send it, because they can't contact the
  *   voters.
- * - `voters`: announces the latest voter list that the sender knows.
+ * - `voters`: announces the latest voter list that the sender knows. `rival` is a list that the sender followed until
+ *   now. The receiver must learn from its voters before it votes again.
  * - `succeed`: proposes `next` as the list that follows `after`. Without `next`, it requests a promise to reject lower
  *   ballots.
- * - `learn`: returns past decisions to a new voter of `list`.
+ * - `learn`: returns past decisions to a new voter of `list`. With `isMerge`, they come from a rival list.
  *
  * `cursor` comes from the previous reply, if that reply had more results.
  */
@@ -84,12 +85,9 @@ export type ReplicaQuestion =
   | { readonly op: 'fetch'; readonly keys: readonly string[] }
   | ({ readonly op: 'vote'; readonly steps: readonly VoteStep[] } & ListName)
   | ({ readonly op: 'change' } & ConditionalChange)
-  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[] }
+  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[]; readonly rival?: VoterList }
   | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
-  | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number };
-
-/** Identifies a voter list. */
-export type ListName = Pick<VoterList, 'era' | 'number'>;
+  | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number; readonly isMerge?: true };
 
 export type ReplicaOp = ReplicaQuestion['op'];
 
@@ -129,6 +127,9 @@ interface Replies {
     /** The responder has just started, and may be missing writes that it acknowledged before the restart. */
     readonly isCatchingUp?: true;
     readonly lineage?: readonly Version[];
+    readonly witness?: Witness;
+    /** The responder is a voter of the list in `witness`, and has the values written under earlier lists. */
+    readonly canRead?: true;
   };
   readonly give: {
     /** Number of entries that the responder accepted or already had. The rest didn't fit in its store. */
@@ -149,19 +150,36 @@ interface Replies {
   readonly fetch: { readonly entries: readonly Entry[] };
   /** `longer` is set if values were omitted because they exceed the sender's capacity. */
   readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true };
-  /** One result per step, or the responder's voter list if it differs from the sender's. */
-  readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly isCatchingUp?: true };
+  /**
+   * One result per step, or the responder's voter list if it differs from the sender's. `waitMs` is set while the voter
+   * waits for claims that it couldn't learn to expire.
+   */
+  readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly waitMs?: number };
   readonly change: { readonly outcome: ChangeOutcome };
-  readonly voters: { readonly isReady: boolean; readonly list?: VoterList; readonly gone: readonly string[] };
+  readonly voters: {
+    /** A voter has finished learning. Any other node could become a voter. */
+    readonly isReady: boolean;
+    readonly list?: VoterList;
+    readonly gone: readonly string[];
+    readonly isLeaving?: true;
+    readonly waitMs?: number;
+  };
   /** The highest promised ballot and any previously accepted proposal, or the responder's current voter list. */
   readonly succeed: {
     readonly promised?: Ballot;
     readonly accepted?: Ballot;
     readonly next?: VoterList;
     readonly list?: VoterList;
+    /** The responder runs in a voter's place, but doesn't know what that voter has promised. */
+    readonly hasForgotten?: true;
   };
-  /** One page of past decisions. `page` is absent if the responder doesn't know them. */
-  readonly learn: { readonly page?: RegisterPage };
+  readonly learn: {
+    /** One page of past decisions. Absent if the responder can't tell anything about them. */
+    readonly page?: RegisterPage;
+    /** Decisions that are missing from the pages expire within this time. */
+    readonly waitMs?: number;
+    readonly lacksValues?: true;
+  };
 }
 
 /** A reply without its sender. */

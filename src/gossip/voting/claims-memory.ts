@@ -1,6 +1,9 @@
 import type { ClusterClock } from '../cluster-clock.js';
 import type { Clock, Log } from '../ports/ports.js';
 import { Ticker } from '../timers.js';
+import { isDeletion } from '../version.js';
+import type { Ballot, Decided } from './register.js';
+import { isIn, type ListName, type Voter, type VoterList } from './voter-list.js';
 
 /**
  * A node that was a voter. It may restart under a different id, but a new process at its address proves that the old
@@ -12,12 +15,26 @@ export interface FormerVoter {
   readonly address: string;
 }
 
-/** The voting state that a node keeps across restarts. */
+/** A node's Paxos state for choosing the successor of the list `after`: its promise, and the proposal it has accepted. */
+export interface Promised {
+  readonly after: ListName;
+  readonly ballot: Ballot;
+  readonly accepted?: { readonly ballot: Ballot; readonly next: VoterList } | undefined;
+}
+
+/** The voting state that a node keeps across restarts. Earlier releases save only `leftMs` and `voters`. */
 export interface ClaimsRecord {
   /** Time left until all conditional writes that this node voted for have expired. */
   readonly leftMs: number;
   /** The last known voters. */
   readonly voters: readonly FormerVoter[];
+  /** The cluster time at which `leftMs` runs out. No fencing number that this node voted for is higher. */
+  readonly clusterMs?: number | undefined;
+  /** The latest list that this node knew. */
+  readonly list?: VoterList | undefined;
+  /** The instances of the processes whose promises are in this record, the latest first. */
+  readonly instances?: readonly string[] | undefined;
+  readonly promised?: Promised | undefined;
 }
 
 /** A reading of the machine's clocks. The wall clock can jump. */
@@ -47,14 +64,17 @@ const AHEAD_MS = 10_000;
 /** Interval between retries while the record can't be written. */
 const RETRY_MS = 1000;
 
-type MemoryClock = Clock & Pick<ClusterClock, 'wallMs'>;
+/** Number of recent processes to keep in the record, in addition to those on its lists. */
+const RECENT_INSTANCES = 8;
+
+type MemoryClock = Clock & Pick<ClusterClock, 'wallMs' | 'clusterMs' | 'follow'>;
 
 /**
- * Saves the voter list and the expiry of this node's votes in the data directory.
+ * Saves the voter list, this node's promises about the next list, and the expiry of its votes in the data directory.
  *
  * A restarted process has forgotten its earlier votes. If no other node can supply them, nothing may be decided until
- * they have all expired. Otherwise a claim could be granted twice. The node must also wait while the other voters may
- * still be deciding without it. So a node votes for a value only after it has saved a record that outlasts the value.
+ * they have all expired. Otherwise a claim could be granted twice. So a node votes for a value only after it has
+ * saved a record that outlasts the value.
  */
 export class ClaimsMemory {
   readonly #clock: MemoryClock;
@@ -69,21 +89,52 @@ export class ClaimsMemory {
   #wantedMs = Number.NEGATIVE_INFINITY;
   /** Offset of the wall clock from monotonic time when the record was last written. */
   #leadMs = 0;
-  #voters: readonly FormerVoter[];
+  /** The same offset for cluster time. */
+  #clusterLeadMs = 0;
+  #list: VoterList | undefined;
+  /** Monotonic time until which decisions may exist that this node, as a voter of `#list`, hasn't learned. */
+  #clearMs = Number.NEGATIVE_INFINITY;
+  #instances: readonly string[];
+  #promised: Promised | undefined;
+  /** Counts the changes to the list and the promise. `#savedChanges` of them are on disk. */
+  #changes = 0;
+  #savedChanges = 0;
   #writing: Promise<void> | undefined;
   /** Why the last write failed. */
   #fault: string | undefined;
   readonly #retries: Ticker;
   #isStopped = false;
 
-  constructor({ clock, log }: { readonly clock: MemoryClock; readonly log: Log }, file: ClaimsFile | undefined) {
+  /** @param instance identifies this process */
+  constructor(
+    { clock, log }: { readonly clock: MemoryClock; readonly log: Log },
+    file: ClaimsFile | undefined,
+    instance: string,
+  ) {
     this.#clock = clock;
     this.#log = log;
     this.#retries = new Ticker(clock, RETRY_MS, () => void this.#write());
     this.#file = file;
     this.#former = file?.former;
-    this.#voters = file?.former?.voters ?? [];
+    this.#instances = [instance];
     this.#startedMs = clock.monotonicMs();
+    // The old cluster time may have been ahead of every wall clock, and fencing numbers must not go back.
+    const { clusterMs = 0, leftMs = 0 } = file?.former ?? {};
+    if (clusterMs > leftMs) clock.follow({ ms: Math.floor(clusterMs - leftMs), logical: 0 });
+  }
+
+  /** Takes over the previous process's list and promise, and returns them. Call it only if the cluster is the same. */
+  restore(): Pick<ClaimsRecord, 'list' | 'promised'> {
+    const { list, promised, instances = [] } = this.#file?.former ?? {};
+    this.#list = list;
+    this.#promised = promised;
+    this.#instances = [...this.#instances, ...instances];
+    return { list, promised };
+  }
+
+  /** Whether the voter is this process, or an earlier process whose promises this one has taken over. */
+  isOwn({ instance }: Voter): boolean {
+    return this.#instances.includes(instance);
   }
 
   /** True only if this node has certainly never voted before. */
@@ -122,19 +173,47 @@ export class ClaimsMemory {
     this.#former = undefined;
   }
 
-  knows(voters: readonly FormerVoter[]): void {
-    this.#voters = voters;
-    void this.#write();
+  /** @param clearMs the monotonic time until which decisions may exist that this node hasn't learned */
+  knows(list: VoterList, clearMs: number): void {
+    this.#list = list;
+    this.#clearMs = clearMs;
+    void this.#save();
+  }
+
+  /** Saves a promise. Resolves with true once it is on disk, or at once if there is no data directory. */
+  promises(promised: Promised): Promise<boolean> {
+    this.#promised = promised;
+    return this.#save();
+  }
+
+  /** Resolves when the latest changes are on disk, or have failed. */
+  async flush(): Promise<void> {
+    while (this.#writing !== undefined && this.#savedChanges < this.#changes) await this.#writing;
+  }
+
+  /** Like `covers`, for the values in `rows`. Deletions and expired values need no record, because nobody holds them. */
+  coversAll(rows: readonly { readonly decided?: Decided | undefined }[]): boolean {
+    let lastMs = 0;
+    for (const { decided } of rows) {
+      if (decided !== undefined && !isDeletion(decided.version)) lastMs = Math.max(lastMs, decided.expiresAtMs);
+    }
+    const leftMs = lastMs - this.#clock.nowMs();
+    return leftMs <= 0 || this.covers(leftMs);
   }
 
   /**
    * Whether the saved record lasts at least another `leftMs`. Starts saving a new record if it doesn't, or soon won't.
-   * The record expires by the wall clock, so a forward clock jump shortens it.
+   * The record expires by the wall clock, so a forward clock jump shortens it. So does a jump of cluster time, because
+   * the record must be ahead of every fencing number.
    */
   covers(leftMs: number): boolean {
     if (this.#file === undefined) return true;
     const nowMs = this.#clock.monotonicMs();
-    const setMs = Math.max(0, this.#clock.wallMs() - nowMs - this.#leadMs);
+    const setMs = Math.max(
+      0,
+      this.#clock.wallMs() - nowMs - this.#leadMs,
+      this.#clock.clusterMs() - nowMs - this.#clusterLeadMs,
+    );
     const untilMs = nowMs + leftMs + setMs;
     if (untilMs + AHEAD_MS / 2 > this.#coveredMs) {
       this.#wantedMs = Math.max(this.#wantedMs, nowMs + leftMs + AHEAD_MS);
@@ -143,10 +222,13 @@ export class ClaimsMemory {
     return untilMs <= this.#coveredMs;
   }
 
-  /** Rewrites the record to find out whether the disk works. */
-  async canSave(): Promise<boolean> {
-    if (!this.isFailing) await this.#write();
-    return !this.isFailing;
+  async #save(): Promise<boolean> {
+    const change = ++this.#changes;
+    while (this.#file !== undefined && this.#savedChanges < change) {
+      if (this.isFailing) return false;
+      await this.#write();
+    }
+    return true;
   }
 
   #write(): Promise<void> | undefined {
@@ -158,9 +240,10 @@ export class ClaimsMemory {
     const nowMs = this.#clock.monotonicMs();
     // The new record must also outlast the previous process's votes, because this process may exit before they expire.
     const untilMs = Math.max(this.#wantedMs, nowMs + this.leftMs, this.#coveredMs);
-    const voters = this.#voters;
+    const changes = this.#changes;
     const leadMs = this.#clock.wallMs() - nowMs;
-    const fault = await file.write({ leftMs: untilMs - nowMs, voters });
+    const clusterLeadMs = this.#clock.clusterMs() - nowMs;
+    const fault = await file.write(this.#record(Math.max(untilMs, this.#clearMs) - nowMs));
     this.#writing = undefined;
     if (fault !== undefined) return this.#failed(fault);
     if (this.isFailing) this.#log.info('the data directory is writable again; this node votes for new claims');
@@ -168,7 +251,22 @@ export class ClaimsMemory {
     this.#retries.stop();
     this.#coveredMs = untilMs;
     this.#leadMs = leadMs;
-    if (voters !== this.#voters || this.#wantedMs - AHEAD_MS / 2 > untilMs) void this.#write();
+    this.#clusterLeadMs = clusterLeadMs;
+    this.#savedChanges = changes;
+    if (changes < this.#changes || this.#wantedMs - AHEAD_MS / 2 > untilMs) void this.#write();
+  }
+
+  #record(leftMs: number): ClaimsRecord {
+    const [list, promised] = [this.#list, this.#promised];
+    const listed = [...(list?.voters ?? []), ...(promised?.accepted?.next.voters ?? [])];
+    return {
+      leftMs,
+      voters: list?.voters.map(({ id, address }) => ({ id, address })) ?? this.formerVoters,
+      clusterMs: this.#clock.clusterMs() + Math.ceil(leftMs),
+      list,
+      instances: this.#instances.filter((instance, at) => at < RECENT_INSTANCES || isIn(listed, { instance })),
+      promised,
+    };
   }
 
   #failed(reason: string): void {

@@ -34,6 +34,8 @@ export interface ConditionalOptions {
 export interface Recalled {
   readonly version: Version | undefined;
   readonly entry?: Entry | undefined;
+  /** Whether a conditional write or delete set this version. */
+  readonly isDecided: boolean;
 }
 
 /** A finished proposal. */
@@ -52,8 +54,8 @@ interface Turn {
 export class ConditionalWriter {
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #options: ConditionalOptions;
-  readonly #voters: Pick<Voters, 'list' | 'isLost' | 'waitsMs'>;
-  readonly #keeper: Pick<VoterKeeper, 'allow' | 'search'>;
+  readonly #voters: Pick<Voters, 'list' | 'waitsMs'>;
+  readonly #keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere'>;
   readonly #decider: Decider;
   readonly #outcomes;
   /** For each key, the result of this node's latest proposal. Bounded by `MAX_PENDING_CHANGES`. */
@@ -76,8 +78,8 @@ export class ConditionalWriter {
       readonly budgets?: Budgets | undefined;
     },
     options: ConditionalOptions,
-    voters: Pick<Voters, 'list' | 'isLost' | 'waitsMs'>,
-    keeper: Pick<VoterKeeper, 'allow' | 'search'>,
+    voters: Pick<Voters, 'list' | 'waitsMs'>,
+    keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere'>,
     decider: Decider,
     registers: Pick<Registers, 'unsharedBytes'>,
   ) {
@@ -138,8 +140,8 @@ export class ConditionalWriter {
   }
 
   /**
-   * Returns the voters' newest state of a key, for a quorum read. Returns `undefined` if there are no voters or a
-   * majority is permanently gone. Returns `undecided` if too few answer or this node doesn't know them yet. Never
+   * Returns the voters' newest state of a key, for a quorum read. Returns `undefined` if there are no voters or they
+   * are waiting for old claims to expire. Returns `undecided` if too few answer or this node doesn't know them yet. Never
    * rejects.
    */
   async recall(key: string): Promise<Recalled | 'undecided' | undefined> {
@@ -147,12 +149,16 @@ export class ConditionalWriter {
     if (voters !== 'found') return voters === 'none' ? undefined : 'undecided';
     const seen = await this.#decider.look(key);
     const isAbsent = seen && !(seen.newest && isLive(seen.newest, this.#ports.clock.nowMs()));
-    if (isAbsent) return { version: seen.newest?.version };
+    const isDecided = seen?.decided !== undefined && seen.decided === seen.newest;
+    if (isAbsent) return { version: seen.newest?.version, isDecided };
     const held = this.#ports.store.get(key);
     if (held && seen?.newest && compareVersions(held.version, seen.newest.version) >= 0)
-      return { version: held.version, entry: held };
+      return { version: held.version, entry: held, isDecided };
     const verdict = await this.#inTurn(key, RECALL);
-    return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';
+    if (verdict.kind !== 'kept') return verdict.kind === 'waiting' ? undefined : 'undecided';
+    const { version, present, lineage } = verdict;
+    const isLast = version !== undefined && lineage[0] !== undefined && compareVersions(version, lineage[0]) === 0;
+    return { version, entry: present, isDecided: isLast || (version !== undefined && isDeletion(version)) };
   }
 
   /** See `Lineage`. Any conditional write in progress is either completed or aborted first. Never rejects. */
@@ -161,6 +167,7 @@ export class ConditionalWriter {
     const voters = await this.#keeper.search();
     if (voters !== 'found') return voters === 'none' ? [] : undefined;
     const verdict = await (this.#conclusions.get(key) ?? this.#conclude(key));
+    if (verdict.kind === 'waiting') return [];
     return verdict.kind === 'kept' ? verdict.lineage : undefined;
   }
 
@@ -192,7 +199,7 @@ export class ConditionalWriter {
         isWaiting ? 'waiting for claims granted before the restart to expire' : 'there are no voters yet',
       );
     }
-    if (this.#voters.isLost)
+    if (!this.#keeper.areThere)
       return undecided('a majority of the voters is permanently gone; waiting for their claims to expire');
     const isLonger = value !== undefined && value.ttlSeconds > list.longestSeconds;
     if (isLonger && !(await this.#keeper.allow(value.ttlSeconds))) {
@@ -235,6 +242,10 @@ export class ConditionalWriter {
         return isPlainDeletion ? { kind: 'absent' } : { kind: 'unmet', present: this.#factsOf(verdict.present) };
       case 'undecided':
         return undecided('no majority of the voters is answering');
+      case 'waiting':
+        return undecided(
+          `waiting ${Math.ceil(verdict.waitMs / 1000)} s for claims granted before the restart to expire`,
+        );
       case 'unsaved':
         return undecided('too few voters can write to their data directories; see their logs');
       default:

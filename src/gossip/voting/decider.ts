@@ -67,6 +67,7 @@ export type ProposedValue = { readonly bytes: Uint8Array; readonly ttlSeconds: n
  * - `unknown`: the voters were asked to accept the change, but it isn't known whether a majority did.
  * - `full`: the voters have no room. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
+ * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
  */
 export type ProposalResult =
   | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
@@ -76,6 +77,7 @@ export type ProposalResult =
       readonly version: Version | undefined;
       readonly lineage: readonly Version[];
     }
+  | { readonly kind: 'waiting'; readonly waitMs: number }
   | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
 
 type VoterAnswer = Extract<StepResult, { readonly kind: 'told' }>;
@@ -225,6 +227,7 @@ class ProposalState {
     const { list } = this.#polls;
     const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot)));
     if ((promises.kind === 'full' || promises.kind === 'unsaved') && !this.isOpen) return { kind: promises.kind };
+    if (promises.kind === 'waiting' && !this.isOpen) return promises;
     if (promises.kind !== 'majority') return promises.kind;
     // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';

@@ -1,11 +1,12 @@
 import type { ClusterClock } from '../cluster-clock.js';
+import { majorityOf } from '../membership/majority.js';
 import type { Peers } from '../peers.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import type { QuestionOf, ReplicaAnswer } from '../replication/requests.js';
 import { type Deadline, Deadlines } from '../timers.js';
 import { compareVersions } from '../version.js';
 import type { Ballot, StepResult, VoteStep } from './register.js';
-import { majorityOf, type Voter, type VoterList } from './voter-list.js';
+import type { Voter, VoterList } from './voter-list.js';
 
 /** How long to wait for a voter's reply. */
 export const VOTE_TIMEOUT_MS = 1000;
@@ -26,19 +27,22 @@ type PollAnswer = Extract<StepResult, { readonly kind: 'told' }>;
  * - `refused`: a voter has promised a higher ballot, or has reserved the key for another proposer.
  * - `full`: the voters have no room for the value.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
+ * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
  * - `silent`: too few voters answered.
- * - `none`: there is no voter list yet.
+ * - `none`: there is no usable voter list yet.
  */
 export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly PollAnswer[] }
   | { readonly kind: 'refused'; readonly promised: Ballot }
+  | { readonly kind: 'waiting'; readonly waitMs: number }
   | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
 
 /** The part of `Voters` that polls use. */
 export interface VotersView {
   readonly list: VoterList | undefined;
-  /** Whether this node may still be missing plain writes that it acknowledged before it restarted. */
-  readonly isCatchingUp: boolean;
+  readonly mayUseList: boolean;
+  /** How long this node must still wait for old claims to expire before it votes. */
+  readonly waitMs: number;
   /** Casts this node's own vote. Returns `undefined` if it can't vote right now. */
   vote(step: VoteStep): StepResult | undefined;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
@@ -54,8 +58,8 @@ interface Seat {
   readonly isSelf: boolean;
   /** Whether the voter has recently answered late or not at all. */
   readonly isSilent: boolean;
-  /** Whether the voter may be missing plain writes that it acknowledged before it restarted. */
-  readonly isCatchingUp: boolean;
+  /** How long the voter must still wait for old claims to expire, as of its last reply. */
+  readonly waitMs: number;
   /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
   ask(poll: Poll): void;
   /** Called if the voter hasn't answered within `LATE_MS`. */
@@ -85,11 +89,7 @@ class Poll {
   #able: number;
   /** Set during a `prepare`, until the lead answers or `LATE_MS` has passed. */
   #waitsForLead: boolean;
-  /**
-   * Set if a voter is catching up and may be missing a plain write. The poll then waits for all voters, up to
-   * `LATE_MS`.
-   */
-  #hearsAll = false;
+  #waitMs = 0;
   #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
 
@@ -109,8 +109,7 @@ class Poll {
   /** Ends the poll if its outcome is certain. Otherwise asks as many more voters as it needs. */
   advance(): void {
     const open = this.#seats.length - this.#asked + this.#pending.length;
-    const hasHeardEnough = !this.#hearsAll || open === 0 || this.#isLate;
-    if (this.#taken >= this.#needed && hasHeardEnough) this.#end({ kind: 'majority', told: this.#told });
+    if (this.#taken >= this.#needed) this.#end({ kind: 'majority', told: this.#told });
     else if (this.#taken + open < this.#needed) this.#end(this.#failure);
     while (!this.isOver && this.#wantsNextVoter()) {
       const seat = this.#seats[this.#asked++] as Seat;
@@ -124,7 +123,7 @@ class Poll {
     if (next === undefined) return false;
     // This node's own vote needs no round trip, so it can wait for the lead at no cost.
     if (this.#waitsForLead) return this.#asked === 0 || (this.#asked < this.#needed && !next.isSelf);
-    return this.#hearsAll || this.#isLate || this.#taken + this.#pending.length < this.#needed;
+    return this.#isLate || this.#taken + this.#pending.length < this.#needed;
   }
 
   /** Called when `LATE_MS` has passed without a result. */
@@ -139,7 +138,7 @@ class Poll {
   add(seat: Seat, result: StepResult | undefined): void {
     if (this.isOver) return;
     this.#pending.splice(this.#pending.indexOf(seat), 1);
-    this.#hearsAll ||= seat.isCatchingUp && result?.kind === 'told';
+    if (result === undefined) this.#waitMs = Math.max(this.#waitMs, seat.waitMs);
     if (result?.kind === 'told' || result?.kind === 'accepted') this.#taken++;
     if (result?.kind === 'told') this.#told.push(result);
     if (result?.kind === 'full') this.#isFull = true;
@@ -155,6 +154,7 @@ class Poll {
   get #failure(): PollOutcome {
     if (this.#able < this.#needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined) return { kind: 'refused', promised: this.#promised };
+    if (this.#waitMs > 0) return { kind: 'waiting', waitMs: this.#waitMs };
     return { kind: this.#isFull ? 'full' : 'silent' };
   }
 
@@ -196,8 +196,8 @@ export class Polls {
 
   /** Asks only a majority of the voters, unless one of them is slow to answer. Never rejects. */
   ask(step: VoteStep): Promise<PollOutcome> {
-    const { list } = this.#voters;
-    if (list === undefined) return Promise.resolve({ kind: 'none' });
+    const { list, mayUseList } = this.#voters;
+    if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     return new Promise((resolve) => {
       const poll = new Poll(step, askingOrder(this.#seatsOf(list)), (outcome) => {
         if (deadline !== undefined) this.#late.delete(deadline);
@@ -245,8 +245,8 @@ class OwnSeat implements Seat {
     this.#list = list;
   }
 
-  get isCatchingUp(): boolean {
-    return this.#voters.isCatchingUp;
+  get waitMs(): number {
+    return this.#voters.waitMs;
   }
 
   /** Doesn't vote if the list has changed since the poll started, like any other voter. */
@@ -262,8 +262,7 @@ class OwnSeat implements Seat {
 /** Sends steps to one voter in batches. */
 class VoteSender implements Seat {
   readonly isSelf = false;
-  /** As of the voter's last reply. */
-  isCatchingUp = false;
+  waitMs = 0;
   readonly #clock: ClusterClock;
   readonly #voters: VotersView;
   readonly #list: VoterList;
@@ -338,13 +337,13 @@ class VoteSender implements Seat {
   async #request(steps: readonly VoteStep[]): Promise<readonly StepResult[]> {
     const { era, number } = this.#list;
     const answer = await this.#voters.ask(this.#voter, { op: 'vote', era, number, steps });
+    this.waitMs = answer?.waitMs ?? 0;
     if (answer === undefined) {
       this.markSilent();
       this.#voters.doubted();
       return [];
     }
-    const { results = [], list, clusterMs, isCatchingUp = false } = answer;
-    this.isCatchingUp = isCatchingUp;
+    const { results = [], list, clusterMs } = answer;
     if (list !== undefined) this.#voters.heard(list);
     // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused
     // since.

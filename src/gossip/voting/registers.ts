@@ -87,6 +87,10 @@ export class Registers {
     ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
   }
 
+  get size(): number {
+    return this.#registers.size;
+  }
+
   /** Returns the total size of the large values that were accepted but haven't reached the store. */
   unsharedBytes(): number {
     this.#dropShared();

@@ -1,162 +1,212 @@
-import { isGone, type Member } from '../membership/member.js';
+import { majorityOf } from '../membership/majority.js';
+import { isLive, supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
+import type { ReplicaClient } from '../replication/replica-client.js';
 import type { QuestionOf, ReplicaReply } from '../replication/requests.js';
 import { compareVersions } from '../version.js';
-import type { Ballot } from './register.js';
-import { compareEras, compareLists, isIn, majorityOf, type Voter, type VoterList, voterOf } from './voter-list.js';
+import type { ClaimsMemory, Promised } from './claims-memory.js';
+import { VOTE_TIMEOUT_MS } from './polls.js';
+import { compareEras, compareLists, isIn, type ListName, type Voter, type VoterList } from './voter-list.js';
+import type { Counted } from './voter-table.js';
 
 type Question = QuestionOf<'succeed'>;
 type SuccessionReply = ReplicaReply<'succeed'>;
 
 /** The part of `Voters` that decides whether this node may vote on a new list. */
 export interface ElectorView {
-  readonly list: VoterList | undefined;
-  /** Whether this node has learned all the past decisions that it needs before it can vote. */
-  readonly knowsAll: boolean;
-  /** Whether a majority of the current voters is permanently gone. */
+  /** Whether this node is still learning what the previous voters knew. The next list must wait for that. */
+  readonly isLearning: boolean;
+  /** Whether this node may vote on the enclave's first list. */
+  readonly mayBegin: boolean;
+  /** Whether so many voters' processes have exited that the others aren't a majority. */
   readonly isLost: boolean;
-  /** Whether this node has asked other members for a list since it started. */
-  readonly hasAsked: boolean;
-  /** Time until this node may vote on the enclave's first voter list. */
-  readonly waitsMs: number;
-  /**
-   * Whether this node can see a majority of the voters that it knew before it restarted. If so, the missing voters are
-   * too few to decide anything on their own.
-   */
-  readonly hasFormerVoters: boolean;
-  /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
-  ask(voter: Voter, question: Question): Promise<SuccessionReply | undefined>;
-}
-
-/** This node's Paxos state for choosing the next voter list: its promise, and the proposal it has accepted. */
-interface Promised {
-  readonly after: Pick<VoterList, 'era' | 'number'>;
-  ballot: Ballot;
-  accepted?: { readonly ballot: Ballot; readonly next: VoterList };
 }
 
 /**
- * Runs Paxos to choose the next voter list. A majority of the current voters decides, just as for a key. The first list
- * of an era has no predecessor, so a majority of all replicas decides it.
+ * - `decided`: `list` was decided, or another node reported it as a later list.
+ * - `short`: only a new era can replace the list. `isComplete` is true if every running voter has answered.
+ * - `failed`: too few voters agreed.
+ */
+export type Election =
+  | { readonly kind: 'decided'; readonly list: VoterList }
+  | { readonly kind: 'short'; readonly isComplete: boolean }
+  | { readonly kind: 'failed' };
+
+export interface ElectionOptions {
+  /** Voters that an operator or the healer has given up on. */
+  readonly writtenOff?: readonly Voter[];
+  /** Whether to start a new era if the outcome would otherwise be `short`. */
+  readonly isForced?: boolean;
+}
+
+/** The replies to one round of requests. */
+interface Votes {
+  /** The replies that agreed. */
+  readonly replies: readonly SuccessionReply[];
+  /** Whether a majority of the list agreed, without counting nodes that have forgotten their promises. */
+  readonly isMajority: boolean;
+  /** Whether a node has promised a higher ballot. */
+  readonly isRefused: boolean;
+  /** Whether every running node that could agree has done so. */
+  readonly isComplete: boolean;
+  /** A later list that another node reported. */
+  readonly known: VoterList | undefined;
+}
+
+const FAILED: Election = { kind: 'failed' };
+
+/**
+ * Runs Paxos to choose the next voter list. A majority of the current list decides, or of the replicas if there is no
+ * list yet.
+ *
+ * A node saves each promise before it answers. It therefore still votes in its old process's place after a restart, and
+ * tells a proposer with an outdated list about the later one.
+ *
+ * If that gives no majority, the next list starts a new era. Nodes that restarted without a data directory then count
+ * too, and voters that were written off are left out. Such a list can have a rival behind a partition.
  */
 export class Succession {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
+  readonly #client: ReplicaClient;
+  readonly #memory: ClaimsMemory;
   readonly #view: ElectorView;
-  #promised: Promised | undefined;
+  /** The promise about the current list's successor. */
+  #next: Promised | undefined;
+  /** The last proposal for that successor that reached the disk. */
+  #saved: Promised['accepted'];
+  /** The promise about a first list. Earlier releases also start a new era this way. */
+  #first: Promised | undefined;
 
-  constructor(ports: GossipPorts, peers: Peers, view: ElectorView) {
+  constructor(ports: GossipPorts, peers: Peers, client: ReplicaClient, memory: ClaimsMemory, view: ElectorView) {
     this.#ports = ports;
     this.#peers = peers;
+    this.#client = client;
+    this.#memory = memory;
     this.#view = view;
+  }
+
+  /** Takes over the promise that the previous process saved. */
+  restore(promised: Promised | undefined): void {
+    this.#next = promised;
+    this.#saved = promised?.accepted;
   }
 
   /** True once this node has accepted a successor to its list. It then stops voting under the current list. */
   get isClosed(): boolean {
-    const { list } = this.#view;
-    const accepted = this.#promised?.accepted;
-    return list !== undefined && accepted !== undefined && compareLists(accepted.next, list) > 0;
+    const { list } = this.#peers.voters;
+    if (list === undefined) return false;
+    const first = this.#first?.accepted?.next;
+    if (first !== undefined && first.era.losses > list.era.losses) return true;
+    return this.#next?.accepted !== undefined && compareLists(this.#next.after, list) === 0;
   }
 
-  /** Handles a prepare or accept request for the successor of `after`. */
-  receive({ after, ballot, next }: Question): SuccessionReply {
-    if (!this.#mayElect(after)) {
-      const { list } = this.#view;
-      return { op: 'succeed', ...(list && { list }) };
-    }
-    const promised = this.#promisedFor(after, ballot);
-    if (compareVersions(ballot, promised.ballot) < 0) return { op: 'succeed', promised: promised.ballot };
-    promised.ballot = ballot;
-    if (next !== undefined) promised.accepted = { ballot, next };
-    const { accepted } = promised;
-    return { op: 'succeed', promised: ballot, ...(accepted && { accepted: accepted.ballot, next: accepted.next }) };
+  /** Handles a prepare or accept request for the successor of `after`. Never rejects. */
+  async receive(question: Question): Promise<SuccessionReply> {
+    const { after, ballot, next } = question;
+    const { list } = this.#peers.voters;
+    if (!this.#mayElect(after)) return { op: 'succeed', ...(list && { list }) };
+    const isFirst = after.number === 0;
+    const known = isFirst ? this.#first : this.#next;
+    const before = known && compareLists(known.after, after) === 0 ? known : undefined;
+    if (before && compareVersions(ballot, before.ballot) < 0) return { op: 'succeed', promised: before.ballot };
+    const accepted = next === undefined ? before?.accepted : { ballot, next };
+    const promised = { after: { era: after.era, number: after.number }, ballot, accepted };
+    if (isFirst) this.#first = promised;
+    else if (!(await this.#save(promised, before === undefined))) return { op: 'succeed' };
+    const hasForgotten = !isFirst && !list?.voters.some((voter) => this.#memory.isOwn(voter));
+    return {
+      op: 'succeed',
+      promised: ballot,
+      ...(accepted && { accepted: accepted.ballot, next: accepted.next }),
+      ...(hasForgotten && { hasForgotten }),
+    };
   }
 
-  /**
-   * Proposes `next` as the successor of `before`. A proposal that was already accepted takes precedence. Returns the
-   * decided list, a later list that another node reports, or `undefined` if there was no majority.
-   */
-  async decide(before: VoterList | undefined, next: VoterList): Promise<VoterList | undefined> {
-    const after = before ?? { era: { losses: next.era.losses, sinceMs: 0, by: '' }, number: 0 };
+  /** Proposes `next` as the successor of `before`. A proposal that was already accepted takes precedence. */
+  async decide(before: VoterList | undefined, next: VoterList, options: ElectionOptions = {}): Promise<Election> {
     const { clock } = this.#ports;
-    const ballot = clock.version(this.#peers.self.instance, this.#promised?.ballot);
+    const { self } = this.#peers;
+    const after = before ?? { era: { losses: 0, sinceMs: 0, by: '' }, number: 0 };
+    const ballot = clock.version(self.instance, this.#next?.ballot);
     const promises = await this.#ask(before, { op: 'succeed', after, ballot });
-    if (promises.known !== undefined) return promises.known;
-    if (!promises.isMajority) return undefined;
-    const accepted = promises.replies.reduce<SuccessionReply | undefined>((highest, reply) => {
-      if (reply.accepted === undefined) return highest;
-      return highest?.accepted && compareVersions(highest.accepted, reply.accepted) >= 0 ? highest : reply;
-    }, undefined);
-    const chosen = accepted?.next ?? next;
-    const votes = await this.#ask(before, { op: 'succeed', after, ballot, next: chosen });
-    return votes.known ?? (votes.isMajority ? chosen : undefined);
-  }
-
-  #mayElect(after: Question['after']): boolean {
-    const { list, knowsAll, isLost, hasAsked, waitsMs, hasFormerVoters } = this.#view;
-    if (after.number > 0) {
-      return list !== undefined && knowsAll && compareEras(list.era, after.era) === 0 && list.number === after.number;
+    if (promises.known !== undefined) return { kind: 'decided', list: promises.known };
+    const left = (before?.voters.length ?? 0) - (options.writtenOff?.length ?? 0);
+    const isEnough = ({ replies, isRefused }: Votes): boolean =>
+      before !== undefined && !isRefused && replies.length >= Math.min(left, majorityOf(left));
+    let chosen = latestAccepted(promises.replies) ?? next;
+    if (!promises.isMajority) {
+      if (!isEnough(promises)) return FAILED;
+      if (!options.isForced) return { kind: 'short', isComplete: promises.isComplete };
+      const era = { losses: after.era.losses + 1, sinceMs: clock.clusterMs(), by: self.instance };
+      if (compareEras(chosen.era, after.era) === 0) chosen = { ...chosen, era };
     }
-    if (list === undefined) return hasAsked && waitsMs === 0 && hasFormerVoters;
-    return list.era.losses < after.era.losses && isLost;
+    const votes = await this.#ask(before, { op: 'succeed', after, ballot, next: chosen });
+    if (votes.known !== undefined) return { kind: 'decided', list: votes.known };
+    return votes.isMajority || (!promises.isMajority && isEnough(votes)) ? { kind: 'decided', list: chosen } : FAILED;
   }
 
-  #promisedFor(after: Question['after'], ballot: Ballot): Promised {
-    const known = this.#promised;
-    const isSame = known?.after.number === after.number && compareEras(known.after.era, after.era) === 0;
-    if (known === undefined || !isSame) this.#promised = { after, ballot };
-    return this.#promised as Promised;
+  /** Returns false if the promise can't be saved. An unsaved proposal is dropped, so that this node keeps voting. */
+  async #save(promised: Promised, isNew: boolean): Promise<boolean> {
+    if (isNew) this.#saved = undefined;
+    this.#next = promised;
+    const isSaved = await this.#memory.promises(promised);
+    if (compareLists(this.#next.after, promised.after) !== 0) return isSaved;
+    if (isSaved) this.#saved = promised.accepted;
+    else this.#next = { ...this.#next, accepted: this.#saved };
+    if (!isSaved) void this.#memory.promises(this.#next);
+    return isSaved;
+  }
+
+  #mayElect(after: ListName): boolean {
+    const { list } = this.#peers.voters;
+    if (after.number > 0) return list !== undefined && compareLists(list, after) === 0 && !this.#view.isLearning;
+    return list === undefined ? this.#view.mayBegin : list.era.losses < after.era.losses && this.#view.isLost;
   }
 
   /** Resolves as soon as a majority agrees, a node reports a later list, or all nodes have answered. */
   #ask(before: VoterList | undefined, question: Question): Promise<Votes> {
-    const { self, members } = this.#peers;
-    const voters = before?.voters;
-    const others = voters?.filter(({ instance }) => instance !== self.instance) ?? this.#replicas();
-    const needed = majorityOf(voters?.length ?? members.replicaCount());
+    const { self, voters } = this.#peers;
+    const nodes = before === undefined ? voters.replicasIn(self.enclave) : voters.nodesOf(before.voters);
+    const running = nodes.filter((node) => node === 'self' || (node !== undefined && isLive(node)));
     const replies: SuccessionReply[] = [];
+    let [open, isRefused, isComplete] = [running.length, false, true];
     return new Promise((resolve) => {
-      let open = others.length;
-      const count = (reply: SuccessionReply | undefined): void => {
+      const count = (node: Counted, reply: SuccessionReply | undefined): void => {
+        open--;
         if (reply?.promised) this.#ports.clock.follow(reply.promised);
-        if (reply?.promised && compareVersions(reply.promised, question.ballot) === 0) replies.push(reply);
-        const known = reply?.list && this.#isLater(reply.list, before, question) ? reply.list : undefined;
-        const isMajority = replies.length >= needed;
-        if (known || isMajority || open === 0) resolve({ replies: [...replies], isMajority, known });
+        const order = reply?.promised && compareVersions(reply.promised, question.ballot);
+        if (reply !== undefined && order === 0) replies.push(reply);
+        else isComplete &&= !couldAgree(node, before);
+        isRefused ||= order !== undefined && order > 0;
+        const known = reply?.list && (!before || compareLists(reply.list, before) > 0) ? reply.list : undefined;
+        const isMajority = replies.filter(({ hasForgotten }) => !hasForgotten).length >= majorityOf(nodes.length);
+        if (known || isMajority || open === 0)
+          resolve({ replies: [...replies], isMajority, isRefused, isComplete, known });
       };
-      for (const elector of others) {
-        void this.#view.ask(elector, question).then((reply) => {
-          open--;
-          count(reply);
-        });
-      }
-      if (voters === undefined || isIn(voters, self)) count(this.receive(question));
-      else if (open === 0) count(undefined);
+      for (const node of running) void this.#askOne(node, question).then((reply) => count(node, reply));
+      if (open === 0) resolve({ replies, isMajority: false, isRefused, isComplete, known: undefined });
     });
   }
 
-  /**
-   * Whether a list that another node reported makes this proposal obsolete. When starting a new era, lists from the
-   * failed era are ignored.
-   */
-  #isLater(list: VoterList, before: VoterList | undefined, { after }: Question): boolean {
-    return before === undefined ? list.era.losses >= after.era.losses : compareLists(list, before) > 0;
-  }
-
-  #replicas(): readonly Voter[] {
-    const { self, members } = this.#peers;
-    const isReplica = (member: Member): boolean =>
-      member.enclave === self.enclave && member.verified && !isGone(member);
-    return [...members.all()]
-      .filter(isReplica)
-      .flatMap((member) => (member.extension ? [voterOf(member, member.extension)] : []));
+  async #askOne(node: Counted, question: Question): Promise<SuccessionReply | undefined> {
+    if (node === 'self') return this.receive(question);
+    if (node === undefined || !supports(node, 'replicaRequests')) return undefined;
+    const outcome = await this.#client.ask<'succeed'>(node, question, VOTE_TIMEOUT_MS);
+    return outcome.kind === 'ok' ? outcome.answer : undefined;
   }
 }
 
-interface Votes {
-  readonly replies: readonly SuccessionReply[];
-  readonly isMajority: boolean;
-  /** A later list that another node reported. */
-  readonly known: VoterList | undefined;
+/** An earlier release votes only as long as the voter's own process runs. */
+function couldAgree(node: Counted, list: VoterList | undefined): boolean {
+  if (typeof node !== 'object' || supports(node, 'lists')) return true;
+  return node.extension !== undefined && isIn(list?.voters ?? [], node.extension);
+}
+
+function latestAccepted(replies: readonly SuccessionReply[]): VoterList | undefined {
+  return replies.reduce<SuccessionReply | undefined>((highest, reply) => {
+    if (reply.accepted === undefined) return highest;
+    return highest?.accepted && compareVersions(highest.accepted, reply.accepted) >= 0 ? highest : reply;
+  }, undefined)?.next;
 }

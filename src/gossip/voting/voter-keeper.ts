@@ -1,32 +1,15 @@
-import {
-  countsForQuorum,
-  isAvailableFor,
-  isGone,
-  isLive,
-  type Member,
-  type MemberEvent,
-  supports,
-} from '../membership/member.js';
+import { holdsForMajority } from '../membership/majority.js';
+import { isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { sample, type Timer } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import { FULL_FAN_OUT } from '../replication/quorum.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import type { QuestionOf } from '../replication/requests.js';
 import { VOTE_TIMEOUT_MS } from './polls.js';
-import {
-  areEnough,
-  FIRST_LONGEST_S,
-  isIn,
-  longestFor,
-  MAX_SEATS,
-  majorityOf,
-  type Voter,
-  type VoterList,
-  voterOf,
-  votersFor,
-} from './voter-list.js';
+import { VoterChoice } from './voter-choice.js';
+import { FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type Voter, type VoterList } from './voter-list.js';
+import { isAlive } from './voter-table.js';
 import type { Voters } from './voters.js';
 
 /** Initial delay between reviews of the list while there is work left. */
@@ -37,24 +20,17 @@ const SETTLED_MS = 20;
 const TURN_MS = 200;
 /** How long a stopping voter waits for a replacement. The wait is limited because the whole cluster may be stopping. */
 const LEAVE_MS = 2000;
-/** Number of random members to ask for the list, or to announce it to. */
+/** Number of random members to ask for the list. */
 const ASKED = 3;
-/**
- * Normally the node with the lowest id starts a new era. This is the probability that another node tries too, each time
- * it reviews the list.
- */
-const LATER_SHARE = 0.1;
 /**
  * How long a lone node waits before making itself the only voter. If it was restarted, its former cluster will contact
  * it within this time.
  */
 const ALONE_MS = 3000;
-/** Interval for asking members for a list while there is no usable one. */
+/** Minimum interval between asking random members for a later list, and maximum delay between reviews. */
 const LOST_MS = 1000;
-/** During a long wait, the interval between requests for a voter list grows to at most this multiple of `LOST_MS`. */
-const MOST_PAUSES = 5;
-
-const NOBODY: readonly Member[] = [];
+/** Before it starts a new era, a node waits this long for running members that don't answer. */
+const PATIENCE_MS = 10_000;
 
 /** Member events that may require a new voter list. */
 const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
@@ -62,6 +38,9 @@ const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
   'verified',
   'returned',
   'restarted',
+  'moved',
+  'cleared',
+  'refuted',
   'evicted',
   'left',
   'removed',
@@ -78,20 +57,22 @@ export interface VotersReport {
   readonly canVote: boolean;
 }
 
+type ListChange = Partial<Pick<VoterList, 'voters' | 'longestSeconds'>>;
+
 /**
- * Maintains the enclave's voter list. It finds the current list, creates the first one if there is none, and replaces
- * voters that are gone. `VoterChoice` picks the nodes, `Succession` decides each change, and `Voters` holds the result.
+ * Maintains the enclave's voter list. It finds the current list, creates the first one if there is none, and keeps the
+ * list in step with the members. `VoterChoice` picks the nodes, `Succession` decides each change, and `Voters` adopts
+ * the result.
  */
 export class VoterKeeper {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
-  readonly #client: ReplicaClient;
   readonly #voters: Voters;
   readonly #choice: VoterChoice;
-  /** Monotonic time at which this node learned that a majority of the voters is permanently gone. */
-  #lostMs: number | undefined;
   /** Monotonic time at which this node will change the list, unless another voter does so first. */
   #turnMs: number | undefined;
+  /** Monotonic time since which only a new era could replace the list. */
+  #shortMs: number | undefined;
   #raising: Promise<void> | undefined;
   #timer: Timer | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
@@ -99,28 +80,36 @@ export class VoterKeeper {
   #askedMs = Number.NEGATIVE_INFINITY;
   /** Set when the list may be outdated, for example because a voter didn't answer. */
   #isDoubtful = false;
+  /** Ids of the members that are being asked for their list. Bounded by the size of the enclave. */
+  readonly #asking = new Set<string>();
   /** Monotonic time at which `start` was first called. */
   #startedMs: number | undefined;
   #isReviewing = false;
+  /** Set if a review became due while another was running. */
+  #isReviewDue = false;
   /** Number of consecutive reviews of the list that made no progress. Used for backoff. */
   #looks = 0;
-  #isWaiting = false;
+  #hasWarned = false;
+  #hasJoined = false;
   #isStopped = true;
 
   constructor(ports: GossipPorts, peers: Peers, client: ReplicaClient, voters: Voters) {
     this.#ports = ports;
     this.#peers = peers;
-    this.#client = client;
     this.#voters = voters;
-    this.#choice = new VoterChoice(peers, client, voters);
-    voters.onDoubt = (withinMs) => {
-      this.#isDoubtful = true;
-      this.#lookWithin(Math.max(SETTLED_MS, withinMs));
-    };
+    this.#choice = new VoterChoice(ports.clock, peers, client, voters);
+    peers.voters.changes.subscribe(() => {
+      [this.#turnMs, this.#shortMs] = [undefined, undefined];
+      this.#reviewSoon();
+    });
+    peers.voters.doubts.subscribe((member) => (member === undefined ? this.#doubt() : void this.#askOnce(member)));
+    void voters.settled.then(() => this.#reviewSoon());
+    peers.identity.changes.subscribe(() => this.#doubt());
     peers.members.subscribe(({ kind, member }) => {
       if (member.enclave !== peers.self.enclave || !CHANGES.has(kind)) return;
-      this.#looks = 0;
-      this.#lookWithin(SETTLED_MS);
+      // The list may have changed while this node or the member was cut off.
+      this.#isDoubtful ||= kind === 'returned' || (kind === 'verified' && !voters.isSettled);
+      this.#reviewSoon();
     });
   }
 
@@ -142,32 +131,34 @@ export class VoterKeeper {
     return this.#voters.list;
   }
 
-  /** Whether this node has a voter list and believes that a majority of it still exists. */
+  /**
+   * Whether this node has a list that can decide. If most voters of a mixed enclave have exited, the earlier releases
+   * wait for their claims to expire before they elect a list.
+   */
   get areThere(): boolean {
-    return this.#voters.list !== undefined && !this.#voters.isLost;
+    return this.list !== undefined && !(this.#peers.voters.isMixed && this.#voters.isLost);
   }
 
   /**
-   * The voters that must acknowledge a plain write in addition to its quorum. Normally there are none. While a small
-   * enclave has too few voters, a quorum might not include any voter, so the write waits for every voter. Earlier
-   * releases are skipped because they send no remarks.
+   * Whether this node is about to become a voter for the first time, or is still learning. Until then, the cluster
+   * can't afford to stop another node.
    */
-  get awaited(): readonly Member[] {
-    const { members } = this.#peers;
-    const { list, hasAsked } = this.#voters;
-    const replicas = members.replicaCount();
-    const isShort = list === undefined ? !hasAsked : list.voters.length < votersFor(replicas);
-    if (!isShort || replicas > MAX_SEATS) return NOBODY;
-    const mayVote = (member: Member): boolean =>
-      supports(member, 'remarks') && (list === undefined || isIn(list.voters, member.extension));
-    return members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests') && mayVote(member));
+  get isJoining(): boolean {
+    const { self, members, voters } = this.#peers;
+    const { list, isLearning, hasAsked } = this.#voters;
+    if (this.#hasJoined || voters.isMixed || members.ownCopies === 0) return false;
+    if (list === undefined) return !hasAsked && this.#capable.length > 0;
+    const isDue = list.voters.length < MAX_VOTERS || voters.nodesOf(list.voters).includes('self');
+    const isJoining = voters.hasVoters && (isIn(list.voters, self) ? isLearning : isDue);
+    this.#hasJoined = !isJoining && this.#voters.isSettled;
+    return isJoining;
   }
 
   get report(): VotersReport {
     const { list, mayVote } = this.#voters;
     if (list === undefined || !this.areThere) return { list: '', seats: 0, running: [], canVote: false };
     const { era, number, voters } = list;
-    const running = voters.filter((voter) => this.#choice.isHere(voter)).map(({ id }) => id);
+    const running = voters.filter((voter) => this.#voters.isRunning(voter)).map(({ id }) => id);
     return { list: `${era.by}-${era.losses}-${number}`, seats: voters.length, running, canVote: mayVote };
   }
 
@@ -182,59 +173,124 @@ export class VoterKeeper {
    */
   async search(): Promise<'found' | 'none' | 'unknown'> {
     if (this.areThere) return 'found';
-    const askable = this.#peers.members
-      .enclavePeers()
-      .filter((member) => member.verified && supports(member, 'replicaRequests'));
-    const outcomes = await this.#askForListAt(sample(this.#ports.rng, askable, FULL_FAN_OUT));
+    const haveAllAnswered = await this.#askAround();
     if (this.areThere) return 'found';
     const { list, isSettled, hasFormerVoters } = this.#voters;
     const mayBeElsewhere = !isSettled || (list === undefined && !hasFormerVoters);
-    return mayBeElsewhere || !outcomes.every(isAnswer) ? 'unknown' : 'none';
+    return mayBeElsewhere || !haveAllAnswered ? 'unknown' : 'none';
   }
 
   /** Raises the list's TTL limit to allow `ttlSeconds`. Resolves with whether the list then allows it. */
   async allow(ttlSeconds: number): Promise<boolean> {
-    const { list } = this.#voters;
-    if (list === undefined) return false;
-    this.#raising ??= this.#change(list, { longestSeconds: longestFor(ttlSeconds) }).finally(() => {
-      this.#raising = undefined;
-    });
-    await this.#raising;
-    return (this.#voters.list?.longestSeconds ?? 0) >= ttlSeconds;
+    const { clock, rng } = this.#ports;
+    const endMs = clock.monotonicMs() + VOTE_TIMEOUT_MS;
+    const isAllowed = (): boolean => (this.list?.longestSeconds ?? 0) >= ttlSeconds;
+    // Another change of the list may get in the way, so try more than once.
+    while (this.list !== undefined && !isAllowed() && clock.monotonicMs() < endMs) {
+      this.#raising ??= this.#change(this.list, { longestSeconds: longestFor(ttlSeconds) }).finally(() => {
+        this.#raising = undefined;
+      });
+      await this.#raising;
+      if (!isAllowed()) await clock.sleep(AGAIN_MS * rng.next());
+    }
+    return isAllowed();
   }
 
-  /** Before shutdown, replaces this node on the voter list with another node, if one is available. Never rejects. */
+  /** Tells the keeper which dead managers the healer has replaced. They no longer count, even without a majority. */
+  replace(ids: readonly string[]): void {
+    const isNew = ids.some((id) => !this.#choice.replaced.includes(id));
+    this.#choice.replaced = ids;
+    if (isNew) this.#reviewSoon();
+  }
+
+  /** Before shutdown, takes this node off the voter list, unless all voters are stopping. Never rejects. */
   async leave(signal: AbortSignal): Promise<void> {
-    this.#voters.isLeaving = true;
-    const { clock } = this.#ports;
+    const { clock, rng } = this.#ports;
     const endMs = clock.monotonicMs() + LEAVE_MS;
+    this.#voters.isLeaving = true;
+    // If the whole cluster is stopping, give the other nodes time to get their signal.
+    if (this.#isConcerned && this.#capable.length > 0) await clock.sleep(AGAIN_MS, signal);
     while (!signal.aborted && !(await this.#hasHandedOn(clock.monotonicMs() >= endMs))) {
-      await clock.sleep(SETTLED_MS, signal);
+      await clock.sleep(SETTLED_MS * (1 + 2 * rng.next()), signal);
     }
+    await this.#voters.saved();
   }
 
   /**
-   * Tries to replace this node as a voter. Returns true when there is nothing left to wait for.
+   * Starts a new era at the operator's request, if the list has no majority or is waiting for old claims to expire. The
+   * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
+   */
+  async beginNow(): Promise<boolean> {
+    const waits = await this.#waits();
+    const { list, waitsMs, hasFormerVoters, isLost } = this.#voters;
+    const { voters, self } = this.#peers;
+    const isStuck = list === undefined ? waitsMs > 0 || !hasFormerVoters : waits || !voters.hasVoters || isLost;
+    if (!isStuck || this.#isStopped) return false;
+    this.#voters.forgetFormer();
+    const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
+    const longestSeconds = list?.longestSeconds ?? FIRST_LONGEST_S;
+    this.#decided({ era, number: 1, voters: this.#choice.first(list?.voters), former: [], longestSeconds });
+    return true;
+  }
+
+  /** Whether a voter is waiting for old claims to expire, or for values that no running voter has. */
+  async #waits(): Promise<boolean> {
+    const { list } = this;
+    const outcomes = await this.#askAt(
+      this.#capable.filter(({ extension }) => extension && isIn(list?.voters ?? [], extension)),
+    );
+    const isWaiting = (outcome: ReplicaOutcome<'voters'>): boolean => outcome.kind === 'ok' && !!outcome.answer.waitMs;
+    return this.#voters.waitMs > 0 || outcomes.some(isWaiting);
+  }
+
+  /** Whether this node is on the list, or was on the previous one. */
+  get #isConcerned(): boolean {
+    const { self, voters } = this.#peers;
+    const { list } = this;
+    return list !== undefined && (voters.nodesOf(list.voters).includes('self') || isIn(list.former, self));
+  }
+
+  /**
+   * Tries to take this node off the list. Returns true when there is nothing left to wait for.
    *
    * @param isLate true once the wait for a replacement has timed out
    */
   async #hasHandedOn(isLate: boolean): Promise<boolean> {
-    const { list, isLost } = this.#voters;
-    if (list === undefined || isLost) return true;
-    // The new voters may still need to learn from this node, so wait until they can vote.
-    if (!isIn(list.voters, this.#peers.self)) return this.#canVote(list);
+    const { list, isLearning, cannotSave } = this.#voters;
+    const { voters: table } = this.#peers;
+    if (list === undefined || !this.#isConcerned || !table.hasVoters || !this.areThere) return true;
+    // The new voters may still need to learn from this node.
+    if (!table.nodesOf(list.voters).includes('self')) return this.#haveLearned(list);
     const { voters, isLater } = await this.#choice.wanted(list);
-    if (voters === undefined) return !isLater || isLate;
-    if (!(await this.#voters.mayHandOver(list))) return true;
-    await this.#change(list, { voters });
-    return false;
+    if (this.list !== list) return false;
+    // A voter that stops while it is learning would wait for the longest TTL after a restart.
+    if (voters === undefined) return isLate || !(isLater || isLearning);
+    await this.#change(list, { voters }, true);
+    return this.list === list && (isLate || (cannotSave && list.voters.length <= 2));
   }
 
-  async #canVote(list: VoterList): Promise<boolean> {
-    const { era, number, voters } = list;
-    const canVote = async (voter: Voter): Promise<boolean> =>
-      (await this.#voters.ask(voter, { op: 'vote', era, number, steps: [] }))?.results !== undefined;
-    return areEnough(voters.map(canVote), majorityOf(voters.length));
+  async #haveLearned({ voters }: VoterList): Promise<boolean> {
+    const { list, gone } = this.#voters;
+    const ask = (voter: Voter): ReturnType<Voters['ask']> =>
+      this.#voters.ask(voter, { op: 'voters', gone, ...(list && { list }) });
+    const answers = (await Promise.all(voters.map(ask))).map((answer) =>
+      answer?.op === 'voters' ? answer : undefined,
+    );
+    for (const answer of answers) if (answer?.list) this.#voters.heard(answer.list);
+    return (
+      holdsForMajority(answers, (answer) => answer?.isReady === true) ||
+      answers.every((answer) => !answer || answer.isReady)
+    );
+  }
+
+  #doubt(): void {
+    this.#isDoubtful = true;
+    this.#lookWithin(SETTLED_MS);
+  }
+
+  #reviewSoon(): void {
+    this.#looks = 0;
+    this.#lookWithin(SETTLED_MS);
   }
 
   /** Schedules a review within `ms`, unless an earlier one is already scheduled. */
@@ -252,181 +308,154 @@ export class VoterKeeper {
 
   /** Reviews the list, and schedules another review if there is work left. */
   async #review(): Promise<void> {
+    this.#isReviewDue = this.#isReviewing;
     if (this.#isReviewing) return;
     this.#isReviewing = true;
-    const list = this.#voters.list;
+    const askMs = this.#askIfDoubtful();
     const againMs = await this.#improve();
     this.#isReviewing = false;
-    if (this.#voters.list !== list) this.#looks = 0;
     // Back off, because the problem may last a long time.
     const pauseMs = againMs === AGAIN_MS ? Math.min(LOST_MS, AGAIN_MS * 2 ** this.#looks++) : againMs;
-    if (pauseMs !== undefined) this.#lookWithin(pauseMs);
+    for (const ms of [pauseMs, askMs, this.#isReviewDue ? SETTLED_MS : undefined])
+      if (ms !== undefined) this.#lookWithin(ms);
   }
 
   /** Returns the delay until the next review in milliseconds, or `undefined` if none is needed. */
   async #improve(): Promise<number | undefined> {
-    if (!this.#voters.isSettled) return AGAIN_MS;
-    if (this.#voters.list === undefined) await this.#askForList();
-    const list = this.#voters.list;
-    if (list === undefined) return this.#begin(0);
-    return this.#voters.isLost ? this.#beginAnew(list) : this.#complete(list);
+    if (!this.#voters.isSettled) return undefined;
+    if (this.list === undefined) await this.#askForList();
+    if (this.#voters.isLeaving) return undefined;
+    return this.list === undefined ? this.#begin() : this.#complete(this.list);
   }
 
   /** Replaces voters that are gone, and adds voters if there are too few. */
   async #complete(list: VoterList): Promise<number | undefined> {
-    this.#lostMs = undefined;
-    const rank = this.#choice.rankIn(list);
-    if (rank === undefined) return this.#isDoubtful ? this.#askAnew() : undefined;
+    const { clock } = this.#ports;
+    const { voters: table } = this.#peers;
+    const alive = table.nodesOf(list.voters).filter(isAlive).length;
+    const left = list.voters.length - this.#choice.writtenOff(list).length;
+    if (left > 0 && 2 * alive <= left) return undefined;
+    // If voters were written off, any node may have to start the new era.
+    const rank = this.#choice.rankIn(list) ?? (table.hasVoters ? undefined : MAX_VOTERS + this.#lowerIds);
+    if (rank === undefined) return undefined;
     const { voters, isLater } = await this.#choice.wanted(list);
-    if (voters === undefined && !this.#voters.succession.isClosed) return isLater ? AGAIN_MS : undefined;
-    if (!(await this.#voters.mayHandOver(list))) return AGAIN_MS;
-    if (rank > 0 && this.#turnMs === undefined) {
-      this.#turnMs = this.#ports.clock.monotonicMs() + rank * TURN_MS;
-    }
-    if (this.#voters.list === list && this.#ports.clock.monotonicMs() >= (this.#turnMs ?? 0)) {
+    const longestSeconds = Math.max(list.longestSeconds, this.#voters.knowledge.rivalSeconds);
+    if (this.list !== list) return AGAIN_MS;
+    if (voters === undefined && longestSeconds === list.longestSeconds && !this.#voters.succession.isClosed) {
       this.#turnMs = undefined;
-      await this.#change(list, voters ? { voters } : {});
+      return isLater ? AGAIN_MS : undefined;
     }
+    this.#turnMs ??= clock.monotonicMs() + rank * TURN_MS;
+    const leftMs = this.#turnMs - clock.monotonicMs();
+    if (leftMs > 0) return leftMs;
+    this.#turnMs = undefined;
+    await this.#change(list, { longestSeconds, ...(voters && { voters }) }, true);
     return AGAIN_MS;
   }
 
-  /**
-   * Asks the members for a newer list, because all voters in this one may have been replaced. Any write that finds no
-   * majority triggers this.
-   */
-  async #askAnew(): Promise<number | undefined> {
-    const nowMs = this.#ports.clock.monotonicMs();
-    const leftMs = this.#askedMs + LOST_MS - nowMs;
-    if (leftMs > 0) return leftMs;
-    this.#askedMs = nowMs;
-    this.#isDoubtful = false;
-    await this.#askForList();
-    return undefined;
-  }
-
-  async #change(before: VoterList, change: Partial<Pick<VoterList, 'voters' | 'longestSeconds'>>): Promise<void> {
+  /** @param mayStartEra whether to start a new era if that is the only way to replace the list */
+  async #change(before: VoterList, change: ListChange, mayStartEra = false): Promise<void> {
+    const { succession } = this.#voters;
     const next: VoterList = { ...before, ...change, number: before.number + 1, former: before.voters };
-    const decided = await this.#voters.succession.decide(before, next);
+    const writtenOff = this.#choice.writtenOff(before);
+    let election = await succession.decide(before, next, { writtenOff });
+    if (election.kind === 'short' && mayStartEra && (await this.#isLastResort(before, election.isComplete))) {
+      election = await succession.decide(before, next, { writtenOff, isForced: true });
+    }
+    if (election.kind === 'decided') return this.#decided(election.list);
     // The change may have failed because some voters never received the current list, so resend it.
-    if (decided === undefined) this.#tell(before);
-    else this.#decided(decided);
+    for (const node of this.#peers.voters.nodesOf(before.voters))
+      if (typeof node === 'object') void this.#askOnce(node);
   }
 
-  /**
-   * Stops waiting for lost voters, at the operator's request. The operator guarantees that all claims have ended and
-   * all absent voters have stopped. Returns whether this node was waiting.
-   */
-  beginNow(): boolean {
-    const { list, isWaiting } = this.#voters;
-    const absent = (list?.voters ?? []).filter((voter) => !this.#choice.isHere(voter));
-    if (list !== undefined && list.voters.length - absent.length < majorityOf(list.voters.length))
-      this.#voters.heardGone(absent.map(({ instance }) => instance));
-    if (!this.#voters.isLost && !isWaiting) return false;
-    this.#lostMs = Number.NEGATIVE_INFINITY;
-    this.#voters.forgetFormer();
-    this.#lookWithin(0);
-    return true;
+  /** Whether every running member has had a chance to report a later list than `list`. */
+  async #isLastResort(list: VoterList, haveVotersAnswered: boolean): Promise<boolean> {
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#shortMs ??= nowMs;
+    const isLate = nowMs - this.#shortMs >= PATIENCE_MS;
+    const haveAllAnswered = (await this.#askAround()) && haveVotersAnswered;
+    return this.list === list && (haveAllAnswered || isLate);
   }
 
   /** Time until this node may create the first list, or until it should check again. */
   get #firstWaitMs(): number {
     const { waitsMs, hasFormerVoters, isNew } = this.#voters;
-    if (waitsMs > 0) this.#tellOfWait(waitsMs);
+    if (waitsMs > 0 && !this.#hasWarned) {
+      this.#hasWarned = true;
+      const seconds = Math.ceil(waitsMs / 1000);
+      this.#ports.log.warn('conditional writes are unavailable until the claims from before the restart expire', {
+        seconds,
+      });
+    }
     if (waitsMs > 0 || !hasFormerVoters) return Math.min(waitsMs || LOST_MS, LOST_MS);
     if (isNew || this.#peers.members.enclavePeers().length > 0) return 0;
     return Math.max(0, (this.#startedMs ?? 0) + ALONE_MS - this.#ports.clock.monotonicMs());
   }
 
-  /** Starts a new era, unless another node is responsible for it. */
-  async #begin(losses: number, longestSeconds = FIRST_LONGEST_S): Promise<number> {
+  /** Proposes the first list, unless a node with a lower id is responsible for it. */
+  async #begin(): Promise<number> {
     const { self, members } = this.#peers;
-    const isFirst = !members
-      .enclavePeers()
-      .some(
-        (member) =>
-          isAvailableFor(member, 'replicaRequests') && member.id < self.id && !this.#choice.rejectsVoting(member),
-      );
-    // Normally the node with the lowest id starts the era. If a majority of the voters was lost, the other nodes
-    // occasionally try too. The lowest node may have started after the loss and not know about it.
-    const isOthers = losses === 0 ? !isFirst : !isFirst && this.#ports.rng.next() > LATER_SHARE;
-    if (isOthers || this.#voters.isLeaving || members.ownCopies === 0) return AGAIN_MS;
-    const waitMs = losses === 0 ? this.#firstWaitMs : 0;
+    if (this.#lowerIds > 0 || members.ownCopies === 0) return AGAIN_MS;
+    const waitMs = this.#firstWaitMs;
     if (waitMs > 0) return waitMs;
-    const era = { losses, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
-    const next = { era, number: 1, voters: [voterOf(self, self)], former: [], longestSeconds };
-    this.#decided(await this.#voters.succession.decide(undefined, next));
+    const era = { losses: 0, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
+    const next = { era, number: 1, voters: this.#choice.first(), former: [], longestSeconds: FIRST_LONGEST_S };
+    const election = await this.#voters.succession.decide(undefined, next);
+    if (election.kind === 'decided') this.#decided(election.list);
     return AGAIN_MS;
   }
 
-  /**
-   * Starts a new era after a majority of the voters was lost. It first waits for the old list's maximum TTL, so that
-   * all claims granted under that list have expired.
-   */
-  async #beginAnew(list: VoterList): Promise<number> {
-    const nowMs = this.#ports.clock.monotonicMs();
-    if (this.#lostMs === undefined) {
-      this.#lostMs = nowMs;
-      this.#tellOfWait(list.longestSeconds * 1000);
-    }
-    await this.#askForList();
-    if (this.#voters.list !== list) return 0;
-    const leftMs = this.#lostMs + list.longestSeconds * 1000 - nowMs;
-    if (leftMs <= 0) return this.#begin(list.era.losses + 1);
-    // Ask less often over time, because the first few requests already tell all members that the voters are lost.
-    return Math.min(leftMs, LOST_MS * Math.min(MOST_PAUSES, ++this.#looks));
+  /** Number of members that could propose a list and have a lower id than this node. */
+  get #lowerIds(): number {
+    return this.#capable.filter((member) => member.id < this.#peers.self.id && !this.#choice.rejectsVoting(member))
+      .length;
   }
 
-  /** Warns that conditional writes are unavailable. Logs only once per outage. */
-  #tellOfWait(waitsMs: number): void {
-    if (this.#isWaiting) return;
-    this.#isWaiting = true;
-    const seconds = Math.ceil(waitsMs / 1000);
-    this.#ports.log.warn(
-      'a majority of the voters is permanently gone; conditional writes are unavailable until all claims expire',
-      {
-        seconds,
-      },
-    );
+  get #capable(): readonly Member[] {
+    return this.#peers.members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
   }
 
-  #decided(list: VoterList | undefined): void {
-    if (list === undefined) return;
-    this.#isWaiting = false;
+  /** Adopts a list and announces it to the enclave. */
+  #decided(list: VoterList): void {
     this.#voters.heard(list);
-    this.#tell(list);
+    void this.#askAt(this.#capable);
   }
 
-  /** Announces the list to its current and former voters, and to a few random members. */
-  #tell(list: VoterList): void {
-    const { members, self } = this.#peers;
-    const capable = members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
-    const concerned = capable.filter(({ extension }) => extension && isIn([...list.voters, ...list.former], extension));
-    const others = sample(this.#ports.rng, capable, ASKED);
-    for (const member of new Set([...concerned, ...others])) {
-      if (member.id !== self.id)
-        void this.#client.ask(member, { op: 'voters', list, gone: this.#voters.gone }, VOTE_TIMEOUT_MS);
-    }
+  /** Asks a few members for a later list. Returns the delay if it is too early for that. */
+  #askIfDoubtful(): number | undefined {
+    if (!this.#isDoubtful || this.list === undefined) return undefined;
+    const nowMs = this.#ports.clock.monotonicMs();
+    const leftMs = this.#askedMs + LOST_MS - nowMs;
+    if (leftMs > 0) return leftMs;
+    this.#askedMs = nowMs;
+    this.#isDoubtful = false;
+    void this.#askForList();
+    return undefined;
+  }
+
+  async #askOnce(member: Member): Promise<void> {
+    if (this.#isStopped || this.#asking.has(member.id) || !isLive(member) || !supports(member, 'replicaRequests'))
+      return;
+    this.#asking.add(member.id);
+    await this.#choice.exchange(member, VOTE_TIMEOUT_MS);
+    this.#asking.delete(member.id);
   }
 
   async #askForList(): Promise<void> {
-    const capable = this.#peers.members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
-    const outcomes = await this.#askForListAt(sample(this.#ports.rng, capable, ASKED));
+    const outcomes = await this.#askAt(sample(this.#ports.rng, this.#capable, this.list ? MAX_VOTERS : ASKED));
     this.#voters.hasAsked ||= outcomes.every(({ kind }) => kind === 'ok' || kind === 'rejected');
   }
 
-  #askForListAt(members: readonly Member[]): Promise<readonly ReplicaOutcome<'voters'>[]> {
-    const { list, gone } = this.#voters;
-    const question = { op: 'voters', gone, ...(list && { list }) } as const;
-    return Promise.all(
-      members.map(async (member) => {
-        const outcome = await this.#choice.ask(member, question, VOTE_TIMEOUT_MS);
-        if (outcome.kind === 'ok') {
-          if (outcome.answer.list) this.#voters.heard(outcome.answer.list);
-          this.#voters.heardGone(outcome.answer.gone);
-        }
-        return outcome;
-      }),
-    );
+  /** Asks up to ten members for their list, including suspects. Returns whether all of them answered. */
+  async #askAround(): Promise<boolean> {
+    const askable = this.#peers.members
+      .enclavePeers()
+      .filter((member) => member.verified && supports(member, 'replicaRequests'));
+    return (await this.#askAt(sample(this.#ports.rng, askable, FULL_FAN_OUT))).every(isAnswer);
+  }
+
+  #askAt(members: readonly Member[]): Promise<readonly ReplicaOutcome<'voters'>[]> {
+    return Promise.all(members.map((member) => this.#choice.exchange(member, VOTE_TIMEOUT_MS)));
   }
 }
 
@@ -436,116 +465,4 @@ export class VoterKeeper {
  */
 function isAnswer(outcome: ReplicaOutcome<'voters'>): boolean {
   return outcome.kind === 'ok' || (outcome.kind === 'rejected' && outcome.status === 400);
-}
-
-/**
- * How long a candidate has to confirm that it is ready. The timeout is short so that a stalled node doesn't delay the
- * change.
- */
-const READY_MS = 200;
-
-/** Chooses which nodes should be voters. `VoterKeeper` then proposes the change. */
-export class VoterChoice {
-  readonly #peers: Peers;
-  readonly #client: ReplicaClient;
-  readonly #voters: Voters;
-  /** Ids of members that reject voter list requests. Bounded by the size of the enclave. */
-  readonly #silent = new Set<string>();
-
-  constructor(peers: Peers, client: ReplicaClient, voters: Voters) {
-    this.#peers = peers;
-    this.#client = client;
-    this.#voters = voters;
-  }
-
-  /** Only some releases with protocol version 2 can vote, so this node has to find out by asking. */
-  rejectsVoting({ id }: Member): boolean {
-    return this.#silent.has(id);
-  }
-
-  /**
-   * Returns the desired voters, if they differ from the current ones. Live voters stay on the list. Absent voters stay
-   * until a replacement is ready. `isLater` is true if a replacement may be ready soon.
-   */
-  async wanted({ voters }: VoterList): Promise<{ readonly voters?: readonly Voter[]; readonly isLater?: boolean }> {
-    const { self, members } = this.#peers;
-    // Count a restarted voter even though it isn't a replica again until it answers. Otherwise the list would shrink in
-    // the meantime.
-    const seats = voters.filter(({ id }) => {
-      const member = members.get(id);
-      return id === self.id ? !this.#voters.isLeaving : member !== undefined && !isGone(member);
-    });
-    const size = votersFor(Math.max(members.replicaCount() - Number(this.#voters.isLeaving), seats.length));
-    const live = voters.filter((voter) => this.#isPresent(voter));
-    const candidates = this.#candidates(voters).slice(0, Math.max(0, size - live.length));
-    const ready = await Promise.all(candidates.map((voter) => this.#isReadyAt(voter)));
-    const able = [...live, ...candidates.filter((_, at) => ready[at])];
-    const away = voters.filter((voter) => !live.includes(voter) && voter.instance !== self.instance);
-    const gone = away.filter((voter) => this.#voters.isGoneForGood(voter));
-    const all = [...able, ...away.filter((voter) => !gone.includes(voter)), ...gone].slice(0, size);
-    // An even number of voters tolerates no more failures than the odd number below it.
-    const wanted = all.slice(0, all.length - (all.length % 2 === 0 ? 1 : 0));
-    const isSame = wanted.length === voters.length && wanted.every((voter) => isIn(voters, voter));
-    // A verified member without voting support can't become a voter until it restarts, so don't wait for it.
-    const others = members
-      .enclavePeers()
-      .filter((member) => supports(member, 'replicaRequests') || !member.verified)
-      .filter(({ id }) => !this.#silent.has(id) && !able.some((voter) => voter.id === id));
-    const isLater = able.length < size && others.length > 0;
-    return { ...(!isSame && wanted.length > 0 && { voters: wanted }), isLater };
-  }
-
-  /** Returns the nodes that could become voters, longest-running first. */
-  #candidates(voters: readonly Voter[]): readonly Voter[] {
-    const { self, members } = this.#peers;
-    const others = members
-      .enclavePeers()
-      .filter(
-        (member) => isAvailableFor(member, 'replicaRequests') && countsForQuorum(member) && !member.extension?.seeking,
-      );
-    const able = others.flatMap((member) => (member.extension ? [voterOf(member, member.extension)] : []));
-    if (!this.#voters.isLeaving && members.ownCopies > 0) able.push(voterOf(self, self));
-    return able.filter((voter) => !isIn(voters, voter)).sort((a, b) => a.incarnation - b.incarnation);
-  }
-
-  async #isReadyAt(voter: Voter): Promise<boolean> {
-    if (voter.instance === this.#peers.self.instance) return this.#voters.isPrepared();
-    const member = this.#peers.members.get(voter.id);
-    const outcome = member && (await this.ask(member, { op: 'voters', gone: [] }, READY_MS));
-    return outcome?.kind === 'ok' && outcome.answer.instance === voter.instance && outcome.answer.isReady;
-  }
-
-  async ask(member: Member, question: QuestionOf<'voters'>, timeoutMs: number): Promise<ReplicaOutcome<'voters'>> {
-    const outcome = await this.#client.ask<'voters'>(member, question, timeoutMs);
-    // Releases without voting reject this request.
-    if (outcome.kind === 'rejected') this.#silent.add(member.id);
-    else this.#silent.delete(member.id);
-    return outcome;
-  }
-
-  #isPresent(voter: Voter): boolean {
-    const { self, members } = this.#peers;
-    if (voter.instance === self.instance) return !this.#voters.isLeaving && members.ownCopies > 0;
-    const member = members.get(voter.id);
-    return this.isHere(voter) && member !== undefined && countsForQuorum(member);
-  }
-
-  isHere(voter: Voter): boolean {
-    const { self, members } = this.#peers;
-    const member = members.get(voter.id);
-    const isMember = member !== undefined && isLive(member) && !this.#voters.isGoneForGood(voter);
-    return voter.instance === self.instance || isMember;
-  }
-
-  /**
-   * Returns this node's position among the live voters. The voter at position 0 is responsible for changing the list,
-   * and the others step in if it doesn't.
-   */
-  rankIn({ voters }: VoterList): number | undefined {
-    if (this.#voters.isLeaving) return 0;
-    const rank = voters
-      .filter((voter) => this.#isPresent(voter))
-      .findIndex(({ instance }) => instance === this.#peers.self.instance);
-    return rank < 0 ? undefined : rank;
-  }
 }

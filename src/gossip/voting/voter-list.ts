@@ -1,4 +1,5 @@
 import { formatHostPort, type HostPort } from '../address.js';
+import { majorityOf, overlapOf } from '../membership/majority.js';
 
 /** A voting process. A restarted node has forgotten its promises, so it counts as a different voter. */
 export interface Voter {
@@ -14,13 +15,16 @@ export interface Voter {
   readonly address: string;
 }
 
-/** The processes that decide conditional writes. A list is identified by its era and number. */
+/**
+ * The processes that decide for an enclave. A write, a quorum read, a conditional write and the next list each need a
+ * majority of them. A list is identified by its era and number.
+ */
 export interface VoterList {
   readonly era: Era;
   /** Increases by one with each change. A majority of the previous voters decides each change. */
   readonly number: number;
   readonly voters: readonly Voter[];
-  /** The previous voters. New voters read past decisions from a majority of them. */
+  /** The previous voters. New voters learn past decisions and values from them. */
   readonly former: readonly Voter[];
   /** The maximum TTL of a conditional write under this list. */
   readonly longestSeconds: number;
@@ -28,7 +32,7 @@ export interface VoterList {
 
 /** A sequence of voter lists that descend from the same first list. */
 export interface Era {
-  /** Number of times that a majority of the voters was permanently lost. */
+  /** Number of times that a list was replaced without a majority of voters that remembered their promises. */
   readonly losses: number;
   /** When the era started, in cluster time. */
   readonly sinceMs: number;
@@ -44,25 +48,12 @@ export function voterOf(
   return { id, instance, incarnation, address: formatHostPort(address) };
 }
 
-export function majorityOf(count: number): number {
-  return Math.floor(count / 2) + 1;
-}
+export type ListName = Pick<VoterList, 'era' | 'number'>;
 
-/**
- * Whether at least `needed` answers are true. Resolves as soon as the result is certain, so a stalled node doesn't
- * delay it.
- */
-export function areEnough(answers: readonly Promise<boolean>[], needed: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    let [yes, open] = [0, answers.length];
-    const count = (isYes: boolean): void => {
-      open--;
-      if (isYes) yes++;
-      if (yes >= needed || yes + open < needed) resolve(yes >= needed);
-    };
-    for (const answer of answers) void answer.then(count);
-    if (answers.length < needed) resolve(false);
-  });
+/** A process and the latest list that it knew when it answered. An answer never counts for an earlier list. */
+export interface Witness {
+  readonly instance: string;
+  readonly list: ListName | undefined;
 }
 
 /**
@@ -74,7 +65,7 @@ export function compareEras(a: Era, b: Era): number {
 }
 
 /** Like `compareEras`. Within an era, the higher number wins. */
-export function compareLists(a: VoterList, b: VoterList): number {
+export function compareLists(a: ListName, b: ListName): number {
   return compareEras(a.era, b.era) || a.number - b.number;
 }
 
@@ -82,39 +73,47 @@ export function isIn(voters: readonly Voter[], { instance }: Pick<Voter, 'instan
   return voters.some((voter) => voter.instance === instance);
 }
 
-/**
- * Whether a voter on both lists may vote under `next` without first learning past decisions from the others. This is
- * safe in either of two cases:
- *
- * - Every majority of `next` includes a new voter, which has learned those decisions.
- * - Every majority of `next` overlaps every majority of `before`.
- *
- * Otherwise all voters must learn.
- */
-export function keepsMemory(before: VoterList, next: VoterList, voter: Pick<Voter, 'instance'>): boolean {
-  const follows = compareEras(before.era, next.era) === 0 && next.number === before.number + 1;
-  if (!follows || !isIn(before.voters, voter)) return false;
-  const [was, is] = [before.voters.length, next.voters.length];
-  return (
-    next.voters.filter((each) => isIn(before.voters, each)).length < majorityOf(is) ||
-    majorityOf(was) + majorityOf(is) > was
-  );
+/** Whether a node that knows the list `a` knows more than a node that knows `b`. */
+export function isLater(a: ListName | undefined, b: ListName | undefined): boolean {
+  return a !== undefined && (b === undefined || compareLists(a, b) > 0);
 }
 
-export const MAX_SEATS = 5;
-
-/**
- * Returns the number of voters for an enclave: enough to tolerate one or two failures, and few enough to keep votes
- * fast.
- */
-export function votersFor(replicas: number): number {
-  if (replicas >= MAX_SEATS) return MAX_SEATS;
-  return replicas >= 3 ? 3 : 1;
+/** Whether `next` directly succeeds `before`, in the same era or as the first list of the next era. */
+export function follows(before: VoterList, next: VoterList): boolean {
+  const isInLine = compareEras(before.era, next.era) === 0 || next.era.losses === before.era.losses + 1;
+  return isInLine && next.number === before.number + 1 && next.former.every((voter) => isIn(before.voters, voter));
 }
 
 /**
- * The possible values for a list's maximum TTL, in seconds. If a majority of the voters is lost, conditional writes are
- * unavailable for that TTL.
+ * What a voter that is on both lists can still do without learning from the others. Its knowledge is enough as long as
+ * the voters that stay can't form a group that is too small to overlap every majority of `before`.
+ *
+ * - `all`: it can vote, and teach new voters.
+ * - `votes`: it can vote, but must learn before it teaches.
+ * - `nothing`: it must learn first.
+ */
+export function keptUnder(before: VoterList, next: VoterList): 'all' | 'votes' | 'nothing' {
+  const staying = next.voters.filter((voter) => isIn(before.voters, voter)).length;
+  const isSafe = (group: number): boolean => staying < group || group >= overlapOf(before.voters.length);
+  if (isSafe(overlapOf(next.voters.length))) return 'all';
+  return isSafe(majorityOf(next.voters.length)) ? 'votes' : 'nothing';
+}
+
+/** In an enclave of up to this many nodes, every node is a voter. */
+export const MAX_VOTERS = 7;
+
+/**
+ * Returns how many of the `available` nodes become voters. Earlier releases change any list that doesn't have one,
+ * three or five voters, so a mixed enclave keeps to these sizes.
+ */
+export function votersFor(available: number, isMixed: boolean): number {
+  if (!isMixed) return Math.min(available, MAX_VOTERS);
+  return [5, 3, 1].find((size) => size <= available) ?? 0;
+}
+
+/**
+ * The possible values for a list's maximum TTL, in seconds. If new voters can't learn the past decisions, conditional
+ * writes are unavailable for at most that TTL.
  */
 const STEPS_S: readonly number[] = [60, 600, 3600, 86_400];
 export const FIRST_LONGEST_S = 60;

@@ -1,76 +1,57 @@
 import { formatHostPort } from '../address.js';
 import type { Belonging } from '../belonging/belonging.js';
-import { isGone, isLive } from '../membership/member.js';
+import { holdsForMajority } from '../membership/majority.js';
+import { isGone, isLive, supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../replication/requests.js';
-import { isDeletion } from '../version.js';
+import { ceilingMs } from '../timers.js';
+import type { Version } from '../version.js';
 import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
+import { Knowledge, TWO_LISTS_WARNING } from './knowledge.js';
+import { Lessons } from './lessons.js';
 import { VOTE_TIMEOUT_MS, type VotersView } from './polls.js';
-import type { Decided, StepResult, VoteStep } from './register.js';
+import type { StepResult, VoteStep } from './register.js';
 import type { Registers } from './registers.js';
 import { type ElectorView, Succession } from './succession.js';
-import {
-  areEnough,
-  compareEras,
-  compareLists,
-  isIn,
-  keepsMemory,
-  majorityOf,
-  type Voter,
-  type VoterList,
-} from './voter-list.js';
+import { compareEras, compareLists, isIn, type Voter, type VoterList } from './voter-list.js';
 
-/** Delay before retrying to learn from a previous voter. */
-const AGAIN_MS = 100;
-/** How long a node counts as ready to become a voter after it has learned the past decisions. */
-const PREPARED_MS = 5000;
+/** Delay before telling the voters about a rival list again. */
+const AGAIN = { baseMs: 50, capMs: 1000 } as const;
 
 /**
- * Holds this node's current voter list, and casts its votes if it is on that list.
+ * Adopts the voter lists that this node hears of, and casts its votes if it is on the current one.
  *
- * 1. A majority of all replicas decides the first list. Only replicas that know no list take part.
- * 2. A majority of the current voters decides each later list. Once a voter accepts it, it stops voting under the old
- *    list.
- * 3. A voter is a process. A new voter reads past decisions from a majority of the previous voters before it votes.
- * 4. If a majority is permanently gone, nothing is decided until every conditional write has expired. Then a new era
- *    starts.
+ * 1. A majority of all replicas decides the first list, and a majority of each list decides the next (`Succession`).
+ * 2. A voter that has accepted a successor stops voting and answering quorum reads under the old list.
+ * 3. A voter is a process. A new voter learns past decisions and values before it votes (`Knowledge`).
+ * 4. If two lists meet, the voters of the winning list learn from the other list's voters.
  *
- * `VoterKeeper` initiates these changes.
+ * `VoterKeeper` initiates the changes, and `VoterTable` holds the current list.
  */
 export class Voters implements VotersView, ElectorView {
   /** Set when this node is about to stop, so that it doesn't become a voter. */
   isLeaving = false;
   /** Whether this node has asked other members for a list since it started. */
   hasAsked = false;
-  /** Set by `VoterKeeper`. Called to request a review of the list within `withinMs`. */
-  onDoubt: ((withinMs: number) => void) | undefined;
   readonly succession: Succession;
+  readonly knowledge: Knowledge;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #registers: Registers;
   readonly #memory: ClaimsMemory;
-  readonly #belonging: Pick<Belonging, 'isSettled'>;
+  readonly #belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>;
   readonly #repair: Pick<Repair, 'hasCaughtUp'>;
   /** This node's address, in the format of `Voter.address`. */
   readonly #address: string;
-  #list: VoterList | undefined;
-  #knowsAll = false;
   #isStopped = false;
-  /** How far this node has read in each voter's records, keyed by instance. Holds only current and previous voters. */
-  readonly #learnt = new Map<string, number>();
-  /** Instances that other nodes report as permanently gone. Bounded like `#learnt`. */
+  /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
   readonly #gone = new Set<string>();
-  #isPreparing = false;
-  /** Monotonic time at which this node last learned the past decisions. */
-  #preparedMs = Number.NEGATIVE_INFINITY;
-  /** Whether an operator has declared that no claims are still held. */
-  #isTold = false;
-  /** The last list under which this node could vote. The node knows all decisions up to that list. */
-  #lastVoted: VoterList | undefined;
+  /** Number of lists that this node has given up, and that the current voters haven't been told about yet. */
+  #rivals = 0;
 
   constructor(
     ports: GossipPorts,
@@ -78,8 +59,8 @@ export class Voters implements VotersView, ElectorView {
     client: ReplicaClient,
     registers: Registers,
     memory: ClaimsMemory,
-    belonging: Pick<Belonging, 'isSettled'>,
-    repair: Pick<Repair, 'hasCaughtUp'>,
+    belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
+    repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>,
   ) {
     this.#repair = repair;
     this.#belonging = belonging;
@@ -89,36 +70,61 @@ export class Voters implements VotersView, ElectorView {
     this.#registers = registers;
     this.#memory = memory;
     this.#address = formatHostPort(peers.self.address);
-    this.succession = new Succession(ports, peers, this);
+    this.succession = new Succession(ports, peers, client, memory, this);
+    const lessons = new Lessons(ports, peers, client, registers, memory, repair);
+    this.knowledge = new Knowledge(ports, peers, lessons, memory, (voter) => this.isGoneForGood(voter));
     ports.metrics.gauge(
       'repram_voters',
-      'Number of nodes that decide conditional writes, or 0 if none is known.',
-      () => this.#list?.voters.length ?? 0,
+      'Number of nodes on the voter list, or 0 if none is known.',
+      () => this.list?.voters.length ?? 0,
     );
+    this.#restore();
+    peers.identity.changes.subscribe(() => this.#restore());
   }
 
   get list(): VoterList | undefined {
-    return this.#list;
+    return this.#peers.voters.list;
   }
 
-  /** Whether this node has found its cluster. Until then, it neither votes nor creates a voter list. */
+  /** False until the current voters know about the list that this node followed before. They could miss its decisions. */
+  get mayUseList(): boolean {
+    return this.#rivals === 0;
+  }
+
+  /** Whether this node has found its cluster. Until then, it proposes no list. */
   get isSettled(): boolean {
     return this.#belonging.isSettled;
   }
 
-  get isCatchingUp(): boolean {
-    return !this.#repair.hasCaughtUp;
+  get settled(): Promise<void> {
+    return this.#belonging.settled;
   }
 
-  get knowsAll(): boolean {
-    return this.#knowsAll;
+  get isLearning(): boolean {
+    return this.knowledge.isLearning;
   }
 
+  get waitMs(): number {
+    return this.knowledge.waitMs;
+  }
+
+  /** Whether this node's answer counts for a quorum read. */
+  get mayRead(): boolean {
+    return this.knowledge.hasValues && !this.succession.isClosed;
+  }
+
+  get mayVote(): boolean {
+    return this.knowledge.isComplete && !this.succession.isClosed;
+  }
+
+  get mayBegin(): boolean {
+    return this.hasAsked && this.waitsMs === 0 && this.hasFormerVoters;
+  }
+
+  /** Whether so many voters' processes have exited that the others aren't a majority. */
   get isLost(): boolean {
-    if (this.#list === undefined) return false;
-    const { voters } = this.#list;
-    const gone = voters.filter((voter) => this.isGoneForGood(voter));
-    return voters.length - gone.length < majorityOf(voters.length);
+    const { list } = this;
+    return list !== undefined && !holdsForMajority(list.voters, (voter) => !this.isGoneForGood(voter));
   }
 
   /** Whether the voter's process has exited or left the cluster. */
@@ -140,21 +146,21 @@ export class Voters implements VotersView, ElectorView {
    * later never knew them.
    */
   get gone(): readonly string[] {
-    const { voters = [], former = [] } = this.#list ?? {};
+    const { voters = [], former = [] } = this.list ?? {};
     return [...voters, ...former].filter((voter) => this.isGoneForGood(voter)).map(({ instance }) => instance);
   }
 
   heardGone(instances: readonly string[]): void {
-    const { voters = [], former = [] } = this.#list ?? {};
+    const { voters = [], former = [] } = this.list ?? {};
     const news = instances.filter(
       (instance) => !this.#gone.has(instance) && isIn([...voters, ...former], { instance }),
     );
     for (const instance of news) this.#gone.add(instance);
-    if (news.length > 0) this.onDoubt?.(0);
+    if (news.length > 0) this.doubted();
   }
 
   /**
-   * Time until this node may create a voter list. It must first wait for the writes it voted for before its restart to
+   * Time until this node may create a first list. It must first wait for the writes it voted for before its restart to
    * expire.
    */
   get waitsMs(): number {
@@ -180,69 +186,58 @@ export class Voters implements VotersView, ElectorView {
     const here = [self, ...members.live().filter(({ verified }) => verified)];
     const isHere = (voter: FormerVoter): boolean =>
       here.some(({ id, address }) => id === voter.id || formatHostPort(address) === voter.address);
-    return former.length === 0 || former.filter(isHere).length >= majorityOf(former.length);
-  }
-
-  /** Whether this node is blocked from voting or creating a list, because it is waiting for voters that may be gone. */
-  get isWaiting(): boolean {
-    if (this.#list === undefined) return this.waitsMs > 0 || !this.hasFormerVoters;
-    return isIn(this.#list.voters, this.#peers.self) && !this.#knowsAll;
-  }
-
-  /**
-   * Whether this node may propose other voters. A sole voter must be able to save them. Otherwise it would decide alone
-   * again after a restart, while the new voters decide too.
-   */
-  async mayHandOver({ voters }: VoterList): Promise<boolean> {
-    return voters.length > 1 || this.#memory.canSave();
+    return former.length === 0 || holdsForMajority(former, isHere);
   }
 
   /** Called when an operator declares that no claims are still held and no other voters are running. */
   forgetFormer(): void {
     this.#memory.forget();
-    this.#isTold = true;
+  }
+
+  /** Resolves when the data directory is up to date, or can't be written. */
+  saved(): Promise<void> {
+    return this.#memory.flush();
   }
 
   vote(step: VoteStep): StepResult | undefined {
     return this.#vote([step])?.[0];
   }
 
-  /** Adopts a decided list, if it is later than the current one. */
+  /** Whether a conditional write could get a higher version than this plain write without having seen it. */
+  mayOvertake(key: string, version: Version): boolean {
+    return version.ms <= this.knowledge.seatedMs || this.#registers.mayOvertake(key, version);
+  }
+
+  /** Adopts a decided list, if it supersedes the current one. */
   heard(list: VoterList): void {
-    const before = this.#list;
-    if (before !== undefined && compareLists(list, before) <= 0) return;
-    const { self } = this.#peers;
-    const isVoter = isIn(list.voters, self);
-    this.#list = list;
-    for (const instances of [this.#learnt, this.#gone]) {
-      for (const instance of instances.keys()) {
-        if (!isIn([...list.voters, ...list.former], { instance })) instances.delete(instance);
-      }
+    const before = this.list;
+    if (before !== undefined && !this.#supersedes(list, before)) return;
+    this.#peers.voters.set(list);
+    for (const instance of this.#gone) {
+      if (!isIn([...list.voters, ...list.former], { instance })) this.#gone.delete(instance);
     }
-    const knew = this.#knowsAll && before !== undefined && keepsMemory(before, list, self);
-    this.#knowsAll = isVoter && (knew || list.former.length === 0);
-    if (this.#knowsAll) this.#lastVoted = list;
-    else if (isVoter) void this.#learn(list);
-    const ids = list.voters.map(({ id }) => id);
-    this.#memory.knows(list.voters.map(({ id, address }) => ({ id, address })));
-    this.#ports.log.info('voter list changed', { number: list.number, voters: ids.join(', ') });
-    this.onDoubt?.(0);
+    const voters = list.voters.map(({ id }) => id).join(', ');
+    this.#ports.log.info('voter list changed', { number: list.number, voters });
+    this.knowledge.follow(list);
+    if (before !== undefined && compareEras(before.era, list.era) !== 0) void this.#handOver(before, list);
   }
 
   doubted(): void {
-    this.onDoubt?.(0);
+    this.#peers.voters.doubts.add(undefined);
   }
 
   /** May be called again after `stop`. */
   start(): void {
     this.#isStopped = false;
     this.#memory.start();
+    this.knowledge.start();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#registers.stop();
     this.#memory.stop();
+    this.knowledge.stop();
   }
 
   /**
@@ -250,79 +245,146 @@ export class Voters implements VotersView, ElectorView {
    * If the request only looks old because the sender's clock is behind, the reply corrects that clock and the sender
    * retries.
    */
-  receiveVote({ era, number, steps, clusterMs }: ReplicaRequest<'vote'>): ReplicaReply<'vote'> {
-    const list = this.#list;
+  receiveVote(request: ReplicaRequest<'vote'>): ReplicaReply<'vote'> {
+    const { list } = this;
+    const { steps, clusterMs } = request;
     if (clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'vote' };
-    const isSame = list !== undefined && compareEras(list.era, era) === 0 && list.number === number;
-    const results = isSame ? this.#vote(steps) : undefined;
-    if (results !== undefined) return { op: 'vote', results, ...(this.isCatchingUp && { isCatchingUp: true }) };
-    return { op: 'vote', ...(list && !isSame && { list }) };
+    if (list === undefined || compareLists(list, request) !== 0) {
+      this.#peers.voters.doubts.add(this.#peers.members.get(request.from));
+      return { op: 'vote', ...(list && { list }) };
+    }
+    const results = this.#vote(steps);
+    return results === undefined ? { op: 'vote', ...this.#wait } : { op: 'vote', results };
   }
 
   /** Handles another node's announcement of, or request for, the voter list. */
-  receiveList({ list, gone }: QuestionOf<'voters'>): ReplicaReply<'voters'> {
+  receiveList({ list, gone, rival }: QuestionOf<'voters'>): ReplicaReply<'voters'> {
     if (list !== undefined) this.heard(list);
+    if (rival !== undefined) this.knowledge.merge(rival);
     this.heardGone(gone);
-    const known = this.#list;
+    const known = this.list;
+    const isKnown = known === undefined || (list !== undefined && compareLists(known, list) === 0);
     return {
       op: 'voters',
-      isReady: this.isPrepared(),
+      isReady: known !== undefined && (list === undefined || isKnown) && this.#isReady(known),
       gone: this.gone,
-      ...(known && known !== list && { list: known }),
+      ...(!isKnown && { list: known }),
+      ...(this.isLeaving && { isLeaving: true }),
+      ...this.#wait,
     };
   }
 
-  receiveSuccession(question: QuestionOf<'succeed'>): ReplicaReply<'succeed'> {
-    const reply = this.succession.receive(question);
+  receiveSuccession(question: QuestionOf<'succeed'>): Promise<ReplicaReply<'succeed'>> {
     // Review the list later, in case the proposer dies before finishing the change.
-    if (question.next !== undefined) this.onDoubt?.(VOTE_TIMEOUT_MS);
-    return reply;
+    if (question.next !== undefined) this.#ports.clock.setTimer(VOTE_TIMEOUT_MS, () => this.doubted());
+    return this.succession.receive(question);
   }
 
   /**
    * Returns past decisions to a new voter. This node adopts `list` first, which stops it from voting under the previous
-   * list. The returned records are therefore complete.
+   * list. The returned records are therefore complete, apart from those that expire within `waitMs`.
    */
-  receiveLearner({ list, position }: QuestionOf<'learn'>): ReplicaReply<'learn'> {
+  receiveLearner({ from, list, position, isMerge }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
-    const voted = this.#lastVoted;
-    const hasVoted = voted !== undefined && compareEras(voted.era, list.era) === 0 && voted.number >= list.number - 1;
-    return hasVoted ? { op: 'learn', page: this.#registers.page(position) } : { op: 'learn' };
-  }
-
-  /**
-   * Whether this node has learned most past decisions and could become a voter immediately. If not, it starts learning.
-   * It needn't wait for anti-entropy to catch up, because being a voter short for that long would risk the majority.
-   */
-  isPrepared(): boolean {
-    const list = this.#list;
-    if (this.isLeaving || !this.isSettled || list === undefined || this.isLost) return false;
-    if (isIn(list.voters, this.#peers.self)) return this.#knowsAll;
-    const isRecent = this.#ports.clock.monotonicMs() - this.#preparedMs < PREPARED_MS;
-    if (!isRecent && !this.#isPreparing) void this.#prepare(list);
-    return isRecent;
-  }
-
-  async #prepare(list: VoterList): Promise<void> {
-    this.#isPreparing = true;
-    const others = list.voters.filter((voter) => !this.isGoneForGood(voter));
-    const isPrepared = await areEnough(
-      others.map((voter) => this.#learnFrom(voter, list)),
-      majorityOf(list.voters.length),
-    );
-    this.#isPreparing = false;
-    if (isPrepared) this.#preparedMs = this.#ports.clock.monotonicMs();
+    const { knowledge } = this;
+    const lesson = isMerge ? { waitMs: knowledge.lastWaitMs, hasValues: true } : knowledge.lessonFor(list);
+    if (lesson === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
+    const { waitMs, hasValues } = lesson;
+    const learner = this.#peers.members.get(from);
+    // An earlier release would take the page and ignore the wait.
+    if (waitMs > 0 && (learner === undefined || !supports(learner, 'lists'))) return { op: 'learn' };
+    const page = this.#registers.page(position);
+    return { op: 'learn', page, ...(waitMs > 0 && { waitMs }), ...(!hasValues && { lacksValues: true }) };
   }
 
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
-  async ask<Op extends 'learn' | 'succeed' | 'vote'>(
+  async ask<Op extends 'vote' | 'voters'>(
     { id, instance }: Voter,
     question: QuestionOf<Op>,
   ): Promise<ReplicaAnswer<Op> | undefined> {
     const member = this.#peers.members.get(id);
-    if (member?.extension?.instance !== instance) return undefined;
+    if (member?.extension?.instance !== instance || !isLive(member)) return undefined;
     const outcome = await this.#client.ask<Op>(member, question, VOTE_TIMEOUT_MS);
     return outcome.kind === 'ok' && outcome.answer.instance === instance ? outcome.answer : undefined;
+  }
+
+  /** Whether the voter's own process is this one, or a live member. */
+  isRunning({ id, instance }: Voter): boolean {
+    const member = this.#peers.members.get(id);
+    return instance === this.#peers.self.instance || (member?.extension?.instance === instance && isLive(member));
+  }
+
+  get #wait(): { readonly waitMs?: number } {
+    const { waitMs } = this;
+    return waitMs > 0 ? { waitMs } : {};
+  }
+
+  /**
+   * A voter is ready once it has finished learning. A node that restarted in a voter's place can replace that voter at
+   * once, because its ACKs don't count until then. Any other node first copies the enclave's values, so that it has
+   * little left to learn.
+   */
+  #isReady({ voters }: VoterList): boolean {
+    if (isIn(voters, this.#peers.self)) return !this.isLearning;
+    if (this.isLeaving) return false;
+    return this.#peers.voters.nodesOf(voters).includes('self') || (this.isSettled && this.#repair.hasCaughtUp);
+  }
+
+  /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
+  #restore(): void {
+    if (this.list !== undefined || !this.#belonging.isSameAsBefore) return;
+    const { list, promised } = this.#memory.restore();
+    if (list === undefined) return;
+    this.#peers.voters.set(list);
+    this.succession.restore(promised);
+    this.knowledge.restore(list);
+  }
+
+  /**
+   * Normally the later list wins. But lists that have no node in common may come from two clusters, and one of them may
+   * have no majority here. That list must not take over.
+   */
+  #supersedes(list: VoterList, own: VoterList): boolean {
+    const isLater = compareLists(list, own) > 0;
+    const sharesNode = [...list.voters, ...list.former].some((voter) =>
+      own.voters.some(({ id, address }) => id === voter.id || address === voter.address),
+    );
+    if (sharesNode || compareEras(list.era, own.era) === 0) return isLater;
+    if (this.#works(list)) return isLater || !this.#works(own);
+    // This node may simply not have met those voters yet.
+    if (isLater) this.doubted();
+    return false;
+  }
+
+  #works({ voters }: VoterList): boolean {
+    return holdsForMajority(voters, (voter) => this.isRunning(voter));
+  }
+
+  /** Tells a majority of the current voters to learn from the running voters of the list that this node has given up. */
+  async #handOver(before: VoterList, next: VoterList): Promise<void> {
+    const isBegun = next.former.length === 0 && next.era.losses > before.era.losses;
+    if (this.#works(before) && !isBegun && this.#registers.size > 0) this.#ports.log.warn(TWO_LISTS_WARNING);
+    const all = [...before.voters, ...before.former.filter((voter) => !isIn(before.voters, voter))];
+    this.#rivals++;
+    for (let attempts = 0; !this.#isStopped; attempts++) {
+      const voters = all.filter((voter) => this.isRunning(voter));
+      if (voters.length === 0 || (await this.#tellOfRival({ ...before, voters, former: [] }))) break;
+      await this.#ports.clock.sleep(ceilingMs(attempts, AGAIN));
+    }
+    this.#rivals--;
+  }
+
+  async #tellOfRival(rival: VoterList): Promise<boolean> {
+    const { list, gone } = this;
+    if (list === undefined) return true;
+    const question = { op: 'voters', list, gone, rival } as const;
+    const tell = async (voter: Voter): Promise<boolean> => {
+      const isSelf = voter.instance === this.#peers.self.instance;
+      const reply = isSelf ? this.receiveList(question) : await this.ask(voter, question);
+      if (reply?.list !== undefined) this.heard(reply.list);
+      return reply !== undefined && compareLists(reply.list ?? list, list) === 0;
+    };
+    return holdsForMajority(await Promise.all(list.voters.map(tell)), (isTold) => isTold);
   }
 
   /** Returns `undefined` if this node can't vote yet, for example while it saves a record that covers the steps. */
@@ -331,75 +393,7 @@ export class Voters implements VotersView, ElectorView {
     const { isFailing } = this.#memory;
     const isUnsaved = ({ kind, decided }: VoteStep): boolean =>
       isFailing && kind === 'prepare' && decided !== undefined;
-    if (!this.#cover(isFailing ? steps.filter((step) => !isUnsaved(step)) : steps)) return undefined;
+    if (!this.#memory.coversAll(isFailing ? steps.filter((step) => !isUnsaved(step)) : steps)) return undefined;
     return steps.map((step) => (isUnsaved(step) ? { kind: 'unsaved' } : this.#registers.take(step)));
-  }
-
-  /**
-   * Whether the saved record outlasts the values. If not, starts saving a new record. Deletions and expired values need
-   * no record, because nobody holds them.
-   */
-  #cover(rows: readonly { readonly decided?: Decided | undefined }[]): boolean {
-    let lastMs = 0;
-    for (const { decided } of rows) {
-      if (decided !== undefined && !isDeletion(decided.version)) lastMs = Math.max(lastMs, decided.expiresAtMs);
-    }
-    const leftMs = lastMs - this.#ports.clock.nowMs();
-    return leftMs <= 0 || this.#memory.covers(leftMs);
-  }
-
-  get mayVote(): boolean {
-    return this.#knowsAll && !this.succession.isClosed;
-  }
-
-  /**
-   * Reads past decisions from a majority of the previous voters. If a majority of them is permanently gone, it waits
-   * for those decisions to expire before voting.
-   */
-  async #learn(list: VoterList): Promise<void> {
-    const { self } = this.#peers;
-    const { clock } = this.#ports;
-    const voted = this.#lastVoted;
-    const remembers = voted && compareEras(voted.era, list.era) === 0 && voted.number === list.number - 1;
-    const known = new Set<string>(remembers ? [self.instance] : []);
-    const sinceMs = clock.monotonicMs();
-    const isOver = (): boolean => this.#list !== list || this.#isStopped || this.#knowsAll;
-    const judge = (): void => {
-      const needed = majorityOf(list.former.length);
-      // Exclude this node as a source of past decisions. It may be on the previous list without ever having voted under
-      // it.
-      const mayTell = (voter: Voter): boolean => voter.instance !== self.instance && !this.isGoneForGood(voter);
-      const canTell = list.former.filter((voter) => known.has(voter.instance) || mayTell(voter)).length;
-      const hasEnded = clock.monotonicMs() - sinceMs >= list.longestSeconds * 1000 || this.#isTold;
-      if (isOver() || (known.size < needed && (canTell >= needed || !hasEnded))) return;
-      this.#knowsAll = true;
-      this.#lastVoted = list;
-      this.#isTold = false;
-    };
-    judge();
-    const others = list.former.filter(({ instance }) => instance !== self.instance);
-    const learnFrom = async (voter: Voter): Promise<void> => {
-      while (!isOver() && !known.has(voter.instance)) {
-        if (await this.#learnFrom(voter, list)) known.add(voter.instance);
-        else await clock.sleep(AGAIN_MS);
-        judge();
-      }
-    };
-    await Promise.all(others.map(learnFrom));
-  }
-
-  async #learnFrom(voter: Voter, list: VoterList): Promise<boolean> {
-    while (this.#list === list) {
-      const position = this.#learnt.get(voter.instance);
-      const answer = await this.ask(voter, { op: 'learn', list, ...(position !== undefined && { position }) });
-      if (answer?.page === undefined) return false;
-      const { records, floor, next, isLast } = answer.page;
-      this.#registers.learn(records, floor);
-      // The voters that saved these values may all be replaced before the values expire.
-      this.#cover(records);
-      this.#learnt.set(voter.instance, next);
-      if (isLast) return true;
-    }
-    return false;
   }
 }

@@ -38,8 +38,8 @@ export class Voting {
     ports: GossipPorts,
     peers: Peers,
     client: ReplicaClient,
-    belonging: Pick<Belonging, 'isSettled'>,
-    repair: Pick<Repair, 'hasCaughtUp'>,
+    belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
+    repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>,
     options: VotingOptions,
   ) {
     this.registers = new Registers(ports);
@@ -48,7 +48,7 @@ export class Voting {
       peers,
       client,
       this.registers,
-      new ClaimsMemory(ports, options.claimsFile),
+      new ClaimsMemory(ports, options.claimsFile, peers.self.instance),
       belonging,
       repair,
     );

@@ -54,6 +54,7 @@ import {
   readNodeList,
 } from './node-info.js';
 import { readUpdates, updateJson } from './update-codec.js';
+import { readWitness, witnessRow } from './voter-list-codec.js';
 
 /**
  * Encodes a gossip message in wire v1. The output matches the older TypeScript nodes byte for byte: fields are in the
@@ -392,6 +393,7 @@ function putFields(message: PutMessage): Readonly<Record<string, unknown>> {
 
 function ackFields(message: AckMessage): Readonly<Record<string, unknown>> {
   const { lacking, overtaken, clusterMs: at } = message;
+  const witness = message.witness && witnessRow(message.witness);
   return {
     type: message.type,
     from: message.from,
@@ -399,7 +401,7 @@ function ackFields(message: AckMessage): Readonly<Record<string, unknown>> {
     message_id: message.messageId,
     to: message.to || undefined,
     key: message.key || undefined,
-    x: (lacking ?? overtaken ?? at) === undefined ? undefined : { lacking, overtaken, at },
+    x: (lacking ?? overtaken ?? at ?? witness) === undefined ? undefined : { lacking, overtaken, at, witness },
   };
 }
 
@@ -462,7 +464,9 @@ function readPart(ids: unknown): Part | undefined {
 
 function readAckExtension(x: FieldReader): AckNotes {
   const [lacking, overtaken] = [x.parsed('lacking', readPositions), x.parsed('overtaken', readPositions)];
+  const witness = x.parsed('witness', readWitness);
   return {
+    ...(witness && { witness }),
     ...(lacking && { lacking }),
     ...(overtaken && { overtaken }),
     ...(x.has('at') && { clusterMs: x.count('at', MAX_TIMESTAMP_MS) }),

@@ -4,6 +4,7 @@
  */
 
 import type { WriteId } from '../version.js';
+import type { Witness } from '../voting/voter-list.js';
 
 /** A node's description of itself or of another node. */
 export interface NodeInfo {
@@ -226,10 +227,12 @@ export interface AckMessage extends MessageBase {
   readonly overtaken?: readonly number[];
   /** The sender's cluster time, if it has a higher version than one of the writes (`x.at`). */
   readonly clusterMs?: number;
+  /** The sender's process and voter list (`x.witness`). Only sent to nodes that count writes by the list. */
+  readonly witness?: Witness;
 }
 
 /** The ACK fields that report on individual writes. */
-export type AckNotes = Pick<AckMessage, 'lacking' | 'overtaken' | 'clusterMs'>;
+export type AckNotes = Pick<AckMessage, 'lacking' | 'overtaken' | 'clusterMs' | 'witness'>;
 
 /** A liveness probe. An unknown node can introduce itself with `nodeInfo`, which older nodes omit. */
 export interface PingMessage extends MessageBase {

@@ -1,4 +1,5 @@
 import { formatMessageId, MAX_LOGICAL, type WriteId, writeIdOf } from '../version.js';
+import type { Witness } from '../voting/voter-list.js';
 import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
 import { isName } from './fields.js';
 import {
@@ -11,7 +12,7 @@ import {
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
 } from './limits.js';
-import type { AckMessage, AckNotes, Part, PutMessage, PutsMessage } from './message.js';
+import type { AckMessage, Part, PutMessage, PutsMessage } from './message.js';
 
 /**
  * The CBOR encoding of write batches and their ACKs, used between nodes that have both announced support for it. It
@@ -23,6 +24,8 @@ import type { AckMessage, AckNotes, Part, PutMessage, PutsMessage } from './mess
  *     put = [author's position, ms, logical, at, age, ttl, key, value]
  *     ACK = [from, ranges], with two positions per range of stored puts: start (inclusive) and end (exclusive)
  *     ACK with remarks = [from, ranges, overtaken positions, at or 0]
+ *     ACK with a witness = [from, ranges, overtaken positions, at or 0, instance, list]
+ *     list = [] or [losses, since, by, number]
  *
  * A write's id is rebuilt from its author, `ms` and `logical`. Writes from older nodes have a different id format and
  * are sent as JSON.
@@ -41,7 +44,7 @@ interface Author {
 const MAX_PUT_HEADS = 8 * HEAD_BYTES;
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
-const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2, remarkedAck: 4 } as const;
+const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2, remarkedAck: 4, witnessedAck: 6, list: 4 } as const;
 
 /** Returns `undefined` if any of the writes can't be represented in this format. */
 export function encodePutsCbor(message: PutsMessage): Uint8Array | undefined {
@@ -224,16 +227,17 @@ function readPut(input: CborInput, authors: readonly Author[]): PutMessage {
 
 /** @param count the number of writes in the acknowledged batch */
 export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
-  const { from, lacking = [], overtaken = [], clusterMs = 0 } = ack;
-  const hasRemarks = overtaken.length > 0 || clusterMs > 0;
+  const { from, lacking = [], overtaken = [], clusterMs = 0, witness } = ack;
+  const hasRemarks = overtaken.length > 0 || clusterMs > 0 || witness !== undefined;
   const ranges: number[] = [];
   let begin = 0;
   for (const at of [...lacking, count]) {
     if (at > begin) ranges.push(begin, at);
     begin = at + 1;
   }
-  const out = new CborOutput(textBytes(from) + (ranges.length + overtaken.length + 4) * HEAD_BYTES);
-  out.list(hasRemarks ? FIELDS.remarkedAck : FIELDS.ack);
+  const texts = textBytes(from, witness?.instance ?? '', witness?.list?.era.by ?? '');
+  const out = new CborOutput(texts + (ranges.length + overtaken.length + 8) * HEAD_BYTES);
+  out.list(witness ? FIELDS.witnessedAck : hasRemarks ? FIELDS.remarkedAck : FIELDS.ack);
   out.text(from);
   out.list(ranges.length);
   for (const at of ranges) out.count(at);
@@ -242,7 +246,28 @@ export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
     for (const at of overtaken) out.count(at);
     out.count(clusterMs);
   }
+  if (witness !== undefined) writeWitness(out, witness);
   return out.take();
+}
+
+function writeWitness(out: CborOutput, { instance, list }: Witness): void {
+  out.text(instance);
+  out.list(list === undefined ? 0 : FIELDS.list);
+  if (list === undefined) return;
+  out.count(list.era.losses);
+  out.count(list.era.sinceMs);
+  out.text(list.era.by);
+  out.count(list.number);
+}
+
+function readWitness(input: CborInput): Witness {
+  const instance = name(input, MAX_INSTANCE_BYTES);
+  const fields = input.list(FIELDS.list);
+  if (fields === 0) return { instance, list: undefined };
+  if (fields !== FIELDS.list) input.fault();
+  const losses = input.count(Number.MAX_SAFE_INTEGER);
+  const era = { losses, sinceMs: input.count(MAX_TIMESTAMP_MS), by: input.text(MAX_INSTANCE_BYTES) };
+  return { instance, list: { era, number: input.count(Number.MAX_SAFE_INTEGER) } };
 }
 
 /**
@@ -251,8 +276,8 @@ export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
  */
 export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: PutsMessage): AckMessage | undefined {
   const input = new CborInput(bytes);
-  const fields = input.list(FIELDS.remarkedAck);
-  if (fields !== FIELDS.ack && fields !== FIELDS.remarkedAck) input.fault();
+  const fields = input.list(FIELDS.witnessedAck);
+  if (fields !== FIELDS.ack && fields !== FIELDS.remarkedAck && fields !== FIELDS.witnessedAck) input.fault();
   const from = name(input, MAX_ID_BYTES);
   const lacking: number[] = [];
   let at = 0;
@@ -264,16 +289,14 @@ export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: 
     at = end;
   }
   while (at < puts.length) lacking.push(at++);
-  const remarks = fields === FIELDS.remarkedAck ? readRemarks(input, puts.length) : undefined;
-  if (!input.isWhole) return undefined;
-  const ack = { type: 'ACK', from, timestampS: 0, messageId, to, key: '' } as const;
-  return lacking.length === 0 && remarks === undefined
-    ? ack
-    : { ...ack, ...(lacking.length > 0 && { lacking }), ...remarks };
-}
-
-function readRemarks(input: CborInput, count: number): AckNotes {
-  const overtaken = readList(input, () => input.count(count));
-  const clusterMs = input.count(MAX_TIMESTAMP_MS);
-  return { ...(overtaken.length > 0 && { overtaken }), ...(clusterMs > 0 && { clusterMs }) };
+  const ack: Mutable<AckMessage> = { type: 'ACK', from, timestampS: 0, messageId, to, key: '' };
+  if (lacking.length > 0) ack.lacking = lacking;
+  if (fields !== FIELDS.ack) {
+    const overtaken = readList(input, () => input.count(puts.length));
+    const clusterMs = input.count(MAX_TIMESTAMP_MS);
+    if (overtaken.length > 0) ack.overtaken = overtaken;
+    if (clusterMs > 0) ack.clusterMs = clusterMs;
+  }
+  if (fields === FIELDS.witnessedAck) ack.witness = readWitness(input);
+  return input.isWhole ? ack : undefined;
 }

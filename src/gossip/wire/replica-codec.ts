@@ -39,6 +39,7 @@ import {
   versionFields,
 } from './replica-fields.js';
 import { decidedByOwnTime, VOTE_CODECS } from './vote-codec.js';
+import { readWitness, witnessRow } from './voter-list-codec.js';
 
 /** Why a request or response was rejected. Names the invalid field but never includes its content. */
 export type ReplicaError = 'Invalid CBOR' | `Invalid request: ${string}` | `Invalid answer: ${string}`;
@@ -62,7 +63,9 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       ...present({ held: fields.parsed('held', readVersion) }),
       ...(fields.flag('lineage') && { lineage: true }),
     }),
-    reply: ({ entry, version, expiredMs, replicas, isCatchingUp, lineage }) => ({
+    reply: ({ entry, version, expiredMs, replicas, isCatchingUp, lineage, witness, canRead }) => ({
+      witness: witness && witnessRow(witness),
+      voter: canRead,
       entries: entry === undefined ? [] : [entryFields(entry)],
       version: versionFields(version),
       expired: rounded(expiredMs),
@@ -78,7 +81,8 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       const lineage = fields.parsed('lineage', listOf(MAX_REPLICA_ITEMS, readVersion));
       return {
         op: 'read',
-        ...present({ entry, version, expiredMs, replicas, lineage }),
+        ...present({ entry, version, expiredMs, replicas, lineage, witness: fields.parsed('witness', readWitness) }),
+        ...(fields.flag('voter') && { canRead: true }),
         ...(fields.flag('behind') && { isCatchingUp: true }),
       };
     },

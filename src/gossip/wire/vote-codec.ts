@@ -1,10 +1,9 @@
-import type { ListName } from '../replication/requests.js';
 import type { ChangeOutcome, PresentValue } from '../voting/outcomes.js';
 import type { Ballot, Decided, StepResult, VoteStep } from '../voting/register.js';
 import type { RegisterPage } from '../voting/registers.js';
-import type { Era, Voter, VoterList } from '../voting/voter-list.js';
+import type { Era, ListName, VoterList } from '../voting/voter-list.js';
 import type { CborFields } from './cbor.js';
-import { type FieldReader, fitsUtf8, isCount, isName } from './fields.js';
+import { type FieldReader, fitsUtf8, isName } from './fields.js';
 import { MAX_EXPIRY_MS, MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
 import {
   entryFields,
@@ -18,11 +17,7 @@ import {
   versionFields,
 } from './replica-fields.js';
 import { decodeRecords, decodeResults, decodeSteps, encodeRecords, encodeResults, encodeSteps } from './vote-rows.js';
-
-/** Maximum number of voters in a list. */
-const MAX_VOTERS = 15;
-/** Maximum length of an address in bytes: the longest host name, a colon and a port. */
-const MAX_ADDRESS_BYTES = 262;
+import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } from './voter-list-codec.js';
 
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
 export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpCodec<Op> } = {
@@ -33,16 +28,16 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       ...readListName(fields),
       steps: fields.certain('data', rowsOf(decodeSteps)) ?? [],
     }),
-    reply: ({ results, list, isCatchingUp }) => ({
+    reply: ({ results, list, waitMs }) => ({
       data: results && encodeResults(results),
       list: list && voterListFields(list),
-      behind: isCatchingUp,
+      wait: waitMs,
     }),
     readReply: (fields) => ({
       op: 'vote',
-      ...(fields.flag('behind') && { isCatchingUp: true }),
       ...present({
         results: fields.parsed('data', rowsOf(decodeResults)),
+        waitMs: readWait(fields),
         list: fields.parsed('list', readVoterList),
       }),
     }),
@@ -76,22 +71,29 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   voters: {
-    question: ({ list, gone }) => ({ list: list && voterListFields(list), gone: gone.length > 0 ? gone : undefined }),
+    question: ({ list, gone, rival }) => ({
+      list: list && voterListFields(list),
+      gone: gone.length > 0 ? gone : undefined,
+      rival: rival && voterListFields(rival),
+    }),
     readQuestion: (fields) => ({
       op: 'voters',
       gone: readGone(fields),
-      ...present({ list: fields.parsed('list', readVoterList) }),
+      ...present({ list: fields.parsed('list', readVoterList), rival: fields.parsed('rival', readVoterList) }),
     }),
-    reply: ({ isReady, list, gone }) => ({
+    reply: ({ isReady, list, gone, isLeaving, waitMs }) => ({
       ready: isReady,
       list: list && voterListFields(list),
       gone: gone.length > 0 ? gone : undefined,
+      leaving: isLeaving,
+      wait: waitMs,
     }),
     readReply: (fields) => ({
       op: 'voters',
       isReady: fields.flag('ready'),
       gone: readGone(fields),
-      ...present({ list: fields.parsed('list', readVoterList) }),
+      ...(fields.flag('leaving') && { isLeaving: true }),
+      ...present({ list: fields.parsed('list', readVoterList), waitMs: readWait(fields) }),
     }),
   },
   succeed: {
@@ -106,7 +108,8 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       ballot: fields.certain('ballot', readVersion) ?? NO_BALLOT,
       ...present({ next: fields.parsed('next', readVoterList) }),
     }),
-    reply: ({ promised, accepted, next, list }) => ({
+    reply: ({ promised, accepted, next, list, hasForgotten }) => ({
+      forgot: hasForgotten,
       promised: versionFields(promised),
       accepted: versionFields(accepted),
       next: next && voterListFields(next),
@@ -114,6 +117,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
     readReply: (fields) => ({
       op: 'succeed',
+      ...(fields.flag('forgot') && { hasForgotten: true }),
       ...present({
         promised: fields.parsed('promised', readVersion),
         accepted: fields.parsed('accepted', readVersion),
@@ -123,24 +127,32 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   learn: {
-    question: ({ list, position }) => ({ list: voterListFields(list), position }),
+    question: ({ list, position, isMerge }) => ({ list: voterListFields(list), position, merge: isMerge }),
     readQuestion: (fields) => ({
       op: 'learn',
       list: fields.certain('list', readVoterList) ?? NO_LIST,
       ...present({ position: fields.parsed('position', upTo(Number.MAX_SAFE_INTEGER)) }),
+      ...(fields.flag('merge') && { isMerge: true }),
     }),
-    reply: ({ page }) => ({
+    reply: ({ page, waitMs, lacksValues }) => ({
+      wait: waitMs,
+      behind: lacksValues,
       data: page && encodeRecords(page.records),
       floor: versionFields(page?.floor),
       next: page?.next,
       last: page?.isLast,
     }),
     readReply: (fields) => {
-      if (!fields.has('data')) return { op: 'learn' };
+      const reply = {
+        op: 'learn',
+        ...present({ waitMs: readWait(fields) }),
+        ...(fields.flag('behind') && ({ lacksValues: true } as const)),
+      } as const;
+      if (!fields.has('data')) return reply;
       const records = fields.certain('data', rowsOf(decodeRecords)) ?? [];
       const floor = fields.certain('floor', readBallot) ?? NO_BALLOT;
       const next = fields.count('next', Number.MAX_SAFE_INTEGER);
-      return { op: 'learn', page: { records, floor, next, isLast: fields.flag('last') } };
+      return { ...reply, page: { records, floor, next, isLast: fields.flag('last') } };
     },
   },
 };
@@ -150,6 +162,10 @@ const PLAIN_OUTCOMES = ['absent', 'unknown', 'full', 'overloaded'] as const;
 
 function readText(value: unknown): string | undefined {
   return typeof value === 'string' && fitsUtf8(value, MAX_TEXT_BYTES) ? value : undefined;
+}
+
+function readWait(fields: FieldReader): number | undefined {
+  return fields.parsed('wait', upTo(MAX_EXPIRY_MS));
 }
 
 function readOutcome(kind: unknown, fields: FieldReader): ChangeOutcome | undefined {
@@ -244,42 +260,8 @@ function readListName(fields: FieldReader): ListName {
   };
 }
 
-function eraRow({ losses, sinceMs, by }: Era): readonly unknown[] {
-  return [losses, sinceMs, by];
-}
-
-function readEra(row: unknown): Era | undefined {
-  const [losses, sinceMs, by] = Array.isArray(row) ? row : [];
-  const isWhole = isCount(losses, Number.MAX_SAFE_INTEGER) && isCount(sinceMs, MAX_TIMESTAMP_MS);
-  return isWhole && (by === '' || isName(by, MAX_INSTANCE_BYTES)) ? { losses, sinceMs, by } : undefined;
-}
-
-function voterListFields({ era, number, voters, former, longestSeconds }: VoterList): readonly unknown[] {
-  return [eraRow(era), number, voters.map(voterRow), former.map(voterRow), longestSeconds];
-}
-
-function readVoterList(value: unknown): VoterList | undefined {
-  const [eraOf, number, votersOf, formerOf, longestSeconds] = Array.isArray(value) ? value : [];
-  const era = readEra(eraOf);
-  const voters = listOf(MAX_VOTERS, readVoter)(votersOf);
-  const former = listOf(MAX_VOTERS, readVoter)(formerOf);
-  if (era === undefined || voters === undefined || voters.length === 0 || former === undefined) return undefined;
-  const isWhole = isCount(number, Number.MAX_SAFE_INTEGER) && isCount(longestSeconds, MAX_WIRE_TTL_S);
-  return isWhole ? { era, number, voters, former, longestSeconds } : undefined;
-}
-
 /** Reads the instances of departed voters, which can come from the current voter list and the previous one. */
 function readGone(fields: FieldReader): readonly string[] {
   const readInstance = (value: unknown): string | undefined => (isName(value, MAX_INSTANCE_BYTES) ? value : undefined);
-  return fields.parsed('gone', listOf(2 * MAX_VOTERS, readInstance)) ?? [];
-}
-
-function voterRow({ id, instance, incarnation, address }: Voter): readonly unknown[] {
-  return [id, instance, incarnation, address];
-}
-
-function readVoter(row: unknown): Voter | undefined {
-  const [id, instance, incarnation, address] = Array.isArray(row) ? row : [];
-  const isWhole = isName(id) && isName(instance, MAX_INSTANCE_BYTES) && isCount(incarnation, Number.MAX_SAFE_INTEGER);
-  return isWhole && isName(address, MAX_ADDRESS_BYTES) ? { id, instance, incarnation, address } : undefined;
+  return fields.parsed('gone', listOf(2 * MAX_LISTED_VOTERS, readInstance)) ?? [];
 }

@@ -61,8 +61,10 @@ export interface NodeConfig {
    */
   readonly omegaPublicKeys: readonly string[];
   readonly omegaPublicKeyFile: string | undefined;
-  /** Replication factor, from which the write quorum is calculated. */
+  /** A write needs a majority of this many copies, and normally a majority of the voters too. */
   readonly replication: number;
+  /** True if `replication` was set to its default on purpose. Like any other value, it then limits the quorum. */
+  readonly isReplicationSet?: true;
   readonly minTtlSeconds: number;
   readonly maxTtlSeconds: number;
   /** How long a write waits for its quorum. */
@@ -172,6 +174,9 @@ export interface Origin {
  * The fields shown by `--print-config`. The signing secret is listed separately from the secrets that are only
  * accepted.
  */
-export type ShownField = Exclude<keyof NodeConfig, 'clusterSecrets'> | 'clusterSecret' | 'alsoAcceptSecrets';
+export type ShownField =
+  | Exclude<keyof NodeConfig, 'clusterSecrets' | 'isReplicationSet'>
+  | 'clusterSecret'
+  | 'alsoAcceptSecrets';
 
 export type Origins = { readonly [Field in ShownField]: Origin };

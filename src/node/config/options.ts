@@ -225,7 +225,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
   ...inGroup('Data', {
     replication: {
       name: 'replication',
-      summary: 'Replication factor; quorum is a majority of min(enclave size, replication)',
+      summary: 'If set, a write needs a majority of this many copies; below the number of voters, that weakens quorums',
       type: wholeNumber({ min: 1, max: 1000 }),
       fallback: 3,
     },

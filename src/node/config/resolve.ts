@@ -233,7 +233,8 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<OptionValues
   applyBearerToken('adminToken', sources, draft, readFile);
   applyBearerToken('healToken', sources, draft, readFile);
 
-  const config = configOf(draft.settings, secrets.secrets);
+  const isReplicationSet = draft.origins.replication.kind !== 'default';
+  const config = { ...configOf(draft.settings, secrets.secrets), ...(isReplicationSet && { isReplicationSet }) };
   const origins = { ...without(draft.origins, FILES_OF_OTHERS), ...secrets.origins };
   const problems = [
     ...draft.problems,

@@ -5,15 +5,7 @@ import { uptime } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
 import type { ClusterFile, ClusterRecord } from '../../gossip/belonging/memory.js';
 import { RepramError } from '../../gossip/error.js';
-import {
-  type ClaimsFile,
-  type ClaimsRecord,
-  type Clocks,
-  type FormerVoter,
-  leftSince,
-} from '../../gossip/voting/claims-memory.js';
-import { isCount, isJsonObject, isName, type JsonObject, parseJsonText } from '../../gossip/wire/fields.js';
-import { MAX_TIMESTAMP_MS } from '../../gossip/wire/limits.js';
+import type { ClaimsFile, ClaimsRecord, Clocks } from '../../gossip/voting/claims-memory.js';
 import { type FileRead, faultText, unwritable } from '../../omega/ports.js';
 import {
   MAX_RECORD_BYTES,
@@ -27,6 +19,7 @@ import { makeDirectory, systemFiles } from '../omega-io/files.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { cannotStart, isTemporaryCode } from '../runtime/start-faults.js';
 import { quoted } from '../text.js';
+import { claimsFileText, MAX_CLAIMS_BYTES, readClaimsFile } from './claims-file.js';
 import { clusterFileText, MAX_CLUSTER_FILE_BYTES, readClusterFile } from './cluster-file.js';
 import { DataFiles, nameOf, replace, syncDirectory } from './data-files.js';
 import { type DataLock, lockDirectory } from './data-lock.js';
@@ -35,12 +28,8 @@ import { type DataLock, lockDirectory } from './data-lock.js';
 const ID_FILE = 'node-id';
 /** The migration that the node takes part in. Absent if there is none. */
 const MOVE_FILE = 'move.json';
-/**
- * Stores the expiry time of the conditional writes that this node voted for. The file is absent if the node has never
- * voted.
- */
+/** The voter list and the expiry of this node's votes. Absent until the node has heard of a list. */
 const CLAIMS_FILE = 'claims.json';
-const MAX_CLAIMS_BYTES = 8192;
 /** The identity and members of the node's cluster. Absent until the node has been in a cluster. */
 const CLUSTER_FILE = 'cluster.json';
 
@@ -53,7 +42,7 @@ const MAX_ID_FILE_BYTES = 4096;
 export interface DataDir {
   readonly nodeId: string;
   readonly moves: { readonly memory: MoveMemory; readonly remembered: Remembered };
-  /** Stores the expiry time of the conditional writes that this node voted for. */
+  /** Stores the voter list and the expiry of this node's votes. */
   readonly claims: ClaimsFile;
   readonly cluster: ClusterFile;
   /** A readable reason why the directory could not be locked, or `undefined` if it is locked. */
@@ -213,18 +202,6 @@ async function readCluster(directory: string): Promise<ClusterRecord | undefined
   throw cannotStart(`cannot read ${quoted(path)}: ${record}. ${advice}`, mayBeReadLater(file));
 }
 
-/**
- * Format 1 of `claims.json`. `at` and `until` are wall-clock times and `up` is the machine's uptime, all in
- * milliseconds.
- */
-interface ClaimsJson {
-  readonly format: 1;
-  readonly at: number;
-  readonly until: number;
-  readonly up?: number;
-  readonly voters: readonly FormerVoter[];
-}
-
 /** The record to assume if `claims.json` is damaged. One minute covers most claims. */
 const UNREADABLE: ClaimsRecord = { leftMs: 60_000, voters: [] };
 
@@ -236,29 +213,15 @@ async function openClaims(directory: string, files: DataFiles): Promise<ClaimsFi
   if (file.kind === 'failed' && !isAbsent && isTemporaryCode(file.reason)) {
     throw cannotStart(`cannot read ${quoted(path)}: ${faultText(file.reason)}`, true);
   }
-  const json = file.kind === 'read' ? parseJsonText(file.text, MAX_CLAIMS_BYTES) : undefined;
-  const former = isAbsent ? undefined : ((json && claimsIn(json)) ?? UNREADABLE);
-  const write = ({ leftMs, voters }: ClaimsRecord): Promise<string | undefined> => {
-    const { wallMs: at, upMs: up } = clocks();
-    const record: ClaimsJson = { format: 1, at, until: at + Math.round(leftMs), up, voters };
-    return files.write(CLAIMS_FILE, `${JSON.stringify(record)}\n`);
+  const saved = file.kind === 'read' ? readClaimsFile(file.text, clocks()) : undefined;
+  return {
+    former: isAbsent ? undefined : (saved ?? UNREADABLE),
+    write: (record) => files.write(CLAIMS_FILE, claimsFileText(record, clocks())),
   };
-  return { former, write };
 }
 
 function clocks(): Clocks {
   return { wallMs: Date.now(), upMs: Math.round(uptime() * 1000) };
-}
-
-function claimsIn(json: JsonObject): ClaimsRecord | undefined {
-  const { format, at, until, up, voters } = json as Partial<ClaimsJson>;
-  const isWhole = format === 1 && isCount(at, MAX_TIMESTAMP_MS) && isCount(until, MAX_TIMESTAMP_MS);
-  const isVoter = (voter: unknown): boolean =>
-    isJsonObject(voter) && isName(voter['id']) && typeof voter['address'] === 'string';
-  if (!isWhole || !Array.isArray(voters) || !voters.every(isVoter)) return undefined;
-  // Records written by earlier releases have no `up` field.
-  const upMs = isCount(up, MAX_TIMESTAMP_MS) ? up : Number.POSITIVE_INFINITY;
-  return { leftMs: leftSince(until - at, { wallMs: at, upMs }, clocks()), voters };
 }
 
 /** Keeps the migration record in `move.json`. */

@@ -73,6 +73,7 @@ export function environmentFor(config: NodeConfig, order: ManagerOrder, own: Nod
   return {
     ...Object.fromEntries(Object.entries(own).filter(([name]) => !OWN.test(name))),
     ...Object.assign({}, ...SHARED.map((name) => variable(name, config[name]))),
+    ...(config.isReplicationSet && { [variableOf(OPTIONS.replication)]: String(config.replication) }),
     [variableOf(OPTIONS.group)]: group,
     [variableOf(OPTIONS.groupSize)]: String(size),
     [variableOf(OPTIONS.logicalId)]: logicalId,

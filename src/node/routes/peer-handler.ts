@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { counters, type Metrics } from '../../gossip/ports/ports.js';
+import type { ReplicaReceipt } from '../../gossip/replication/replica-handler.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
 import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
 import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
@@ -130,7 +131,7 @@ export class PeerHandler {
   }
 
   /** Handles a request from another replica and returns the reply. Never throws. */
-  question(body: Uint8Array, signature: string | undefined, arrivingMs = 0): PeerReply {
+  question(body: Uint8Array, signature: string | undefined, arrivingMs = 0): PeerReply | Promise<PeerReply> {
     const refusal = this.#checkSignature(body, signature);
     if (refusal !== undefined) return refusal;
     return this.#isMember ? this.#replica(body, arrivingMs) : ATTACHED_ONLY;
@@ -230,7 +231,7 @@ export class PeerHandler {
   }
 
   /** A draining or removed node still serves reads from other replicas, but accepts no new entries. */
-  #replica(body: Uint8Array, arrivingMs: number): PeerReply {
+  #replica(body: Uint8Array, arrivingMs: number): PeerReply | Promise<PeerReply> {
     const { gossip, ageBound } = this.#core;
     const decoded = decodeReplicaRequest(body, ageBound.clock);
     if (!decoded.ok) return this.#refuse(decoded.error);
@@ -241,6 +242,10 @@ export class PeerHandler {
       if (gossip.serving.removal !== undefined) return PARTING;
     }
     const receipt = gossip.replica.receive(request);
+    return receipt instanceof Promise ? receipt.then((late) => this.#replyTo(late)) : this.#replyTo(receipt);
+  }
+
+  #replyTo(receipt: ReplicaReceipt): PeerReply {
     switch (receipt.kind) {
       case 'ok':
         return this.#signed(encodeReplicaAnswer(receipt.answer), CBOR_TYPE);

@@ -1,5 +1,5 @@
 import type { Member } from '../../gossip/membership/member.js';
-import { type Assessment, assess, type NodeFacts, standingOf } from '../../operations/assessment.js';
+import { type Assessment, assess, type NodeFacts, standingOf, withVoters } from '../../operations/assessment.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import type { Core } from '../core.js';
 import type { Survey } from './survey.js';
@@ -23,12 +23,12 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
     return { members: [], facts: [own], assessment: assess([own], gossip.replication, attachment) };
   }
   const answers = gossip.members.live().map(({ id }) => survey.answerOf(id));
-  const members = [...gossip.members.all(), ...lostMembers(gossip, self.id, answers)].sort(byId);
+  const members = [...gossip.members.all(), ...lostMembers(gossip, self, answers)].sort(byId);
   const others = members.map((member): NodeFacts => {
     const { id, enclave, state } = member;
     return { id, isSelf: false, enclave, state, ...standingOf(member), answer: survey.answerOf(id) };
   });
-  const facts = [own, ...others];
+  const facts = withVoters([own, ...others], gossip);
   return { members, facts, assessment: assess(facts, gossip.replication) };
 }
 

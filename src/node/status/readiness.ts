@@ -121,9 +121,10 @@ function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }
 }
 
 /**
- * A new node is not ready until it has caught up with its enclave. Members that join later don't make it unready again.
+ * A new node is not ready until it has caught up with its enclave, and counts as a voter if it is to be one. Members
+ * that join later don't make it unready again.
  */
-function dataCheck({ gossip: { repair }, tree: { role, transient } }: DataPlane): ReadinessCheck {
+function dataCheck({ gossip: { repair, voters }, tree: { role, transient } }: DataPlane): ReadinessCheck {
   const { catchUp } = repair;
   const isAttached = role === 'transient';
   const ok = catchUp.kind === 'over' || (isAttached && transient.hasCaughtUp);
@@ -133,6 +134,7 @@ function dataCheck({ gossip: { repair }, tree: { role, transient } }: DataPlane)
     const detail = `${repair.unheld} ${values} ${verb} not fit in storage: give the node more memory or raise --max-storage-mb`;
     return { name: 'data', ok: false, detail };
   }
+  if (ok && !isAttached && voters.isJoining) return { name: 'data', ok: false, detail: `${line}; becoming a voter` };
   if (ok || (isAttached && transient.status.parent !== undefined)) return { name: 'data', ok, detail: line };
   if (catchUp.kind === 'comparing') return { name: 'data', ok, detail: `${line}; ${leftLine(catchUp)}` };
   const detail = isAttached ? 'looking for a node to attach to' : 'looking for the cluster that this node belongs to';

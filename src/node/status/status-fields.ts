@@ -1,12 +1,11 @@
 import type { z } from 'zod';
 import { isLive } from '../../gossip/membership/member.js';
-import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
 import { ASSESSMENT_STATES, enclavesOf } from '../../operations/assessment.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Infer, parts } from '../api-client/schema-parts.js';
 import type { Core } from '../core.js';
-import type { ClusterView } from './cluster-view.js';
+import { type ClusterView, viewOf } from './cluster-view.js';
 import { waitingOf } from './readiness.js';
 
 /** What the fields of `GET /v1/status` are computed from. */
@@ -79,13 +78,12 @@ export const STATUS_FIELDS = {
   quorum: field({
     description: 'The number of copies a write needs, and the number of live replicas.',
     schema: ({ object, whole }) => object({ needed: whole, live: whole }),
-    value: ({ core: { gossip, tree }, view }) => {
+    value: ({ core, view }) => {
+      const { gossip, tree } = core;
       if (tree.role === 'transient') return undefined;
-      const { members, replication } = gossip;
-      // Agree with the assessment, which doesn't count suspects as live.
-      const own = view && enclavesOf(view.facts, replication)[0];
-      if (own !== undefined) return { needed: own.quorum, live: own.live };
-      return { needed: quorumSize(members.replicaCount(), replication), live: members.liveReplicas };
+      const facts = view?.facts ?? viewOf(core, undefined, { answerOf: () => undefined }).facts;
+      const [own] = enclavesOf(facts, gossip.replication);
+      return own && { needed: own.quorum, live: own.live };
     },
   }),
   storage: field({

@@ -117,6 +117,10 @@ export class MuxServer extends WebSocketEndpoint {
     let isPeer = true;
     for (const post of posts) {
       const answer = this.#answer(post, address);
+      if (answer instanceof Promise) {
+        void this.#answerLater(ws, socket, post.id, answer);
+        continue;
+      }
       answers.add({ id: post.id, ...answer });
       isPeer &&= !refusesUnsigned(answer);
       if (!isPeer) break;
@@ -125,6 +129,12 @@ export class MuxServer extends WebSocketEndpoint {
     if (isPeer) this.#used(ws);
     if (!isPeer) this.#refuse(ws, 'not signed');
     else if (ws.bufferedAmount > MAX_UNREAD_BYTES) this.#refuse(ws, 'responses are not being read');
+  }
+
+  async #answerLater(ws: WebSocket, socket: Socket, id: number, answer: Promise<PeerReply>): Promise<void> {
+    const answers = new FrameBatch();
+    answers.add({ id, ...(await answer) });
+    if (ws.readyState === ws.OPEN) socket.write(answers.takeFrame(false));
   }
 
   #used(ws: WebSocket): void {
@@ -146,7 +156,7 @@ export class MuxServer extends WebSocketEndpoint {
   }
 
   /** Handles one post. An exception fails only that post instead of crashing the process. */
-  #answer({ status, body, headers }: Frame, address: string): PeerReply {
+  #answer({ status, body, headers }: Frame, address: string): PeerReply | Promise<PeerReply> {
     try {
       const refusal = this.#admission.refusalOfPeer(address);
       if (refusal !== undefined) return refusal;

@@ -11,7 +11,7 @@ import {
   targetOf,
 } from './cluster-groups.js';
 import { bySeniority, isLiveManager, logicalIdOf, type Manager, replacedIn } from './managers.js';
-import { quorumOf } from './plan.js';
+import { majorityOf } from '../../gossip/membership/majority.js';
 import type { ProvisionerAnswer } from './provisioning.js';
 
 const DESTROY = 'destroy';
@@ -134,7 +134,7 @@ export class Cleanup {
     const started = task.state === 'failed' ? startedPlace(task) : undefined;
     if (started?.group !== this.#group || this.#hits(task.id, gossip.members.all())) return undefined;
     // A minority, or a node that is younger than the start, may have missed the manager.
-    if (size === undefined || holders.size < quorumOf(size)) return undefined;
+    if (size === undefined || holders.size < majorityOf(size)) return undefined;
     if (clock.sinceMs(task.beganMs) > clock.monotonicMs() - this.#createdMs) return undefined;
     // A cut-off minority fills its empty slots too, but it can't remove the managers that it replaced.
     if (replacedIn(group, self.enclave).length > 0) return undefined;

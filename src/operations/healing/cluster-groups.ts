@@ -1,5 +1,6 @@
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Gossip } from '../../gossip/gossip.js';
+import { majorityOf } from '../../gossip/membership/majority.js';
 import { isLive, type MemberState } from '../../gossip/membership/member.js';
 import type { Self } from '../../gossip/self.js';
 import type { Task } from '../../gossip/wire/message.js';
@@ -13,7 +14,7 @@ import {
   managersOf,
   replacedIn,
 } from './managers.js';
-import { type Act, HOUR_MS, mostStartsAnHour, plan, quorumOf, type Start } from './plan.js';
+import { type Act, HOUR_MS, mostStartsAnHour, plan, type Start } from './plan.js';
 
 /** The task kinds used by healing. */
 export const START = 'start';
@@ -173,7 +174,7 @@ export class ClusterGroups implements Groups {
   #reportOf(group: GroupNow): GroupReport {
     const { name, holders } = group;
     const size = group.size ?? Math.max(...[...holders.values()].map(({ seat }) => seat.size));
-    const quorum = quorumOf(size);
+    const quorum = majorityOf(size);
     const leader = holders.size < quorum ? undefined : logicalIdOf(Math.min(...holders.keys()));
     const members = Array.from({ length: size }, (_, i) => this.#placeReport(group, i + 1));
     return { name, size, quorum, leader, isPaused: this.isPaused(name), members };

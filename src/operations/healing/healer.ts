@@ -1,16 +1,18 @@
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Gossip } from '../../gossip/gossip.js';
+import { holdsForMajority, majorityOf } from '../../gossip/membership/majority.js';
 import type { Member } from '../../gossip/membership/member.js';
 import { type Clock, type Log, type Rng, randomInt } from '../../gossip/ports/ports.js';
 import type { Self } from '../../gossip/self.js';
 import { Ticker } from '../../gossip/timers.js';
+import { type Counted, isAlive } from '../../gossip/voting/voter-table.js';
 import type { ConsentMessage, Seat } from '../../gossip/wire/message.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
 import type { RemovalAnswer } from '../operations.js';
 import { ASK_MS, type AskNode } from '../removal.js';
 import type { GroupNow } from './cluster-groups.js';
 import { handedOver, isLiveManager, logicalIdOf, type Manager, type Replaced, replacedIn } from './managers.js';
-import { type Act, quorumOf } from './plan.js';
+import type { Act } from './plan.js';
 import { type ConfiguredSlot, Provisioning, type ProvisioningParts, SPARE } from './provisioning.js';
 
 const TICK_MS = 500;
@@ -239,7 +241,7 @@ export class Healer {
     const wish = { group: this.#own.group, place };
     const answers = await Promise.all(others.map((member) => gossip.notices.askConsent(member, wish)));
     const consents = answers.filter((isGiven) => isGiven).length + 1;
-    return consents >= quorumOf(size) && clock.monotonicMs() - askedMs <= CONSENT_MS;
+    return consents >= majorityOf(size) && clock.monotonicMs() - askedMs <= CONSENT_MS;
   }
 
   #consentsTo({ from, group, place }: ConsentMessage): boolean {
@@ -312,6 +314,7 @@ class FormerManagers {
   look(group: GroupNow): void {
     const { clock, self } = this.#parts;
     const replaced = replacedIn(group, self.enclave);
+    this.#parts.gossip.voters.replace(replaced.map(({ former }) => former.id));
     if (this.#isLooking || replaced.length === 0 || clock.monotonicMs() < this.#notBeforeMs) return;
     this.#isLooking = true;
     void this.#removeAll(replaced).then((pauseMs) => {
@@ -344,17 +347,13 @@ class FormerManagers {
   }
 
   /**
-   * Whether a majority of the enclave is still alive. Only nodes that joined before the first of these managers died
-   * are counted, because both halves of a split cluster gain new nodes.
+   * Whether a majority of the enclave is still alive. The voter list can't tell, because healing starts a new list on
+   * each side of a partition. Only nodes that joined before the first of these managers died are counted.
    */
   #hasMajority(replaced: readonly Replaced[]): boolean {
-    const { members } = this.#parts.gossip;
+    const { gossip, self } = this.#parts;
     const diedMs = Math.min(...replaced.map(({ former }) => former.sinceMs));
-    const wereThere = [...members.all()].filter(
-      ({ enclave, verified, memberSinceMs }) =>
-        enclave === this.#parts.self.enclave && verified && memberSinceMs < diedMs,
-    );
-    const live = wereThere.filter(({ state }) => state === 'alive').length + 1;
-    return 2 * live > wereThere.length + 1;
+    const wasThere = (node: Counted): boolean => typeof node !== 'object' || node.memberSinceMs < diedMs;
+    return holdsForMajority(gossip.voterTable.replicasIn(self.enclave).filter(wasThere), isAlive);
   }
 }

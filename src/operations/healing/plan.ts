@@ -1,3 +1,4 @@
+import { majorityOf } from '../../gossip/membership/majority.js';
 import type { TaskState } from '../../gossip/wire/message.js';
 
 export const HOUR_MS: number = 60 * 60 * 1000;
@@ -42,10 +43,6 @@ export function mostStartsAnHour(size: number): number {
   return 4 * size;
 }
 
-export function quorumOf(size: number): number {
-  return Math.floor(size / 2) + 1;
-}
-
 /**
  * Decides which missing managers are started next, and by which manager.
  *
@@ -68,7 +65,7 @@ export function plan(
     const atMs = Math.max(earliestMs, pauseEndMs(history, place, healAfterMs));
     return { by, place, needsConsent, atMs };
   };
-  if (live.length < quorumOf(size)) {
+  if (live.length < majorityOf(size)) {
     return live.flatMap((by, i) => {
       const place = missing[i];
       const isBusy = pending.some((start) => start.place === place || start.by === by);

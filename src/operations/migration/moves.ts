@@ -1,9 +1,10 @@
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Gossip } from '../../gossip/gossip.js';
+import { majorityOf } from '../../gossip/membership/majority.js';
 import { isLive } from '../../gossip/membership/member.js';
 import { type Log, type Metrics, type Rng, randomHex } from '../../gossip/ports/ports.js';
-import { quorumSize } from '../../gossip/replication/quorum.js';
 import type { Self } from '../../gossip/self.js';
+import { isAlive } from '../../gossip/voting/voter-table.js';
 import type { MoveMessage, Seat, Task, TaskStep } from '../../gossip/wire/message.js';
 import type { Healer } from '../healing/healer.js';
 import type { NodeAnswer, Storage } from '../operations.js';
@@ -49,7 +50,6 @@ export interface MoveParts {
   readonly askNode: AskNode;
   /** Returns this node's own status, as `askNode` would. */
   readonly answer: () => NodeAnswer;
-  readonly replication: number;
   /**
    * How long the other node may be down before the migration is aborted. Also the maximum age of a migration that can
    * be resumed after a restart.
@@ -216,10 +216,8 @@ export class Moves {
   }
 
   #quorumObjection(enclave: string): MoveAnswer | undefined {
-    const { gossip, self, replication } = this.#parts;
-    const voters = gossip.members.live().filter((member) => member.enclave === enclave && member.verified);
-    const live = voters.filter(({ state }) => state === 'alive').length + Number(self.enclave === enclave);
-    const needed = quorumSize(gossip.members.replicaCount(enclave), replication);
+    const counted = this.#parts.gossip.voterTable.nodesIn(enclave);
+    const [live, needed] = [counted.filter(isAlive).length, majorityOf(counted.length)];
     if (live >= needed) return undefined;
     return refused(`too few live nodes in enclave ${enclave}: a quorum needs ${needed}, found ${live}`);
   }

@@ -1,4 +1,6 @@
+import { holdsForMajority } from '../../gossip/membership/majority.js';
 import { isLive, type Member } from '../../gossip/membership/member.js';
+import { isAlive } from '../../gossip/voting/voter-table.js';
 import { ASK_MS } from '../removal.js';
 import type { RunnableStep, StepResult } from '../task-runner.js';
 import type { MoveParts } from './moves.js';
@@ -252,9 +254,8 @@ export class TargetMove {
    * another node may have replaced it there.
    */
   #hasMajority(): boolean {
-    const { members } = this.#parts.gossip;
-    const live = members.enclavePeers().filter(({ state, verified }) => state === 'alive' && verified).length + 1;
-    return 2 * live > members.replicaCount();
+    const { gossip, self } = this.#parts;
+    return holdsForMajority(gossip.voterTable.nodesIn(self.enclave), isAlive);
   }
 
   /**

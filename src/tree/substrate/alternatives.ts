@@ -13,8 +13,8 @@ export function memberCandidates({ members, rooms }: Gossip): readonly Candidate
 }
 
 /** A node that can't find its cluster, such as after a restart behind a partition, has no majority. */
-export function majorityFor({ members, belonging }: Gossip, enclave: string): Majority {
-  return belonging.doubt === undefined ? members.majorityIn(enclave) : 'lost';
+export function majorityFor({ voterTable, belonging }: Gossip, enclave: string): Majority {
+  return belonging.doubt === undefined ? voterTable.majorityIn(enclave) : 'lost';
 }
 
 /** Picks replicas that this node can't reach. If it is cut off, that is where a child may find the majority. */

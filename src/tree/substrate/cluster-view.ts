@@ -80,7 +80,7 @@ export class ClusterView {
    * membership event. The child needs the new replica count before it counts that member's ACK.
    */
   updateReplicas(child: ChildSocket): void {
-    if (this.#told.get(child)?.replicas !== this.#gossip.members.replicaCount(child.enclave)) this.sendTo(child);
+    if (this.#told.get(child)?.replicas !== this.#replicasIn(child.enclave)) this.sendTo(child);
   }
 
   memberChanged({ kind, member }: MemberEvent): void {
@@ -96,6 +96,13 @@ export class ClusterView {
     const isOutdated = (child: ChildSocket): boolean =>
       child.isOurs && this.#isCutOff(child.enclave) !== (this.#told.get(child)?.cutOffFrom !== undefined);
     if (this.#timer === undefined && this.#children.attached().some(isOutdated)) this.#sendSoon();
+  }
+
+  /** Includes voters that this node hasn't met since it started. Otherwise the child would take its ACK for a quorum. */
+  #replicasIn(enclave: string): number {
+    const { members, voterTable } = this.#gossip;
+    const voters = voterTable.decidesFor(enclave) ? (voterTable.list?.voters.length ?? 0) : 0;
+    return Math.max(members.replicaCount(enclave), voters);
   }
 
   #isCutOff(enclave: string): boolean {
@@ -146,7 +153,7 @@ export class ClusterView {
     const members = chooseMembers(this.#rng, memberCandidates(this.#gossip), enclave);
     return {
       type: 'view',
-      replicas: this.#gossip.members.replicaCount(enclave),
+      replicas: this.#replicasIn(enclave),
       members: [self, ...members],
       ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#gossip, enclave) }),
     };

@@ -119,8 +119,8 @@ export class Substrate implements ChildListener {
     this.#view.memberChanged(event);
   }
 
-  /** Called when this node has found its cluster. Until then, its children may consider it cut off. */
-  settled(): void {
+  /** Called when this node has found its cluster or has a new voter list. Its children may consider it cut off. */
+  checkMajority(): void {
     this.#view.checkMajority();
   }
 

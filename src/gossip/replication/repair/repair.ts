@@ -27,7 +27,7 @@ import {
   type RepairPhase,
   type RepairStatus,
 } from './anti-entropy.js';
-import type { SessionOutcome } from './anti-entropy-session.js';
+import { AntiEntropySession, type AskReplica, type SessionOutcome } from './anti-entropy-session.js';
 import type { Arrivals } from './arrivals.js';
 import { HandOver, RemovalHandOver } from './hand-over.js';
 import type { LocalReplica } from './local-replica.js';
@@ -148,6 +148,19 @@ export class Repair {
   /** The version of the value that this node stores for a key. */
   versionOf(key: string): Version | undefined {
     return this.#local.store.entry(key)?.version;
+  }
+
+  /**
+   * Copies every value that a member's process has and this node lacks, even the most recent. Returns whether the
+   * comparison finished. Never rejects.
+   */
+  async takeFrom(member: Member, instance: string, signal: AbortSignal): Promise<boolean> {
+    const ask: AskReplica = async (question, bytes) => {
+      const answer = await this.#client.askForRepair(member, question, bytes);
+      return answer?.instance === instance ? answer : undefined;
+    };
+    const session = new AntiEntropySession(this.#ports, this.#local, ask, { signal, settlingMs: 0, only: 'take' });
+    return (await session.run()) !== 'failed';
   }
 
   /** Runs sessions more often for a while. */

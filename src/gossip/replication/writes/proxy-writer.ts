@@ -1,12 +1,12 @@
-import { countsForQuorum, isGone } from '../../membership/member.js';
+import { countsForQuorum, isGone, type Member } from '../../membership/member.js';
 import type { OlderNodes } from '../../older/older-nodes.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters, type OnAck, type Timer } from '../../ports/ports.js';
 import type { AckMessage, PutMessage } from '../../wire/message.js';
-import { type QuorumOptions, quorumSize } from '../quorum.js';
-import { type Applier, withRemark } from './receiver.js';
-import type { AckWaiter, Spreader } from './spreader.js';
+import { PendingWrite, type WriteContext } from './pending-write.js';
+import { type Applier, bothRemarks, remarkIn, withRemark } from './receiver.js';
+import type { AckWaiter, OutgoingWrite, Spreader } from './spreader.js';
 
 /** Maximum number of proxied writes that can be waiting for ACKs. */
 export const MAX_PROXIED_WRITES = 65_536;
@@ -29,13 +29,20 @@ interface Proxied {
    * count duplicates. Bounded by the size of the enclave.
    */
   readonly acked: Set<string>;
-  readonly waiter: AckWaiter;
+  /** ACKs that are held back until the write has its quorum. Bounded by the size of the enclave. */
+  readonly held: AckMessage[];
+  /** Counts the ACKs. Absent for a write to another enclave, whose voters this node doesn't know. */
+  readonly pending: PendingWrite | undefined;
+  readonly write: OutgoingWrite & { readonly waiter: AckWaiter };
   readonly timer: Timer;
 }
 
 /**
  * Forwards writes from non-members, such as attached children, with this node as the sender. Members send their ACKs to
  * this node, which passes them back. The message id is preserved, and so is the version that it encodes.
+ *
+ * A child only counts ACKs. If the write needs a majority of the voters, this node therefore holds the ACKs back until
+ * it has one.
  */
 export class ProxyWriter {
   readonly #ports: GossipPorts;
@@ -43,30 +50,37 @@ export class ProxyWriter {
   readonly #applier: Applier;
   readonly #spreader: Spreader;
   readonly #older: OlderNodes;
-  readonly #options: QuorumOptions;
+  readonly #context: WriteContext;
+  readonly #timeoutMs: number;
   /** Keyed by message id. Bounded by `MAX_PROXIED_WRITES`; the oldest entry is evicted first. */
   readonly #proxied = new Map<string, Proxied>();
   readonly #counters;
 
   constructor(
     ports: GossipPorts,
-    peers: Peers,
+    context: WriteContext,
     applier: Applier,
     spreader: Spreader,
     older: OlderNodes,
-    options: QuorumOptions,
+    timeoutMs: number,
   ) {
+    const { peers } = context;
+    this.#context = context;
     this.#ports = ports;
     this.#peers = peers;
     this.#applier = applier;
     this.#spreader = spreader;
     this.#older = older;
-    this.#options = options;
+    this.#timeoutMs = timeoutMs;
     this.#counters = counters(ports.metrics, {
       repram_relayed_writes_total: 'Writes forwarded for attached nodes.',
       repram_relayed_writes_displaced_total:
         'Forwarded writes whose acknowledgements were abandoned because too many writes were pending.',
     });
+    peers.members.subscribe((event) => {
+      for (const { pending } of this.#proxied.values()) if (pending?.isWaiting) pending.memberChanged(event);
+    });
+    peers.voters.changes.subscribe(() => this.#listChanged());
   }
 
   /**
@@ -74,7 +88,7 @@ export class ProxyWriter {
    * the write timeout. It is never called synchronously.
    */
   write({ wantsReply: _, ...put }: PutMessage, enclave: string, onAck: OnAck): ProxyOutcome {
-    const { self, members } = this.#peers;
+    const { self } = this.#peers;
     const { dedup } = this.#applier;
     const message: PutMessage = { ...put, ...this.#sentNow(put), from: self.id, enclave };
     const isOurs = enclave === self.enclave;
@@ -85,22 +99,38 @@ export class ProxyWriter {
     if (outcome === 'expired' || outcome === 'full') dedup.remove(message.messageId);
     if (outcome === 'expired') return 'dropped';
     this.#counters.repram_relayed_writes_total.inc();
-    const acks = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
-    const waiter = this.#await(message, enclave, acks, onAck);
-    if (isOurs) this.#spreader.begin({ message, waiter }, acks);
-    else this.#older.sendToEnclave(enclave, message, waiter);
+    const { write } = this.#await(message, enclave, outcome !== 'full', onAck);
+    if (isOurs) this.#spreader.begin(write);
+    else this.#older.sendToEnclave(enclave, message, write.waiter);
     if (!isOurs || outcome === 'full') return 'passed';
     return isNew ? 'held' : 'repeated';
   }
 
   /** Passes on a member's ACK. If the write was repeated in the meantime, the latest sender gets the ACK. */
-  #acknowledged(ack: AckMessage): void {
+  #acknowledged(member: Member, ack: AckMessage): void {
     const proxied = this.#proxied.get(ack.messageId);
-    const member = this.#peers.members.get(ack.from);
-    if (proxied === undefined || member === undefined || isGone(member) || !countsForQuorum(member)) return;
+    if (proxied === undefined || isGone(member) || !countsForQuorum(member)) return;
     if (member.enclave !== proxied.enclave || proxied.acked.has(member.id)) return;
     proxied.acked.add(member.id);
-    proxied.onAck(ack);
+    proxied.held.push(ack);
+  }
+
+  /** The child may need only the first ACK, so each one carries the remarks of all voters. */
+  #passOn(messageId: string): void {
+    const proxied = this.#proxied.get(messageId);
+    if (proxied === undefined) return;
+    const { pending, held, onAck } = proxied;
+    const needsVoters = pending !== undefined && this.#context.quorums.writesNeedVoters;
+    if (needsVoters && !pending.isReached) return;
+    for (const ack of held.splice(0)) onAck(withRemark(ack, bothRemarks(remarkIn(ack), pending?.remark)));
+  }
+
+  #listChanged(): void {
+    for (const { pending, write } of this.#proxied.values()) {
+      if (!pending?.isWaiting) continue;
+      if (pending.isReached) pending.settle(true);
+      else this.#spreader.askVoters(write);
+    }
   }
 
   /**
@@ -112,32 +142,44 @@ export class ProxyWriter {
     return sentMs === undefined ? {} : { sentMs: clock.clusterMs(), ageMs: ageMs + clock.sinceMs(sentMs) };
   }
 
-  /** Returns the waiter that passes the write's ACKs to `onAck` until the write times out. */
-  #await({ messageId, timestampS, key, from: to }: PutMessage, enclave: string, acks: number, onAck: OnAck): AckWaiter {
+  /**
+   * Passes the write's ACKs to `onAck` until the write times out.
+   *
+   * @param isHeld whether this node has stored the write
+   */
+  #await(message: PutMessage, enclave: string, isHeld: boolean, onAck: OnAck): Proxied {
+    const { messageId, timestampS, key, from: to } = message;
     this.#forget(messageId);
     const [oldest] = this.#proxied.keys();
     if (oldest !== undefined && this.#proxied.size >= MAX_PROXIED_WRITES) {
       this.#counters.repram_relayed_writes_displaced_total.inc();
       this.#forget(oldest);
     }
-    const acked = new Set<string>();
+    const isOurs = enclave === this.#peers.self.enclave;
+    const pending = isOurs
+      ? new PendingWrite(this.#context, undefined, () => this.#passOn(messageId), isHeld)
+      : undefined;
     const waiter: AckWaiter = {
       get isWaiting() {
-        return acked.size < acks;
+        return pending?.isWaiting ?? true;
       },
-      settled: ({ id: from }, isTaken, remark) => {
-        if (isTaken) this.#acknowledged(withRemark({ type: 'ACK', from, timestampS, messageId, to, key }, remark));
+      settled: (member, isTaken, remark, witness) => {
+        const ack = withRemark({ type: 'ACK', from: member.id, timestampS, messageId, to, key }, remark);
+        if (isTaken) this.#acknowledged(member, ack);
+        pending?.settled(member, isTaken, remark, witness);
+        this.#passOn(messageId);
       },
     };
-    const timer = this.#ports.clock.setTimer(this.#options.timeoutMs, () => this.#forget(messageId));
-    this.#proxied.set(messageId, { enclave, onAck, acked, waiter, timer });
-    return waiter;
+    const timer = this.#ports.clock.setTimer(this.#timeoutMs, () => this.#forget(messageId));
+    const proxied: Proxied = { enclave, onAck, acked: new Set(), held: [], pending, write: { message, waiter }, timer };
+    this.#proxied.set(messageId, proxied);
+    return proxied;
   }
 
   #forget(messageId: string): void {
     const proxied = this.#proxied.get(messageId);
     proxied?.timer.cancel();
-    proxied?.waiter.onEnd?.();
+    proxied?.write.waiter.onEnd?.();
     this.#proxied.delete(messageId);
   }
 }

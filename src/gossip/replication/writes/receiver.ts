@@ -8,7 +8,7 @@ import { counters } from '../../ports/ports.js';
 import { type Entry, endOf, expiredEntry, type PutOutcome, type Store } from '../../ports/store.js';
 import { isForeign } from '../../self.js';
 import { compareVersions, type Version, versionOf, writeIdOf } from '../../version.js';
-import type { Registers } from '../../voting/registers.js';
+import type { Voters } from '../../voting/voters.js';
 import type { AckMessage, AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
 import type { ExpiredKey } from '../requests.js';
 import { Dedup } from './dedup.js';
@@ -160,16 +160,16 @@ export class Receiver {
   readonly #ports: Pick<GossipPorts, 'clock' | 'metrics'>;
   readonly #peers: Peers;
   readonly #applier: Applier;
-  readonly #registers: Pick<Registers, 'mayOvertake'>;
+  readonly #voters: Pick<Voters, 'mayOvertake'>;
   readonly #counters;
 
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'metrics'>,
     peers: Peers,
     applier: Applier,
-    registers: Pick<Registers, 'mayOvertake'>,
+    voters: Pick<Voters, 'mayOvertake'>,
   ) {
-    this.#registers = registers;
+    this.#voters = voters;
     this.#ports = ports;
     this.#peers = peers;
     this.#applier = applier;
@@ -186,7 +186,7 @@ export class Receiver {
    * enclave or cluster.
    */
   receiveAll({ from, puts }: PutsMessage): AckNotes | undefined {
-    const { self, members } = this.#peers;
+    const { self, members, voters } = this.#peers;
     const lacking: number[] = [];
     const overtaken: number[] = [];
     let isOutdated = false;
@@ -203,6 +203,7 @@ export class Receiver {
       ...(lacking.length > 0 && { lacking }),
       ...(readsRemarks && overtaken.length > 0 && { overtaken }),
       ...(readsRemarks && isOutdated && { clusterMs: this.#ports.clock.clusterMs() }),
+      ...(sender !== undefined && supports(sender, 'lists') && { witness: voters.witness }),
     };
   }
 
@@ -214,7 +215,7 @@ export class Receiver {
 
   #mayBeOvertaken(put: PutMessage): boolean {
     const id = writeIdOf(put);
-    return id !== undefined && this.#registers.mayOvertake(put.key, id.version);
+    return id !== undefined && this.#voters.mayOvertake(put.key, id.version);
   }
 
   /**

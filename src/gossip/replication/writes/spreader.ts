@@ -1,17 +1,18 @@
+import { majorityOf } from '../../membership/majority.js';
 import { isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../../membership/member.js';
 import type { OlderNodes } from '../../older/older-nodes.js';
 import type { Peers } from '../../peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import type { Clock, Ports, Timer } from '../../ports/ports.js';
+import type { Ports, Timer } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import { Ticker } from '../../timers.js';
-import { VOTE_TIMEOUT_MS } from '../../voting/polls.js';
-import type { VoterKeeper } from '../../voting/voter-keeper.js';
+import { isIn, type VoterList, type Witness } from '../../voting/voter-list.js';
 import type { AckMessage, Part, PutMessage, PutsMessage } from '../../wire/message.js';
-import { FULL_FAN_OUT, type QuorumOptions } from '../quorum.js';
+import { FULL_FAN_OUT } from '../quorum.js';
+import type { Quorums } from '../quorums.js';
 import type { Repair } from '../repair/repair.js';
 import { askTimeoutMs } from '../replica-client.js';
-import { bothRemarks, type Remark, remarkIn } from './receiver.js';
+import { type Remark, remarkIn } from './receiver.js';
 
 /** How long a member that missed writes is skipped as a relay. */
 const PASSED_OVER_MS = 5000;
@@ -25,7 +26,7 @@ export interface AckWaiter {
   /** Whether more ACKs are needed. */
   readonly isWaiting: boolean;
   /** Called with each member's result. `isTaken` is true if the member accepted the write. */
-  settled(member: Member, isTaken: boolean, remark?: Remark): void;
+  settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void;
   /** Set by `OlderNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */
   onEnd?: (() => void) | undefined;
 }
@@ -52,11 +53,9 @@ export class Spreader implements BatchListener {
   readonly #peers: Peers;
   readonly #repair: Repair;
   readonly #older: OlderNodes;
-  readonly #voters: Pick<VoterKeeper, 'awaited'>;
-  readonly #options: QuorumOptions;
+  readonly #quorums: Quorums;
   readonly #everybody: Part;
   readonly #batcher: WriteBatcher;
-  readonly #heldAcks: HeldAcks;
   readonly #ticker: Ticker;
   #connecting: Timer | undefined;
   /** Decided writes waiting to be announced. Flushed on the next turn of the event loop. */
@@ -64,24 +63,23 @@ export class Spreader implements BatchListener {
   /** Time until which each member is skipped as a relay, by member id. Bounded by the size of the enclave. */
   readonly #passedOver = new Map<string, number>();
   #known: { readonly enclave: readonly Member[]; readonly place: RingPosition } | undefined;
+  #route: Route | undefined;
 
   constructor(
     ports: GossipPorts,
     peers: Peers,
     repair: Repair,
     older: OlderNodes,
-    voters: Pick<VoterKeeper, 'awaited'>,
-    options: QuorumOptions,
+    quorums: Quorums,
+    timeoutMs: number,
   ) {
-    this.#voters = voters;
     this.#ports = ports;
     this.#peers = peers;
     this.#repair = repair;
     this.#older = older;
-    this.#options = options;
+    this.#quorums = quorums;
     this.#everybody = { from: peers.self.id, until: peers.self.id };
-    this.#batcher = new WriteBatcher(ports, peers, options.timeoutMs, this);
-    this.#heldAcks = new HeldAcks(ports.clock);
+    this.#batcher = new WriteBatcher(ports, peers, timeoutMs, this);
     this.#ticker = new Ticker(ports.clock, KEEP_MS, () => this.#connect());
     peers.members.subscribe((event) => this.#memberChanged(event));
   }
@@ -100,17 +98,32 @@ export class Spreader implements BatchListener {
   }
 
   /**
-   * Sends one of this node's writes to the enclave. The first `acks` members get it immediately. The message itself
-   * doesn't set `wantsReply`.
+   * Sends one of this node's writes to the enclave. The members that its quorum needs get it immediately. The message
+   * itself doesn't set `wantsReply`.
    */
-  begin(write: OutgoingWrite, acks: number): void {
-    const { message } = write;
-    if (write.waiter === undefined) return this.#start([write], acks);
-    const { awaited } = this.#voters;
-    const isHeld = awaited.length > 0;
-    const waiter = isHeld ? this.#heldAcks.hold(write.waiter, awaited) : write.waiter;
-    this.#older.expectAcks(message, waiter);
-    this.#start([{ message, waiter }], isHeld ? this.#place.members.length : acks);
+  begin(write: OutgoingWrite): void {
+    const { members, voters } = this.#peers;
+    const { copies, writesNeedVoters } = this.#quorums;
+    if (write.waiter !== undefined) this.#older.expectAcks(write.message, write.waiter);
+    const least = writesNeedVoters && voters.list === undefined ? majorityOf(members.replicaCount()) : 0;
+    const acks = Math.max(copies, least) - members.ownCopies;
+    if (!writesNeedVoters || voters.list === undefined) return this.#start([write], acks);
+    const route = this.#routeFor(voters.list);
+    const wanted = Math.max(acks, route.votes);
+    if (this.#place.otherGroups.length === 0) {
+      this.#sendTo(route.members, [write], wanted, this.#quorums.replication - 1 - wanted);
+      return this.#older.send(route.members, [write]);
+    }
+    this.#start([write], 0);
+    this.#ask(write, wanted, route.members);
+  }
+
+  /** Sends a write at once to the voters that haven't been asked for an ACK. */
+  askVoters(write: OutgoingWrite): void {
+    const { list } = this.#peers.voters;
+    if (list === undefined || !this.#quorums.writesNeedVoters) return;
+    const { members, voters } = this.#routeFor(list);
+    this.#ask(write, voters, members.slice(0, voters));
   }
 
   /**
@@ -125,19 +138,21 @@ export class Spreader implements BatchListener {
   /** Relays writes to the part of the enclave that the sender specified. */
   passOn({ from, puts }: PutsMessage, part: Part): void {
     // Subtract two copies, because the writer and this node already have the write.
-    const soon = this.#options.replication - 2;
+    const soon = this.#quorums.replication - 2;
     const writes = puts.map((message) => ({ message }));
     this.#cover(part, writes, 0, soon, from);
   }
 
   late({ writes }: Batch): void {
     if (this.#place.otherGroups.length === 0) return;
-    for (const write of writes) if (write.waiter?.isWaiting) this.#ask(write, 1);
+    const { list } = this.#peers.voters;
+    const members = list && this.#quorums.writesNeedVoters ? this.#routeFor(list).members : this.#place.members;
+    for (const write of writes) if (write.waiter?.isWaiting) this.#ask(write, 1, members);
   }
 
   missed({ member, part, writes }: Batch): void {
     for (const { message } of writes) this.#repair.missed(member, message.key);
-    if (part === undefined) return;
+    if (part === undefined) return this.#hurry(writes);
     this.#passedOver.set(member.id, this.#ports.clock.monotonicMs() + PASSED_OVER_MS);
     if (isWhole(part)) this.#start(writes, 1);
     else this.#handOn(part, writes, 'later');
@@ -154,6 +169,29 @@ export class Spreader implements BatchListener {
       this.#known = { enclave, place: placeOf(this.#peers.self.id, members) };
     }
     return this.#known.place;
+  }
+
+  #routeFor(list: VoterList): Route {
+    const { self, members: table } = this.#peers;
+    if (this.#route?.list === list && this.#route.revision === table.revision) return this.#route;
+    const isVoter = ({ extension }: Member): boolean => extension !== undefined && isIn(list.voters, extension);
+    const { members } = this.#place;
+    const voters = members.filter(isVoter);
+    this.#route = {
+      list,
+      revision: table.revision,
+      members: [...voters, ...members.filter((member) => !isVoter(member))],
+      voters: voters.length,
+      votes: majorityOf(list.voters.length) - Number(isIn(list.voters, self)),
+    };
+    return this.#route;
+  }
+
+  /** Makes up for a member that won't acknowledge. In a single group, the other members' batches hold the writes too. */
+  #hurry(writes: readonly OutgoingWrite[]): void {
+    if (!writes.some(({ waiter }) => waiter?.isWaiting)) return;
+    if (this.#place.otherGroups.length === 0) this.#batcher.flush();
+    else for (const write of writes) if (write.waiter?.isWaiting) this.askVoters(write);
   }
 
   /** The relay of this node's group, or `undefined` if this node is the relay or there is only one group. */
@@ -186,9 +224,9 @@ export class Spreader implements BatchListener {
 
   #start(writes: readonly OutgoingWrite[], acks: number): void {
     const relay = this.#relay;
-    if (relay === undefined) return this.#cover(this.#everybody, writes, acks, this.#options.replication - 1 - acks);
+    if (relay === undefined) return this.#cover(this.#everybody, writes, acks, this.#quorums.replication - 1 - acks);
     this.#batcher.add(relay, this.#everybody, writes, acks > 0 ? 'now' : 'soon');
-    for (const write of writes) {
+    for (const write of acks > 0 ? writes : []) {
       write.asked ??= [];
       write.asked.push(relay.id);
       if (acks > 1) this.#ask(write, acks - 1);
@@ -196,11 +234,13 @@ export class Spreader implements BatchListener {
   }
 
   /** Sends a write directly to `count` more members to get their ACKs. They will also receive it from the relay. */
-  #ask(write: OutgoingWrite, count: number): void {
+  #ask(write: OutgoingWrite, count: number, members = this.#place.members): void {
     write.asked ??= [];
     const { asked } = write;
-    const others = this.#place.members.filter((member) => this.#canRelay(member) && !asked.includes(member.id));
-    for (const member of others.slice(0, count)) {
+    const most = asked.length + count;
+    for (const member of members) {
+      if (asked.length >= most) return;
+      if (!this.#canRelay(member) || asked.includes(member.id)) continue;
       asked.push(member.id);
       this.#batcher.add(member, undefined, [write], 'now');
     }
@@ -217,19 +257,27 @@ export class Spreader implements BatchListener {
   #cover(part: Part, writes: readonly OutgoingWrite[], acks = 0, soon = 0, except?: string): void {
     const { members, group, otherGroups } = this.#place;
     const near = isWhole(part) ? group : members.filter(({ id }) => isWithin(part, id));
-    let rank = 0;
-    for (const member of near) {
-      if (member.id === except || !supports(member, 'batches')) continue;
-      this.#batcher.add(
-        member,
-        undefined,
-        writes,
-        isAvailableFor(member, 'batches') ? urgencyOf(rank++, acks, soon) : 'later',
-      );
-    }
+    let rank = this.#sendTo(near, writes, acks, soon, except);
     if (!isWhole(part)) return;
     for (const other of otherGroups) this.#handOn(other, writes, urgencyOf(rank++, acks, soon));
     this.#older.send(members, writes, except);
+  }
+
+  /** Like `#cover`, for the given members in their order. Returns how many of them are available. */
+  #sendTo(
+    members: readonly Member[],
+    writes: readonly OutgoingWrite[],
+    acks: number,
+    soon: number,
+    except?: string,
+  ): number {
+    let rank = 0;
+    for (const member of members) {
+      if (member.id === except || !supports(member, 'batches')) continue;
+      const urgency = isAvailableFor(member, 'batches') ? urgencyOf(rank++, acks, soon) : 'later';
+      this.#batcher.add(member, undefined, writes, urgency);
+    }
+    return rank;
   }
 
   /** Sends the writes to another group's relay, or directly to the group's members if it has no relay. */
@@ -239,8 +287,7 @@ export class Spreader implements BatchListener {
     else this.#batcher.add(relay, part, writes, urgency);
   }
 
-  #memberChanged({ kind, member }: MemberEvent): void {
-    if (kind === 'left') this.#heldAcks.left(member);
+  #memberChanged({ member }: MemberEvent): void {
     if (!isLive(member)) this.#passedOver.delete(member.id);
     this.#connecting?.cancel();
     this.#connecting = this.#ports.clock.setTimer(SETTLED_MS, () => this.#connect());
@@ -253,6 +300,19 @@ export class Spreader implements BatchListener {
     const members = relay === undefined ? [...this.#place.group, ...relays] : [relay];
     for (const { address } of members) this.#ports.transport.keepConnected(address);
   }
+}
+
+/** The order in which members get a write that needs a majority of the voters. */
+interface Route {
+  readonly list: VoterList;
+  /** The member table's revision when the route was built. */
+  readonly revision: number;
+  /** The voters in ring order, and then the other members. */
+  readonly members: readonly Member[];
+  /** How many of `members` are voters. */
+  readonly voters: number;
+  /** Number of voters that must acknowledge, apart from this node. */
+  readonly votes: number;
 }
 
 /** @param rank the member's position among the recipients, starting at 0 */
@@ -296,60 +356,6 @@ export function isWithin({ from, until }: Part, id: string): boolean {
 
 export function isWhole({ from, until }: Part): boolean {
   return from === until;
-}
-
-/**
- * The remark to assume when a voter is stopping. Such a voter rejects writes, so it can't report whether a conditional
- * write has overtaken them.
- */
-const UNSAID: Remark = { isOvertaken: true, clusterMs: 0 };
-
-/**
- * Holds back a write's ACKs until the given voters have answered, so that their remarks arrive before the quorum is
- * reached.
- */
-class HeldAcks {
-  readonly #clock: Clock;
-  /** Maps each held write to the ids of the voters it is waiting for. Entries last at most `VOTE_TIMEOUT_MS`. */
-  readonly #waiting = new Map<AckWaiter, Set<string>>();
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /** Wraps `waiter` so that it gets no ACKs until all `voters` have answered, or until `VOTE_TIMEOUT_MS` has passed. */
-  hold(waiter: AckWaiter, voters: readonly Member[]): AckWaiter {
-    const silent = new Set(voters.map(({ id }) => id));
-    const acks: (readonly [Member, boolean])[] = [];
-    let remarks: Remark | undefined;
-    const release = (): void => {
-      timer.cancel();
-      silent.clear();
-      this.#waiting.delete(holder);
-      for (const [member, isTaken] of acks.splice(0)) waiter.settled(member, isTaken, remarks);
-    };
-    const timer = this.#clock.setTimer(VOTE_TIMEOUT_MS, release);
-    const holder: AckWaiter = {
-      get isWaiting() {
-        return waiter.isWaiting;
-      },
-      set onEnd(onEnd: (() => void) | undefined) {
-        waiter.onEnd = onEnd;
-      },
-      settled: (member, isTaken, remark) => {
-        acks.push([member, isTaken]);
-        remarks = bothRemarks(remarks, remark);
-        silent.delete(member.id);
-        if (silent.size === 0) release();
-      },
-    };
-    this.#waiting.set(holder, silent);
-    return holder;
-  }
-
-  left(member: Member): void {
-    for (const [holder, silent] of this.#waiting) if (silent.has(member.id)) holder.settled(member, false, UNSAID);
-  }
 }
 
 /**
@@ -560,7 +566,7 @@ class WriteBatcher {
     const lacking = new Set(ack === undefined ? writes.keys() : ack.lacking);
     if (outcome.kind === 'ok' && lacking.size > 0) onLate();
     for (const [at, { waiter }] of writes.entries())
-      waiter?.settled(member, !lacking.has(at), ack && remarkIn(ack, at));
+      waiter?.settled(member, !lacking.has(at), ack && remarkIn(ack, at), ack?.witness);
     if (lacking.size === 0) return;
     const missed = writes.filter((_, at) => lacking.has(at));
     this.#listener.missed({ member, part: ack === undefined ? part : undefined, writes: missed });

@@ -1,7 +1,7 @@
 import type { Belonging } from '../../belonging/belonging.js';
 import type { ClusterClock } from '../../cluster-clock.js';
 import { faultOf } from '../../error.js';
-import { countsForQuorum, isAnotherProcess, type Member, type MemberEvent } from '../../membership/member.js';
+import { countsForQuorum, type Member, type MemberEvent } from '../../membership/member.js';
 import type { Peers } from '../../peers.js';
 import { type Budgets, budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -13,89 +13,12 @@ import type { ConditionalWriter } from '../../voting/conditional-writer.js';
 import { VOTE_TIMEOUT_MS } from '../../voting/polls.js';
 import { MAX_FORMER } from '../../voting/register.js';
 import type { PutMessage } from '../../wire/message.js';
-import { forwards, quorumSize } from '../quorum.js';
+import { forwards } from '../quorum.js';
 import { LARGE_VALUE_BYTES } from '../repair/arrivals.js';
 import type { Repair } from '../repair/repair.js';
+import { PendingWrite, type WriteContext } from './pending-write.js';
 import { type Applier, bothRemarks, type Remark } from './receiver.js';
-import type { AckWaiter, Spreader } from './spreader.js';
-
-/**
- * A write waiting for its quorum. Counts the distinct members that have acknowledged it. It uses arrays because only a
- * few members acknowledge a write, and allocating sets would dominate the cost.
- */
-export class PendingWrite implements AckWaiter {
-  /** The members' remarks so far, combined. */
-  remark: Remark | undefined;
-  onEnd: (() => void) | undefined;
-  /** Number of ACKs needed in addition to the writer's own copy. */
-  #needed: number;
-  #onSettled: ((reached: boolean) => void) | undefined;
-  /** Ids of the members that have acknowledged. Bounded by the size of the enclave. */
-  readonly #acked: string[] = [];
-  /**
-   * The members that can acknowledge the write. `undefined` if the write is forwarded, since any member may then
-   * acknowledge it.
-   */
-  readonly #asked: readonly string[] | undefined;
-  /** Members that can no longer acknowledge the write. */
-  readonly #lost: string[] = [];
-
-  /** @param onSettled called once */
-  constructor(needed: number, asked: readonly string[] | undefined, onSettled: (reached: boolean) => void) {
-    this.#needed = needed;
-    this.#asked = asked;
-    this.#onSettled = onSettled;
-  }
-
-  get isWaiting(): boolean {
-    return this.#onSettled !== undefined;
-  }
-
-  /** Records a member's reply. An ACK counts only if the member is verified and isn't a learner. */
-  settled(member: Member, isTaken: boolean, remark?: Remark): void {
-    this.remark = bothRemarks(this.remark, remark);
-    if (!isTaken) this.lose(member.id);
-    else if (countsForQuorum(member)) this.ack(member.id);
-  }
-
-  /** Counts a member's ACK. Duplicates are ignored. */
-  ack(memberId: string): void {
-    if (!this.#acked.includes(memberId)) this.#acked.push(memberId);
-    if (this.#acked.length >= this.#needed) this.settle(true);
-  }
-
-  /** Lowers the quorum after the enclave has shrunk. */
-  needOnly(needed: number): void {
-    this.#needed = Math.min(needed, this.#needed);
-    if (this.#acked.length >= this.#needed) this.settle(true);
-  }
-
-  /** Withdraws the ACK of a member that has lost its copy. */
-  revoke(memberId: string): void {
-    const at = this.#acked.indexOf(memberId);
-    if (at < 0) return;
-    this.#acked.splice(at, 1);
-    this.lose(memberId);
-  }
-
-  /** Records that a member can no longer acknowledge. Fails the write if the remaining members can't make a quorum. */
-  lose(memberId: string): void {
-    if (!this.#lost.includes(memberId)) this.#lost.push(memberId);
-    const hopeful = this.#asked?.filter((id) => !this.#acked.includes(id) && !this.#lost.includes(id));
-    if (hopeful !== undefined && this.#acked.length + hopeful.length < this.#needed) this.settle(false);
-  }
-
-  /** Finishes the write, with or without a quorum. Only the first call has an effect. */
-  settle(reached: boolean): void {
-    const onSettled = this.#onSettled;
-    // The write stays queued for other members for a while. Drop the callback so that the client's request can be
-    // garbage collected.
-    this.#onSettled = undefined;
-    if (onSettled === undefined) return;
-    this.onEnd?.();
-    onSettled(reached);
-  }
-}
+import type { OutgoingWrite, Spreader } from './spreader.js';
 
 /**
  * The effect of removing a member: `waited` writes were waiting for a quorum, and `answered` of them finished as a
@@ -111,14 +34,12 @@ export interface AckTally {
 export const MAX_PENDING_WRITES = 10_000;
 
 export interface WriterOptions {
-  /** The configured number of copies of each value. */
-  readonly replication: number;
   /** How long a write waits for its quorum. With 0 it doesn't wait, but is still sent to the members. */
   readonly writeTimeoutMs: number;
 }
 
 /**
- * - `quorum`: a majority of the replicas has the value.
+ * - `quorum`: the value has its quorum (see `Quorums`).
  * - `pending`: this node has the value, but a quorum wasn't reached in time or is impossible.
  * - `full`: the store has no room. Nothing was written.
  * - `overloaded`: too many writes, or too many bytes, are pending. Nothing was written.
@@ -148,13 +69,14 @@ export class Writer {
   readonly #log: Log;
   readonly #options: WriterOptions;
   readonly #peers: Peers;
+  readonly #context: WriteContext;
   readonly #applier: Applier;
   readonly #repair: Repair;
   readonly #spreader: Spreader;
   readonly #belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>;
   readonly #decisions: Pick<ConditionalWriter, 'lineage'>;
   /** The writes that are waiting for a quorum. Bounded by `MAX_PENDING_WRITES`. */
-  readonly #pending: Deadlines<PendingWrite>;
+  readonly #pending: Deadlines<SentWrite>;
   readonly #values: PendingValues;
   #known: WritePeers | undefined;
   /**
@@ -171,13 +93,15 @@ export class Writer {
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'log' | 'metrics' | 'budgets'>,
     options: WriterOptions,
-    peers: Peers,
+    context: WriteContext,
     applier: Applier,
     repair: Repair,
     spreader: Spreader,
     belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>,
     decisions: Pick<ConditionalWriter, 'lineage'>,
   ) {
+    const { peers } = context;
+    this.#context = context;
     this.#decisions = decisions;
     this.#clock = ports.clock;
     this.#log = ports.log;
@@ -188,7 +112,7 @@ export class Writer {
     this.#spreader = spreader;
     this.#belonging = belonging;
     this.#values = new PendingValues(ports);
-    this.#pending = new Deadlines(ports.clock, options.writeTimeoutMs, (write) => write.settle(false));
+    this.#pending = new Deadlines(ports.clock, options.writeTimeoutMs, ({ waiter }) => waiter.settle(false));
     this.#outcomes = countersBy(ports.metrics, {
       name: 'repram_writes_total',
       help: 'Client writes, by outcome.',
@@ -201,6 +125,7 @@ export class Writer {
     });
     ports.metrics.gauge('repram_writes_pending', 'Writes waiting for a quorum.', () => this.#pending.size);
     peers.members.subscribe((event) => this.#memberChanged(event));
+    peers.voters.changes.subscribe(() => this.#listChanged());
   }
 
   /** Reports how removing this member affected the pending writes. Only the most recent removal is recorded. */
@@ -224,7 +149,7 @@ export class Writer {
     const put = this.#peers.composer.put(key, bytes, ttlSeconds, version);
     const message = { ...put, ageMs: Math.max(0, this.#clock.nowMs() - entry.createdMs) };
     if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
-    if (isOnlyCopy && this.#enclave.voters.length > 0) {
+    if (isOnlyCopy && this.#enclave.copies.length > 0) {
       return within(this.#clock, new Promise((resolve) => this.#replicate(message, resolve)), VOTE_TIMEOUT_MS);
     }
     this.#spreader.announce(message);
@@ -284,25 +209,19 @@ export class Writer {
     });
   }
 
-  /**
-   * Updates the pending writes after a membership change. A restarted member has lost its copies, and a member that is
-   * gone sends no ACKs. The quorum shrinks only if an operator removed the member. It doesn't shrink when a member
-   * leaves, because that member's handover may not include the write.
-   */
   #memberChanged(event: MemberEvent): void {
-    const { kind, member } = event;
-    const isBack = kind === 'restarted' || kind === 'moved' || kind === 'returned';
-    const isRestarted = isBack && isAnotherProcess(event);
-    const isLost = kind === 'evicted' || kind === 'left' || kind === 'removed';
-    const { members } = this.#peers;
-    const needed = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
     const waited = this.#pending.size;
+    for (const { waiter } of this.#pending.items()) waiter.memberChanged(event);
+    if (event.kind !== 'removed') return;
+    this.#verdict = { memberId: event.member.id, waited, answered: waited - this.#pending.size };
+  }
+
+  /** The ACKs so far may be a majority of the new list. If they aren't, its other voters are asked. */
+  #listChanged(): void {
     for (const write of this.#pending.items()) {
-      if (kind === 'removed') write.needOnly(needed);
-      if (isRestarted) write.revoke(member.id);
-      if (isLost) write.lose(member.id);
+      if (write.waiter.isReached) write.waiter.settle(true);
+      else this.#spreader.askVoters(write);
     }
-    if (kind === 'removed') this.#verdict = { memberId: member.id, waited, answered: waited - this.#pending.size };
   }
 
   /**
@@ -353,20 +272,24 @@ export class Writer {
 
   /** Sends the write to the enclave and waits for the quorum. Unverified members are neither counted nor waited for. */
   #replicate(message: PutMessage, onSettled: (reached: boolean, remark?: Remark) => void): void {
-    const { members } = this.#peers;
-    const { voters, newcomers } = this.#enclave;
-    const needed = quorumSize(members.replicaCount(), this.#options.replication) - members.ownCopies;
+    const { copies, newcomers } = this.#enclave;
     for (const member of newcomers) this.#repair.missed(member, message.key);
-    if (needed === 0 || voters.length < needed) {
-      this.#spreader.begin({ message }, needed);
-      return onSettled(needed === 0 && this.#belonging.mayBeAlone);
+    const waiter: PendingWrite = new PendingWrite(
+      this.#context,
+      forwards(copies.length) ? undefined : copies,
+      (reached) => {
+        this.#pending.delete(deadline);
+        onSettled(reached, waiter.remark);
+      },
+    );
+    const { isReached } = waiter;
+    if (isReached || !waiter.isPossible) {
+      this.#spreader.begin({ message });
+      return onSettled(isReached && this.#belonging.mayBeAlone);
     }
-    const write: PendingWrite = new PendingWrite(needed, forwards(voters.length) ? undefined : voters, (reached) => {
-      this.#pending.delete(deadline);
-      onSettled(reached, write.remark);
-    });
+    const write = { message, waiter };
     const deadline = this.#pending.add(write);
-    this.#spreader.begin({ message, waiter: write }, needed);
+    this.#spreader.begin(write);
   }
 
   /** Member data needed for each write, cached until the membership changes. */
@@ -375,7 +298,7 @@ export class Writer {
     if (this.#known?.peers !== peers) {
       this.#known = {
         peers,
-        voters: peers.filter(countsForQuorum).map(({ id }) => id),
+        copies: peers.filter(countsForQuorum).map(({ id }) => id),
         newcomers: forwards(peers.length) ? [] : peers.filter((member) => !member.verified && member.strikes > 0),
       };
     }
@@ -383,10 +306,12 @@ export class Writer {
   }
 }
 
+type SentWrite = OutgoingWrite & { readonly waiter: PendingWrite };
+
 interface WritePeers {
   readonly peers: readonly Member[];
   /** Ids of the members whose copies count towards a quorum. */
-  readonly voters: readonly string[];
+  readonly copies: readonly string[];
   /** Members that have just joined and haven't answered yet. Repair sends them the write once they do. */
   readonly newcomers: readonly Member[];
 }

@@ -1,0 +1,151 @@
+import { holdsForMajority, majorityOf } from '../../membership/majority.js';
+import { countsForQuorum, isAnotherProcess, type Member, type MemberEvent } from '../../membership/member.js';
+import type { Peers } from '../../peers.js';
+import { isIn, isLater, type Witness } from '../../voting/voter-list.js';
+import { type Counted, isUp } from '../../voting/voter-table.js';
+import type { Quorums } from '../quorums.js';
+import { bothRemarks, type Remark } from './receiver.js';
+import type { AckWaiter } from './spreader.js';
+
+/** What all pending writes of a node share. */
+export interface WriteContext {
+  readonly peers: Peers;
+  readonly quorums: Quorums;
+}
+
+/** A member that has stored the write. */
+interface Holder {
+  readonly id: string;
+  /** Whether its copy is one of those that `--replication` asks for. */
+  readonly isCopy: boolean;
+  readonly witness: Witness | undefined;
+}
+
+/**
+ * A write waiting for its quorum (see `Quorums`). It uses arrays because only a few members acknowledge a write, and
+ * allocating sets would dominate the cost.
+ *
+ * A voter's ACK counts only if the voter knew no later list than this node does. The voters of the next list tell the
+ * old voters about it before they copy their values, so they get every write that has counted.
+ */
+export class PendingWrite implements AckWaiter {
+  /** The members' remarks so far, combined. */
+  remark: Remark | undefined;
+  onEnd: (() => void) | undefined;
+  readonly #context: WriteContext;
+  /** Whether this node has stored the write. */
+  readonly #isHeld: boolean;
+  /** Number of copies needed in addition to this node's own. */
+  #copies: number;
+  #onSettled: ((reached: boolean) => void) | undefined;
+  /** Bounded by the size of the enclave. */
+  readonly #holders: Holder[] = [];
+  /**
+   * The members that can acknowledge the write. `undefined` if the write is forwarded, since any member may then
+   * acknowledge it.
+   */
+  readonly #asked: readonly string[] | undefined;
+  /** Members that can no longer acknowledge the write. */
+  readonly #lost: string[] = [];
+
+  /** @param onSettled called once */
+  constructor(
+    context: WriteContext,
+    asked: readonly string[] | undefined,
+    onSettled: (reached: boolean) => void,
+    isHeld = true,
+  ) {
+    this.#context = context;
+    this.#isHeld = isHeld;
+    this.#copies = this.#copiesNeeded;
+    this.#asked = asked;
+    this.#onSettled = onSettled;
+  }
+
+  get isWaiting(): boolean {
+    return this.#onSettled !== undefined;
+  }
+
+  /** Whether the quorum is complete. With this node's own copy, that may be so from the start. */
+  get isReached(): boolean {
+    let copies = 0;
+    for (const { isCopy } of this.#holders) if (isCopy) copies++;
+    return copies >= this.#copies && (!this.#context.quorums.writesNeedVoters || this.#hasVoters);
+  }
+
+  /** Whether the members that have acknowledged, or still can, would make a quorum. */
+  get isPossible(): boolean {
+    const { peers, quorums } = this.#context;
+    const { list, hasVoters } = peers.voters;
+    const needsVoters = list !== undefined && quorums.writesNeedVoters;
+    if (this.#lost.length === 0)
+      return (this.#asked?.length ?? this.#copies) >= this.#copies && (!needsVoters || hasVoters);
+    const holds = (id: string): boolean => this.#holders.some((holder) => holder.id === id);
+    const mayHold = (id: string): boolean => holds(id) || !this.#lost.includes(id);
+    if (this.#asked !== undefined && this.#asked.filter(mayHold).length < this.#copies) return false;
+    // A voter that is stopping or has restarted is about to leave the list, and the write may then have a majority.
+    const mayCount = (node: Counted): boolean =>
+      typeof node === 'object' ? holds(node.id) || node.state !== 'dead' : isUp(node);
+    return !needsVoters || holdsForMajority(peers.voters.nodesOf(list.voters), mayCount);
+  }
+
+  /** Records a member's reply. Duplicates are ignored. */
+  settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void {
+    if (!this.isWaiting) return;
+    this.remark = bothRemarks(this.remark, remark);
+    if (!isTaken) return this.#lose(member.id);
+    const { id } = member;
+    const { voters } = this.#context.peers;
+    if (!this.#holders.some((holder) => holder.id === id))
+      this.#holders.push({ id, isCopy: countsForQuorum(member), witness });
+    if (isLater(witness?.list, voters.list)) voters.doubts.add(member);
+    if (this.isReached) this.settle(true);
+  }
+
+  /**
+   * Applies a membership change. A restarted member has lost its copy, and a member that is gone sends no ACK. Fewer
+   * copies are enough only if an operator removed the member, but not if it leaves, because its handover may not
+   * include the write.
+   */
+  memberChanged(event: MemberEvent): void {
+    const { kind, member } = event;
+    if (kind === 'removed') this.#copies = Math.min(this.#copies, this.#copiesNeeded);
+    const isBack = kind === 'restarted' || kind === 'moved' || kind === 'returned';
+    const at = isBack && isAnotherProcess(event) ? this.#holders.findIndex(({ id }) => id === member.id) : -1;
+    if (at >= 0) this.#holders.splice(at, 1);
+    if (this.isReached) this.settle(true);
+    else if (at >= 0 || kind === 'evicted' || kind === 'left' || kind === 'removed') this.#lose(member.id);
+  }
+
+  /** Finishes the write, with or without a quorum. Only the first call has an effect. */
+  settle(reached: boolean): void {
+    const onSettled = this.#onSettled;
+    // The write stays queued for other members for a while. Drop the callback so that the client's request can be
+    // garbage collected.
+    this.#onSettled = undefined;
+    if (onSettled === undefined) return;
+    this.onEnd?.();
+    onSettled(reached);
+  }
+
+  get #copiesNeeded(): number {
+    const { peers, quorums } = this.#context;
+    return quorums.copies - (this.#isHeld ? peers.members.ownCopies : 0);
+  }
+
+  get #hasVoters(): boolean {
+    const { self, members, voters } = this.#context.peers;
+    const { list } = voters;
+    let count = this.#isHeld && (list === undefined || isIn(list.voters, self)) ? 1 : 0;
+    for (const { witness } of this.#holders) {
+      if (witness === undefined || isLater(witness.list, list)) continue;
+      if (list === undefined || isIn(list.voters, witness)) count++;
+    }
+    return count >= majorityOf(list?.voters.length ?? members.replicaCount());
+  }
+
+  #lose(memberId: string): void {
+    if (!this.#lost.includes(memberId)) this.#lost.push(memberId);
+    if (!this.isPossible) this.settle(false);
+  }
+}

@@ -1,0 +1,238 @@
+import { isLive } from '../membership/member.js';
+import type { Peers } from '../peers.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
+import type { ClaimsMemory } from './claims-memory.js';
+import { type Known, Learning, type LearningParts, type Term } from './learning.js';
+import type { Lessons } from './lessons.js';
+import { compareEras, follows, isIn, keptUnder, type Voter, type VoterList } from './voter-list.js';
+
+/** Delay before asking a rival's voter again. */
+const AGAIN_MS = 100;
+/** Number of rival voters that this node remembers having learned from. */
+const MAX_MERGED = 64;
+
+export const TWO_LISTS_WARNING = 'two groups of nodes had separate voter lists; both may have granted the same lock';
+
+/**
+ * Tracks what this node knows about the time before the current list, and so whether it may vote, answer quorum reads
+ * or teach a new voter. `Learning` fills the gaps when this node becomes a voter. After a merge, it also learns from the
+ * voters of the list that lost.
+ */
+export class Knowledge {
+  readonly #ports: GossipPorts;
+  readonly #peers: Peers;
+  readonly #lessons: Lessons;
+  readonly #memory: ClaimsMemory;
+  readonly #parts: LearningParts;
+  /** This node's last two terms, the latest first. They may belong to a previous process with the same data directory. */
+  #terms: readonly Term[] = [];
+  /** The term of this process under the current list. */
+  #current: Term | undefined;
+  #learning = new AbortController();
+  #running = new AbortController();
+  /** Cluster time at which this node last had to start learning. */
+  #seatedMs = Number.NEGATIVE_INFINITY;
+  /** Number of rival voters that this node has yet to learn from. They are asked one after another. */
+  #merges = 0;
+  #merging: Promise<void> = Promise.resolve();
+  /** The rival voters that this node has learned from, oldest first. Bounded by `MAX_MERGED`. */
+  readonly #merged = new Set<string>();
+  /** Monotonic time until which a rival list was waiting for old claims to expire. */
+  #rivalClearMs = Number.NEGATIVE_INFINITY;
+  #rivalSeconds = 0;
+
+  /** @param hasExited whether a voter's process is known to have exited or left the cluster */
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    lessons: Lessons,
+    memory: ClaimsMemory,
+    hasExited: (voter: Voter) => boolean,
+  ) {
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#lessons = lessons;
+    this.#memory = memory;
+    this.#parts = { clock: ports.clock, peers, lessons, hasExited, onProgress: () => this.#progressed() };
+  }
+
+  get isLearning(): boolean {
+    return this.#current?.isLearning === true || this.#merges > 0;
+  }
+
+  /** Whether this node is a voter and has the values that were written under earlier lists. */
+  get hasValues(): boolean {
+    const term = this.#current;
+    return term !== undefined && (term.hasValues || term.keepsVoting) && this.#merges === 0;
+  }
+
+  /** Whether this node also has every earlier decision that still matters. */
+  get isComplete(): boolean {
+    const term = this.#current;
+    if (term === undefined || !this.hasValues) return false;
+    const clearMs = Math.max(term.keepsVoting ? Number.NEGATIVE_INFINITY : term.clearMs, this.#rivalClearMs);
+    return clearMs <= this.#ports.clock.monotonicMs();
+  }
+
+  /** How long this voter must still wait for claims that it couldn't learn to expire. 0 while it is still learning. */
+  get waitMs(): number {
+    return this.#current === undefined || this.isLearning || this.isComplete ? 0 : this.#leftOf(this.#current);
+  }
+
+  /** Conditional writes up to this cluster time may have been decided without this node. */
+  get seatedMs(): number {
+    return this.#seatedMs;
+  }
+
+  /** The longest TTL of the claims that came from a rival list. */
+  get rivalSeconds(): number {
+    return this.#rivalSeconds;
+  }
+
+  start(): void {
+    if (!this.#running.signal.aborted) return;
+    this.#running = new AbortController();
+    if (this.#current !== undefined) this.#learn(this.#current);
+  }
+
+  stop(): void {
+    this.#running.abort();
+    this.#learning.abort();
+  }
+
+  /** Takes over the term of the previous process. Its values are gone, and its record says when its decisions expire. */
+  restore(list: VoterList): void {
+    if (!list.voters.some((voter) => this.#memory.isOwn(voter))) return;
+    const clearMs = this.#ports.clock.monotonicMs() + this.#memory.leftMs;
+    this.#terms = [{ list, clearMs, hasValues: false, isLearning: false, keepsVoting: false }];
+  }
+
+  /** Called when this node has adopted a list. */
+  follow(list: VoterList): void {
+    const { clock } = this.#ports;
+    const [before] = this.#terms;
+    const wasVoter = before !== undefined && before === this.#current;
+    const isVoter = isIn(list.voters, this.#peers.self);
+    this.#learning.abort();
+    this.#current = undefined;
+    if (list.former.length === 0) this.#rivalClearMs = Number.NEGATIVE_INFINITY;
+    if (!list.voters.some((voter) => this.#memory.isOwn(voter))) return this.#save();
+    const stays = before !== undefined && list.former.length > 0 && follows(before.list, list) && wasVoter === isVoter;
+    const kept = stays ? keptUnder(before.list, list) : 'nothing';
+    const isWhole = before !== undefined && before.hasValues && before.clearMs <= clock.monotonicMs();
+    const known = kept === 'all' ? before : undefined;
+    const term: Term = {
+      list,
+      clearMs: known?.clearMs ?? clock.monotonicMs() + list.longestSeconds * 1000,
+      hasValues: known?.hasValues ?? false,
+      isLearning: isVoter && !(kept === 'all' && isWhole),
+      keepsVoting: kept === 'votes' && isWhole,
+    };
+    this.#terms = before === undefined ? [term] : [term, before];
+    if (isVoter) this.#current = term;
+    if (term.isLearning && !term.keepsVoting) this.#seatedMs = clock.clusterMs();
+    if (term.isLearning) this.#learn(term);
+    this.#save();
+  }
+
+  /**
+   * Returns what this node can teach a new voter of `list`, or `undefined` if it must finish a merge first. The
+   * decisions are in the registers.
+   */
+  lessonFor(list: VoterList): { readonly waitMs: number; readonly hasValues: boolean } | undefined {
+    if (this.#merges > 0) return undefined;
+    const known = this.#knownBefore(list);
+    return { waitMs: known ? this.#leftOf(known) : list.longestSeconds * 1000, hasValues: known?.hasValues === true };
+  }
+
+  /** How long this node's last list would still have waited for old claims to expire. */
+  get lastWaitMs(): number {
+    const [last] = this.#terms;
+    return last === undefined || last.isLearning ? 0 : this.#leftOf(last);
+  }
+
+  /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
+  merge(rival: VoterList): void {
+    if (this.#current === undefined) return;
+    for (const voter of rival.voters) {
+      const name = `${voter.instance} ${rival.era.by} ${rival.era.losses}`;
+      if (voter.instance === this.#peers.self.instance || this.#merged.has(name)) continue;
+      this.#merged.add(name);
+      const [oldest = name] = this.#merged;
+      if (this.#merged.size > MAX_MERGED) this.#merged.delete(oldest);
+      const endMs = this.#ports.clock.monotonicMs() + GIVE_UP_MS;
+      this.#merges++;
+      this.#merging = this.#merging.then(async () => {
+        await this.#mergeFrom(voter, rival, endMs);
+        this.#merges--;
+        this.#seatedMs = this.#ports.clock.clusterMs();
+        this.#progressed();
+      });
+    }
+  }
+
+  /** Gives up if the voter is dead, or if an attempt fails after `endMs`. */
+  async #mergeFrom({ id, instance }: Voter, rival: VoterList, endMs: number): Promise<void> {
+    const { clock, log } = this.#ports;
+    const { members, voters } = this.#peers;
+    const { signal } = this.#running;
+    do {
+      const member = members.get(id);
+      if (member !== undefined && (!isLive(member) || member.extension?.instance !== instance)) return;
+      const lesson = member && voters.list && (await this.#lessons.decisions(member, voters.list, true));
+      if (lesson?.records) {
+        const isStranger = !isIn(voters.list?.former ?? [], { instance }) && !isIn(voters.list?.voters ?? [], lesson);
+        if (isStranger && this.#rivalSeconds === 0) log.warn(TWO_LISTS_WARNING, { peer: id });
+        this.#rivalSeconds = Math.max(this.#rivalSeconds, rival.longestSeconds);
+      }
+      if (member !== undefined && lesson?.waitMs !== undefined) {
+        if (lesson.waitMs > 0) this.#rivalClearMs = Math.max(this.#rivalClearMs, clock.monotonicMs() + lesson.waitMs);
+        if (await this.#lessons.values(member, instance, signal)) return;
+      }
+      await clock.sleep(AGAIN_MS, signal);
+    } while (!signal.aborted && clock.monotonicMs() < endMs);
+  }
+
+  #learn(term: Term): void {
+    this.#learning = new AbortController();
+    if (this.#running.signal.aborted) return;
+    const before = this.#terms.find((other) => follows(other.list, term.list));
+    void new Learning(this.#parts, term, before, this.#learning.signal).run();
+  }
+
+  /** Combines the terms that reach up to the time before `list`. */
+  #knownBefore(list: VoterList): Known | undefined {
+    const isRecent = (other: VoterList): boolean =>
+      follows(other, list) || (compareEras(other.era, list.era) === 0 && other.number >= list.number);
+    const terms = this.#terms.filter((term) => isRecent(term.list));
+    if (terms.length === 0) return undefined;
+    return {
+      clearMs: Math.min(...terms.map(({ clearMs }) => clearMs)),
+      hasValues: terms.some(({ hasValues }) => hasValues),
+    };
+  }
+
+  #leftOf({ clearMs }: Known): number {
+    return Math.max(0, Math.ceil(Math.max(clearMs, this.#rivalClearMs) - this.#ports.clock.monotonicMs()));
+  }
+
+  #progressed(): void {
+    this.#save();
+    if (this.isLearning) return;
+    this.#peers.voters.doubts.add(undefined);
+    const seconds = Math.ceil(this.waitMs / 1000);
+    if (seconds === 0) return;
+    this.#ports.log.warn(
+      'a majority of the voters has restarted or is gone; conditional writes are unavailable until all claims expire',
+      { seconds },
+    );
+  }
+
+  #save(): void {
+    const { list } = this.#peers.voters;
+    const [last] = this.#terms;
+    const clearMs = last !== undefined && last.list === list ? last.clearMs : Number.NEGATIVE_INFINITY;
+    if (list !== undefined) this.#memory.knows(list, Math.max(clearMs, this.#rivalClearMs));
+  }
+}

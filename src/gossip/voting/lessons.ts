@@ -1,0 +1,104 @@
+import { isAvailableFor, type Member } from '../membership/member.js';
+import type { Peers } from '../peers.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import { sample } from '../ports/ports.js';
+import { FULL_FAN_OUT } from '../replication/quorum.js';
+import type { Repair } from '../replication/repair/repair.js';
+import type { ReplicaClient } from '../replication/replica-client.js';
+import type { ClaimsMemory } from './claims-memory.js';
+import { VOTE_TIMEOUT_MS } from './polls.js';
+import type { Registers } from './registers.js';
+import { isIn, type VoterList } from './voter-list.js';
+
+/** What a member said when it was asked for its past decisions. */
+export interface Lesson {
+  /** The process that answered. */
+  readonly instance: string;
+  /** Decisions that it couldn't pass on expire within this time. `undefined` if it passed on nothing. */
+  readonly waitMs: number | undefined;
+  /** Whether it has the values that were written under its list. */
+  readonly hasValues: boolean;
+  /** Number of decisions that were copied. */
+  readonly records: number;
+}
+
+/** Copies past decisions and values from other members. `Knowledge` decides whom to ask. No method rejects. */
+export class Lessons {
+  readonly #ports: GossipPorts;
+  readonly #peers: Peers;
+  readonly #client: ReplicaClient;
+  readonly #registers: Registers;
+  readonly #memory: ClaimsMemory;
+  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>;
+  /** How far this node has read in each process's records, keyed by instance. Pruned when the list changes. */
+  readonly #positions = new Map<string, number>();
+
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    client: ReplicaClient,
+    registers: Registers,
+    memory: ClaimsMemory,
+    repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>,
+  ) {
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#client = client;
+    this.#registers = registers;
+    this.#memory = memory;
+    this.#repair = repair;
+    peers.voters.changes.subscribe(() => this.#prune());
+  }
+
+  /** Values are copied only after the catch-up, which would otherwise transfer them a second time. */
+  get mayCopyValues(): boolean {
+    return this.#repair.hasCaughtUp;
+  }
+
+  /**
+   * Copies a member's decisions. The member adopts `list` first, so it adds none afterwards. Returns `undefined` if it
+   * doesn't answer.
+   *
+   * @param isMerge true if the member voted under a rival list
+   */
+  async decisions(member: Member, list: VoterList, isMerge = false): Promise<Lesson | undefined> {
+    const instance = member.extension?.instance ?? '';
+    for (let records = 0; ; ) {
+      const position = this.#positions.get(instance);
+      const question = { op: 'learn', list, ...(position !== undefined && { position }) } as const;
+      const outcome = await this.#client.ask(member, { ...question, ...(isMerge && { isMerge }) }, VOTE_TIMEOUT_MS);
+      if (outcome.kind !== 'ok' || outcome.answer.instance !== instance) return undefined;
+      const { page, waitMs = 0, lacksValues } = outcome.answer;
+      if (page === undefined) return { instance, waitMs: undefined, hasValues: false, records };
+      this.#registers.learn(page.records, page.floor);
+      // The voters that saved these values may all be replaced before the values expire.
+      this.#memory.coversAll(page.records);
+      this.#positions.set(instance, page.next);
+      records += page.records.length;
+      if (page.isLast) return { instance, waitMs, hasValues: !lacksValues, records };
+    }
+  }
+
+  /** Copies the values that the process `instance` has and this node lacks. Returns whether that succeeded. */
+  values(member: Member, instance: string, signal: AbortSignal): Promise<boolean> {
+    return this.#repair.takeFrom(member, instance, signal);
+  }
+
+  /** Copies values from whichever members answer. Used when no group of voters is sure to have them all. */
+  async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<void> {
+    const peers = this.#peers.members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
+    const copy = async (member: Member): Promise<void> => {
+      // Once the member knows the list, it acknowledges no more writes under an earlier one.
+      const outcome = await this.#client.ask(member, { op: 'voters', list, gone: [] }, VOTE_TIMEOUT_MS);
+      if (outcome.kind === 'ok') await this.values(member, outcome.answer.instance, signal);
+    };
+    await Promise.all(sample(this.#ports.rng, peers, FULL_FAN_OUT).map(copy));
+  }
+
+  #prune(): void {
+    const { voters = [], former = [] } = this.#peers.voters.list ?? {};
+    for (const instance of this.#positions.keys()) {
+      if (!isIn([...voters, ...former], { instance })) this.#positions.delete(instance);
+    }
+  }
+}

@@ -1,0 +1,205 @@
+import { majorityOf } from '../membership/majority.js';
+import { countsForQuorum, isAvailableFor, isGone, isLive, type Member, supports } from '../membership/member.js';
+import { DEAD_MEMORY_MS } from '../membership/member-table.js';
+import type { Peers } from '../peers.js';
+import type { Clock } from '../ports/ports.js';
+import type { ReplicaOutcome } from '../ports/transport.js';
+import type { ReplicaClient } from '../replication/replica-client.js';
+import type { ReplicaReply } from '../replication/requests.js';
+import { isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from './voter-list.js';
+import { type Counted, isAlive, isUp } from './voter-table.js';
+import type { Voters } from './voters.js';
+
+/**
+ * How long a candidate has to confirm that it is ready. The timeout is short so that a stalled node doesn't delay the
+ * change.
+ */
+const READY_MS = 200;
+/** How long a voter has to confirm that it stays while this node leaves. */
+const STAYS_MS = 500;
+
+/** The voters that a list should have. */
+export interface Wanted {
+  /** Absent if the list should stay as it is. */
+  readonly voters?: readonly Voter[];
+  /** Whether another node may soon be ready to become a voter. */
+  readonly isLater: boolean;
+}
+
+/**
+ * - `stays`: the voter's process is running.
+ * - `away`: it isn't, or can't be reached. It still counts until another node takes its place.
+ * - `out`: it has left, was removed or is being replaced.
+ */
+type Standing = 'stays' | 'away' | 'out';
+
+/** Chooses which nodes should be voters. `VoterKeeper` then proposes the change. */
+export class VoterChoice {
+  readonly #clock: Clock;
+  readonly #peers: Peers;
+  readonly #client: ReplicaClient;
+  readonly #voters: Voters;
+  readonly #startedMs: number;
+  /** Ids of members that reject voter list requests. Bounded by the size of the enclave. */
+  readonly #silent = new Set<string>();
+  /** Ids of the dead managers that the healer has replaced. */
+  replaced: readonly string[] = [];
+
+  constructor(clock: Clock, peers: Peers, client: ReplicaClient, voters: Voters) {
+    this.#clock = clock;
+    this.#peers = peers;
+    this.#client = client;
+    this.#voters = voters;
+    this.#startedMs = clock.monotonicMs();
+  }
+
+  /** Only some releases with protocol version 2 can vote, so this node has to find out by asking. */
+  rejectsVoting({ id }: Member): boolean {
+    return this.#silent.has(id);
+  }
+
+  /**
+   * Returns the voters that the list should have: every replica that is ready, up to the limit. A voter that is away
+   * stays on the list until it or a newcomer takes its place.
+   */
+  async wanted(list: VoterList): Promise<Wanted> {
+    const { voters } = list;
+    const table = this.#peers.voters;
+    const standings = await Promise.all(voters.map((voter) => this.#standingOf(voter, list)));
+    const those = (standing: Standing): readonly Voter[] => voters.filter((_, at) => standings[at] === standing);
+    const staying = those('stays');
+    const most = votersFor(MAX_VOTERS, table.isMixed);
+    const candidates = staying.length < most ? this.#candidates(voters) : [];
+    const replies = await Promise.all(candidates.map((voter) => this.#askCandidate(voter, list)));
+    // A node that is still catching up is better than no voter at all.
+    const isUrgent = this.#voters.isLeaving && staying.length === 0 && !replies.some((reply) => reply?.isReady);
+    const joining = candidates.filter((_, at) => replies[at]?.isReady || (isUrgent && isStaying(replies[at])));
+    const able = [...staying, ...joining];
+    const away = those('away').filter((voter) => !joining.some(({ id }) => id === this.#idAt(voter, voters)));
+    const kept = voters.length - those('out').length;
+    // If voters go, the running ones must remain a majority. Otherwise the list could never change again.
+    const size = Math.min(Math.max(able.length, kept), kept < voters.length ? 2 * able.length - 1 : MAX_VOTERS);
+    const all = [...able, ...away];
+    const wanted = all.slice(0, votersFor(Math.max(0, Math.min(size, all.length)), table.isMixed));
+    const isSame = wanted.length === voters.length && wanted.every((voter) => isIn(voters, voter));
+    const isLeaving = (id: string): boolean =>
+      those('out').some((voter) => voter.id === id) ||
+      candidates.some((c, at) => c.id === id && replies[at]?.isLeaving);
+    const isLater =
+      able.length < most && this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
+    return { ...(!isSame && able.length >= majorityOf(wanted.length) && { voters: wanted }), isLater };
+  }
+
+  /** Returns the nodes for a first list, or for the list that an operator starts. Current voters come first. */
+  first(voters: readonly Voter[] = []): readonly Voter[] {
+    const { self } = this.#peers;
+    const own = voterOf(self, self);
+    if (this.#peers.voters.isMixed) return [own];
+    const others = [...voters.filter((voter) => this.#voters.isRunning(voter)), ...this.#candidates(voters)];
+    return [own, ...others.filter(({ instance }) => instance !== self.instance)].slice(0, MAX_VOTERS);
+  }
+
+  /** Returns the voters that no longer count even without a majority, because an operator or the healer said so. */
+  writtenOff({ voters }: VoterList): readonly Voter[] {
+    const { members } = this.#peers;
+    const isRemoved = (id: string): boolean =>
+      (members.get(id)?.state ?? (members.tombstones.get(id) && 'removed')) === 'removed';
+    return voters.filter(
+      (voter) =>
+        !isUp(this.#peers.voters.nodeOf(voter, voters)) && (isRemoved(voter.id) || this.replaced.includes(voter.id)),
+    );
+  }
+
+  /** Sends this node's list to a member, and adopts the member's list if that is later. */
+  async exchange(member: Member, timeoutMs: number): Promise<ReplicaOutcome<'voters'>> {
+    const { list, gone } = this.#voters;
+    const outcome = await this.#client.ask<'voters'>(member, { op: 'voters', gone, ...(list && { list }) }, timeoutMs);
+    // Releases without voting reject this request.
+    if (outcome.kind === 'rejected' && outcome.status === 400) this.#silent.add(member.id);
+    else this.#silent.delete(member.id);
+    if (outcome.kind !== 'ok') return outcome;
+    if (outcome.answer.list) this.#voters.heard(outcome.answer.list);
+    this.#voters.heardGone(outcome.answer.gone);
+    return outcome;
+  }
+
+  /**
+   * Returns this node's position among the running voters, or `undefined` if it isn't one of them. The voter at position
+   * 0 is responsible for changing the list, and the others step in if it doesn't.
+   */
+  rankIn({ voters }: VoterList): number | undefined {
+    const rank = this.#peers.voters.nodesOf(voters).filter(isAlive).indexOf('self');
+    return rank < 0 ? undefined : rank;
+  }
+
+  async #standingOf(voter: Voter, list: VoterList): Promise<Standing> {
+    const { self, members, voters } = this.#peers;
+    const node = voters.nodeOf(voter, list.voters);
+    if (node === 'self') {
+      if (this.#voters.isLeaving || members.ownCopies === 0) return 'out';
+      return voter.instance === self.instance ? 'stays' : 'away';
+    }
+    if (this.#isOut(voter, node, list)) return 'out';
+    if (node === undefined || !isLive(node) || this.#voters.isGoneForGood(voter) || node.id !== voter.id) return 'away';
+    if (!this.#voters.isLeaving) return 'stays';
+    // Others may be stopping or have just died. The list must not shrink to them.
+    const outcome = await this.exchange(node, STAYS_MS);
+    if (outcome.kind !== 'ok') return 'away';
+    return outcome.answer.isLeaving ? 'out' : 'stays';
+  }
+
+  #isOut(voter: Voter, node: Exclude<Counted, 'self'>, list: VoterList): boolean {
+    if (node !== undefined)
+      return isGone(node) || node.extension?.learner !== undefined || this.replaced.includes(node.id);
+    const isElsewhere = this.#peers.members.get(voter.id) !== undefined;
+    const isForgotten = this.#clock.monotonicMs() - this.#startedMs > DEAD_MEMORY_MS;
+    return isElsewhere || isForgotten || this.writtenOff(list).includes(voter);
+  }
+
+  #idAt(voter: Voter, voters: readonly Voter[]): string | undefined {
+    const node = this.#peers.voters.nodeOf(voter, voters);
+    return node === 'self' ? this.#peers.self.id : node?.id;
+  }
+
+  /** Returns the nodes that could become voters: first those in a voter's place, then the longest-running. */
+  #candidates(voters: readonly Voter[]): readonly Voter[] {
+    const { self, members } = this.#peers;
+    const placed = voters.map((voter) => this.#idAt(voter, voters));
+    const isFit = (member: Member): boolean =>
+      isAvailableFor(member, 'replicaRequests') &&
+      countsForQuorum(member) &&
+      (!member.extension?.seeking || placed.includes(member.id));
+    const others = members.enclavePeers().filter(isFit);
+    const able = others.flatMap((member) => (member.extension ? [voterOf(member, member.extension)] : []));
+    if (!this.#voters.isLeaving && members.ownCopies > 0) able.push(voterOf(self, self));
+    // The list may name a later process of a node than the member table does.
+    const isListed = ({ id, instance }: Voter): boolean =>
+      voters.some((voter) => voter.instance === instance || (voter.id === id && !this.#voters.isGoneForGood(voter)));
+    const order = ({ id }: Voter): number => Number(!placed.includes(id)) + 2 * Number(this.#silent.has(id));
+    return able
+      .filter((voter) => !isListed(voter))
+      .sort((a, b) => order(a) - order(b) || a.incarnation - b.incarnation)
+      .slice(0, MAX_VOTERS);
+  }
+
+  /** A verified member without voting support can't become a voter until it restarts. */
+  #mayJoin(): readonly string[] {
+    const { self, members } = this.#peers;
+    const others = members
+      .enclavePeers()
+      .filter((member) => supports(member, 'replicaRequests') || !member.verified)
+      .filter(({ id, extension }) => !this.#silent.has(id) && extension?.learner === undefined);
+    return others.map(({ id }) => id).concat(this.#voters.isLeaving || members.ownCopies === 0 ? [] : [self.id]);
+  }
+
+  async #askCandidate(voter: Voter, list: VoterList): Promise<ReplicaReply<'voters'> | undefined> {
+    if (voter.instance === this.#peers.self.instance) return this.#voters.receiveList({ op: 'voters', list, gone: [] });
+    const member = this.#peers.members.get(voter.id);
+    const outcome = member && (await this.exchange(member, READY_MS));
+    return outcome?.kind === 'ok' && outcome.answer.instance === voter.instance ? outcome.answer : undefined;
+  }
+}
+
+function isStaying(reply: ReplicaReply<'voters'> | undefined): boolean {
+  return reply !== undefined && !reply.isLeaving;
+}

@@ -1,0 +1,57 @@
+import type { Era, Voter, VoterList, Witness } from '../voting/voter-list.js';
+import { isCount, isName } from './fields.js';
+import { MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
+import { listOf } from './replica-fields.js';
+
+/** Maximum number of voters in a list that another node sends. */
+export const MAX_LISTED_VOTERS = 15;
+/** Maximum length of an address in bytes: the longest host name, a colon and a port. */
+const MAX_ADDRESS_BYTES = 262;
+
+export function eraRow({ losses, sinceMs, by }: Era): readonly unknown[] {
+  return [losses, sinceMs, by];
+}
+
+export function readEra(row: unknown): Era | undefined {
+  const [losses, sinceMs, by] = Array.isArray(row) ? row : [];
+  const isWhole = isCount(losses, Number.MAX_SAFE_INTEGER) && isCount(sinceMs, MAX_TIMESTAMP_MS);
+  return isWhole && (by === '' || isName(by, MAX_INSTANCE_BYTES)) ? { losses, sinceMs, by } : undefined;
+}
+
+export function voterListFields({ era, number, voters, former, longestSeconds }: VoterList): readonly unknown[] {
+  return [eraRow(era), number, voters.map(voterRow), former.map(voterRow), longestSeconds];
+}
+
+export function readVoterList(value: unknown): VoterList | undefined {
+  const [eraOf, number, votersOf, formerOf, longestSeconds] = Array.isArray(value) ? value : [];
+  const era = readEra(eraOf);
+  const voters = listOf(MAX_LISTED_VOTERS, readVoter)(votersOf);
+  const former = listOf(MAX_LISTED_VOTERS, readVoter)(formerOf);
+  if (era === undefined || voters === undefined || voters.length === 0 || former === undefined) return undefined;
+  const isWhole = isCount(number, Number.MAX_SAFE_INTEGER) && isCount(longestSeconds, MAX_WIRE_TTL_S);
+  return isWhole ? { era, number, voters, former, longestSeconds } : undefined;
+}
+
+function voterRow({ id, instance, incarnation, address }: Voter): readonly unknown[] {
+  return [id, instance, incarnation, address];
+}
+
+function readVoter(row: unknown): Voter | undefined {
+  const [id, instance, incarnation, address] = Array.isArray(row) ? row : [];
+  const isWhole = isName(id) && isName(instance, MAX_INSTANCE_BYTES) && isCount(incarnation, Number.MAX_SAFE_INTEGER);
+  return isWhole && isName(address, MAX_ADDRESS_BYTES) ? { id, instance, incarnation, address } : undefined;
+}
+
+export function witnessRow({ instance, list }: Witness): readonly unknown[] {
+  return list === undefined ? [instance] : [instance, eraRow(list.era), list.number];
+}
+
+export function readWitness(row: unknown): Witness | undefined {
+  const [instance, eraOf, number] = Array.isArray(row) ? row : [];
+  if (!isName(instance, MAX_INSTANCE_BYTES)) return undefined;
+  if (eraOf === undefined) return { instance, list: undefined };
+  const era = readEra(eraOf);
+  return era !== undefined && isCount(number, Number.MAX_SAFE_INTEGER)
+    ? { instance, list: { era, number } }
+    : undefined;
+}

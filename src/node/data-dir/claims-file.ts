@@ -1,0 +1,66 @@
+import { type ClaimsRecord, type Clocks, leftSince, type Promised } from '../../gossip/voting/claims-memory.js';
+import { isCount, isJsonObject, isName, parseJsonText } from '../../gossip/wire/fields.js';
+import { MAX_TIMESTAMP_MS } from '../../gossip/wire/limits.js';
+import { listOf, readVersion, versionFields } from '../../gossip/wire/replica-fields.js';
+import { eraRow, readEra, readVoterList, voterListFields } from '../../gossip/wire/voter-list-codec.js';
+
+/** Maximum size of `claims.json`. It has room for two lists with the longest ids and addresses. */
+export const MAX_CLAIMS_BYTES: number = 64 * 1024;
+
+const FORMAT = 1;
+const MAX_INSTANCES = 64;
+
+/**
+ * Serializes a record as `claims.json`. `at` and `until` are wall-clock times, `up` is the machine's uptime, and `time`
+ * is the cluster time at `until`, all in milliseconds. Lists and ballots have the same rows as on the wire. Earlier
+ * releases ignore the fields after `voters`, and drop them when they write the file.
+ */
+export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: Clocks): string {
+  const { leftMs, voters, clusterMs, list, instances, promised } = record;
+  const json = {
+    ...{ format: FORMAT, at, until: at + Math.round(leftMs), up, voters },
+    time: clusterMs,
+    list: list && voterListFields(list),
+    instances,
+    promised: promised && {
+      era: eraRow(promised.after.era),
+      number: promised.after.number,
+      ballot: versionFields(promised.ballot),
+      accepted: versionFields(promised.accepted?.ballot),
+      next: promised.accepted && voterListFields(promised.accepted.next),
+    },
+  };
+  return `${JSON.stringify(json)}\n`;
+}
+
+/** Parses `claims.json`. Returns `undefined` if it is damaged. */
+export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefined {
+  const { format, at, until, up, voters, ...rest } = parseJsonText(text, MAX_CLAIMS_BYTES) ?? {};
+  const isWhole = format === FORMAT && isCount(at, MAX_TIMESTAMP_MS) && isCount(until, MAX_TIMESTAMP_MS);
+  const isVoter = (voter: unknown): boolean =>
+    isJsonObject(voter) && isName(voter['id']) && typeof voter['address'] === 'string';
+  if (!isWhole || !Array.isArray(voters) || !voters.every(isVoter)) return undefined;
+  // Records written by earlier releases have no `up` field.
+  const upMs = isCount(up, MAX_TIMESTAMP_MS) ? up : Number.POSITIVE_INFINITY;
+  const promised = readPromised(rest['promised']);
+  const instances = listOf(MAX_INSTANCES, (item) => (isName(item) ? item : undefined))(rest['instances']);
+  return {
+    leftMs: leftSince(until - at, { wallMs: at, upMs }, now),
+    voters,
+    clusterMs: isCount(rest['time'], MAX_TIMESTAMP_MS) ? rest['time'] : undefined,
+    list: readVoterList(rest['list']),
+    // If the promise is damaged, the node must not claim to remember it.
+    instances: promised === undefined && rest['promised'] !== undefined ? undefined : instances,
+    promised,
+  };
+}
+
+function readPromised(value: unknown): Promised | undefined {
+  if (!isJsonObject(value)) return undefined;
+  const [era, number, ballot] = [readEra(value['era']), value['number'], readVersion(value['ballot'])];
+  if (era === undefined || ballot === undefined || !isCount(number, Number.MAX_SAFE_INTEGER)) return undefined;
+  const after = { era, number };
+  if (value['next'] === undefined) return { after, ballot };
+  const [accepted, next] = [readVersion(value['accepted']), readVoterList(value['next'])];
+  return accepted && next && { after, ballot, accepted: { ballot: accepted, next } };
+}
