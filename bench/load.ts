@@ -1,12 +1,12 @@
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import autocannon from 'autocannon';
 import { concurrently } from '../scripts/lib/concurrently.js';
 import { percentile } from '../scripts/lib/figures.js';
+import { withFolder } from '../scripts/lib/folder.js';
 import { startGroup } from '../scripts/lib/node-process.js';
 import type { KindNode } from '../scripts/live-wire-compat/cluster/nodes.js';
 import {
@@ -21,21 +21,6 @@ import {
 import { EXISTING_KEYS, keyOf, NewKeys, shareOf } from './keys.js';
 import type { Conditions, Figure, Sample } from './measurement.js';
 import { cpuSecondsOf } from './nodes.js';
-
-/** Runs `use` with a temporary folder, and removes the folder afterwards. */
-export async function withFolder<T>(use: (folder: string) => Promise<T>): Promise<T> {
-  const folder = mkdtempSync(join(tmpdir(), 'repram-bench-'));
-  // Retry, because servers may write to the folder until they exit.
-  const remove = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
-  // On a signal, the process exits without running the `finally` block.
-  process.once('exit', remove);
-  try {
-    return await use(folder);
-  } finally {
-    process.removeListener('exit', remove);
-    remove();
-  }
-}
 
 const VALUE_BYTES = 1024;
 

@@ -3,11 +3,12 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Agent, setGlobalDispatcher } from 'undici';
 import { concurrently } from '../scripts/lib/concurrently.js';
+import { withFolder } from '../scripts/lib/folder.js';
 import { CLI } from '../scripts/lib/node-process.js';
 import type { KindNode } from '../scripts/live-wire-compat/cluster/nodes.js';
 import { WORKLOADS, type Workload } from './generator.js';
 import { EXISTING_KEYS, keyOf } from './keys.js';
-import { clusterOfNodes, loadFigures, loadSample, pathOf, runWarmLoad, VALUE, withFolder } from './load.js';
+import { clusterOfNodes, loadFigures, loadSample, pathOf, runWarmLoad, VALUE } from './load.js';
 import type { Conditions, Figure, Measurement, Sample } from './measurement.js';
 import { withNodes } from './nodes.js';
 

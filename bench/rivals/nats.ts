@@ -1,8 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { withFolder } from '../../scripts/lib/folder.js';
 import { freePorts } from '../../scripts/lib/node-process.js';
 import { LINE_END, LOOPBACK, PROBE_TIMEOUT_MS, RawConnection } from '../../scripts/lib/raw-connection.js';
-import { VALUE, withFolder } from '../load.js';
+import { VALUE } from '../load.js';
 import { type BenchOperation, greet, type Protocol, TTL_SECONDS } from './raw-client.js';
 import { SERVERS, type System, withProcesses } from './system.js';
 

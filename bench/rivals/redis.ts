@@ -1,6 +1,7 @@
+import { withFolder } from '../../scripts/lib/folder.js';
 import { freePorts } from '../../scripts/lib/node-process.js';
 import { LINE_END, LOOPBACK, PROBE_TIMEOUT_MS, RawConnection } from '../../scripts/lib/raw-connection.js';
-import { VALUE, withFolder } from '../load.js';
+import { VALUE } from '../load.js';
 import { type BenchOperation, type Protocol, REPLICATION_TIMEOUT_MS, SMALL_VALUE, TTL_SECONDS } from './raw-client.js';
 import { SERVERS, type Servers, type System, withProcesses } from './system.js';
 

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { CLI, eventually, freePorts, NodeProcess, type SpawnOptions } from '../lib/node-process.js';
 import { longest } from './figures.js';
 
@@ -178,10 +179,15 @@ const COMPLETE_TIMEOUT_MS = 60_000;
 export class DrillCluster {
   readonly nodes: DrillNode[] = [];
   readonly #extra: Readonly<Record<string, string>>;
+  readonly #folder: string | undefined;
 
-  /** @param extra additional variables for every node */
-  constructor(places: readonly NodeLocation[], extra: Readonly<Record<string, string>> = {}) {
+  /**
+   * @param extra additional variables for every node
+   * @param folder if given, each node gets a data directory in this folder
+   */
+  constructor(places: readonly NodeLocation[], extra: Readonly<Record<string, string>> = {}, folder?: string) {
     this.#extra = extra;
+    this.#folder = folder;
     for (const place of places) this.#add(place, places);
   }
 
@@ -200,8 +206,8 @@ export class DrillCluster {
     return node;
   }
 
-  without(left: DrillNode): readonly DrillNode[] {
-    return this.nodes.filter((node) => node !== left);
+  without(...left: readonly DrillNode[]): readonly DrillNode[] {
+    return this.nodes.filter((node) => !left.includes(node));
   }
 
   async start(nodes: readonly DrillNode[] = this.nodes): Promise<void> {
@@ -214,10 +220,12 @@ export class DrillCluster {
   }
 
   #add(place: NodeLocation, seeds: readonly NodeLocation[], own: Readonly<Record<string, string>> = {}): DrillNode {
-    const node = new DrillNode(`drill-${this.nodes.length + 1}`, place, {
+    const id = `drill-${this.nodes.length + 1}`;
+    const node = new DrillNode(id, place, {
       // Request logging would distort the measurements.
       REPRAM_LOG_LEVEL: 'warn',
       REPRAM_PEERS: endpoints(seeds),
+      ...(this.#folder !== undefined && { REPRAM_DATA_DIR: join(this.#folder, id) }),
       ...this.#extra,
       ...own,
     });
@@ -236,13 +244,18 @@ export async function seededCluster(
   return new DrillCluster(places, { ...environment, REPRAM_PEERS: endpoints(places.slice(0, seeds)) });
 }
 
-/** Starts a cluster, runs `use` once all nodes list each other, and then kills them. */
+/**
+ * Starts a cluster, runs `use` once all nodes list each other, and then kills them.
+ *
+ * @param folder if given, each node gets a data directory in this folder
+ */
 export async function withCluster<T>(
   places: readonly NodeLocation[],
   environment: Readonly<Record<string, string>>,
   use: (cluster: DrillCluster) => Promise<T>,
+  folder?: string,
 ): Promise<T> {
-  const cluster = new DrillCluster(places, environment);
+  const cluster = new DrillCluster(places, environment, folder);
   try {
     await cluster.start();
     return await use(cluster);

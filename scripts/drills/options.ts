@@ -228,7 +228,7 @@ function parseSizes(drill: DrillName | undefined, list: string): readonly number
   const [nodes = 0] = sizes;
   if (sizes.length > 1 && drill !== 'changes') throw new UsageError('--nodes: expected a single number');
   if (drill === 'halves' && nodes % 2 !== 0) throw new UsageError('--nodes: halves needs an even number');
-  if (drill === 'history' && nodes !== 3 && nodes !== 5) throw new UsageError('--nodes: history needs 3 or 5');
+  if (drill === 'history' && ![3, 5, 7].includes(nodes)) throw new UsageError('--nodes: history needs 3, 5 or 7');
   return sizes;
 }
 
@@ -351,9 +351,10 @@ Drills, with their options and defaults
       Targets: a waiting client gets the claim within 20 ms of a release at p50, and within 1 s of the end of a
       dead holder's claim lifetime.
   history [--nodes ${DEFAULTS.history.nodes}] [--seconds ${DEFAULTS.history.seconds}] [--seed ${DEFAULTS.history.seed}]
-      Clients send conditional writes, plain writes and quorum reads to 3 or 5 nodes. One node at a time is
-      killed, restarted, paused or cut off. With --seconds 180 or more, the run starts with one node away for
-      105 s. --seed N repeats the faults and the clients' choices, but not their timing.
+      Clients send conditional writes, plain writes and quorum reads to 3, 5 or 7 nodes with data directories.
+      Single nodes are killed, restarted, paused or cut off, and groups of nodes restart during partitions. With
+      --seconds 180 or more, the run starts with one node away for 105 s. With 300 or more, restarted nodes then
+      stay cut off for 75 s. --seed N repeats the faults and the clients' choices, but not their timing.
       Targets: the history checker finds no wrong answer; once /v1/cluster/next says yes, conditional writes
       survive the loss of another node.
 

@@ -1,15 +1,14 @@
 import { randomUUID } from 'node:crypto';
-import { eventually } from '../../lib/node-process.js';
+import { withFolder } from '../../lib/folder.js';
+import type { Figure } from '../figures.js';
 import { Choices } from '../history/choices.js';
 import { CompetingClients } from '../history/clients.js';
 import { Recorder } from '../history/recorder.js';
 import { Schedule } from '../history/schedule.js';
 import { judge } from '../history/verdict.js';
 import { isInside, NamespaceNetwork } from '../network.js';
-import { haveVoters, loopbackPlaces, withCluster } from '../nodes.js';
+import { type DrillCluster, loopbackPlaces, withCluster } from '../nodes.js';
 import type { Drill } from '../options.js';
-
-const VOTERS_TIMEOUT_MS = 60_000;
 
 export const history: Drill = {
   name: 'history',
@@ -21,15 +20,8 @@ export const history: Drill = {
     const places = network?.places ?? (await loopbackPlaces(nodes));
     // Nodes in network namespaces aren't reached over loopback, so `repram-node next` needs an admin token.
     const adminToken = randomUUID();
-    const variables = {
-      REPRAM_MIN_TTL: '1',
-      // Plain and conditional writes share a single order only if every node is a replica.
-      REPRAM_REPLICATION: String(nodes),
-      ...environment,
-      REPRAM_ADMIN_TOKEN: adminToken,
-    };
-    return withCluster(places, variables, async (cluster) => {
-      await eventually(() => haveVoters(cluster.nodes), 'all voters to be chosen', VOTERS_TIMEOUT_MS);
+    const variables = { REPRAM_MIN_TTL: '1', ...environment, REPRAM_ADMIN_TOKEN: adminToken };
+    const play = async (cluster: DrillCluster): Promise<readonly Figure[]> => {
       const choices = new Choices(seed);
       const recorder = new Recorder();
       const durationMs = seconds * 1000;
@@ -40,6 +32,7 @@ export const history: Drill = {
         schedule.run(choices.fork()).finally(() => stop.abort()),
       ]);
       return [...schedule.figures, ...judge(recorder.operations, recorder.nowMs / 1000, print)];
-    });
+    };
+    return withFolder((folder) => withCluster(places, variables, play, folder));
   },
 };

@@ -5,10 +5,10 @@ import type { Recorder } from './recorder.js';
 
 const CLIENTS = 4;
 /**
- * The maximum random pause between a client's steps, so 35 ms on average. The client doesn't wait for the previous step
- * to finish.
+ * The maximum random pause between a client's steps. It grows with the cluster, because every step costs CPU on every
+ * node. The client doesn't wait for the previous step to finish.
  */
-const MAX_PAUSE_MS = 70;
+const MAX_PAUSE_MS_PER_NODE = 24;
 /**
  * Limits how many requests pile up at a paused node. Each unanswered write makes the history more expensive to check.
  */
@@ -79,7 +79,7 @@ export class CompetingClients {
         const ended = this.#perform(step).finally(() => this.#running.delete(step));
         this.#running.set(step, ended);
       }
-      await delay(choices.between(0, MAX_PAUSE_MS));
+      await delay(choices.between(0, MAX_PAUSE_MS_PER_NODE * this.#cluster.nodes.length));
     }
   }
 

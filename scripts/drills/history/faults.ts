@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { NamespaceNetwork } from '../network.js';
 import { type DrillCluster, type DrillNode, msUntil } from '../nodes.js';
+import type { Progress } from '../options.js';
 import type { Choices } from './choices.js';
 import type { Recorder } from './recorder.js';
 
@@ -13,12 +14,13 @@ export interface FaultContext {
   readonly victim: DrillNode;
   /** The fault's sequence number in the run, used to give each fault its own keys. */
   readonly number: number;
-  /** Waits until `repram-node next` reports on every node that it is safe to stop a node. Returns false on timeout. */
+  /** Returns as soon as `repram-node next` says on every node that it is safe to stop a node, or false on timeout. */
   untilNext(): Promise<boolean>;
   /**
    * Reports that conditional writes failed after a node was stopped, although `repram-node next` said that was safe.
    */
   onBlocked(stopped: DrillNode): void;
+  readonly progress: Progress;
 }
 
 export interface DrillFault {
@@ -29,7 +31,7 @@ export interface DrillFault {
 
 const TTL_SECONDS = 60;
 /** Some outages end before the other nodes notice them, and some after the node was marked dead. */
-const OUTAGES_MS: readonly number[] = [300, 1000, 2000, 4000, 9000];
+export const OUTAGES_MS: readonly number[] = [300, 1000, 2000, 4000, 9000];
 const EARLY_READ_EVERY_MS = 5;
 /** How long to keep reading from a restarted node after it is up. */
 const EARLY_READS_MS = 300;
@@ -87,18 +89,26 @@ async function crashAfterNext(scene: FaultContext): Promise<void> {
   await victim.spawn();
   if (!(await scene.untilNext())) return;
   await second.kill();
-  if (!(await canDecide(scene, cluster.without(second)))) scene.onBlocked(second);
+  const tookMs = await msUntilGranted(scene.recorder, cluster.without(second), `next/${scene.number}`);
+  if (tookMs === undefined) scene.onBlocked(second);
   await second.start();
 }
 
-/** Returns whether any of the nodes accepts a conditional write in time. Each attempt uses a new key. */
-async function canDecide({ recorder, number }: FaultContext, nodes: readonly DrillNode[]): Promise<boolean> {
+/**
+ * Returns how long it takes until one of the nodes accepts a conditional write, or `undefined` if the nodes are blocked.
+ * Each attempt uses a new key with this prefix.
+ */
+export function msUntilGranted(
+  recorder: Recorder,
+  nodes: readonly DrillNode[],
+  prefix: string,
+  timeoutMs: number = BLOCKED_MS,
+): Promise<number | undefined> {
   let attempt = 0;
-  const tookMs = await msUntil({ timeoutMs: BLOCKED_MS, everyMs: 100 }, async () => {
+  return msUntil({ timeoutMs, everyMs: 100 }, async () => {
     const node = nodes[++attempt % nodes.length] as DrillNode;
-    return (await recorder.create(node, `next/${number}-${attempt}`, TTL_SECONDS)) === 'done';
+    return (await recorder.create(node, `${prefix}-${attempt}`, TTL_SECONDS)) === 'done';
   });
-  return tookMs !== undefined;
 }
 
 /** Makes the victim unreachable while `meanwhile` runs. */

@@ -66,6 +66,14 @@ export class Recorder {
     return this.#lastSeen.get(key);
   }
 
+  /** The keys that had a successful change since this time. */
+  keysChangedSince(sinceMs: number): readonly string[] {
+    const changes = this.#operations.filter(
+      (each) => each.kind === 'change' && each.outcome === 'done' && each.invokedMs >= sinceMs,
+    );
+    return [...new Set(changes.map(({ key }) => key))];
+  }
+
   /** Does a quorum read. Only 200 and 404 reveal the key's state, so other responses aren't recorded. */
   async read(node: DrillNode, key: string): Promise<void> {
     const invokedMs = this.nowMs;
