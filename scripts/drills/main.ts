@@ -18,6 +18,7 @@ import { restart } from './drills/restart.js';
 import { SEED_DRILLS } from './drills/seeds.js';
 import { soak } from './drills/soak.js';
 import { tasks } from './drills/tasks.js';
+import { upgrade } from './drills/upgrade.js';
 import { circumstances, type DrillResult, isPassed, renderJson, renderTable } from './figures.js';
 import { isInside, runInside, whyNoNamespaces } from './network.js';
 import { type CommandLine, commandOf, type Drill, type DrillName, HELP, parseCommandLine } from './options.js';
@@ -46,6 +47,7 @@ const ALL: readonly Drill[] = [
   tasks,
   claims,
   history,
+  upgrade,
 ];
 
 const DRILLS: ReadonlyMap<DrillName, Drill> = new Map(ALL.map((drill) => [drill.name, drill]));

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseFlags, parseWhole, UsageError } from '../lib/usage.js';
 import { type Figure, REPORT_SCHEMA } from './figures.js';
@@ -52,8 +53,10 @@ export interface DrillOptions extends DrillSettings {
   readonly environment: Readonly<Record<string, string>>;
   /** The only change or scenario that the `changes` drill should run. Default: all. */
   readonly only?: string;
-  /** The absolute path of an earlier release's executable, for the upgrade scenarios. */
+  /** The absolute path of an earlier release's executable, for the upgrade drill and scenarios. */
   readonly former?: string;
+  /** Makes the `upgrade` drill wait for old claims to expire after a full stop, instead of running `begin`. */
+  readonly patient?: boolean;
 }
 
 export interface CommandLine {
@@ -76,6 +79,7 @@ const FLAGS = {
   seed: { type: 'string' },
   only: { type: 'string' },
   former: { type: 'string' },
+  patient: { type: 'boolean' },
   env: { type: 'string', multiple: true },
   json: { type: 'string' },
   help: { type: 'boolean', short: 'h' },
@@ -127,8 +131,16 @@ const DEFAULTS = {
   tasks: { nodes: '5', keys: '10000' },
   claims: { nodes: '3', runs: '20' },
   history: { nodes: '3', seconds: '60', seed: 'random' },
+  upgrade: { nodes: '3', seed: 'random' },
 } as const satisfies Readonly<Record<string, Defaults>>;
 export type DrillName = keyof typeof DEFAULTS;
+
+/** The drills that accept each of the flags without a default. */
+const DRILLS_OF_FLAG = [
+  ['only', ['changes']],
+  ['former', ['changes', 'upgrade']],
+  ['patient', ['upgrade']],
+] as const;
 
 const MAX_NODES = 100;
 const MAX_RUNS = 1000;
@@ -146,11 +158,11 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   const [first] = args;
   const drill = first === undefined || first.startsWith('-') ? undefined : drillOf(first);
   const values = parseFlags(drill === undefined ? args : args.slice(1), FLAGS);
-  const { json, only, former } = values;
+  const { json, only, former, patient } = values;
   if (json === '') throw new UsageError('--json needs a file name');
-  for (const flag of ['only', 'former'] as const) {
-    if (values[flag] !== undefined && drill !== 'changes')
-      throw new UsageError(`--${flag} only applies to the changes drill`);
+  for (const [flag, drills] of DRILLS_OF_FLAG) {
+    if (values[flag] !== undefined && !drills.some((name) => name === drill))
+      throw new UsageError(`--${flag} only applies to the ${drills.join(' or ')} drill`);
   }
   return {
     drill,
@@ -158,7 +170,8 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
       ...parseSettings(drill, values),
       environment: parseEnvironment(values.env ?? []),
       ...(only !== undefined && { only }),
-      ...(former !== undefined && { former: resolve(former) }),
+      ...(former !== undefined && { former: parseFormer(former) }),
+      ...(patient !== undefined && { patient }),
     },
     ...(json !== undefined && { json }),
     help: values.help ?? false,
@@ -183,12 +196,18 @@ export function commandOf(drill: DrillName, options: DrillOptions): string {
   const flags = SETTING_FLAGS.filter((flag) => defaults[flag] !== undefined);
   const only = options.only === undefined ? [] : [`--only ${options.only}`];
   const former = options.former === undefined ? [] : [`--former ${options.former}`];
-  return [drill, ...only, ...former, ...flags.map((flag) => `--${flag} ${given[flag]}`)].join(' ');
+  const patient = options.patient ? ['--patient'] : [];
+  return [drill, ...only, ...former, ...patient, ...flags.map((flag) => `--${flag} ${given[flag]}`)].join(' ');
 }
 
 function drillOf(text: string): DrillName {
   if (Object.hasOwn(DEFAULTS, text)) return text as DrillName;
   throw new UsageError(`unknown drill ${JSON.stringify(text)}: expected one of ${Object.keys(DEFAULTS).join(', ')}`);
+}
+
+function parseFormer(path: string): string {
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() === true) return resolve(path);
+  throw new UsageError(`--former ${JSON.stringify(path)}: not a file; expected the dist/node/cli/main.js of a release`);
 }
 
 function parseSettings(
@@ -229,6 +248,7 @@ function parseSizes(drill: DrillName | undefined, list: string): readonly number
   if (sizes.length > 1 && drill !== 'changes') throw new UsageError('--nodes: expected a single number');
   if (drill === 'halves' && nodes % 2 !== 0) throw new UsageError('--nodes: halves needs an even number');
   if (drill === 'history' && ![3, 5, 7].includes(nodes)) throw new UsageError('--nodes: history needs 3, 5 or 7');
+  if (drill === 'upgrade' && ![3, 5].includes(nodes)) throw new UsageError('--nodes: upgrade needs 3 or 5');
   return sizes;
 }
 
@@ -357,6 +377,13 @@ Drills, with their options and defaults
       stay cut off for 75 s. --seed N repeats the faults and the clients' choices, but not their timing.
       Targets: the history checker finds no wrong answer; once /v1/cluster/next says yes, conditional writes
       survive the loss of another node.
+  upgrade --former PATH [--nodes ${DEFAULTS.upgrade.nodes}] [--seed ${DEFAULTS.upgrade.seed}] [--patient]
+      Upgrade 3 or 5 nodes with data directories one by one, and downgrade them again, with stops and kills. Then
+      do both with a stop of all nodes. Clients hold locks, compete for them and write values. PATH is the
+      dist/node/cli/main.js of an earlier release. After a full stop, the drill runs "begin"; with --patient it
+      waits the minute until old claims have expired.
+      Targets: no value that returned 201 is lost, except in a full stop; no lock is granted twice; every node
+      grants locks within 10 s of each step.
 
 DrillOptions
   --env REPRAM_X=value    Set a variable on every node; can be repeated. Otherwise nodes use their defaults, except

@@ -1,5 +1,4 @@
 import { execFile } from 'node:child_process';
-import { statSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { lineOf } from '../../lib/figures.js';
 import { CLI } from '../../lib/node-process.js';
@@ -71,11 +70,6 @@ function allRows(former?: string): readonly ChangeOrScenario[] {
 }
 
 function chosenRows({ only, former }: DrillOptions): readonly ChangeOrScenario[] {
-  if (former !== undefined && statSync(former, { throwIfNoEntry: false })?.isFile() !== true) {
-    throw new UsageError(
-      `--former ${JSON.stringify(former)}: not a file; expected the dist/node/cli/main.js of a release`,
-    );
-  }
   const all = allRows(former);
   const rows = all.filter(({ name }) => only === undefined || name === only);
   if (rows.length > 0) return rows;

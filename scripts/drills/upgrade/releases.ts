@@ -1,0 +1,178 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { withDataDir } from '../changes/changes.js';
+import { ADMIN, clusterIdOf, command, expect, order } from '../changes/operator.js';
+import { idOf, RolledCluster } from '../changes/rolled-cluster.js';
+import type { ChangeFixtures } from '../changes/stage.js';
+import { type Figure, figureOf, NONE } from '../figures.js';
+import type { Choices } from '../history/choices.js';
+import { BLOCKED_MS, msUntilGranted } from '../history/faults.js';
+import { Recorder } from '../history/recorder.js';
+import { type DrillNode, msUntil } from '../nodes.js';
+import type { DrillOptions, Progress } from '../options.js';
+import { UpgradeClients } from './clients.js';
+
+export interface Release {
+  readonly name: string;
+  /** The path of its executable. */
+  readonly program: string;
+}
+
+export type Ending = 'stop' | 'kill';
+
+/**
+ * How long each mix of releases serves the clients before the next node stops. It also lets the voter list settle,
+ * because `next` doesn't check the voters of some earlier releases.
+ */
+const MIXED_MS = 1500;
+const SETTLE_MS = 10_000;
+/** How long clients try to get the held locks after a full stop. Nodes that forgot the locks would vote after 3 s. */
+const CONTEST_MS = 6000;
+/** After a full stop, the voters wait a minute for old claims to expire. This allows for a busy machine. */
+const CLAIMS_WAIT_MS = 90_000;
+
+/** Moves a cluster with data directories from one release to another, and records what its clients see. */
+export class ReleaseChanges {
+  readonly recorder: Recorder = new Recorder();
+  readonly #stage: ChangeFixtures;
+  readonly #cluster: RolledCluster;
+  readonly #choices: Choices;
+  readonly #isPatient: boolean;
+  readonly #progress: Progress;
+  readonly #lost: number[] = [];
+  readonly #grantsMs: number[] = [];
+  readonly #fullStopsMs: number[] = [];
+  readonly #clusterIds = new Set<string>();
+  #labels = 0;
+
+  constructor(stage: ChangeFixtures, { environment, patient }: DrillOptions, choices: Choices, progress: Progress) {
+    this.#stage = stage;
+    this.#cluster = new RolledCluster(stage, { REPRAM_MIN_TTL: '1', ...environment, ...ADMIN });
+    this.#choices = choices;
+    this.#isPatient = patient === true;
+    this.#progress = progress;
+  }
+
+  get figures(): readonly Figure[] {
+    return [
+      figureOf('values lost, on the worst node', '', this.#lost, NONE),
+      figureOf('until a lock is granted', 'ms', this.#grantsMs),
+      figureOf(`the same after ${this.#isPatient ? 'a full stop' : 'begin'}`, 'ms', this.#fullStopsMs),
+    ];
+  }
+
+  async start({ program }: Release): Promise<void> {
+    const cluster = this.#cluster;
+    cluster.program = program;
+    await cluster.start(withDataDir);
+    await this.#untilEachGrants('after the first start', BLOCKED_MS);
+    await this.#untilNext();
+  }
+
+  /** Restarts one node at a time on each release in turn. Every node is stopped in one round and killed in the next. */
+  async roll(releases: readonly Release[]): Promise<void> {
+    const clients = await this.#newClients();
+    const offset = this.#choices.between(0, 1);
+    const rounds = async (): Promise<void> => {
+      for (const [round, release] of releases.entries()) {
+        for (const number of this.#choices.shuffled([...this.#stage.places.keys()])) {
+          await delay(MIXED_MS);
+          await this.#restart(number, release, (number + round + offset) % 2 === 0 ? 'stop' : 'kill');
+        }
+        await this.#countLost([...clients.written]);
+      }
+    };
+    await clients.contesting(() => clients.writing(rounds));
+  }
+
+  /** Ends all nodes while locks are held, and starts them on another release. Values don't survive that. */
+  async restartAll(release: Release, ending: Ending): Promise<void> {
+    const cluster = this.#cluster;
+    this.#progress(`${ending} all nodes, and start them on ${release.name}`);
+    const clients = await this.#newClients();
+    await clients.contesting(async () => {
+      await Promise.all(cluster.nodes.map((node) => cluster.stop(node, ending)));
+      cluster.program = release.program;
+      await cluster.start(withDataDir);
+      await delay(CONTEST_MS);
+    });
+    if (this.#isPatient) await clients.contesting(() => this.#expectLocksAfterFullStop(CLAIMS_WAIT_MS));
+    else {
+      // `begin` gives up the held locks, so the clients must not use them again. Each node has its own wait.
+      // The exit code doesn't matter, because the command fails on a node that is no longer waiting.
+      for (const node of cluster.nodes) await command([node], 'begin');
+      await this.#expectLocksAfterFullStop(BLOCKED_MS);
+    }
+    await this.#untilNext();
+    const later = await this.#newClients();
+    await later.contesting(() => later.writing(() => delay(MIXED_MS)));
+    await this.#countLost(later.written);
+  }
+
+  end(): Promise<void> {
+    return this.#cluster.end();
+  }
+
+  async #newClients(): Promise<UpgradeClients> {
+    const clients = new UpgradeClients(this.#cluster, this.recorder, this.#choices.fork(), this.#newLabel());
+    expect(await clients.takeLocks(), 'no lock was granted, although all nodes are running');
+    return clients;
+  }
+
+  /** Waits until `repram-node next` allows a restart. The cluster must keep its id, if the release has ids. */
+  async #untilNext(): Promise<void> {
+    const { nodes } = this.#cluster;
+    await order(nodes, 'next', '--wait', '1m');
+    for (const id of await Promise.all(nodes.map(clusterIdOf))) if (id !== undefined) this.#clusterIds.add(id);
+    expect(this.#clusterIds.size <= 1, `the cluster has had several ids: ${[...this.#clusterIds].join(', ')}`);
+  }
+
+  #newLabel(): string {
+    return String(++this.#labels);
+  }
+
+  async #restart(number: number, release: Release, ending: Ending): Promise<void> {
+    const cluster = this.#cluster;
+    const { id, place } = cluster.node(number);
+    this.#progress(`${ending} ${id}, and start it on ${release.name}`);
+    await cluster.stop(cluster.node(number), ending);
+    this.#grantsMs.push(await this.#untilEachGrants(`while ${id} is down`, BLOCKED_MS));
+    cluster.program = release.program;
+    await cluster.admit(await cluster.add(idOf(number), place, withDataDir(this.#stage, number)));
+    await this.#untilNext();
+    this.#grantsMs.push(await this.#untilEachGrants(`after the restart of ${id}`, BLOCKED_MS));
+  }
+
+  async #expectLocksAfterFullStop(timeoutMs: number): Promise<void> {
+    this.#fullStopsMs.push(await this.#untilEachGrants('after the full stop', timeoutMs));
+  }
+
+  /**
+   * Waits until every running node has granted a new lock, and returns the milliseconds that the slowest took.
+   *
+   * @throws on timeout
+   */
+  async #untilEachGrants(when: string, timeoutMs: number): Promise<number> {
+    const untilGrants = async (node: DrillNode): Promise<number> => {
+      const tookMs = await msUntilGranted(this.recorder, [node], `probe/${this.#newLabel()}`, timeoutMs);
+      if (tookMs !== undefined) return tookMs;
+      throw new Error(
+        `${node.id} granted no lock for ${timeoutMs} ms ${when}. Its log ends with:\n${node.lastLines(5)}`,
+      );
+    };
+    return Math.max(...(await Promise.all(this.#cluster.nodes.map(untilGrants))));
+  }
+
+  async #countLost(written: readonly string[]): Promise<void> {
+    expect(written.length > 0, 'no write returned 201');
+    const missingOn = async (node: DrillNode): Promise<number> => {
+      const stored = new Set(await node.keys('value/'));
+      return written.filter((key) => !stored.has(key)).length;
+    };
+    let lost = written.length;
+    await msUntil({ timeoutMs: SETTLE_MS, everyMs: 500 }, async () => {
+      lost = Math.max(...(await Promise.all(this.#cluster.nodes.map(missingOn))));
+      return lost === 0;
+    });
+    this.#lost.push(lost);
+  }
+}
