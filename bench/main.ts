@@ -13,11 +13,12 @@ import {
   MEASUREMENTS,
   measurementsOf,
   parseOptions,
+  SIDE_BY_SIDE,
   targetsOf,
 } from './options.js';
 import { COMPARED, comparison, findInstalled, findSystems, tolerant } from './rivals/comparison.js';
 import { systemOf } from './rivals/session.js';
-import { TARGETS, type TakeTurns } from './rivals/targets.js';
+import type { TakeTurns } from './rivals/targets.js';
 
 const EXIT_OK = 0;
 const EXIT_FAILED = 1;
@@ -129,7 +130,7 @@ async function main(args: readonly string[]): Promise<number> {
 
 function listOf({ rivals }: BenchmarkOptions): string {
   if (rivals) return `${COMPARED.join('\n')}\n`;
-  return [...TARGETS, ...MEASUREMENTS].map(({ id, title }) => `${id.padEnd(10)}${title}\n`).join('');
+  return [...SIDE_BY_SIDE, ...MEASUREMENTS].map(({ id, title }) => `${id.padEnd(10)}${title}\n`).join('');
 }
 
 await runTool(main);

@@ -49,12 +49,16 @@ export function cpuSecondsOf(nodes: readonly Pick<KindNode, 'pid'>[]): number {
 /** A node counts as idle below this share of one core. */
 const REST = 0.02;
 
-/** Waits until the nodes are idle. After starting, they spend a few seconds discovering each other. */
-export async function untilRested(nodes: readonly KindNode[]): Promise<void> {
+/**
+ * Waits until the nodes are idle. After starting, they spend a few seconds discovering each other.
+ *
+ * @param forMs how long they must stay idle
+ */
+export async function untilRested(nodes: readonly Pick<KindNode, 'pid'>[], forMs = 1000): Promise<void> {
   const isRested = async (): Promise<boolean> => {
     const before = cpuSecondsOf(nodes);
-    await delay(1000);
-    return cpuSecondsOf(nodes) - before < REST * nodes.length;
+    await delay(forMs);
+    return cpuSecondsOf(nodes) - before < (REST * nodes.length * forMs) / 1000;
   };
   await eventually(isRested, 'the nodes to become idle', TOPOLOGY_TIMEOUT_MS);
 }

@@ -8,6 +8,7 @@ import type { Measurement } from './measurement.js';
 import { REPORT_SCHEMA } from './measurement.js';
 import { eviction, get, idle, memory, put, startup } from './measurements.js';
 import { COMPARED } from './rivals/comparison.js';
+import { sizes } from './rivals/sizes.js';
 import { TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
 import { tls } from './tls.js';
 
@@ -32,10 +33,13 @@ export function measurementsOf(names: readonly string[]): readonly Measurement[]
 /** Selects all measurements that have a target. */
 const ALL_TARGETS = 'targets';
 
+/** The measurements in which all systems run side by side. `sizes` has no target, and runs only if named. */
+export const SIDE_BY_SIDE: readonly TargetMeasurement[] = [...TARGETS, sizes];
+
 /** With `--against`, they run only if named, because other implementations may not support conditional writes. */
 export function targetsOf({ only, against }: BenchmarkOptions): readonly TargetMeasurement[] {
-  if (only.includes(ALL_TARGETS) || (only.length === 0 && against === undefined)) return TARGETS;
-  return TARGETS.filter(({ id }) => only.includes(id));
+  const wantsAll = only.includes(ALL_TARGETS) || (only.length === 0 && against === undefined);
+  return SIDE_BY_SIDE.filter((one) => only.includes(one.id) || (wantsAll && TARGETS.includes(one)));
 }
 
 const GENERATORS = ['auto', 'autocannon', 'wrk'] as const;
@@ -130,7 +134,7 @@ function defaultsOf({ quick, rivals }: Modes): Defaults {
 
 /** The names that `--only` accepts. */
 function allowedNames({ rivals }: Modes): readonly string[] {
-  return rivals ? COMPARED : [ALL_TARGETS, ...[...TARGETS, ...MEASUREMENTS].map(({ id }) => id)];
+  return rivals ? COMPARED : [ALL_TARGETS, ...[...SIDE_BY_SIDE, ...MEASUREMENTS].map(({ id }) => id)];
 }
 
 function checkCommand(template: string): void {
@@ -170,6 +174,7 @@ Usage: npm run bench -- [options]
 
 First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run beside NATS and Redis, if nats-server and redis-server are
 installed. The other measurements follow. A ratio is the median of the ratios within each round.
+sizes runs only if named, and has the same defaults as the targets.
 
   --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without
                           a shell. It gets the wire v1 environment variables, or can use these placeholders:
@@ -201,6 +206,7 @@ Examples
   npm run bench -- --only put,get --runs 9 --json put-get.json
   npm run bench -- --against ./repram
   npm run bench -- --against 'node old/dist/index.js' --only idle,eviction
+  npm run bench -- --against 'node old/dist/node/cli/main.js' --only sizes
   npm run bench -- --rivals --runs 1 --only http,get
   npm run bench -- --only create
 

@@ -28,8 +28,8 @@ const protocol: Protocol = {
   },
 };
 
-/** Three nodes of one implementation, over HTTP. A write returns 201 once a quorum of two has it. */
-export function systemOf(kind: Kind): System {
+/** Nodes of one implementation, over HTTP. By default there are three, and a write returns 201 once two have it. */
+export function systemOf(kind: Kind, count: number = SERVERS): System {
   const boundKind = (): Kind => ({ ...kind, template: bound([kind.template]).join(' ') });
   return {
     ...kind,
@@ -41,7 +41,7 @@ export function systemOf(kind: Kind): System {
       withServer: (use) => withNode(boundKind(), ({ pid, port }) => use(pid, port)),
     },
     withServers: (use) =>
-      withNodes(boundKind(), SERVERS, (nodes) => {
+      withNodes(boundKind(), count, (nodes) => {
         const ports = nodes.map(({ port }) => port);
         return use({ processes: nodes, port: ports[0] ?? 0, ports });
       }),

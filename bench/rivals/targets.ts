@@ -34,7 +34,7 @@ export interface TargetMeasurement {
   run(systems: readonly System[], conditions: TargetConditions, takeTurns: TakeTurns): Promise<MeasurementResult>;
 }
 
-interface RunningSystem extends System {
+export interface RunningSystem extends System {
   readonly servers: Servers;
   readonly newKeys: NewKeys;
 }
@@ -45,7 +45,7 @@ interface RunningSystem extends System {
  *
  * @param loads how many loads of new keys each system will get
  */
-function withAllRunning<T>(
+export function withAllRunning<T>(
   [system, ...others]: readonly System[],
   loads: number,
   use: (running: readonly RunningSystem[]) => Promise<T>,
@@ -104,7 +104,7 @@ function ratePlan({ workload, connections, target }: RateRow, seconds: number): 
   };
 }
 
-function warmUp<S extends Subject>(plan: MeasurementPlan<S>): MeasurementPlan<S> {
+export function warmUp<S extends Subject>(plan: MeasurementPlan<S>): MeasurementPlan<S> {
   return { ...plan, id: `${plan.id} warm-up` };
 }
 
