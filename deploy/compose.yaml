@@ -23,6 +23,8 @@ x-environment: &environment
   REPRAM_NETWORK: private
   REPRAM_CLUSTER: compose
   REPRAM_PEERS: node-1:8080,node-2:8080,node-3:8080
+  # Holds no values. It lets a restarted node remember its cluster, so that no lock is granted twice.
+  REPRAM_DATA_DIR: /var/lib/repram
 
 services:
   node-1:
@@ -33,13 +35,21 @@ services:
       dockerfile: deploy/docker/Dockerfile
     environment: { <<: *environment, REPRAM_NODE_ID: node-1, REPRAM_ADDRESS: node-1 }
     ports: ["127.0.0.1:8080:8080"]
+    volumes: ["node-1:/var/lib/repram"]
   node-2:
     <<: *node
     pull_policy: never
     environment: { <<: *environment, REPRAM_NODE_ID: node-2, REPRAM_ADDRESS: node-2 }
     ports: ["127.0.0.1:8081:8080"]
+    volumes: ["node-2:/var/lib/repram"]
   node-3:
     <<: *node
     pull_policy: never
     environment: { <<: *environment, REPRAM_NODE_ID: node-3, REPRAM_ADDRESS: node-3 }
     ports: ["127.0.0.1:8082:8080"]
+    volumes: ["node-3:/var/lib/repram"]
+
+volumes:
+  node-1: {}
+  node-2: {}
+  node-3: {}

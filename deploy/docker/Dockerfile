@@ -13,6 +13,8 @@ COPY --from=build /opt/repram-node/node_modules node_modules
 COPY --from=build /opt/repram-node/package.json /opt/repram-node/LICENSE ./
 COPY --from=build /opt/repram-node/dist dist
 RUN ln -s /opt/repram-node/dist/node/cli/main.js /usr/local/bin/repram-node
+# The mount point for --data-dir. A new named volume copies its owner, so the node can write there.
+RUN install --directory --owner node --group node --mode 700 /var/lib/repram
 USER node
 EXPOSE 8080
 # The node writes its URL here for the health check, which can't see the node's flags. /dev/shm is writable even with

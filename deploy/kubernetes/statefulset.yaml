@@ -8,8 +8,9 @@ spec:
   serviceName: repram-nodes
   selector:
     matchLabels: { app.kubernetes.io/name: repram }
-  # Start and stop pods one at a time, so that a stopping pod can hand over the values that only it stores.
-  podManagementPolicy: OrderedReady
+  # After a stop of all pods, none is ready until a majority is back, so they must start together. Rollouts still replace
+  # one pod at a time, but scaling doesn't: scale down in steps of one.
+  podManagementPolicy: Parallel
   template:
     metadata:
       labels: { app.kubernetes.io/name: repram }
@@ -22,7 +23,9 @@ spec:
         runAsNonRoot: true
         runAsUser: 1000
         runAsGroup: 1000
+        # Makes the data volume writable and the secrets readable.
         fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       # Values are stored only in memory, so one machine failure must not take down a majority of the nodes.
       topologySpreadConstraints:
@@ -48,6 +51,7 @@ spec:
             - { name: REPRAM_INBOUND, value: "true" }
             - { name: REPRAM_NETWORK, value: private }
             - { name: REPRAM_CLUSTER, value: $(NAMESPACE) }
+            - { name: REPRAM_DATA_DIR, value: /var/lib/repram }
             - { name: REPRAM_CLUSTER_SECRET_FILE, value: /run/secrets/repram/cluster-secret }
             - { name: REPRAM_ADMIN_TOKEN_FILE, value: /run/secrets/repram/admin-token }
           # A node rejects writes once its values fill half of the memory limit.
@@ -60,7 +64,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # A restart loses the node's data, so restart only after 30 s without a response.
+          # A restart loses the node's values, so restart only after 30 s without a response.
           livenessProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 10
@@ -73,7 +77,19 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
-          volumeMounts: [{ name: secrets, mountPath: /run/secrets/repram, readOnly: true }]
+          volumeMounts:
+            - { name: secrets, mountPath: /run/secrets/repram, readOnly: true }
+            - { name: data, mountPath: /var/lib/repram }
       volumes:
         - name: secrets
           secret: { secretName: repram, defaultMode: 0440 }
+  # The data directory holds no values. It lets a restarted node remember its cluster, so that no lock is granted twice.
+  # An emptyDir won't do, because it disappears with its pod.
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        labels: { app.kubernetes.io/name: repram }
+      spec:
+        accessModes: [ReadWriteOnce]
+        # The files are tiny, but many providers have no smaller volumes.
+        resources: { requests: { storage: 1Gi } }

@@ -30,6 +30,13 @@ describe('Dockerfile', () => {
     expect(ENTRYPOINT.slice(0, INIT.length)).toEqual(INIT);
   });
 
+  it("gives the node's user the data directory of the Compose file and the StatefulSet", () => {
+    const [, owner, path] = /^RUN install --directory --owner (\w+) .* (\S+)\nUSER \1$/m.exec(TEXT) ?? [];
+    expect(owner).toBe('node');
+    expect(readFileSync('deploy/compose.yaml', 'utf8')).toContain(`REPRAM_DATA_DIR: ${path}\n`);
+    expect(readFileSync('deploy/kubernetes/statefulset.yaml', 'utf8')).toContain(`REPRAM_DATA_DIR, value: ${path} }`);
+  });
+
   it('copies only files that exist after a build', () => {
     const copies = [...TEXT.matchAll(/^COPY --from=build (.+) \S+$/gm)].flatMap(([, sources = '']) =>
       sources.split(' '),

@@ -71,6 +71,17 @@ describe('Kubernetes manifests', () => {
     expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(pauseS + STOPS_WITHIN_S);
   });
 
+  it('keep the data directory on a writable volume that outlives the pod', () => {
+    const path = environmentOf(container.env ?? [])['REPRAM_DATA_DIR'];
+    const mount = container.volumeMounts?.find(({ mountPath }) => mountPath === path);
+    expect(mount).toEqual({ name: spec?.volumeClaimTemplates?.[0]?.metadata?.name, mountPath: path });
+    expect(pod?.securityContext?.fsGroup).toBe(pod?.securityContext?.runAsGroup);
+  });
+
+  it('start all pods together, because a restarted node waits for a majority', () => {
+    expect(spec?.podManagementPolicy).toBe('Parallel');
+  });
+
   it("give pods names that the guide's TLS certificate covers", async () => {
     const guide = readFileSync('docs/deployment.md', 'utf8');
     const [, value = ''] = /Set `REPRAM_ADDRESS` to\s+`(.+?)`/.exec(guide) ?? [];
@@ -94,6 +105,7 @@ describe('Kubernetes manifests', () => {
     const env = environmentOf(container.env ?? []);
     for (const name in env) env[name] = env[name]?.replace(secrets, installation.folder) ?? '';
     expect(env['REPRAM_SEED_DOMAIN']).toBe(`${spec?.serviceName}.default.svc.cluster.local`);
+    env['REPRAM_DATA_DIR'] = join(installation.folder, 'data');
     env['REPRAM_SEED_DOMAIN'] = `localhost:${port}`;
     node = new NodeProcess('repram-0', port, { ...env, ...installation.env }, { command: ['repram-node'] });
     await node.start();
