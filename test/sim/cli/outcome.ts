@@ -22,6 +22,14 @@ export interface RunResult extends Job {
   readonly events: number;
   readonly simulatedMs: number;
   readonly realMs: number;
+  /** What the scenario counted, such as the keys that its checker excused. */
+  readonly counts?: Readonly<Record<string, number>>;
+}
+
+/** The sum of a count over all runs, and the number of runs in which it wasn't zero. */
+interface CountTotal {
+  readonly sum: number;
+  readonly runs: number;
 }
 
 /** Builds the outcome of a run that crashed or hung, and so could not report its own. */
@@ -60,6 +68,7 @@ export class Totals {
   readonly #failures: RunResult[] = [];
   /** Number of failed runs per invariant. */
   readonly #byInvariant = new Map<string, number>();
+  readonly #counts = new Map<string, CountTotal>();
   #runs = 0;
   #failed = 0;
   #simulatedMs = 0;
@@ -69,6 +78,10 @@ export class Totals {
     this.#runs++;
     this.#simulatedMs += outcome.simulatedMs;
     if (this.#slowest === undefined || outcome.realMs > this.#slowest.realMs) this.#slowest = outcome;
+    for (const [name, count] of Object.entries(outcome.counts ?? {})) {
+      const { sum = 0, runs = 0 } = this.#counts.get(name) ?? {};
+      this.#counts.set(name, { sum: sum + count, runs: runs + Number(count > 0) });
+    }
     if (outcome.failure === undefined) return;
     this.#failed++;
     const { invariant } = outcome.failure;
@@ -91,6 +104,10 @@ export class Totals {
   /** Number of failed runs per invariant. */
   get byInvariant(): ReadonlyMap<string, number> {
     return this.#byInvariant;
+  }
+
+  get counts(): ReadonlyMap<string, CountTotal> {
+    return this.#counts;
   }
 
   /** The run that took longest in real time. */
@@ -136,6 +153,7 @@ export function describeTotals(totals: Totals): readonly string[] {
   const { slowest } = totals;
   const lines = [`${describeProgress(totals, undefined)}, ${seconds(totals.realMs)}`];
   for (const [invariant, runs] of totals.byInvariant) lines.push(`${runs} failed: ${invariant}`);
+  for (const [name, { sum, runs }] of totals.counts) lines.push(`${name}: ${sum} in ${runs} runs`);
   if (slowest === undefined) return lines;
   return [...lines, `slowest: ${slowest.scenario}, seed ${slowest.seed}: ${describeSpeed(slowest)}`];
 }

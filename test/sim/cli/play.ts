@@ -62,8 +62,8 @@ export async function play(job: Job, onEvent?: (event: LoggedEvent) => void): Pr
       isClean: false,
     };
   }
-  const { violation: failure, digest, events, simulatedMs } = result.value;
-  return { outcome: { ...job, failure, digest, events, simulatedMs, realMs }, isClean: true };
+  const { violation: failure, digest, events, simulatedMs, counts } = result.value;
+  return { outcome: { ...job, failure, digest, events, simulatedMs, realMs, counts }, isClean: true };
 }
 
 function detailOf(error: unknown): string {
@@ -90,6 +90,7 @@ async function showTimeline(job: Job, filter: EventFilter, output: LinePrinter):
   const verdict = failure === undefined ? '✓ all invariants held' : `✗ ${describeFailure(failure)}`;
   output.line(`\n${output.paint(failure === undefined ? '32' : '31', verdict)}`);
   output.line(`${scenario}, seed ${seed}: ${events} events, ${describeSpeed(outcome)}`);
+  for (const [name, count] of Object.entries(outcome.counts ?? {})) output.line(`${name}: ${count}`);
   if (digest !== undefined) output.line(`digest ${digest}`);
   if (failure !== undefined) output.line(`replay: ${replayCommand(job)}`);
   return failure === undefined;

@@ -90,7 +90,8 @@ export async function playMany(options: ManyRuns): Promise<boolean> {
   if (json) {
     const { failed, failures, slowest, realMs, runsPerSecond, speed } = totals;
     const figures = { runs: totals.runs, failed, realMs, runsPerSecond, speed, slowest, failures };
-    output.line(JSON.stringify({ scenario, fromSeed, isInterrupted, ...figures }));
+    const counts = Object.fromEntries(totals.counts);
+    output.line(JSON.stringify({ scenario, fromSeed, isInterrupted, ...figures, counts }));
   } else {
     for (const line of describeTotals(totals)) output.line(line);
   }

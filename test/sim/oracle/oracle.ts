@@ -21,6 +21,14 @@ export type { AtRestOptions, AtRestReport } from './rest.js';
 
 const SCAN_INTERVAL_MS = 1000;
 
+/** The invariants that assume nothing about clusters or quorums. */
+const ALWAYS = [StoredIsKept, VersionsAreNames, ValuesAreGenuine, BoundsHold, AttachedToOne] as const;
+
+interface OracleOptions {
+  /** Checks only the invariants that hold with any number of clusters and failures. `atRest` can't be used then. */
+  readonly isUnrestricted?: boolean;
+}
+
 /**
  * Checks all invariants while a world runs. The oracle registers each invariant as an observer, notifies it of stored
  * entries, and has it scan all processes once a second. The first violation ends the run (see `World.violated`).
@@ -38,7 +46,7 @@ export class Oracle implements WorldObserver {
   readonly #rest: RestParts;
   #nextScanMs: number;
 
-  constructor(world: World) {
+  constructor(world: World, { isUnrestricted = false }: OracleOptions = {}) {
     this.#world = world;
     this.#nextScanMs = world.elapsedMs + SCAN_INTERVAL_MS;
     this.#ledger = new Ledger(world);
@@ -51,7 +59,7 @@ export class Oracle implements WorldObserver {
     this.removals = new RemovedStayAway(world, cast);
     this.registers = new KeysAreRegisters(world);
     const history = new ClientsSeeOneOrder(world, cast);
-    this.#invariants = [
+    const all: readonly Invariant[] = [
       new ExpiredIsGone(world, this.#ledger),
       new QuorumIsHeld(world, cast, acquaintances),
       new StoredIsKept(world, this.#ledger),
@@ -74,10 +82,12 @@ export class Oracle implements WorldObserver {
       new RootListsAreTrusted(world),
       this.registers,
     ];
+    this.#invariants = isUnrestricted ? all.filter((each) => ALWAYS.some((kind) => each instanceof kind)) : all;
     const reattachment = new Reattachment(world, tree);
     this.#rest = { ledger: this.#ledger, convergence, reattachment, idle, history, invariants: this.#invariants };
     // `cast` and `tree` come first, because the other observers depend on them.
-    for (const observer of [cast, tree, this, convergence, idle, acquaintances, ...this.#invariants]) {
+    const ofOneCluster = isUnrestricted ? [] : [convergence, idle, acquaintances];
+    for (const observer of [cast, tree, this, ...ofOneCluster, ...this.#invariants]) {
       world.observe(observer);
     }
   }
@@ -119,6 +129,6 @@ export class Oracle implements WorldObserver {
 }
 
 /** Installs all invariants on a world. Call this before starting any process, because earlier events are not seen. */
-export function watch(world: World): Oracle {
-  return new Oracle(world);
+export function watch(world: World, options?: OracleOptions): Oracle {
+  return new Oracle(world, options);
 }

@@ -1,3 +1,4 @@
+import { anything } from './anything/anything.js';
 import { clockSkew, loss, oneSlowNode, randomEverything } from './bad-days.js';
 import { CLAIMS } from './claims.js';
 import { crashOfEach, majorityCrash, restartStorm, returnBehind, returnCollides, rollingRestart } from './crashes.js';
@@ -84,7 +85,7 @@ const SCRIPTED: readonly Scenario[] = [
 const TREE: readonly Scenario[] = [treeLosses, treeCrowd, treeFaults, treeRough, treeAbroad, ...TREE_CUT_OFF];
 
 /** Randomized scenarios, which differ for every seed. */
-export const DRAWN: readonly Scenario[] = [mixed, rough, rootLists, healing, moves, ...CLAIMS, histories];
+export const DRAWN: readonly Scenario[] = [mixed, rough, rootLists, healing, moves, anything, ...CLAIMS, histories];
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [

@@ -11,6 +11,8 @@ export interface Scenario {
   readonly summary: string;
   /** Returns the world options for a seed. */
   readonly world?: (seed: number) => WorldOptions;
+  /** Set if the scenario runs several clusters or loses majorities. See `OracleOptions`. */
+  readonly isUnrestricted?: boolean;
   /**
    * Runs the scenario to its end. Invariants are checked throughout, but the scenario must ask the oracle to check
    * those that only hold at rest.
@@ -31,6 +33,8 @@ interface RunReport {
   /** Lines in the event log. */
   readonly events: number;
   readonly simulatedMs: number;
+  /** See `World.counts`. */
+  readonly counts: Readonly<Record<string, number>>;
 }
 
 /**
@@ -44,7 +48,7 @@ export async function runScenario(
   onEvent?: (event: LoggedEvent) => void,
 ): Promise<RunReport> {
   const world = new World(seed, { ...scenario.world?.(seed), ...(onEvent && { onEvent }) });
-  const violation = await violationOf(world, () => scenario.play(world, watch(world)));
+  const violation = await violationOf(world, () => scenario.play(world, watch(world, scenario)));
   return {
     scenario: scenario.name,
     seed,
@@ -52,6 +56,7 @@ export async function runScenario(
     digest: world.isLogged ? world.log.digest() : undefined,
     events: world.log.count,
     simulatedMs: world.elapsedMs,
+    counts: Object.fromEntries(world.counts),
   };
 }
 

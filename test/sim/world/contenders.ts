@@ -1,6 +1,5 @@
 import type { Entry } from '../../../src/gossip/ports/store.js';
 import type { ChangeOutcome, Condition } from '../../../src/gossip/voting/outcomes.js';
-import { compareLists, isIn, majorityOf } from '../../../src/gossip/voting/voter-list.js';
 import { entityTag } from '../../../src/node/store/entry-facts.js';
 import {
   type Needs,
@@ -29,6 +28,11 @@ export interface ContenderAnswer {
 /** Not called if the node exits before it answers. */
 export type OnAnswer = (answer: ContenderAnswer) => void;
 
+/** A recorded operation and the process that served it. */
+export type Call = RegisterOperation & { readonly via: SimNode };
+
+type ChangeCall = MutableOperation<RegisterChange> & { readonly via: SimNode };
+
 type MutableOperation<Operation> = { -readonly [Field in keyof Operation]: Operation[Field] };
 
 /**
@@ -38,7 +42,7 @@ type MutableOperation<Operation> = { -readonly [Field in keyof Operation]: Opera
 export class Contenders {
   readonly #world: World;
   /** All recorded operations. Bounded by the length of the run. */
-  readonly #operations: RegisterOperation[] = [];
+  readonly #operations: Call[] = [];
   /** Maps the tag of each stored entry to its value. Bounded by the number of writes in the run. */
   readonly #values = new Map<string, string>();
   /** The tag returned for each failed condition. Bounded by the number of operations in the run. */
@@ -50,7 +54,7 @@ export class Contenders {
     this.#world = world;
   }
 
-  get operations(): readonly RegisterOperation[] {
+  get operations(): readonly Call[] {
     return this.#operations.map((operation) => {
       const tag = this.#foundTags.get(operation);
       return tag === undefined ? operation : { ...operation, found: this.#values.get(tag) ?? SOME_VALUE };
@@ -58,7 +62,7 @@ export class Contenders {
   }
 
   stored(_: unknown, entry: Entry): void {
-    if (entry.bytes.byteLength > 0) this.#values.set(entityTag(entry), textOf(entry.bytes));
+    if (entry.bytes.byteLength > 0) this.#values.set(entityTag(entry), valueIn(entry));
   }
 
   wrote(write: WriteOperation): void {
@@ -66,9 +70,9 @@ export class Contenders {
     this.#puts.delete(write);
   }
 
-  put(node: SimNode, key: string, ttlSeconds: number, onAnswer?: OnAnswer): void {
-    const write = this.#world.clients.put(node, key, ttlSeconds);
-    const operation = this.#begin({ node, key, needs: 'whatever' }, write);
+  put(node: SimNode, key: string, ttlSeconds: number, onAnswer?: OnAnswer, bytes = 0): void {
+    const write = this.#world.clients.put(node, key, ttlSeconds, bytes);
+    const operation = this.#begin({ node, key, needs: 'whatever' }, { value: unpadded(write.value), ttlSeconds });
     operation.isPlain = true;
     this.#puts.set(write, (status) => {
       operation.completedMs = this.#world.elapsedMs;
@@ -94,16 +98,14 @@ export class Contenders {
   readOnQuorum(node: SimNode, key: string, onAnswer?: OnAnswer): void {
     const invokedMs = this.#world.elapsedMs;
     node.process.input(async () => {
-      const hadVoters = hasVoters(this.#world);
+      if (node.refusesClients) return onAnswer?.({ outcome: 'undone' });
       const outcome = await node.readOnQuorum(key);
-      // Don't record the read if a majority of the voters was gone, because decisions may have been lost.
-      if (!hadVoters || !hasVoters(this.#world)) return onAnswer?.({ outcome: 'undone' });
       if (outcome.kind !== 'found' && outcome.kind !== 'absent') return onAnswer?.({ outcome: 'undone' });
       const entry = outcome.kind === 'found' ? outcome.entry : undefined;
-      const found = entry && textOf(entry.bytes);
+      const found = entry && valueIn(entry);
       const completedMs = this.#world.elapsedMs;
       const read: RegisterRead = { kind: 'read', key, node: node.id, invokedMs, completedMs, found };
-      this.#operations.push(read);
+      this.#operations.push({ ...read, via: node });
       this.#world.note('get', `${key} quorum read: ${found ?? 'nothing'}`, node.id);
       onAnswer?.({ outcome: 'read', present: entry && { tag: entityTag(entry), value: found } });
     });
@@ -114,12 +116,9 @@ export class Contenders {
     this.#change(call, { value, ttlSeconds });
   }
 
-  #begin(
-    { node, key, needs }: Pick<ContenderCall, 'node' | 'key' | 'needs'>,
-    write?: ValueToWrite,
-  ): MutableOperation<RegisterChange> {
-    const operation: MutableOperation<RegisterChange> = {
-      ...{ kind: 'change', key, node: node.id, invokedMs: this.#world.elapsedMs, completedMs: undefined },
+  #begin({ node, key, needs }: Pick<ContenderCall, 'node' | 'key' | 'needs'>, write?: ValueToWrite): ChangeCall {
+    const operation: ChangeCall = {
+      ...{ kind: 'change', key, node: node.id, via: node, invokedMs: this.#world.elapsedMs, completedMs: undefined },
       ...{ value: write?.value, lifetimeMs: (write?.ttlSeconds ?? 0) * 1000, needs, outcome: 'unknown' },
     };
     this.#operations.push(operation);
@@ -187,13 +186,16 @@ const PLAIN_OUTCOMES: Readonly<Record<PutStatus, RegisterChange['outcome']>> = {
   507: 'undone',
 };
 
-/**
- * Returns true if a majority of the latest voter list is running. The node that serves the client may not know this.
- */
-function hasVoters({ members }: World): boolean {
-  const lists = members.flatMap(({ core }) => core.gossip.voters.list ?? []);
-  const voters = lists.sort(compareLists).at(-1)?.voters ?? [];
-  return members.filter(({ self }) => isIn(voters, self)).length >= majorityOf(voters.length);
+/** Returns an entry's value as the history records it. */
+export function valueIn({ bytes }: Pick<Entry, 'bytes'>): string {
+  return unpadded(textOf(bytes.subarray(0, MAX_NAME_BYTES)));
+}
+
+/** The unique part of a value is shorter than this. The rest is padding. */
+const MAX_NAME_BYTES = 100;
+
+function unpadded(value: string): string {
+  return value.slice(0, MAX_NAME_BYTES).replace(/\.+$/, '');
 }
 
 function presentOf(outcome: ChangeOutcome | undefined, write: ValueToWrite | undefined): ContenderAnswer['present'] {

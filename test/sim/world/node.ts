@@ -5,7 +5,12 @@ import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
 import type { ReadOutcome } from '../../../src/gossip/replication/quorum-reader.js';
 import type { WriteOutcome } from '../../../src/gossip/replication/writes/writer.js';
 import type { Self } from '../../../src/gossip/self.js';
-import { type ClaimsFile, type Clocks, type FormerVoter, leftSince } from '../../../src/gossip/voting/claims-memory.js';
+import {
+  type ClaimsFile,
+  type ClaimsRecord,
+  type Clocks,
+  leftSince,
+} from '../../../src/gossip/voting/claims-memory.js';
 import type { ChangeOutcome, ConditionalChange } from '../../../src/gossip/voting/outcomes.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
@@ -47,21 +52,32 @@ export class SimDisk {
   /** If set, writes fail with this error, as on a full disk. Deletions still succeed. */
   fault: string | undefined;
 
-  #claims: { readonly at: Clocks; readonly leftMs: number; readonly voters: readonly FormerVoter[] } | undefined;
+  /** Time from when a file is on disk until the writer learns that. A crash can fall in between. */
+  syncMs = 0;
+
+  #claims: { readonly at: Clocks; readonly record: ClaimsRecord } | undefined;
 
   /** Simulates `claims.json`. */
   claims(clock: Clock, upMs: () => number): ClaimsFile {
     const known = this.#claims;
     const clocks = (): Clocks => ({ wallMs: clock.nowMs(), upMs: upMs() });
     return {
-      former: known && { leftMs: leftSince(known.leftMs, known.at, clocks()), voters: known.voters },
-      write: async ({ leftMs, voters }) => {
-        const at = clocks();
-        await clock.sleep(WRITE_MS);
-        if (this.fault === undefined) this.#claims = { at, leftMs, voters };
-        return this.fault;
+      former: known && { ...known.record, leftMs: leftSince(known.record.leftMs, known.at, clocks()) },
+      write: (record) => {
+        const claims = { at: clocks(), record: structuredClone(record) };
+        return this.#write(clock, () => {
+          this.#claims = claims;
+        });
       },
     };
+  }
+
+  async #write(clock: Clock, store: () => void): Promise<string | undefined> {
+    await clock.sleep(WRITE_MS);
+    if (this.fault !== undefined) return this.fault;
+    store();
+    if (this.syncMs > 0) await clock.sleep(this.syncMs);
+    return undefined;
   }
 
   /** The content of `cluster.json`, or '' if the file doesn't exist. */
@@ -70,11 +86,10 @@ export class SimDisk {
   cluster(clock: Clock): ClusterFile {
     const former = this.clusterText === '' ? undefined : readClusterFile(this.clusterText);
     if (typeof former === 'string') throw new Error(former);
-    const write = async (record: ClusterRecord): Promise<string | undefined> => {
-      await clock.sleep(WRITE_MS);
-      if (this.fault === undefined) this.clusterText = clusterFileText(record);
-      return this.fault;
-    };
+    const write = (record: ClusterRecord): Promise<string | undefined> =>
+      this.#write(clock, () => {
+        this.clusterText = clusterFileText(record);
+      });
     return { former, write };
   }
 
@@ -287,7 +302,7 @@ export class SimNode implements SimHost {
    * A real node redirects clients after a migration. Redirects aren't simulated, so a migrated node keeps serving
    * clients here.
    */
-  get #refusesClients(): boolean {
+  get refusesClients(): boolean {
     const { isDraining, removal } = this.core.serving;
     return isDraining || removal !== undefined;
   }
@@ -326,7 +341,7 @@ export class SimNode implements SimHost {
   }
 
   async put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<PutStatus> {
-    if (this.#refusesClients) return 503;
+    if (this.refusesClients) return 503;
     return this.#writes.during(async () => STATUS[await this.core.gossip.writer.write(key, bytes, ttlSeconds)]);
   }
 
@@ -336,7 +351,7 @@ export class SimNode implements SimHost {
 
   /** Performs a conditional write or a deletion. Returns `undefined` if the node is rejecting clients. */
   async change(change: ConditionalChange): Promise<ChangeOutcome | undefined> {
-    if (this.#refusesClients) return undefined;
+    if (this.refusesClients) return undefined;
     return this.#writes.during(() => this.core.gossip.conditional.make(change));
   }
 
@@ -347,6 +362,12 @@ export class SimNode implements SimHost {
   /** Removes a member, as an operator would. Returns `undefined` if the id is unknown. */
   remove(memberId: string): Tombstone | undefined {
     return this.core.gossip.remove(memberId);
+  }
+
+  /** Runs the operator's `begin` command. Returns false if the node wasn't waiting for anything. */
+  begin(): boolean {
+    const { belonging, voters } = this.core.gossip;
+    return [belonging.begin(), voters.beginNow()].includes(true);
   }
 
   async shutDown(): Promise<void> {

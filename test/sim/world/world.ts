@@ -43,6 +43,8 @@ export class World {
   readonly log: EventLog;
   /** Serves root lists to the nodes that are configured to use them. */
   readonly discovery: Discovery = new Discovery(() => this.fork('discovery'));
+  /** Totals that a series of runs adds up and prints, by name. */
+  readonly counts = new Map<string, number>();
   readonly #options: WorldOptions;
   readonly #broadcast = new Broadcast();
   readonly #observer = this.#broadcast.observer;
@@ -129,6 +131,11 @@ export class World {
   note(kind: string, text: string, node = ''): void {
     if (!this.isLogged) return;
     this.log.add({ atMs: this.elapsedMs, node, kind, text });
+  }
+
+  /** Adds to one of the `counts`. */
+  count(name: string, amount = 1): void {
+    this.counts.set(name, (this.counts.get(name) ?? 0) + amount);
   }
 
   /** Reports a violation. The first violation ends the run after the current step. */

@@ -1,0 +1,85 @@
+import { describeRegisterOperation } from '../../../support/history/register/operation.js';
+import type { World } from '../../world/world.js';
+import { reached } from '../cluster.js';
+import { between } from '../random.js';
+import type { Scenario } from '../scenario.js';
+import { Clients } from './clients.js';
+import { Faults } from './faults.js';
+import { Fleet } from './fleet.js';
+import { Lists } from './lists.js';
+import { Losses } from './losses.js';
+import { describePlan, drawPlan, type Plan } from './plan.js';
+import { ALL_SERVE, MAJORITY_SERVES, Recovery } from './recovery.js';
+import { Sides } from './sides.js';
+import { type Evidence, judge } from './verdict.js';
+
+const SECOND_MS = 1000;
+
+/** How long a value may outlive its TTL if no node pauses. Each voter starts the TTL when it learns of the write. */
+const LATE_MS = 20 * SECOND_MS;
+
+/** Starts the plan's clusters, and waits until each has a list and all its nodes are ready. */
+async function form(plan: Plan, { fleet, lists }: Evidence): Promise<void> {
+  const { world } = fleet;
+  const rng = world.fork('start');
+  for (const [home, size] of plan.sizes.entries()) for (let count = 0; count < size; count++) fleet.add(home);
+  if (plan.hasTransient) fleet.add(0, true);
+  for (const server of fleet.servers) world.after(between(rng, 0, SECOND_MS), () => fleet.start(server));
+  const isFormed = (): boolean =>
+    fleet.members.every(({ id, home, node }) => {
+      const mates = fleet.members.filter((other) => other.home === home);
+      const list = lists.lastAt(id);
+      const isShared = list !== undefined && mates.every((mate) => lists.lastAt(mate.id) === list);
+      return isShared && node?.isReady === true && node.peers.length === mates.length - 1;
+    });
+  await reached(world, 'a new cluster gets a list', isFormed, 30 * SECOND_MS);
+  await world.run(between(rng, 0, 2 * SECOND_MS));
+}
+
+async function play(world: World): Promise<void> {
+  const plan = drawPlan(world.fork('plan'));
+  const fleet = new Fleet(world, plan);
+  const lists = new Lists(fleet);
+  const sides = new Sides(fleet, lists);
+  const evidence = { fleet, lists, sides, losses: new Losses(fleet, lists) };
+  const clients = new Clients(fleet, plan, sides);
+  const faults = new Faults(fleet, plan, sides);
+  const recovery = new Recovery(fleet, plan, lists);
+  world.note('fault', describePlan(plan));
+  await form(plan, evidence);
+
+  sides.start();
+  clients.storeOldKeys();
+  await world.run(SECOND_MS);
+  faults.onFault = () => clients.burst();
+  lists.onNewList.push(() => clients.burst());
+  clients.start();
+  faults.start();
+  await world.run(plan.stormMs);
+  faults.stop();
+
+  // The clients slow down, because the wait for old claims can take minutes.
+  clients.slowDown();
+  const unserved = await recovery.majority();
+  const unhealed = unserved === undefined ? await recovery.everything() : undefined;
+  clients.stop();
+  clients.readAll();
+  await world.run(SECOND_MS);
+
+  const finding = judge(evidence, LATE_MS + fleet.longestPauseMs);
+  const story = [describePlan(plan), ...fleet.journal].join('\n');
+  if (finding !== undefined) {
+    const history = finding.history.map((call) => `  ${describeRegisterOperation(call)}`).join('\n');
+    world.violated(finding.invariant, `${finding.summary}\n\n${story}\n\nThe key's history:\n${history}`);
+  }
+  if (unserved !== undefined) world.violated(MAJORITY_SERVES, `${unserved}\n\n${story}`);
+  if (unhealed !== undefined) world.violated(ALL_SERVE, `${unhealed}\n\n${story}`);
+  await world.run(0);
+}
+
+export const anything: Scenario = {
+  name: 'anything',
+  summary: '1 to 7 nodes with any mix of faults, growth, removals and merges; answers fit one order; a majority serves',
+  isUnrestricted: true,
+  play,
+};

@@ -1,0 +1,301 @@
+import { type Rng, shuffled } from '../../../../src/gossip/ports/ports.js';
+import { mergeWith } from '../../../../src/operations/merge.js';
+import type { Override, Path } from '../../world/links.js';
+import type { SimNode } from '../../world/node.js';
+import { arrivalMs, between, chance, pick, wholeBetween } from '../random.js';
+import { type Fleet, idsOf, isAwake, type LinkFault, nodesOf, type Server } from './fleet.js';
+import { type FaultKind, MAX_NODES, type Plan } from './plan.js';
+import type { Sides } from './sides.js';
+
+const SECOND_MS = 1000;
+const DAY_MS = 86_400_000;
+const PATHS: readonly Path[] = ['silent', 'silent', 'refused', 'refused', 'reset'];
+
+/** Starts random faults at random times, without regard for the faults that are still active. */
+export class Faults {
+  /** Called after each fault starts or ends. */
+  onFault: () => void = () => undefined;
+  readonly #fleet: Fleet;
+  readonly #plan: Plan;
+  readonly #sides: Sides;
+  readonly #rng: Rng;
+  #isStopped = false;
+
+  constructor(fleet: Fleet, plan: Plan, sides: Sides) {
+    this.#fleet = fleet;
+    this.#plan = plan;
+    this.#sides = sides;
+    this.#rng = fleet.world.fork('faults');
+  }
+
+  start(): void {
+    this.#after(arrivalMs(this.#rng, this.#plan.faultsPerSecond), () => {
+      this.#inject();
+      this.start();
+    });
+  }
+
+  /** Stops starting faults and ending them. Whatever is broken stays broken. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #after(ms: number, act: () => void): void {
+    this.#fleet.world.after(ms, () => {
+      if (this.#isStopped) return;
+      act();
+      this.#fleet.onChange();
+      this.onFault();
+    });
+  }
+
+  #inject(): void {
+    const kind = pick(this.#rng, this.#plan.kinds);
+    if (kind !== undefined) this.#kinds[kind]();
+    // Faults come in bunches, so that one often hits while the cluster still reacts to another.
+    if (chance(this.#rng, 0.25)) this.#after((2 * SECOND_MS) ** this.#rng.next(), () => this.#inject());
+  }
+
+  readonly #kinds: Readonly<Record<FaultKind, () => void>> = {
+    crash: () => this.#outage(['crash']),
+    stop: () => this.#outage(this.#plan.kinds.includes('crash') ? ['stop', 'stop', 'crash'] : ['stop']),
+    'power cut': () => this.#outage(['power cut']),
+    pause: () => this.#pause(),
+    partition: () => this.#isolate(this.#group(), this.#durationMs()),
+    'one-way cut': () => this.#cutOneWay(),
+    'partial cut': () => this.#cutSomeLinks(),
+    flapping: () => this.#flap(this.#group(), wholeBetween(this.#rng, 2, 6)),
+    'bad network': () => this.#degrade(),
+    'full disk': () => this.#fillDisks(),
+    'clock jump': () => this.#jumpClock(),
+    grow: () => this.#grow(),
+    shrink: () => this.#shrink(),
+    remove: () => this.#remove(false),
+    force: () => (chance(this.#rng, 0.2) ? this.#begin() : this.#remove(true)),
+    merge: () => this.#merge(),
+  };
+
+  #durationMs(): number {
+    return this.#plan.longestFaultMs * (chance(this.#rng, 0.3) ? this.#rng.next() ** 4 : this.#rng.next());
+  }
+
+  /** Picks one machine, a site, a random subset, or all machines. */
+  #group(): readonly Server[] {
+    const rng = this.#rng;
+    const servers = shuffled(
+      rng,
+      this.#fleet.servers.filter(({ isRetired }) => !isRetired),
+    );
+    const drawn = rng.next();
+    if (drawn < 0.4) return servers.slice(0, 1);
+    if (drawn < 0.65) return servers.filter(({ site }) => site === servers[0]?.site);
+    return drawn < 0.93 ? servers.slice(0, wholeBetween(rng, 1, Math.max(1, servers.length - 1))) : servers;
+  }
+
+  /** Picks a member that can take an operator's command. */
+  #operated(): SimNode | undefined {
+    return pick(this.#rng, nodesOf(this.#fleet.wanted).filter(isAwake));
+  }
+
+  /** Takes machines down, together or one after the other. They may return before their uplink does. */
+  #outage(ways: readonly Ending[]): void {
+    const rng = this.#rng;
+    const group = this.#group();
+    const gapMs = chance(rng, 0.5) ? 0 : between(rng, 0, 3 * SECOND_MS);
+    for (const [at, server] of group.entries()) this.#after(at * gapMs, () => this.#end(server, pick(rng, ways)));
+    this.#after(group.length * gapMs + this.#durationMs() / 2, () => {
+      if (this.#plan.kinds.includes('partition') && chance(rng, 0.5)) this.#isolate(group, this.#durationMs());
+      const spreadMs = pick(rng, [0, SECOND_MS, this.#durationMs()]) ?? 0;
+      for (const server of group) this.#after(between(rng, 0, spreadMs), () => this.#restart(server));
+    });
+  }
+
+  #end({ id, node }: Server, how: Ending | undefined): void {
+    const { world } = this.#fleet;
+    if (node === undefined) return;
+    this.#fleet.log(`${how === 'stop' ? 'SIGTERM' : how}: ${id}`);
+    if (how === 'stop') void world.leave(node);
+    else if (how === 'crash') world.kill(node);
+    else world.cutPower(node);
+  }
+
+  #restart(server: Server): void {
+    if (server.isRetired) return;
+    if (server.node?.isLeaving) this.#after(SECOND_MS, () => this.#restart(server));
+    else this.#fleet.start(server);
+  }
+
+  #pause(): void {
+    for (const node of nodesOf(this.#group()).filter(isAwake)) {
+      this.#fleet.pause(node);
+      this.#after(this.#durationMs() / 2, () => this.#fleet.resume(node));
+    }
+  }
+
+  #breakLinks(text: string, affects: LinkFault['affects'], conditions: Override, ms: number): void {
+    this.#fleet.log(text);
+    const end = this.#fleet.breakLinks({ affects, conditions });
+    this.#after(ms, () => {
+      this.#fleet.log(`over: ${text}`);
+      end();
+    });
+  }
+
+  #cut(what: string, affects: LinkFault['affects'], ms: number): void {
+    const path = pick(this.#rng, PATHS) ?? 'silent';
+    this.#breakLinks(`${what} (${path})`, affects, { path }, ms);
+  }
+
+  #isolate(group: readonly Server[], ms: number): void {
+    this.#cut(`partition: ${idsOf(group)} cut off`, (from, to) => group.includes(from) !== group.includes(to), ms);
+  }
+
+  #cutOneWay(): void {
+    const group = this.#group();
+    const isOutbound = chance(this.#rng, 0.5);
+    this.#cut(
+      `one-way cut ${isOutbound ? 'from' : 'to'} ${idsOf(group)}`,
+      (from, to) => group.includes(from) === isOutbound && group.includes(to) !== isOutbound,
+      this.#durationMs(),
+    );
+  }
+
+  /** Cuts two groups off from each other. Both still reach the remaining machines. */
+  #cutSomeLinks(): void {
+    const servers = shuffled(this.#rng, this.#fleet.servers);
+    const size = (): number => wholeBetween(this.#rng, 1, Math.max(1, Math.floor((servers.length - 1) / 2)));
+    const [left, right] = [servers.slice(0, size()), servers.slice(-size())];
+    const isAcross = (a: Server, b: Server): boolean => left.includes(a) && right.includes(b);
+    const what = `partial cut between ${idsOf(left)} and ${idsOf(right)}`;
+    this.#cut(what, (from, to) => isAcross(from, to) || isAcross(to, from), this.#durationMs());
+  }
+
+  #flap(group: readonly Server[], times: number): void {
+    const ms = between(this.#rng, 100, 3 * SECOND_MS);
+    this.#isolate(group, ms);
+    if (times > 1) this.#after(ms + between(this.#rng, 100, 3 * SECOND_MS), () => this.#flap(group, times - 1));
+  }
+
+  #degrade(): void {
+    const rng = this.#rng;
+    const group = this.#group();
+    const [maxMs, loss] = [wholeBetween(rng, 10, 200), pick(rng, [0, 0.02, 0.1]) ?? 0];
+    this.#breakLinks(
+      `bad network at ${idsOf(group)}: up to ${maxMs} ms, ${100 * loss} % loss`,
+      (from, to) => group.includes(from) || group.includes(to),
+      { delay: { kind: 'uniform', minMs: 1, maxMs }, loss, duplication: loss },
+      this.#durationMs(),
+    );
+  }
+
+  #fillDisks(): void {
+    const group = this.#group();
+    const set = (fault: string | undefined): void => {
+      this.#fleet.log(`${fault === undefined ? 'over: ' : ''}full disk: ${idsOf(group)}`);
+      for (const { disk } of group) if (disk !== undefined) disk.fault = fault;
+    };
+    set('ENOSPC');
+    this.#after(this.#durationMs(), () => set(undefined));
+  }
+
+  #jumpClock(): void {
+    const ms = Math.round((pick(this.#rng, [-1, 1]) ?? 1) * SECOND_MS * ((2 * DAY_MS) / SECOND_MS) ** this.#rng.next());
+    const group = this.#group();
+    this.#fleet.log(`clock jump: ${idsOf(group)} by ${ms / SECOND_MS} s`);
+    for (const { machine } of group) machine.wall.offsetMs += ms;
+  }
+
+  /** Adds nodes. They may have a slow link at first, so that copying takes a while. */
+  #grow(): void {
+    const [fleet, rng] = [this.#fleet, this.#rng];
+    const home = pick(rng, fleet.wanted)?.home ?? 0;
+    const count = Math.min(wholeBetween(rng, 1, 3), MAX_NODES - fleet.members.length);
+    if (count === 0) return this.#rejoin();
+    const added = Array.from({ length: count }, () => fleet.add(home));
+    fleet.log(`grow: ${idsOf(added)}`);
+    if (chance(rng, 0.6)) {
+      const bytesPerSecond = wholeBetween(rng, 20, 200) * 1000;
+      const text = `slow link to ${idsOf(added)}: ${bytesPerSecond} B/s`;
+      this.#breakLinks(text, (_, to) => added.includes(to), { bytesPerSecond }, 10 * SECOND_MS);
+    }
+    for (const server of added) fleet.start(server);
+  }
+
+  /** Brings back a node that was scaled down or removed, with its old data directory. */
+  #rejoin(): void {
+    const server = this.#fleet.members.find(({ isRetired, node }) => isRetired && node === undefined);
+    if (server === undefined) return;
+    server.isRetired = false;
+    this.#fleet.start(server);
+  }
+
+  /** Retires the server, unless it is the last one in its cluster. */
+  #retire(server: Server): boolean {
+    server.isRetired ||= this.#fleet.wanted.some((other) => other !== server && other.home === server.home);
+    return server.isRetired;
+  }
+
+  #shrink(): void {
+    const node = this.#operated();
+    const server = node && this.#fleet.server(node.id);
+    if (server === undefined || !this.#retire(server)) return;
+    this.#fleet.log(`shrink: ${server.id}`);
+    this.#end(server, 'stop');
+  }
+
+  /** Removes the nodes that one node can't reach. If it reaches all, removes a random node, which may crash first. */
+  #remove(force: boolean): void {
+    const [fleet, rng] = [this.#fleet, this.#rng];
+    const node = this.#operated();
+    if (node === undefined) return;
+    const { home } = fleet.server(node.id);
+    const isMerged = this.#sides.mergedMs < fleet.world.elapsedMs;
+    const others = fleet.wanted.filter((other) => other.node !== node && (isMerged || other.home === home));
+    const away = others.filter((other) => other.node === undefined || !fleet.areConnected(node, other.node));
+    const targets = away.length > 0 && chance(rng, 0.7) ? away : shuffled(rng, others).slice(0, 1);
+    for (const target of targets) {
+      if (away.length === 0 && chance(rng, 0.6)) this.#end(target, 'crash');
+      node.process.input(() => void this.#removeAt(node, target, force));
+    }
+  }
+
+  async #removeAt(node: SimNode, target: Server, force: boolean): Promise<void> {
+    if (force) this.#sides.force(node, target.id);
+    const { kind } = await node.core.operations.remove(target.id, { force });
+    this.#fleet.log(`${force ? 'forced removal' : 'removal'} of ${target.id} through ${node.id}: ${kind}`);
+    if (kind === 'accepted' && chance(this.#rng, 0.5)) this.#retire(target);
+    this.#after(this.#durationMs(), () => {
+      if (target.node?.refusesClients) this.#end(target, 'stop');
+      this.#after(SECOND_MS, () => this.#restart(target));
+    });
+  }
+
+  #begin(): void {
+    const node = this.#operated();
+    node?.process.input(() => {
+      if (!node.begin()) return;
+      this.#fleet.log(`begin on ${node.id}`);
+      this.#sides.force(node);
+    });
+  }
+
+  #merge(): void {
+    const fleet = this.#fleet;
+    const node = this.#operated();
+    if (node === undefined || this.#sides.mergedMs < fleet.world.elapsedMs) return;
+    const others = fleet.wanted.filter(({ home }) => home !== fleet.server(node.id).home);
+    merge(fleet, node, pick(this.#rng, others));
+  }
+}
+
+type Ending = 'crash' | 'stop' | 'power cut';
+
+/** Runs the operator's `merge` command on the node. */
+export function merge(fleet: Fleet, node: SimNode, other: Server | undefined): void {
+  if (other === undefined) return;
+  fleet.log(`merge: ${node.id} with ${other.id}`);
+  node.process.input(async () => {
+    const { kind } = await mergeWith(node.core, other.address);
+    fleet.log(`merge of ${node.id} with ${other.id}: ${kind}`);
+  });
+}

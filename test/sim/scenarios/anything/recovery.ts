@@ -1,0 +1,196 @@
+import { type Rng, shuffled } from '../../../../src/gossip/ports/ports.js';
+import type { ContenderAnswer, TaggedValue } from '../../world/contenders.js';
+import type { SimNode } from '../../world/node.js';
+import { merge } from './faults.js';
+import { type Fleet, idsOf, nodesOf, type Server } from './fleet.js';
+import { describeList, type Lists, majorityOf } from './lists.js';
+import type { Plan } from './plan.js';
+
+export const MAJORITY_SERVES = 'a healthy majority serves every kind of call';
+export const ALL_SERVE = 'after all faults end, all nodes have one list and serve every kind of call';
+
+const SECOND_MS = 1000;
+/** The time that a cluster gets to serve plain writes and quorum reads. */
+const SOON_MS = 60 * SECOND_MS;
+/** The saved expiry of a voter's claims is padded by this much. */
+const PADDING_MS = 10 * SECOND_MS;
+const MERGE_EVERY_MS = 15 * SECOND_MS;
+const PROBE_TTL_S = 5;
+
+const CALLS = ['PUT', 'quorum read', 'create', 'replace', 'delete'] as const;
+type CallName = (typeof CALLS)[number];
+
+/** Repeats each kind of call on one process until it has succeeded. */
+class Probe {
+  readonly missing = new Set<CallName>(CALLS);
+  readonly #fleet: Fleet;
+  readonly #node: SimNode;
+  #pending = 0;
+
+  constructor(fleet: Fleet, node: SimNode) {
+    this.#fleet = fleet;
+    this.#node = node;
+  }
+
+  /** Tries the missing calls on fresh keys, unless earlier calls are still waiting for an answer. */
+  attempt(key: string): void {
+    if (this.#pending > 0) return;
+    const [{ contenders }, node] = [this.#fleet.world, this.#node];
+    const read = (): void => contenders.readOnQuorum(node, `${key}-plain`, this.#expect('quorum read'));
+    if (this.missing.has('PUT')) contenders.put(node, `${key}-plain`, PROBE_TTL_S, this.#expect('PUT'));
+    if (this.missing.has('quorum read')) read();
+    if (!this.missing.has('delete')) return;
+    const remove = (own: TaggedValue): void => contenders.delete(node, key, own, this.#expect('delete'));
+    const renew = (own: TaggedValue): void =>
+      contenders.replace(node, key, own, PROBE_TTL_S, this.#expect('replace', remove));
+    contenders.create(node, key, PROBE_TTL_S, this.#expect('create', renew));
+  }
+
+  #expect(call: CallName, next?: (own: TaggedValue) => void): (answer: ContenderAnswer) => void {
+    this.#pending++;
+    return ({ outcome, present }) => {
+      this.#pending--;
+      if (outcome !== 'done' && outcome !== 'read') return;
+      this.missing.delete(call);
+      if (present?.value !== undefined) next?.({ value: present.value, tag: present.tag });
+    };
+  }
+}
+
+/** Runs the phases after the faults. Each phase returns what failed, or `undefined` if it passed. */
+export class Recovery {
+  readonly #fleet: Fleet;
+  readonly #lists: Lists;
+  readonly #rng: Rng;
+  /** The documented wait for old claims after a majority of the voters is lost. */
+  readonly #claimsMs: number;
+  /** When the operator last repaired something. Deadlines count from here. */
+  #repairedMs = 0;
+  #keys = 0;
+
+  constructor(fleet: Fleet, plan: Plan, lists: Lists) {
+    this.#fleet = fleet;
+    this.#lists = lists;
+    this.#rng = fleet.world.fork('recovery');
+    this.#claimsMs = Math.max(60, plan.longestClaimSeconds) * SECOND_MS + PADDING_MS;
+  }
+
+  /** Repairs a majority of every recent list, and leaves the other machines as they are. */
+  majority(): Promise<string | undefined> {
+    const fleet = this.#fleet;
+    const order = shuffled(this.#rng, fleet.members).toSorted((a, b) => Number(a.isRetired) - Number(b.isRetired));
+    const choose = (): void => {
+      for (const { voters } of this.#lists.recent) {
+        const servers = order.filter(({ id }) => voters.some((voter) => voter.id === id));
+        const others = servers.filter((server) => !fleet.healthy.has(server));
+        const lacking = majorityOf(voters.length) - (servers.length - others.length);
+        if (lacking > 0) this.#declareHealthy(others.slice(0, lacking));
+      }
+    };
+    fleet.log('SECOND PHASE: a majority is healthy, and the rest stays as it is');
+    return this.#serve(choose, () => undefined);
+  }
+
+  /** Repairs everything. The operator merges clusters that are still separate. */
+  everything(): Promise<string | undefined> {
+    const fleet = this.#fleet;
+    const { world } = fleet;
+    fleet.log('THIRD PHASE: all faults end');
+    const unwanted = fleet.members.filter((server) => server.isRetired && !fleet.healthy.has(server));
+    for (const node of nodesOf(unwanted)) {
+      fleet.resume(node);
+      void world.leave(node);
+    }
+    fleet.endLinkFaults();
+    this.#declareHealthy(fleet.servers.filter((server) => !server.isRetired && !fleet.healthy.has(server)));
+    let mergeMs = world.elapsedMs + 2 * SECOND_MS;
+    const mergeIfDue = (): void => {
+      if (world.elapsedMs >= mergeMs && this.#mergeHomes()) mergeMs = world.elapsedMs + MERGE_EVERY_MS;
+    };
+    return this.#serve(mergeIfDue, () => (this.#lists.agreed === undefined ? 'the lists differ' : undefined));
+  }
+
+  /** The two clusters have different seeds, so only an operator merges them. Returns false if they are one. */
+  #mergeHomes(): boolean {
+    const fleet = this.#fleet;
+    const [first, ...others] = shuffled(this.#rng, nodesOf(fleet.wanted));
+    if (first === undefined) return false;
+    const server = fleet.server(first.id);
+    const other = others.find(
+      ({ id, self }) => fleet.server(id).home !== server.home && self.identity.id !== first.self.identity.id,
+    );
+    if (other !== undefined) merge(fleet, other, server);
+    return other !== undefined;
+  }
+
+  #declareHealthy(servers: readonly Server[]): void {
+    const fleet = this.#fleet;
+    if (servers.length > 0) fleet.log(`healthy from now on: ${idsOf(servers)}`);
+    for (const server of servers) {
+      fleet.healthy.add(server);
+      server.isRetired = false;
+      if (server.disk !== undefined) server.disk.fault = undefined;
+      if (server.node !== undefined) fleet.resume(server.node);
+    }
+    fleet.applyLinks();
+    this.#repairedMs = fleet.world.elapsedMs;
+  }
+
+  /** Starts the healthy machines' nodes, and restarts those that were removed. */
+  #keepRunning(): void {
+    const fleet = this.#fleet;
+    for (const server of fleet.healthy) {
+      const { node } = server;
+      if (node !== undefined && (!node.refusesClients || node.isLeaving)) continue;
+      this.#repairedMs = fleet.world.elapsedMs;
+      if (node === undefined) fleet.start(server);
+      else void fleet.world.leave(node);
+    }
+  }
+
+  async #serve(operate: () => void, objection: () => string | undefined): Promise<string | undefined> {
+    const { world, healthy } = this.#fleet;
+    const probes = new Map<SimNode, Probe>();
+    const lacking = (calls: readonly CallName[]): readonly string[] =>
+      [...healthy].flatMap(({ id, node }) => {
+        const missing = calls.filter((call) => (node && probes.get(node))?.missing.has(call) ?? true);
+        return missing.length === 0 ? [] : [`${id} serves no ${missing.join(', ')}`];
+      });
+    this.#repairedMs = world.elapsedMs;
+    for (let pauseMs = 500; ; pauseMs = Math.min(1.5 * pauseMs, 4 * SECOND_MS)) {
+      operate();
+      this.#keepRunning();
+      for (const node of nodesOf([...healthy])) {
+        const probe = probes.get(node) ?? new Probe(this.#fleet, node);
+        probes.set(node, probe);
+        probe.attempt(`default/probe${this.#keys++}`);
+      }
+      await world.run(pauseMs);
+      const open = [...lacking(CALLS), objection() ?? []].flat();
+      if (open.length === 0) return undefined;
+      const waitedMs = world.elapsedMs - this.#repairedMs;
+      const late = waitedMs > SOON_MS + this.#claimsMs ? open : lacking(waitedMs > SOON_MS ? CALLS.slice(0, 2) : []);
+      if (late.length > 0) return `after ${Math.round(waitedMs / SECOND_MS)} s, ${late.join('; ')}\n${this.#state()}`;
+    }
+  }
+
+  #state(): string {
+    const { servers, healthy } = this.#fleet;
+    const lines = servers.map((server) => {
+      const { id, node, disk } = server;
+      if (node === undefined) return `  ${id}: down`;
+      const facts = [
+        healthy.has(server) ? 'healthy' : 'not repaired',
+        node.process.isStalled ? 'paused' : [],
+        disk?.fault === undefined ? [] : 'full disk',
+        node.refusesClients ? 'rejects clients' : [],
+        node.isReady ? 'ready' : 'not ready',
+        node.core.gossip.voters.report.canVote ? 'can vote' : 'cannot vote',
+        `list ${describeList(this.#lists.of(node))}`,
+        `peers [${node.peers.join(' ')}]`,
+      ];
+      return `  ${id}: ${facts.flat().join(', ')}`;
+    });
+    return lines.join('\n');
+  }
+}

@@ -1,0 +1,148 @@
+import type { Call } from '../../world/contenders.js';
+import type { SimNode } from '../../world/node.js';
+import { type Fleet, nodesOf } from './fleet.js';
+import { isVoter, type KnownList, type Lists, majorityOf } from './lists.js';
+
+/** Nodes that decide together. All nodes are on the first side, unless the docs allow some to start a second list. */
+export interface Side {
+  /** Why the side may exist. Undefined for the first side. */
+  readonly excuse: 'no-data-dir' | 'forced' | 'merge' | undefined;
+  readonly sinceMs: number;
+  /** False while its node is merely cut off and has no list. */
+  hasBegun: boolean;
+}
+
+/** An operator's forced removal of `target`, or `begin` if there is no target. */
+interface Force {
+  readonly node: SimNode;
+  readonly target: string | undefined;
+}
+
+/** Records which side each process was on, for the `no-data-dir`, `forced` and `merge` excuses. */
+export class Sides {
+  /** When the two clusters of the plan first had the same list. */
+  mergedMs = Number.POSITIVE_INFINITY;
+  readonly #fleet: Fleet;
+  readonly #lists: Lists;
+  readonly #first: Side = { excuse: undefined, sinceMs: 0, hasBegun: true };
+  readonly #ofEra = new Map<string, Side>();
+  /** Each process's sides, in order. */
+  readonly #ofNode = new Map<SimNode, { readonly fromMs: number; readonly side: Side }[]>();
+  readonly #eraOf = new Map<SimNode, string>();
+  /** Forced removals that the list doesn't show yet. */
+  #forces: Force[] = [];
+  /** The latest forced side, until all nodes have the same list again. */
+  #forced: Side | undefined;
+  #isWatching = false;
+
+  constructor(fleet: Fleet, lists: Lists) {
+    this.#fleet = fleet;
+    this.#lists = lists;
+    lists.onAdopted.push((node, list, isNewEra) => this.#adopted(node, list, isNewEra));
+    lists.onReview.push(() => this.#review());
+  }
+
+  /** Call this once the clusters have formed. Lists that started earlier belong to the first side. */
+  start(): void {
+    this.#isWatching = true;
+  }
+
+  force(node: SimNode, target?: string): void {
+    this.#forces.push({ node, target });
+    this.#review();
+  }
+
+  /** Returns the sides that served the call. There are several if the node changed sides in the meantime. */
+  of({ via, invokedMs, completedMs = invokedMs }: Call): readonly Side[] {
+    const changes = this.#ofNode.get(via) ?? [];
+    const before = changes.findLast(({ fromMs }) => fromMs <= invokedMs)?.side ?? this.#first;
+    const during = changes.filter(({ fromMs }) => fromMs > invokedMs && fromMs <= completedMs);
+    const sides = [before, ...during.map(({ side }) => side)];
+    return sides.filter((side, at) => side.hasBegun || at === sides.length - 1);
+  }
+
+  #sideOf(node: SimNode): Side {
+    return this.#ofNode.get(node)?.at(-1)?.side ?? this.#first;
+  }
+
+  #move(node: SimNode, side: Side): void {
+    if (side === this.#sideOf(node)) return;
+    this.#ofNode.set(node, [...(this.#ofNode.get(node) ?? []), { fromMs: this.#fleet.world.elapsedMs, side }]);
+  }
+
+  #adopted(node: SimNode, { era }: KnownList, isNewEra: boolean): void {
+    if (isNewEra) {
+      const own = this.#sideOf(node);
+      const side = own.hasBegun ? (this.#forced ?? own) : own;
+      if (!side.hasBegun) this.#fleet.log(`    excuse ${side.excuse}: ${node.id} started cut off and began ${era}`);
+      side.hasBegun = true;
+      this.#ofEra.set(era, side);
+    }
+    if (this.#eraOf.get(node) !== era) this.#move(node, this.#ofEra.get(era) ?? this.#first);
+    this.#eraOf.set(node, era);
+  }
+
+  #review(): void {
+    if (!this.#isWatching) return;
+    const { world, members } = this.#fleet;
+    for (const node of nodesOf(members)) if (this.#lists.of(node) === undefined) this.#reviewStarting(node);
+    for (const node of world.transients) this.#followParent(node);
+    this.#forces = this.#forces.filter((force) => this.#isPending(force));
+    const { agreed } = this.#lists;
+    if (agreed === undefined) return;
+    const isIn = (home: number): boolean =>
+      members.some((each) => each.home === home && this.#lists.lastAt(each.id)?.era === agreed.era);
+    if (isIn(0) && isIn(1) && this.mergedMs === Number.POSITIVE_INFINITY) {
+      this.mergedMs = world.elapsedMs;
+      this.#fleet.log('    the merge is complete');
+    }
+    if (this.#forced === undefined || this.#fleet.largestGroup(this.#lists.caughtUp(agreed)) < agreed.voters.length)
+      return;
+    this.#forced = undefined;
+    for (const node of nodesOf(members)) this.#move(node, this.#ofEra.get(agreed.era) ?? this.#first);
+  }
+
+  #followParent(transient: SimNode): void {
+    const parent = nodesOf(this.#fleet.members).find(({ core }) =>
+      core.tree.substrate.children.some(({ id }) => id === transient.id),
+    );
+    if (parent !== undefined) this.#move(transient, this.#sideOf(parent));
+  }
+
+  /** A process that remembers nothing, and reaches no seed that does, can't know that its cluster exists. */
+  #reviewStarting(node: SimNode): void {
+    const fleet = this.#fleet;
+    const remembered = this.#rememberedBy(node);
+    if (remembered !== undefined) {
+      if (!this.#ofNode.has(node)) this.#move(node, this.#ofEra.get(remembered.era) ?? this.#first);
+      return;
+    }
+    if (!this.#sideOf(node).hasBegun) return;
+    const seeds = fleet.members.filter(({ address }) => node.config.peers.some(({ host }) => host === address.host));
+    const guide = nodesOf(seeds).find(
+      (seed) => this.#rememberedBy(seed) !== undefined && !seed.refusesClients && fleet.areConnected(node, seed),
+    );
+    if (guide !== undefined) return this.#move(node, this.#sideOf(guide));
+    // With a data directory this really is a first start. The node starts its own cluster, which merges later.
+    const excuse = fleet.server(node.id).disk === undefined ? 'no-data-dir' : 'merge';
+    this.#move(node, { excuse, sinceMs: fleet.world.elapsedMs, hasBegun: false });
+  }
+
+  #rememberedBy(node: SimNode): KnownList | undefined {
+    return this.#fleet.server(node.id).disk === undefined ? this.#lists.of(node) : this.#lists.lastAt(node.id);
+  }
+
+  /** Starts a forced side if the node has no majority. Returns true if that could still happen. */
+  #isPending({ node, target }: Force): boolean {
+    const fleet = this.#fleet;
+    const list = this.#lists.of(node);
+    const near = nodesOf(fleet.members).filter((other) => other === node || fleet.areConnected(node, other));
+    const voters = near.filter((other) => list !== undefined && isVoter(list, other) && other.id !== target);
+    if (list !== undefined && fleet.largestGroup(voters) >= majorityOf(list.voters.length))
+      return list.voters.some(({ id }) => id === target);
+    fleet.log(`    excuse forced: ${node.id} has no majority`);
+    this.#forced = { excuse: 'forced', sinceMs: fleet.world.elapsedMs, hasBegun: true };
+    for (const other of near) if (other.id !== target) this.#move(other, this.#forced);
+    return false;
+  }
+}
