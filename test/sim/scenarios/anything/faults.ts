@@ -60,6 +60,7 @@ export class Faults {
     crash: () => this.#outage(['crash']),
     stop: () => this.#outage(this.#plan.kinds.includes('crash') ? ['stop', 'stop', 'crash'] : ['stop']),
     'power cut': () => this.#outage(['power cut']),
+    'new address': () => this.#relocate(),
     pause: () => this.#pause(),
     partition: () => this.#isolate(this.#group(), this.#durationMs()),
     'one-way cut': () => this.#cutOneWay(),
@@ -123,6 +124,14 @@ export class Faults {
     if (server.isRetired) return;
     if (server.node?.isLeaving) this.#after(SECOND_MS, () => this.#restart(server));
     else this.#fleet.start(server);
+  }
+
+  #relocate(): void {
+    const server = pick(this.#rng, this.#fleet.wanted);
+    if (server === undefined) return;
+    this.#end(server, pick(this.#rng, ['crash', 'power cut']));
+    this.#fleet.relocate(server);
+    this.#after(this.#durationMs() / 2, () => this.#restart(server));
   }
 
   #pause(): void {

@@ -13,8 +13,8 @@ const FOREVER_MS = 86_400_000;
 /** A machine and its node's configuration, which outlast any one process. */
 export interface Server {
   readonly id: string;
-  readonly address: HostPort;
-  readonly machine: Machine;
+  address: HostPort;
+  machine: Machine;
   /** The index of the cluster that the node was set up for. */
   readonly home: number;
   /** Machines at one site share their power supply and uplink. */
@@ -45,6 +45,7 @@ export class Fleet {
   onChange: () => void = () => undefined;
   longestPauseMs = 0;
   readonly #pausedMs = new Map<SimNode, number>();
+  #addresses = 0;
   readonly #plan: Plan;
   readonly #rng: Rng;
   readonly #linkFaults = new Set<LinkFault>();
@@ -84,7 +85,7 @@ export class Fleet {
 
   add(home: number, isTransient = false): Server {
     const number = this.servers.length + 1;
-    const address = { host: `10.1.0.${number}`, port: 8080 };
+    const address = this.#freshAddress();
     const disk = this.#plan.hasDisks ? new SimDisk() : undefined;
     if (disk !== undefined) disk.syncMs = between(this.#rng, 1, 15);
     const id = `${isTransient ? 't' : 'nm'[home]}${number}`;
@@ -93,6 +94,19 @@ export class Fleet {
     this.servers.push(server);
     this.applyLinks();
     return server;
+  }
+
+  /** Moves a stopped node and its data directory to another machine. */
+  relocate(server: Server): void {
+    if (server.node !== undefined) return;
+    server.address = this.#freshAddress();
+    server.machine = this.world.network.machineAt(server.address);
+    this.log(`new address: ${server.id}`);
+    this.applyLinks();
+  }
+
+  #freshAddress(): HostPort {
+    return { host: `10.1.0.${++this.#addresses}`, port: 8080 };
   }
 
   /** Starts a process unless one is running. Its seeds are the wanted members of its home cluster. */

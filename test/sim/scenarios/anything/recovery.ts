@@ -15,6 +15,7 @@ const SOON_MS = 60 * SECOND_MS;
 /** The saved expiry of a voter's claims is padded by this much. */
 const PADDING_MS = 10 * SECOND_MS;
 const MERGE_EVERY_MS = 15 * SECOND_MS;
+const SETTLE_MS = 20 * SECOND_MS;
 const PROBE_TTL_S = 5;
 
 const CALLS = ['PUT', 'quorum read', 'create', 'replace', 'delete'] as const;
@@ -76,7 +77,7 @@ export class Recovery {
   }
 
   /** Repairs a majority of every recent list, and leaves the other machines as they are. */
-  majority(): Promise<string | undefined> {
+  async majority(): Promise<string | undefined> {
     const fleet = this.#fleet;
     const order = shuffled(this.#rng, fleet.members).toSorted((a, b) => Number(a.isRetired) - Number(b.isRetired));
     const choose = (): void => {
@@ -88,6 +89,10 @@ export class Recovery {
       }
     };
     fleet.log('SECOND PHASE: a majority is healthy, and the rest stays as it is');
+    choose();
+    this.#keepRunning();
+    // Give the nodes time to mark the broken ones as dead, or to add them to the list.
+    await fleet.world.run(SETTLE_MS * this.#rng.next() ** 3);
     return this.#serve(choose, () => undefined);
   }
 

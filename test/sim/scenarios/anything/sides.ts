@@ -117,7 +117,7 @@ export class Sides {
       if (!this.#ofNode.has(node)) this.#move(node, this.#ofEra.get(remembered.era) ?? this.#first);
       return;
     }
-    if (!this.#sideOf(node).hasBegun) return;
+    if (!this.#sideOf(node).hasBegun || this.#sideOf(node) === this.#forced) return;
     const seeds = fleet.members.filter(({ address }) => node.config.peers.some(({ host }) => host === address.host));
     const guide = nodesOf(seeds).find(
       (seed) => this.#rememberedBy(seed) !== undefined && !seed.refusesClients && fleet.areConnected(node, seed),

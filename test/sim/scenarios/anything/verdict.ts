@@ -49,7 +49,10 @@ export function judge(evidence: Evidence, lateMs: number): Finding | undefined {
   world.count('keys with too many orders to check', keys.filter(({ isGivenUp }) => isGivenUp).length);
   for (const excuse of EXCUSES)
     world.count(`keys excused by "${excuse}"`, keys.filter(({ excuses }) => excuses.has(excuse)).length);
-  for (const { skippedReads } of keys) world.count('reads skipped after a PUT without 201', skippedReads);
+  for (const { skipped } of keys) {
+    world.count('reads skipped for a PUT with 202 or no answer', skipped.unacknowledged);
+    world.count('reads skipped for a PUT that got its 201 later', skipped.early);
+  }
   const [worst] = [ONE_HOLDER, RISING_FENCES, INVARIANTS.registers].flatMap((name) =>
     findings.filter(({ invariant }) => invariant === name),
   );
@@ -60,6 +63,7 @@ export function judge(evidence: Evidence, lateMs: number): Finding | undefined {
 class KeyCheck {
   readonly excuses = new Set<Excuse>();
   isGivenUp = false;
+  skipped = { unacknowledged: 0, early: 0 };
   readonly #evidence: Evidence;
   readonly #calls: readonly Call[];
   /** The changes that took effect or may have. */
@@ -73,8 +77,13 @@ class KeyCheck {
     this.#done = this.#changes.filter((change): change is Answered => change.outcome === 'done');
   }
 
-  get skippedReads(): number {
-    return this.#calls.length - withPlainRules(this.#calls).length;
+  /** Counts the reads that `checkRegisters` skips, if the history has no order with them. */
+  #countSkipped(calls: readonly Call[], options: RegisterOptions): void {
+    const countIn = (some: readonly Call[]): number => some.length - withPlainRules(some).length;
+    const all = countIn(calls);
+    if (all === 0 || checkRegisters(calls, { ...options, keepsEveryRead: true }).length === 0) return;
+    const early = countIn(calls.filter((call) => !(mayHaveEffect(call) && call.outcome === 'unknown')));
+    this.skipped = { unacknowledged: all - early, early };
   }
 
   check(options: RegisterOptions): Finding | undefined {
@@ -105,7 +114,8 @@ class KeyCheck {
   #isGrantedTwice(grant: Answered, next: Answered): boolean {
     if (grant.value === undefined || next.value === undefined || !this.#isHeldDuring(grant, next)) return false;
     const isAfter = grant.completedMs < next.invokedMs;
-    if (next.needs === 'nothing') return isAfter || (grant.needs === 'nothing' && this.#isHeldDuring(next, grant));
+    const isRace = grant.needs === 'nothing' && grant.invokedMs <= next.completedMs;
+    if (next.needs === 'nothing') return isAfter || (isRace && this.#isHeldDuring(next, grant));
     const replaced = this.#done.find(({ value }) => value !== undefined && value === namedBy(next));
     return replaced !== undefined && !replaced.isPlain && isAfter && replaced.completedMs < grant.invokedMs;
   }
@@ -132,7 +142,7 @@ class KeyCheck {
 
   #disorder(options: RegisterOptions): string | undefined {
     let [fault] = checkRegisters(this.#calls, options);
-    if (fault === undefined) return undefined;
+    if (fault === undefined) return void this.#countSkipped(this.#calls, options);
     // Try each excuse alone before all of them, so that the counts name the excuse that was needed.
     const doubts = this.#calls.map((call) => this.#doubtsAbout(call));
     const available = EXCUSES.filter((excuse) => doubts.some((each) => each.includes(excuse)));
@@ -148,6 +158,7 @@ class KeyCheck {
       [fault] = checkRegisters(relaxed, options);
       if (fault !== undefined) continue;
       for (const excuse of excuses) this.excuses.add(excuse);
+      this.#countSkipped(relaxed, options);
       return undefined;
     }
     this.isGivenUp = fault?.kind === 'given up';

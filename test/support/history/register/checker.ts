@@ -21,6 +21,8 @@ export interface RegisterOptions {
   readonly lateMs?: number;
   /** The maximum number of possible orders to examine per key before giving up. Default 20,000. */
   readonly mostWays?: number;
+  /** Also checks the reads that may have seen an unacknowledged plain write. Default false. */
+  readonly keepsEveryRead?: boolean;
 }
 
 /**
@@ -48,7 +50,7 @@ export function checkRegisters(
   options: RegisterOptions = {},
 ): readonly RegisterFault[] {
   return [...byKey(operations)].flatMap(([key, all]) => {
-    const ofKey = withPlainRules(all);
+    const ofKey = withPlainRules(all, options.keepsEveryRead);
     const fault = wrongAnswer(ofKey) ?? fallingFence(ofKey) ?? disorder(ofKey, options);
     return fault === undefined ? [] : [{ key, ...fault }];
   });

@@ -11,11 +11,15 @@ const CLOCKS_APART_MS = 3;
  * serve it before it is acknowledged. Reads and failed conditions that may have seen an unacknowledged plain write
  * prove nothing about the order, so they are left out.
  */
-export function withPlainRules(operations: readonly RegisterOperation[]): readonly RegisterOperation[] {
+export function withPlainRules(
+  operations: readonly RegisterOperation[],
+  keepsEveryRead = false,
+): readonly RegisterOperation[] {
   const relaxed = operations.map((each) => (isPlain(each) ? answeredLater(each) : each));
   const writes = relaxed.filter(isPlain);
   return relaxed.filter(
-    (each) => !writes.some((write) => mayHaveSeenEarly(each, write) || namesFormerTag(each, write)),
+    (each) =>
+      !writes.some((write) => (!keepsEveryRead && mayHaveSeenEarly(each, write)) || namesFormerTag(each, write)),
   );
 }
 
