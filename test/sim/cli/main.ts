@@ -3,7 +3,7 @@ import { CATALOGUE } from '../scenarios/catalogue.js';
 import { DEFAULTS, parseOptions } from './options.js';
 import { playLimited, playOne } from './play.js';
 import { endWithParent } from './pool.js';
-import { CI_DEFAULTS, playCi, playMany, soak } from './series.js';
+import { CI_ANYTHING_RUNS, CI_DEFAULTS, playCi, playMany, soak } from './series.js';
 import { DEFAULT_TOPICS, TOPICS } from './timeline.js';
 
 const HELP = `Run whole clusters in simulated time. The same seed always produces exactly the same events.
@@ -11,8 +11,8 @@ const HELP = `Run whole clusters in simulated time. The same seed always produce
 Usage: npm run sim -- [options]                     Show one run, or summarize many
        npm run sim:soak -- [--hours H]              Run all scenarios with random seeds until Ctrl-C
        npm run sim:ci -- [--budget S] [--runs N] [--from-seed N]
-                                                    Run the corpus, ${CI_DEFAULTS.runs} new seeds of mixed and a tenth as many
-                                                    of rough, within ${CI_DEFAULTS.budget} s
+                                                    Run the corpus, ${CI_ANYTHING_RUNS} new seeds of anything, ${CI_DEFAULTS.runs} of mixed
+                                                    and a tenth as many of rough, within ${CI_DEFAULTS.budget} s
 
   --list                  List the scenarios
   --scenario S            Scenario to run (default: ${DEFAULTS.scenario})

@@ -1,4 +1,5 @@
 import { parseFlags, parseWhole, UsageError } from '../../../scripts/lib/usage.js';
+import { anything } from '../scenarios/anything/anything.js';
 import { CORPUS, DRAWN, SOAK_NAMES } from '../scenarios/catalogue.js';
 import { rough } from '../scenarios/drawn.js';
 import { DEFAULTS, type ManyRuns, POOL_FLAGS, parsePool, parseSeed } from './options.js';
@@ -145,6 +146,9 @@ export const CI_DEFAULTS = { budget: 480, runs: 200 } as const;
 /** CI runs one seed of `rough` for this many seeds of `mixed`. */
 const MIXED_PER_ROUGH = 10;
 
+/** CI always runs this many new seeds of `anything`, whatever `--runs` says. */
+export const CI_ANYTHING_RUNS = 100;
+
 const CI_FLAGS = {
   budget: { type: 'string' },
   runs: { type: 'string' },
@@ -169,9 +173,9 @@ export async function playCi(args: readonly string[]): Promise<boolean> {
   const output = new LinePrinter(process.stdout);
   const { scenario } = DEFAULTS;
   const ofRough = Math.floor(runs / MIXED_PER_ROUGH);
-  const total = CORPUS.length + runs + ofRough;
+  const total = CORPUS.length + runs + ofRough + CI_ANYTHING_RUNS;
   output.line(
-    `${CORPUS.length} runs of the corpus, then ${runs} of ${scenario} and ${ofRough} of ${rough.name} from seed ${fromSeed}`,
+    `${CORPUS.length} runs of the corpus, then ${CI_ANYTHING_RUNS} of ${anything.name}, ${runs} of ${scenario} and ${ofRough} of ${rough.name} from seed ${fromSeed}`,
   );
   const { totals, isInterrupted } = await playSeries(corpusThen(freshRuns(fromSeed, runs)), {
     pool: parsePool(values),
@@ -194,6 +198,7 @@ function* corpusThen(fresh: Iterable<Job>): Generator<Job> {
 
 /** Interleaves `mixed` and `rough`, so that a machine that runs out of time has still covered both. */
 function* freshRuns(fromSeed: number, runs: number): Generator<Job> {
+  yield* seedsFrom(anything.name, fromSeed, CI_ANYTHING_RUNS);
   for (let count = 1; count <= runs; count++) {
     const seed = seedAfter(fromSeed, count - 1);
     yield { scenario: DEFAULTS.scenario, seed };

@@ -8,7 +8,8 @@ import { VoterKeeper } from '../../../src/gossip/voting/voter-keeper.js';
 import { ExpiredVersions } from '../../../src/node/store/expiry.js';
 import { Slots } from '../../../src/node/store/slots.js';
 import { INVARIANTS } from '../oracle/invariant.js';
-import { NEXT_IS_SAFE } from '../scenarios/histories.js';
+import { ONE_HOLDER } from '../scenarios/anything/verdict.js';
+import { NEXT_IS_SAFE } from '../scenarios/careful-operator.js';
 import type { Mutation } from './mutations.js';
 import { both, getter, method } from './patch.js';
 
@@ -27,7 +28,7 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'a-promise-is-broken',
     caughtBy,
-    scenario: 'claims',
+    scenario: 'anything',
     plant: method(Registers, 'take', (_, take, step) => {
       const { ballot } = step;
       return take(step.kind === 'accept' ? { ...step, ballot: { ...ballot, ms: ballot.ms + 1000 } } : step);
@@ -36,7 +37,7 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'a-write-counts-before-it-is-accepted',
     caughtBy,
-    scenario: 'claims',
+    scenario: 'anything',
     plant: method(Polls, 'ask', (_, ask, step) => {
       const outcome = ask(step);
       return step.kind === 'accept' ? Promise.resolve({ kind: 'majority', told: [] }) : outcome;
@@ -53,7 +54,7 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'new-voters-vote-without-having-learnt',
     caughtBy,
-    scenario: 'claims-restarts',
+    scenario: 'anything',
     plant: method(Registers, 'learn', () => undefined),
   },
   {
@@ -67,26 +68,26 @@ export const VOTERS: readonly Mutation[] = [
   },
   {
     name: 'a-restart-of-all-ends-every-claim',
-    caughtBy,
-    scenario: 'claims',
+    caughtBy: ONE_HOLDER,
+    scenario: 'anything',
     plant: getter(ClaimsMemory, 'leftMs', () => 0),
   },
   {
     name: 'unknown-voters-are-taken-for-none',
     caughtBy,
-    scenario: 'histories',
+    scenario: 'careful-operator',
     plant: method(VoterKeeper, 'search', ({ areThere }) => Promise.resolve(areThere ? 'found' : 'none')),
   },
   {
     name: 'voters-let-conditions-overtake-plain-writes',
     caughtBy,
-    scenario: 'histories',
+    scenario: 'anything',
     plant: method(Registers, 'mayOvertake', () => false),
   },
   {
     name: 'expired-versions-are-forgotten',
     caughtBy,
-    scenario: 'histories',
+    scenario: 'careful-operator',
     plant: both(
       method(Slots, 'extend', () => undefined),
       method(ExpiredVersions, 'add', () => undefined),
@@ -95,7 +96,7 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'next-ignores-the-voters',
     caughtBy: NEXT_IS_SAFE,
-    scenario: 'histories',
+    scenario: 'careful-operator',
     plant: getter(VoterKeeper, 'report', () => ({ list: '', seats: 0, running: [], canVote: false })),
   },
 ];

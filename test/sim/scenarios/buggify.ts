@@ -1,5 +1,5 @@
 import type { Rng } from '../../../src/gossip/ports/ports.js';
-import type { Conditions, Machine, Path } from '../world/links.js';
+import type { Conditions, Machine } from '../world/links.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { isUp, type Seat, type SimCluster, seatName } from './cluster.js';
@@ -153,8 +153,6 @@ export interface BuggifyOptions {
   readonly corruption?: boolean;
   /** Fraction of link faults that last 20 to 60 s instead of up to 20 s. Default 0. */
   readonly longLinkShare?: number;
-  /** The ways in which links may be cut. Default: all. */
-  readonly cuts?: readonly Path[];
   /** Machines outside the cluster whose links also get faults. */
   readonly others?: readonly Machine[];
 }
@@ -186,10 +184,10 @@ export class Buggify {
 
   constructor(world: World, cluster: SimCluster, options: BuggifyOptions) {
     const rng = world.fork('faults');
-    this.#options = { kindShare: 0.5, corruption: false, longLinkShare: 0, others: [], cuts: CUTS, ...options };
-    const { others, longLinkShare, cuts } = this.#options;
+    this.#options = { kindShare: 0.5, corruption: false, longLinkShare: 0, others: [], ...options };
+    const { others, longLinkShare } = this.#options;
     const links = new LinkLayers(world.network);
-    this.#site = { world, cluster, links, rng, others, longLinkShare, cuts, returning: new Set() };
+    this.#site = { world, cluster, links, rng, others, longLinkShare, cuts: CUTS, returning: new Set() };
     this.#perSecond = options.perSecond * between(rng, 0.2, 1);
     const all = Object.entries({ ...LINK_FAULTS, ...NODE_FAULTS });
     this.#faults = all.filter(() => chance(rng, this.#options.kindShare));

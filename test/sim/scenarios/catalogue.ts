@@ -1,11 +1,11 @@
 import { anything } from './anything/anything.js';
 import { clockSkew, loss, oneSlowNode, randomEverything } from './bad-days.js';
+import { carefulOperator } from './careful-operator.js';
 import { CLAIMS } from './claims.js';
 import { crashOfEach, majorityCrash, restartStorm, returnBehind, returnCollides, rollingRestart } from './crashes.js';
 import { mixed, rough } from './drawn.js';
 import { cleanStart, enclaves, fullStorage, joinStorm } from './gatherings.js';
 import { healing } from './healing.js';
-import { histories } from './histories.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
 import { oldAndNew, oldStorm } from './old-nodes.js';
@@ -85,7 +85,16 @@ const SCRIPTED: readonly Scenario[] = [
 const TREE: readonly Scenario[] = [treeLosses, treeCrowd, treeFaults, treeRough, treeAbroad, ...TREE_CUT_OFF];
 
 /** Randomized scenarios, which differ for every seed. */
-export const DRAWN: readonly Scenario[] = [mixed, rough, rootLists, healing, moves, anything, ...CLAIMS, histories];
+export const DRAWN: readonly Scenario[] = [
+  mixed,
+  rough,
+  rootLists,
+  healing,
+  moves,
+  anything,
+  ...CLAIMS,
+  carefulOperator,
+];
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [

@@ -2,24 +2,17 @@ import { type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 import type { ContenderAnswer, TaggedValue } from '../world/contenders.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { arrivalMs, between, chance, pick, wholeBetween } from './random.js';
+import { arrivalMs, chance, pick, wholeBetween } from './random.js';
 
 interface ContentionOptions {
   /** Returns the nodes that clients can use. Called for each request. */
   readonly nodes: () => readonly SimNode[];
   readonly clients: number;
   readonly keys: number;
-  /** Clients switch to fresh keys at this interval, which keeps each key's history short. Default: never. */
-  readonly freshKeysMs?: number;
-  /** Fraction of requests that overlap with a plain write to the same key. Applies only to odd-numbered keys. */
-  readonly plainShare?: number;
 }
 
 /** Average request rate per client. */
 const PER_SECOND = 2;
-
-/** Overlapping requests start within this time of each other. */
-const OVERLAP_MS = 3;
 
 /** One client's view of a key. */
 interface ClientKeyView {
@@ -58,19 +51,9 @@ export class Contention {
   #schedule(rng: Rng, known: Map<string, ClientKeyView>): void {
     this.#world.after(arrivalMs(rng, PER_SECOND), () => {
       if (!this.#runs) return;
-      this.#request(rng, known);
+      this.#ask(rng, `default/claim${randomInt(rng, this.#options.keys)}`, known);
       this.#schedule(rng, known);
     });
-  }
-
-  #request(rng: Rng, known: Map<string, ClientKeyView>): void {
-    const { keys, freshKeysMs = Infinity, plainShare } = this.#options;
-    const number = randomInt(rng, keys) + keys * Math.floor(this.#world.elapsedMs / freshKeysMs);
-    const isMixed = plainShare !== undefined && number % 2 === 1;
-    const key = `default/${isMixed ? 'mixed' : 'claim'}${number}`;
-    if (!isMixed || !chance(rng, plainShare)) return this.#ask(rng, key, known);
-    this.#world.after(between(rng, 0, OVERLAP_MS), () => this.#put(rng, key));
-    this.#world.after(between(rng, 0, OVERLAP_MS), () => this.#ask(rng, key, known));
   }
 
   #ask(rng: Rng, key: string, known: Map<string, ClientKeyView>): void {
@@ -82,12 +65,6 @@ export class Contention {
       const node = pick(rng, this.#options.nodes());
       if (node !== undefined) act(node);
     }
-  }
-
-  #put(rng: Rng, key: string): void {
-    const ttlSeconds = chance(rng, 0.5) ? 600 : wholeBetween(rng, 1, 10);
-    const node = pick(rng, this.#options.nodes());
-    if (node !== undefined) this.#world.contenders.put(node, key, ttlSeconds);
   }
 
   #draw(rng: Rng, key: string, state: ClientKeyView): (node: SimNode) => void {

@@ -89,9 +89,12 @@ export class Losses {
   /** Whether the list still lacks a replacement for the process. A new voter counts once it has caught up. */
   #misses(list: KnownList, { node }: Exit): boolean {
     if (isVoter(list, node)) return true;
-    const isRelated = this.#lists.of(node)?.era === list.era || list.voters.some(({ id }) => id === node.id);
+    const caughtUp = this.#lists.caughtUp(list);
+    const isSame = ({ id }: { readonly id: string }): boolean => id === node.id;
+    if (list.voters.some(isSame)) return !caughtUp.some(isSame);
+    if (this.#lists.of(node)?.era !== list.era) return false;
     const running = nodesOf(this.#fleet.members).filter((each) => isVoter(list, each));
-    return isRelated && this.#lists.caughtUp(list).length < running.length;
+    return caughtUp.length < running.length || this.#isMajorityAway(list);
   }
 
   #isMajorityAway(list: KnownList): boolean {

@@ -108,11 +108,21 @@ export class Recovery {
     }
     fleet.endLinkFaults();
     this.#declareHealthy(fleet.servers.filter((server) => !server.isRetired && !fleet.healthy.has(server)));
+    this.#reseed();
     let mergeMs = world.elapsedMs + 2 * SECOND_MS;
     const mergeIfDue = (): void => {
       if (world.elapsedMs >= mergeMs && this.#mergeHomes()) mergeMs = world.elapsedMs + MERGE_EVERY_MS;
     };
     return this.#serve(mergeIfDue, () => (this.#lists.agreed === undefined ? 'the lists differ' : undefined));
+  }
+
+  /** Restarts an attached node with new seeds if all its seeds have moved or were retired. */
+  #reseed(): void {
+    const { world, wanted } = this.#fleet;
+    for (const node of world.transients) {
+      const hasSeed = node.config.peers.some(({ host }) => wanted.some(({ address }) => address.host === host));
+      if (!hasSeed) void world.leave(node);
+    }
   }
 
   /** The two clusters have different seeds, so only an operator merges them. Returns false if they are one. */

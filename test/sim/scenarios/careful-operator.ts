@@ -5,7 +5,6 @@ import type { ContenderAnswer, OnAnswer } from '../world/contenders.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { reached, running, type Seat, SimCluster } from './cluster.js';
-import { Contention } from './contention.js';
 import { drawWorld } from './drawn.js';
 import { between, chance, pick, wholeBetween } from './random.js';
 import type { Scenario } from './scenario.js';
@@ -36,7 +35,7 @@ class Disturber {
   }
 
   async disturb(): Promise<void> {
-    const faults = [this.#crashAfterWrite, this.#crashAfterNext, this.#restart, this.#pause, this.#partition];
+    const faults = [this.#crashAfterWrite, this.#crashAfterNext];
     await this.#world.run(between(this.#rng, 0, 2 * SECOND_MS));
     await pick(this.#rng, faults)?.call(this, this.#shuffled());
     await this.untilNextSaysYes();
@@ -124,18 +123,6 @@ class Disturber {
     this.#cluster.start(seat);
   }
 
-  async #pause([seat]: Seats): Promise<void> {
-    const ms = between(this.#rng, 100, 10 * SECOND_MS);
-    this.#world.stall(nodeOf(seat), ms);
-    await this.#world.run(ms);
-  }
-
-  async #partition(seats: Seats): Promise<void> {
-    this.#cut(seats.slice(0, wholeBetween(this.#rng, 1, (seats.length - 1) / 2)));
-    await this.#world.run(between(this.#rng, 100, 10 * SECOND_MS));
-    this.#world.network.heal();
-  }
-
   #cut(away: readonly Seat[]): void {
     const rest = this.#cluster.seats.filter((seat) => !away.includes(seat));
     this.#world.note('fault', `${away.map(({ id }) => id).join(', ')} cut off`);
@@ -183,9 +170,9 @@ async function nextAt({
 }
 
 async function play(world: World, oracle: Oracle): Promise<void> {
-  const rng = world.fork('histories');
+  const rng = world.fork('careful operator');
   const size = pick(rng, [3, 3, 5]) ?? 3;
-  const cluster = new SimCluster(world, { haveDisks: chance(rng, 0.5), config: { replication: size } });
+  const cluster = new SimCluster(world, { haveDisks: chance(rng, 0.5) });
   await running(cluster, size);
   const laptops = cluster.addTransients(chance(rng, 0.5) ? 1 : 0);
   for (const laptop of laptops) cluster.start(laptop);
@@ -193,20 +180,15 @@ async function play(world: World, oracle: Oracle): Promise<void> {
   await world.run(5 * SECOND_MS);
   if (chance(rng, 0.5)) world.network.setBase({ delay: { kind: 'uniform', minMs: 0.1, maxMs: between(rng, 1, 30) } });
   if (chance(rng, 0.3)) await disturber.absence();
-  const clients = { clients: wholeBetween(rng, 2, 6), keys: 2, freshKeysMs: 5 * SECOND_MS, plainShare: 0.5 };
-  const contention = new Contention(world, { nodes: () => cluster.nodes, ...clients });
-  contention.start();
   for (let faults = wholeBetween(rng, 2, 5); faults > 0; faults--) await disturber.disturb();
-  contention.stop();
   await world.run(6 * SECOND_MS);
   oracle.registers.rest();
   await world.run(0);
 }
 
-export const histories: Scenario = {
-  name: 'histories',
-  summary:
-    '3 or 5 nodes with one fault at a time and a mix of plain and conditional writes; all answers fit a single order',
+export const carefulOperator: Scenario = {
+  name: 'careful-operator',
+  summary: '3 or 5 nodes; a crash right after a write or after `next` allows it, and a long absence of one node',
   world: drawWorld,
   play,
 };
