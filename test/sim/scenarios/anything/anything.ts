@@ -29,7 +29,7 @@ async function form(plan: Plan, { fleet, lists }: Evidence): Promise<void> {
     fleet.members.every(({ id, home, node }) => {
       const mates = fleet.members.filter((other) => other.home === home);
       const list = lists.lastAt(id);
-      const isShared = list !== undefined && mates.every((mate) => lists.lastAt(mate.id) === list);
+      const isShared = list !== undefined && mates.every((mate) => lists.lastAt(mate.id)?.era === list.era);
       return isShared && node?.isReady === true && node.peers.length === mates.length - 1;
     });
   await reached(world, 'a new cluster gets a list', isFormed, 30 * SECOND_MS);

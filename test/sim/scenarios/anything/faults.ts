@@ -102,10 +102,10 @@ export class Faults {
   #outage(ways: readonly Ending[]): void {
     const rng = this.#rng;
     const group = this.#group();
-    const gapMs = chance(rng, 0.5) ? 0 : between(rng, 0, 3 * SECOND_MS);
+    const gapMs = chance(rng, 0.4) ? 0 : between(rng, 0, 2 * SECOND_MS);
     for (const [at, server] of group.entries()) this.#after(at * gapMs, () => this.#end(server, pick(rng, ways)));
-    this.#after(group.length * gapMs + this.#durationMs() / 2, () => {
-      if (this.#plan.kinds.includes('partition') && chance(rng, 0.5)) this.#isolate(group, this.#durationMs());
+    this.#after(group.length * gapMs + this.#durationMs() / 3, () => {
+      if (chance(rng, this.#plan.lateUplinkShare)) this.#isolate(group, 2 * this.#durationMs());
       const spreadMs = pick(rng, [0, SECOND_MS, this.#durationMs()]) ?? 0;
       for (const server of group) this.#after(between(rng, 0, spreadMs), () => this.#restart(server));
     });
@@ -269,8 +269,11 @@ export class Faults {
   }
 
   async #removeAt(node: SimNode, target: Server, force: boolean): Promise<void> {
-    if (force) this.#sides.force(node, target.id);
+    // The removal of a known member takes effect before the answer arrives.
+    const isKnown = node.core.gossip.members.get(target.id) !== undefined;
+    if (force && isKnown) this.#sides.force(node, target.id);
     const { kind } = await node.core.operations.remove(target.id, { force });
+    if (force && !isKnown && kind === 'accepted') this.#sides.force(node, target.id);
     this.#fleet.log(`${force ? 'forced removal' : 'removal'} of ${target.id} through ${node.id}: ${kind}`);
     if (kind === 'accepted' && chance(this.#rng, 0.5)) this.#retire(target);
     this.#after(this.#durationMs(), () => {

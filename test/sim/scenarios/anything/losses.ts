@@ -92,7 +92,7 @@ export class Losses {
     const caughtUp = this.#lists.caughtUp(list);
     const isSame = ({ id }: { readonly id: string }): boolean => id === node.id;
     if (list.voters.some(isSame)) return !caughtUp.some(isSame);
-    if (this.#lists.of(node)?.era !== list.era) return false;
+    if (this.#lists.lastAt(node.id)?.era !== list.era) return false;
     const running = nodesOf(this.#fleet.members).filter((each) => isVoter(list, each));
     return caughtUp.length < running.length || this.#isMajorityAway(list);
   }

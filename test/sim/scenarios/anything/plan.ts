@@ -32,6 +32,8 @@ export interface Plan {
   readonly hasTransient: boolean;
   /** The kinds of fault that are on. Leaving kinds out lets the others go deeper (Groce et al., "Swarm Testing"). */
   readonly kinds: readonly FaultKind[];
+  /** The share of outages after which the machines return before their uplink does. */
+  readonly lateUplinkShare: number;
   readonly faultsPerSecond: number;
   /** The maximum duration of a fault. */
   readonly longestFaultMs: number;
@@ -48,7 +50,9 @@ export function drawPlan(rng: Rng): Plan {
   const share = pick(rng, [0.1, 0.2, 0.35, 0.6]) ?? 1;
   const possible = FAULT_KINDS.filter((kind) => hasDisks || kind !== 'full disk');
   const certain = pick(rng, possible);
-  const kinds = possible.filter((kind) => chance(rng, share) || kind === certain);
+  // Most hard cases need a restart, so crashes and stops are on more often.
+  const shareOf = (kind: FaultKind): number => (kind === 'crash' || kind === 'stop' ? Math.max(share, 0.45) : share);
+  const kinds = possible.filter((kind) => chance(rng, shareOf(kind)) || kind === certain);
   const drawnSize = pick(rng, [1, 2, 3, 3, 3, 4, 4, 5, 5, 6, 7]) ?? 3;
   // Leave room for the nodes that join later.
   const size = kinds.includes('grow') ? wholeBetween(rng, 1, drawnSize) : drawnSize;
@@ -58,6 +62,7 @@ export function drawPlan(rng: Rng): Plan {
     hasDisks,
     hasTransient: chance(rng, 0.15),
     kinds,
+    lateUplinkShare: pick(rng, [0, 0.4, 0.8]) ?? 0,
     faultsPerSecond: 0.1 * 6 ** rng.next(),
     longestFaultMs: pick(rng, [3000, 15_000, 45_000, 45_000]) ?? 0,
     stormMs: between(rng, 15_000, 50_000),

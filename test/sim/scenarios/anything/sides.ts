@@ -10,6 +10,8 @@ export interface Side {
   readonly sinceMs: number;
   /** False while its node is merely cut off and has no list. */
   hasBegun: boolean;
+  /** Set once a process has moved between this side and another, and so could carry values across. */
+  hasMet?: true;
 }
 
 /** An operator's forced removal of `target`, or `begin` if there is no target. */
@@ -78,7 +80,10 @@ export class Sides {
       side.hasBegun = true;
       this.#ofEra.set(era, side);
     }
-    if (this.#eraOf.get(node) !== era) this.#move(node, this.#ofEra.get(era) ?? this.#first);
+    const [before, after] = [this.#sideOf(node), this.#ofEra.get(era) ?? this.#first];
+    if (this.#eraOf.get(node) === era) return;
+    if (this.#eraOf.has(node) && before !== after) for (const side of [before, after]) side.hasMet = true;
+    this.#move(node, after);
     this.#eraOf.set(node, era);
   }
 

@@ -193,9 +193,9 @@ class KeyCheck {
     return differing.sort((a, b) => b.sinceMs - a.sinceMs).find((side) => this.#isExcusedBy(side))?.excuse;
   }
 
-  /** A new node's own cluster excuses only the keys that it used before it merged. */
+  /** A new node's own cluster excuses only the keys that it used before it merged, if it ever did. */
   #isExcusedBy(side: Side): boolean {
-    if (side.excuse !== 'merge') return side.excuse !== undefined;
+    if (side.excuse !== 'merge' || !side.hasMet) return side.excuse !== undefined;
     const { sides, lists } = this.#evidence;
     const mergedMs = lists.agreedAfter(side.sinceMs);
     return this.#calls.some((call) => call.invokedMs < mergedMs && sides.of(call).includes(side));
