@@ -68,7 +68,8 @@ export interface HeldKey extends KeyVersion {
  * - `change`: makes a conditional write for the sender. Only attached nodes send it, because they can't contact the
  *   voters.
  * - `voters`: announces the latest voter list that the sender knows. `rival` is a list that the sender followed until
- *   now. The receiver must learn from its voters before it votes again.
+ *   now. The receiver must learn from its voters before it votes again. `waitMs` is set while the sender waits for
+ *   old claims to expire.
  * - `succeed`: proposes `next` as the list that follows `after`. Without `next`, it requests a promise to reject lower
  *   ballots.
  * - `learn`: returns past decisions to a new voter of `list`. With `isMerge`, they come from a rival list.
@@ -85,7 +86,7 @@ export type ReplicaQuestion =
   | { readonly op: 'fetch'; readonly keys: readonly string[] }
   | ({ readonly op: 'vote'; readonly steps: readonly VoteStep[] } & ListName)
   | ({ readonly op: 'change' } & ConditionalChange)
-  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[]; readonly rival?: VoterList }
+  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[]; readonly rival?: VoterList; readonly waitMs?: number }
   | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
   | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number; readonly isMerge?: true };
 

@@ -112,14 +112,11 @@ export class VoterChoice {
 
   /** Sends this node's list to a member, and adopts the member's list if that is later. */
   async exchange(member: Member, timeoutMs: number): Promise<ReplicaOutcome<'voters'>> {
-    const { list, gone } = this.#voters;
-    const outcome = await this.#client.ask<'voters'>(member, { op: 'voters', gone, ...(list && { list }) }, timeoutMs);
+    const outcome = await this.#client.ask(member, this.#voters.announcement, timeoutMs);
     // Releases without voting reject this request.
     if (outcome.kind === 'rejected' && outcome.status === 400) this.#silent.add(member.id);
     else this.#silent.delete(member.id);
-    if (outcome.kind !== 'ok') return outcome;
-    if (outcome.answer.list) this.#voters.heard(outcome.answer.list);
-    this.#voters.heardGone(outcome.answer.gone);
+    if (outcome.kind === 'ok') this.#voters.heardFrom(outcome.answer);
     return outcome;
   }
 

@@ -8,7 +8,7 @@ import { FULL_FAN_OUT } from '../replication/quorum.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import { VOTE_TIMEOUT_MS } from './polls.js';
 import { VoterChoice } from './voter-choice.js';
-import { FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type Voter, type VoterList } from './voter-list.js';
+import { FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type VoterList } from './voter-list.js';
 import { isAlive } from './voter-table.js';
 import type { Voters } from './voters.js';
 
@@ -220,27 +220,16 @@ export class VoterKeeper {
    * Starts a new era at the operator's request, if the list has no majority or is waiting for old claims to expire. The
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
-  async beginNow(): Promise<boolean> {
-    const waits = await this.#waits();
-    const { list, waitsMs, hasFormerVoters, isLost } = this.#voters;
+  beginNow(): boolean {
+    const { list, waitsMs, hasFormerVoters, isLost, isAnyWaiting } = this.#voters;
     const { voters, self } = this.#peers;
-    const isStuck = list === undefined ? waitsMs > 0 || !hasFormerVoters : waits || !voters.hasVoters || isLost;
+    const isStuck = list === undefined ? waitsMs > 0 || !hasFormerVoters : isAnyWaiting || !voters.hasVoters || isLost;
     if (!isStuck || this.#isStopped) return false;
     this.#voters.forgetFormer();
     const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
     const longestSeconds = list?.longestSeconds ?? FIRST_LONGEST_S;
     this.#decided({ era, number: 1, voters: this.#choice.first(list?.voters), former: [], longestSeconds });
     return true;
-  }
-
-  /** Whether a voter is waiting for old claims to expire, or for values that no running voter has. */
-  async #waits(): Promise<boolean> {
-    const { list } = this;
-    const outcomes = await this.#askAt(
-      this.#capable.filter(({ extension }) => extension && isIn(list?.voters ?? [], extension)),
-    );
-    const isWaiting = (outcome: ReplicaOutcome<'voters'>): boolean => outcome.kind === 'ok' && !!outcome.answer.waitMs;
-    return this.#voters.waitMs > 0 || outcomes.some(isWaiting);
   }
 
   /** Whether this node is on the list, or was on the previous one. */
@@ -269,18 +258,11 @@ export class VoterKeeper {
     return this.list === list && (isLate || (cannotSave && list.voters.length <= 2));
   }
 
+  /** Whether a majority of the voters has finished learning, or all voters that answer have. */
   async #haveLearned({ voters }: VoterList): Promise<boolean> {
-    const { list, gone } = this.#voters;
-    const ask = (voter: Voter): ReturnType<Voters['ask']> =>
-      this.#voters.ask(voter, { op: 'voters', gone, ...(list && { list }) });
-    const answers = (await Promise.all(voters.map(ask))).map((answer) =>
-      answer?.op === 'voters' ? answer : undefined,
-    );
-    for (const answer of answers) if (answer?.list) this.#voters.heard(answer.list);
-    return (
-      holdsForMajority(answers, (answer) => answer?.isReady === true) ||
-      answers.every((answer) => !answer || answer.isReady)
-    );
+    const answers = await Promise.all(voters.map((voter) => this.#voters.ask(voter, this.#voters.announcement)));
+    for (const answer of answers) if (answer !== undefined) this.#voters.heardFrom(answer);
+    return holdsForMajority(answers, (answer) => answer?.isReady === true) || answers.every((answer) => answer?.isReady ?? true);
   }
 
   #doubt(): void {

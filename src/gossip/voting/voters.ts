@@ -50,6 +50,8 @@ export class Voters implements VotersView, ElectorView {
   #isStopped = false;
   /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
   readonly #gone = new Set<string>();
+  /** Monotonic time until which each voter is waiting for old claims to expire, by instance. Holds only current voters. */
+  readonly #waits = new Map<string, number>();
   /** Number of lists that this node has given up, and that the current voters haven't been told about yet. */
   #rivals = 0;
 
@@ -150,7 +152,7 @@ export class Voters implements VotersView, ElectorView {
     return [...voters, ...former].filter((voter) => this.isGoneForGood(voter)).map(({ instance }) => instance);
   }
 
-  heardGone(instances: readonly string[]): void {
+  #heardGone(instances: readonly string[]): void {
     const { voters = [], former = [] } = this.list ?? {};
     const news = instances.filter(
       (instance) => !this.#gone.has(instance) && isIn([...voters, ...former], { instance }),
@@ -213,6 +215,7 @@ export class Voters implements VotersView, ElectorView {
     const before = this.list;
     if (before !== undefined && !this.#supersedes(list, before)) return;
     this.#peers.voters.set(list);
+    this.#waits.clear();
     for (const instance of this.#gone) {
       if (!isIn([...list.voters, ...list.former], { instance })) this.#gone.delete(instance);
     }
@@ -220,6 +223,25 @@ export class Voters implements VotersView, ElectorView {
     this.#ports.log.info('voter list changed', { number: list.number, voters });
     this.knowledge.follow(list);
     if (before !== undefined && compareEras(before.era, list.era) !== 0) void this.#handOver(before, list);
+  }
+
+  /** What this node tells another node about the list. */
+  get announcement(): QuestionOf<'voters'> {
+    const { list, gone } = this;
+    return { op: 'voters', gone, ...(list && { list }), ...this.#wait };
+  }
+
+  /** Processes another node's announcement, or its reply to one. */
+  heardFrom({ list, gone, waitMs = 0, instance = '' }: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string }): void {
+    if (list !== undefined) this.heard(list);
+    this.#heardGone(gone);
+    if (isIn(this.list?.voters ?? [], { instance })) this.#waits.set(instance, this.#ports.clock.monotonicMs() + waitMs);
+  }
+
+  /** Whether a voter is waiting for old claims to expire. */
+  get isAnyWaiting(): boolean {
+    const nowMs = this.#ports.clock.monotonicMs();
+    return this.waitMs > 0 || [...this.#waits.values()].some((untilMs) => untilMs > nowMs);
   }
 
   doubted(): void {
@@ -258,10 +280,10 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Handles another node's announcement of, or request for, the voter list. */
-  receiveList({ list, gone, rival }: QuestionOf<'voters'>): ReplicaReply<'voters'> {
-    if (list !== undefined) this.heard(list);
+  receiveList(question: QuestionOf<'voters'> & { readonly instance?: string }): ReplicaReply<'voters'> {
+    const { list, rival } = question;
+    this.heardFrom(question);
     if (rival !== undefined) this.knowledge.merge(rival);
-    this.heardGone(gone);
     const known = this.list;
     const isKnown = known === undefined || (list !== undefined && compareLists(known, list) === 0);
     return {
@@ -298,14 +320,11 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
-  async ask<Op extends 'vote' | 'voters'>(
-    { id, instance }: Voter,
-    question: QuestionOf<Op>,
-  ): Promise<ReplicaAnswer<Op> | undefined> {
-    const member = this.#peers.members.get(id);
-    if (member?.extension?.instance !== instance || !isLive(member)) return undefined;
+  async ask<Op extends 'vote' | 'voters'>(voter: Voter, question: QuestionOf<Op>): Promise<ReplicaAnswer<Op> | undefined> {
+    const member = this.#peers.members.get(voter.id);
+    if (member === undefined || !this.isRunning(voter)) return undefined;
     const outcome = await this.#client.ask<Op>(member, question, VOTE_TIMEOUT_MS);
-    return outcome.kind === 'ok' && outcome.answer.instance === instance ? outcome.answer : undefined;
+    return outcome.kind === 'ok' && outcome.answer.instance === voter.instance ? outcome.answer : undefined;
   }
 
   /** Whether the voter's own process is this one, or a live member. */
@@ -375,9 +394,9 @@ export class Voters implements VotersView, ElectorView {
   }
 
   async #tellOfRival(rival: VoterList): Promise<boolean> {
-    const { list, gone } = this;
+    const { list } = this;
     if (list === undefined) return true;
-    const question = { op: 'voters', list, gone, rival } as const;
+    const question = { ...this.announcement, rival };
     const tell = async (voter: Voter): Promise<boolean> => {
       const isSelf = voter.instance === this.#peers.self.instance;
       const reply = isSelf ? this.receiveList(question) : await this.ask(voter, question);

@@ -71,7 +71,8 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   voters: {
-    question: ({ list, gone, rival }) => ({
+    question: ({ list, gone, rival, waitMs }) => ({
+      wait: waitMs,
       list: list && voterListFields(list),
       gone: gone.length > 0 ? gone : undefined,
       rival: rival && voterListFields(rival),
@@ -79,7 +80,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     readQuestion: (fields) => ({
       op: 'voters',
       gone: readGone(fields),
-      ...present({ list: fields.parsed('list', readVoterList), rival: fields.parsed('rival', readVoterList) }),
+      ...present({ list: fields.parsed('list', readVoterList), rival: fields.parsed('rival', readVoterList), waitMs: readWait(fields) }),
     }),
     reply: ({ isReady, list, gone, isLeaving, waitMs }) => ({
       ready: isReady,

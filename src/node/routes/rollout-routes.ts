@@ -40,10 +40,10 @@ export class RolloutRoutes {
     replyJson(req, res, 200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });
   }
 
-  async begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
+  begin(req: IncomingMessage, res: ServerResponse): void {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
     const { belonging, voters } = this.#core.gossip;
-    const hasBegun = [belonging.begin(), await voters.beginNow()].includes(true);
+    const hasBegun = [belonging.begin(), voters.beginNow()].includes(true);
     replyJson(req, res, 200, { status: hasBegun ? 'begun' : 'in_a_cluster' });
   }
 

@@ -48,7 +48,7 @@ export const VOTERS: readonly Mutation[] = [
     caughtBy,
     scenario: 'claims-moves',
     plant: method(Succession, 'decide', (_, decide, before, next) =>
-      before === undefined ? decide(before, next) : Promise.resolve({ ...next, former: [] }),
+      before === undefined ? decide(before, next) : Promise.resolve({ kind: 'decided', list: { ...next, former: [] } }),
     ),
   },
   {
