@@ -8,14 +8,16 @@ import { counters, countersBy, shuffled, type Uplink } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
 import { ceilingMs, within } from '../timers.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
+import type { Recalled } from '../voting/conditional-writer.js';
 import { compareLists, isIn, type VoterList } from '../voting/voter-list.js';
 import { isUp } from '../voting/voter-table.js';
 import type { Voting } from '../voting/voting.js';
 import { forwards, readQuorumSize } from './quorum.js';
 import type { Quorums } from './quorums.js';
+import { ReadTally } from './read-tally.js';
 import type { Repair } from './repair/repair.js';
 import type { ReplicaClient } from './replica-client.js';
-import type { ReplicaReply } from './requests.js';
+import type { ReplicaAnswer } from './requests.js';
 import type { Applier } from './writes/receiver.js';
 
 /** Maximum number of concurrent quorum reads. */
@@ -164,22 +166,10 @@ export class QuorumReader {
     const reading = asksVoters ? this.#askVoters(key) : this.#askReplicas(key);
     // Without enough voters, the recall would only time out.
     const isHopeless = asksVoters && !this.#peers.voters.hasVoters;
-    const [replicated, recalled] = await Promise.all([
-      reading,
-      isHopeless ? undefined : this.#voting.writer.recall(key),
-    ]);
-    // Locks need only their voters, even if a plain write would need more replicas.
+    const [outcome, recalled] = await Promise.all([reading, isHopeless ? undefined : this.#voting.writer.recall(key)]);
+    // A lock needs only its voters, even if plain values need more replicas.
     const isLock = !asksVoters && typeof recalled === 'object' && recalled.isDecided;
-    const outcome = replicated.kind === 'unreached' && isLock ? ABSENT : replicated;
-    if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
-    if (recalled === 'undecided') return NO_LIST;
-    if (recalled?.version === undefined) return outcome;
-    const version = versionIn(outcome);
-    const order = version === undefined ? -1 : compareVersions(version, recalled.version);
-    // A replica may consider a value expired before the voters do. In that case the voters' answer wins.
-    if (order > 0 || (order === 0 && outcome.kind === 'found')) return outcome;
-    const { entry } = recalled;
-    return entry === undefined ? { kind: 'absent', version: recalled.version } : { kind: 'found', entry };
+    return combined(outcome.kind === 'unreached' && isLock ? ABSENT : outcome, recalled);
   }
 
   /** Queries the voters until a majority has answered under this node's list. */
@@ -215,20 +205,23 @@ export class QuorumReader {
         const outcome = await this.#client.ask<'read'>(member, { op: 'read', key, ...(held && { held }) }, timeoutMs);
         open--;
         if (outcome.kind === 'ok') {
-          const { answer } = outcome;
-          const theirs = answer.witness?.list;
-          reading.add(member, answer);
-          if (theirs === undefined || compareLists(theirs, list) !== 0) voters.doubts.add(member);
-          else if (answer.canRead && isIn(list.voters, answer)) answered++;
-          // A voter that doesn't count yet may do so in a moment, so don't wait for the silent ones.
-          if (!answer.canRead || theirs === undefined || compareLists(theirs, list) !== 0)
-            void this.#ports.clock.sleep(AGAIN.capMs).then(() => resolve(answered));
+          reading.add(member, outcome.answer);
+          if (this.#counts(member, outcome.answer, list)) answered++;
+          // This voter may count in a moment, so don't wait long for silent ones.
+          else this.#ports.clock.setTimer(AGAIN.capMs, () => resolve(answered));
         }
         if (answered >= needed || answered + open < needed) resolve(answered);
       };
       void Promise.all(members.map(ask)).then(() => this.#repair({ key, reading }));
       if (answered >= needed || open === 0) resolve(answered);
     });
+  }
+
+  #counts(member: Member, answer: ReplicaAnswer<'read'>, list: VoterList): boolean {
+    const theirs = answer.witness?.list;
+    const isSame = theirs !== undefined && compareLists(theirs, list) === 0;
+    if (!isSame) this.#peers.voters.doubts.add(member);
+    return isSame && answer.canRead === true && isIn(list.voters, answer);
   }
 
   #tooFewVoters({ voters }: VoterList): ReadOutcome {
@@ -238,7 +231,7 @@ export class QuorumReader {
       kind: 'unreached',
       answered: 0,
       needed,
-      why: `${needed} replicas must answer, but only ${up} can; ${DEAD_NODES}`,
+      why: `${needed} of the ${voters.length} voters must answer, but only ${up} can; ${DEAD_NODES}`,
     };
   }
 
@@ -387,6 +380,19 @@ export class QuorumReader {
   }
 }
 
+/** Returns the newer of the replicas' answer and the voters' decision. */
+function combined(outcome: ReadOutcome, recalled: Recalled | 'undecided' | undefined): ReadOutcome {
+  if (outcome.kind !== 'found' && outcome.kind !== 'absent') return outcome;
+  if (recalled === 'undecided') return NO_LIST;
+  if (recalled?.version === undefined) return outcome;
+  const version = versionIn(outcome);
+  const order = version === undefined ? -1 : compareVersions(version, recalled.version);
+  // A replica may consider a value expired before the voters do. In that case the voters' answer wins.
+  if (order > 0 || (order === 0 && outcome.kind === 'found')) return outcome;
+  const { entry } = recalled;
+  return entry === undefined ? { kind: 'absent', version: recalled.version } : { kind: 'found', entry };
+}
+
 /** Readers see a deleted key as absent. */
 function outcomeOf(entry: Entry): ConclusiveRead {
   return isDeletion(entry.version) ? { kind: 'absent', version: entry.version } : { kind: 'found', entry };
@@ -398,92 +404,4 @@ function versionIn(outcome: ConclusiveRead): Version | undefined {
 
 function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined {
   return entry !== undefined && nowMs < entry.expiresAtMs ? entry : undefined;
-}
-
-/** Collects the replicas' answers for one key. */
-class ReadTally {
-  readonly #own: Version | undefined;
-  readonly #ownCopies: 0 | 1;
-  #caughtUp: number;
-  #replicas = 0;
-  /** The newest version seen so far. `#entry` holds its entry, if another replica sent it. */
-  #newest: Version | undefined;
-  #entry: Entry | undefined;
-  #expiredMs: number | undefined;
-  /** One item per member that answered. Bounded by the size of the enclave. */
-  readonly #copies: { readonly member: Member; readonly version: Version | undefined }[] = [];
-
-  /**
-   * @param own this node's version of the key
-   * @param ownCopies 1 if this node counts towards the quorum
-   */
-  constructor(own: Version | undefined, ownCopies: 0 | 1, hasCaughtUp: boolean) {
-    this.#caughtUp = hasCaughtUp ? ownCopies : 0;
-    this.#own = own;
-    this.#ownCopies = ownCopies;
-    this.#newest = own;
-  }
-
-  /** Number of replicas that have answered, including this node if it counts. */
-  get answered(): number {
-    return this.#copies.length + this.#ownCopies;
-  }
-
-  /** Number of answers from replicas that have caught up since they started. */
-  get caughtUp(): number {
-    return this.#caughtUp;
-  }
-
-  /** The largest enclave size that a member reported. It may count nodes that died before this node started. */
-  get replicas(): number {
-    return this.#replicas;
-  }
-
-  get newest(): Version | undefined {
-    return this.#newest;
-  }
-
-  /**
-   * The newest version that this node already has, so other replicas needn't send its value. Versions that another
-   * replica reported as expired don't count, because the next replica may still have the value.
-   */
-  get known(): Version | undefined {
-    return this.#entry?.version ?? this.#own;
-  }
-
-  /**
-   * The entry of the newest version, if another replica sent it. If a replica reports a newer version without an entry,
-   * the value has expired on that replica.
-   */
-  get entry(): Entry | undefined {
-    return this.#entry;
-  }
-
-  /** When the newest version expired on the replica that reported it. Earlier releases don't send this. */
-  get expiredMs(): number | undefined {
-    return this.#expiredMs;
-  }
-
-  add(member: Member, { entry, version: known, expiredMs, isCatchingUp, replicas = 0 }: ReplicaReply<'read'>): void {
-    this.#replicas = Math.max(this.#replicas, replicas);
-    if (!isCatchingUp) this.#caughtUp++;
-    const version = entry?.version ?? known;
-    this.#copies.push({ member, version });
-    if (version === undefined) return;
-    const order = this.#newest === undefined ? 1 : compareVersions(version, this.#newest);
-    // If the same version has expired on one replica but not on another, the live entry wins.
-    if (order < 0 || (order === 0 && entry === undefined)) return;
-    this.#newest = version;
-    this.#entry = entry;
-    this.#expiredMs = expiredMs;
-  }
-
-  /** Returns the members that answered with an older version, or with none. */
-  lacking(version: Version): readonly Member[] {
-    return this.#copies.filter((copy) => isOlder(copy.version, version)).map(({ member }) => member);
-  }
-}
-
-function isOlder(known: Version | undefined, version: Version): boolean {
-  return known === undefined || compareVersions(known, version) < 0;
 }

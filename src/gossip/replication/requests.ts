@@ -86,7 +86,13 @@ export type ReplicaQuestion =
   | { readonly op: 'fetch'; readonly keys: readonly string[] }
   | ({ readonly op: 'vote'; readonly steps: readonly VoteStep[] } & ListName)
   | ({ readonly op: 'change' } & ConditionalChange)
-  | { readonly op: 'voters'; readonly list?: VoterList; readonly gone: readonly string[]; readonly rival?: VoterList; readonly waitMs?: number }
+  | {
+      readonly op: 'voters';
+      readonly list?: VoterList;
+      readonly gone: readonly string[];
+      readonly rival?: VoterList;
+      readonly waitMs?: number;
+    }
   | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
   | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number; readonly isMerge?: true };
 

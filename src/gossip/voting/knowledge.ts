@@ -1,4 +1,4 @@
-import { isLive } from '../membership/member.js';
+import { isLive, type Member } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
@@ -108,32 +108,44 @@ export class Knowledge {
     this.#terms = [{ list, clearMs, hasValues: false, isLearning: false, keepsVoting: false }];
   }
 
-  /** Called when this node has adopted a list. */
-  follow(list: VoterList): void {
+  /**
+   * Called when this node has adopted a list.
+   *
+   * @param isRival true if the list doesn't descend from this node's last one. A wait for old claims then carries over
+   */
+  follow(list: VoterList, isRival: boolean): void {
     const { clock } = this.#ports;
-    const [before] = this.#terms;
-    const wasVoter = before !== undefined && before === this.#current;
     const isVoter = isIn(list.voters, this.#peers.self);
     this.#learning.abort();
-    this.#current = undefined;
-    if (list.former.length === 0) this.#rivalClearMs = Number.NEGATIVE_INFINITY;
-    if (!list.voters.some((voter) => this.#memory.isOwn(voter))) return this.#save();
-    const stays = before !== undefined && list.former.length > 0 && follows(before.list, list) && wasVoter === isVoter;
+    if (list.former.length === 0 && list.era.losses > 0) this.#rivalClearMs = Number.NEGATIVE_INFINITY;
+    const last = this.#terms.find(({ isLearning }) => !isLearning);
+    if (isRival && last !== undefined) this.#rivalClearMs = Math.max(this.#rivalClearMs, last.clearMs);
+    const term = list.voters.some((voter) => this.#memory.isOwn(voter)) ? this.#termUnder(list, isVoter) : undefined;
+    if (term !== undefined) this.#terms = [term, ...this.#terms.slice(0, 1)];
+    this.#current = isVoter ? term : undefined;
+    if (term?.isLearning) {
+      if (!term.keepsVoting) this.#seatedMs = clock.clusterMs();
+      this.#learn(term);
+    }
+    this.#save();
+  }
+
+  /** @param isVoter false if the list names a previous process of this node */
+  #termUnder(list: VoterList, isVoter: boolean): Term {
+    const nowMs = this.#ports.clock.monotonicMs();
+    const [before] = this.#terms;
+    const isSameProcess = (before === this.#current) === isVoter;
+    const stays = before !== undefined && isSameProcess && list.former.length > 0 && follows(before.list, list);
     const kept = stays ? keptUnder(before.list, list) : 'nothing';
-    const isWhole = before !== undefined && before.hasValues && before.clearMs <= clock.monotonicMs();
+    const isWhole = stays && before.hasValues && before.clearMs <= nowMs;
     const known = kept === 'all' ? before : undefined;
-    const term: Term = {
+    return {
       list,
-      clearMs: known?.clearMs ?? clock.monotonicMs() + list.longestSeconds * 1000,
+      clearMs: known?.clearMs ?? nowMs + list.longestSeconds * 1000,
       hasValues: known?.hasValues ?? false,
       isLearning: isVoter && !(kept === 'all' && isWhole),
       keepsVoting: kept === 'votes' && isWhole,
     };
-    this.#terms = before === undefined ? [term] : [term, before];
-    if (isVoter) this.#current = term;
-    if (term.isLearning && !term.keepsVoting) this.#seatedMs = clock.clusterMs();
-    if (term.isLearning) this.#learn(term);
-    this.#save();
   }
 
   /**
@@ -146,10 +158,9 @@ export class Knowledge {
     return { waitMs: known ? this.#leftOf(known) : list.longestSeconds * 1000, hasValues: known?.hasValues === true };
   }
 
-  /** How long this node's last list would still have waited for old claims to expire. */
-  get lastWaitMs(): number {
-    const [last] = this.#terms;
-    return last === undefined || last.isLearning ? 0 : this.#leftOf(last);
+  /** How long a list that this node has given up would still have waited for old claims to expire. */
+  get rivalWaitMs(): number {
+    return this.#leftOf({ clearMs: Number.NEGATIVE_INFINITY });
   }
 
   /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
@@ -174,24 +185,28 @@ export class Knowledge {
 
   /** Gives up if the voter is dead, or if an attempt fails after `endMs`. */
   async #mergeFrom({ id, instance }: Voter, rival: VoterList, endMs: number): Promise<void> {
-    const { clock, log } = this.#ports;
-    const { members, voters } = this.#peers;
+    const { clock } = this.#ports;
     const { signal } = this.#running;
     do {
-      const member = members.get(id);
-      if (member !== undefined && (!isLive(member) || member.extension?.instance !== instance)) return;
-      const lesson = member && voters.list && (await this.#lessons.decisions(member, voters.list, true));
-      if (lesson?.records) {
-        const isStranger = !isIn(voters.list?.former ?? [], { instance }) && !isIn(voters.list?.voters ?? [], lesson);
-        if (isStranger && this.#rivalSeconds === 0) log.warn(TWO_LISTS_WARNING, { peer: id });
-        this.#rivalSeconds = Math.max(this.#rivalSeconds, rival.longestSeconds);
-      }
-      if (member !== undefined && lesson?.waitMs !== undefined) {
-        if (lesson.waitMs > 0) this.#rivalClearMs = Math.max(this.#rivalClearMs, clock.monotonicMs() + lesson.waitMs);
-        if (await this.#lessons.values(member, instance, signal)) return;
-      }
+      const member = this.#peers.members.get(id);
+      const isOver = member !== undefined && (!isLive(member) || member.extension?.instance !== instance);
+      if (isOver || (member !== undefined && (await this.#copyFrom(member, rival, signal)))) return;
       await clock.sleep(AGAIN_MS, signal);
     } while (!signal.aborted && clock.monotonicMs() < endMs);
+  }
+
+  /** Returns whether this node now has all of a rival voter's decisions and values. */
+  async #copyFrom(member: Member, rival: VoterList, signal: AbortSignal): Promise<boolean> {
+    const { clock, log } = this.#ports;
+    const { list } = this.#peers.voters;
+    const lesson = list && (await this.#lessons.decisions(member, list, true));
+    if (list === undefined || lesson?.waitMs === undefined) return false;
+    const { instance, records, waitMs } = lesson;
+    if (waitMs > 0) this.#rivalClearMs = Math.max(this.#rivalClearMs, clock.monotonicMs() + waitMs);
+    if (waitMs > 0 || records > 0) this.#rivalSeconds = Math.max(this.#rivalSeconds, rival.longestSeconds);
+    if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
+      log.warn(TWO_LISTS_WARNING, { peer: member.id });
+    return this.#lessons.values(member, instance, signal);
   }
 
   #learn(term: Term): void {
@@ -213,7 +228,7 @@ export class Knowledge {
     };
   }
 
-  #leftOf({ clearMs }: Known): number {
+  #leftOf({ clearMs }: Pick<Known, 'clearMs'>): number {
     return Math.max(0, Math.ceil(Math.max(clearMs, this.#rivalClearMs) - this.#ports.clock.monotonicMs()));
   }
 

@@ -119,18 +119,23 @@ export class Learning {
   /** Returns false if a request failed. */
   async #ask(teacher: Teacher, member: Member): Promise<boolean> {
     const { clock, lessons } = this.#parts;
-    if (teacher.values === 'unknown' || teacher.clearMs > clock.monotonicMs()) {
-      const lesson = await lessons.decisions(member, this.#term.list);
-      // This release sends no decisions only while it is busy with a merge.
-      if (lesson === undefined || (lesson.waitMs === undefined && supports(member, 'lists'))) return false;
-      if (lesson.waitMs !== undefined) teacher.clearMs = Math.min(teacher.clearMs, clock.monotonicMs() + lesson.waitMs);
-      const hasValues = lesson.hasValues && lesson.instance === teacher.voter.instance;
-      if (teacher.values !== 'copied') teacher.values = hasValues ? 'offered' : 'none';
-      this.#judge();
-    }
+    const isOpen = teacher.values === 'unknown' || teacher.clearMs > clock.monotonicMs();
+    if (isOpen && !(await this.#askForDecisions(teacher, member))) return false;
     if (teacher.values !== 'offered' || this.#term.hasValues || !lessons.mayCopyValues) return true;
     if (!(await lessons.values(member, teacher.voter.instance, this.#signal))) return false;
     teacher.values = 'copied';
+    return true;
+  }
+
+  async #askForDecisions(teacher: Teacher, member: Member): Promise<boolean> {
+    const { clock, lessons } = this.#parts;
+    const lesson = await lessons.decisions(member, this.#term.list);
+    // This release sends no decisions only while it is busy with a merge.
+    if (lesson === undefined || (lesson.waitMs === undefined && supports(member, 'lists'))) return false;
+    if (lesson.waitMs !== undefined) teacher.clearMs = Math.min(teacher.clearMs, clock.monotonicMs() + lesson.waitMs);
+    const hasValues = lesson.hasValues && lesson.instance === teacher.voter.instance;
+    if (teacher.values !== 'copied') teacher.values = hasValues ? 'offered' : 'none';
+    this.#judge();
     return true;
   }
 

@@ -1,5 +1,5 @@
 import { majorityOf } from '../membership/majority.js';
-import { isLive, supports } from '../membership/member.js';
+import { supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
@@ -7,8 +7,9 @@ import type { QuestionOf, ReplicaReply } from '../replication/requests.js';
 import { compareVersions } from '../version.js';
 import type { ClaimsMemory, Promised } from './claims-memory.js';
 import { VOTE_TIMEOUT_MS } from './polls.js';
-import { compareEras, compareLists, isIn, type ListName, type Voter, type VoterList } from './voter-list.js';
-import type { Counted } from './voter-table.js';
+import type { Ballot } from './register.js';
+import { compareEras, compareLists, isIn, isLater, type ListName, type Voter, type VoterList } from './voter-list.js';
+import { type Counted, isUp } from './voter-table.js';
 
 type Question = QuestionOf<'succeed'>;
 type SuccessionReply = ReplicaReply<'succeed'>;
@@ -40,18 +41,46 @@ export interface ElectionOptions {
   readonly isForced?: boolean;
 }
 
-/** The replies to one round of requests. */
-interface Votes {
+/** Counts the replies to one round of requests. */
+class Votes {
   /** The replies that agreed. */
-  readonly replies: readonly SuccessionReply[];
-  /** Whether a majority of the list agreed, without counting nodes that have forgotten their promises. */
-  readonly isMajority: boolean;
+  readonly replies: SuccessionReply[] = [];
   /** Whether a node has promised a higher ballot. */
-  readonly isRefused: boolean;
+  isRefused = false;
   /** Whether every running node that could agree has done so. */
-  readonly isComplete: boolean;
+  isComplete = true;
   /** A later list that another node reported. */
-  readonly known: VoterList | undefined;
+  known: VoterList | undefined;
+  readonly #list: VoterList | undefined;
+  readonly #ballot: Ballot;
+  readonly #needed: number;
+
+  /** @param electors number of nodes that have a vote */
+  constructor(list: VoterList | undefined, ballot: Ballot, electors: number) {
+    this.#list = list;
+    this.#ballot = ballot;
+    this.#needed = majorityOf(electors);
+  }
+
+  /** Whether a majority agreed, without counting nodes that have forgotten their promises. */
+  get isMajority(): boolean {
+    return this.replies.filter(({ hasForgotten }) => !hasForgotten).length >= this.#needed;
+  }
+
+  /** Whether a majority of the voters agreed, counting all nodes in their places and leaving out the `writtenOff`. */
+  isEnoughForEra(writtenOff: readonly Voter[]): boolean {
+    if (this.#list === undefined || this.isRefused) return false;
+    const left = this.#list.voters.length - writtenOff.length;
+    return left === 0 || this.replies.length >= majorityOf(left);
+  }
+
+  add(node: Counted, reply: SuccessionReply | undefined): void {
+    const order = reply?.promised === undefined ? -1 : compareVersions(reply.promised, this.#ballot);
+    if (reply !== undefined && order === 0) this.replies.push(reply);
+    else if (couldAgree(node, this.#list)) this.isComplete = false;
+    this.isRefused ||= order > 0;
+    if (isLater(reply?.list, this.#list)) this.known = reply?.list;
+  }
 }
 
 const FAILED: Election = { kind: 'failed' };
@@ -126,25 +155,23 @@ export class Succession {
 
   /** Proposes `next` as the successor of `before`. A proposal that was already accepted takes precedence. */
   async decide(before: VoterList | undefined, next: VoterList, options: ElectionOptions = {}): Promise<Election> {
+    const { writtenOff = [], isForced = false } = options;
     const { clock } = this.#ports;
     const { self } = this.#peers;
     const after = before ?? { era: { losses: 0, sinceMs: 0, by: '' }, number: 0 };
     const ballot = clock.version(self.instance, this.#next?.ballot);
     const promises = await this.#ask(before, { op: 'succeed', after, ballot });
     if (promises.known !== undefined) return { kind: 'decided', list: promises.known };
-    const left = (before?.voters.length ?? 0) - (options.writtenOff?.length ?? 0);
-    const isEnough = ({ replies, isRefused }: Votes): boolean =>
-      before !== undefined && !isRefused && replies.length >= Math.min(left, majorityOf(left));
-    let chosen = latestAccepted(promises.replies) ?? next;
-    if (!promises.isMajority) {
-      if (!isEnough(promises)) return FAILED;
-      if (!options.isForced) return { kind: 'short', isComplete: promises.isComplete };
-      const era = { losses: after.era.losses + 1, sinceMs: clock.clusterMs(), by: self.instance };
-      if (compareEras(chosen.era, after.era) === 0) chosen = { ...chosen, era };
-    }
+    const isShort = !promises.isMajority;
+    if (isShort && !promises.isEnoughForEra(writtenOff)) return FAILED;
+    if (isShort && !isForced) return { kind: 'short', isComplete: promises.isComplete };
+    const proposal = latestAccepted(promises.replies) ?? next;
+    const era = { losses: after.era.losses + 1, sinceMs: clock.clusterMs(), by: self.instance };
+    const chosen = isShort && compareEras(proposal.era, after.era) === 0 ? { ...proposal, era } : proposal;
     const votes = await this.#ask(before, { op: 'succeed', after, ballot, next: chosen });
-    if (votes.known !== undefined) return { kind: 'decided', list: votes.known };
-    return votes.isMajority || (!promises.isMajority && isEnough(votes)) ? { kind: 'decided', list: chosen } : FAILED;
+    const isDecided = votes.isMajority || (isShort && votes.isEnoughForEra(writtenOff));
+    const list = votes.known ?? (isDecided ? chosen : undefined);
+    return list === undefined ? FAILED : { kind: 'decided', list };
   }
 
   /** Returns false if the promise can't be saved. An unsaved proposal is dropped, so that this node keeps voting. */
@@ -169,24 +196,17 @@ export class Succession {
   #ask(before: VoterList | undefined, question: Question): Promise<Votes> {
     const { self, voters } = this.#peers;
     const nodes = before === undefined ? voters.replicasIn(self.enclave) : voters.nodesOf(before.voters);
-    const running = nodes.filter((node) => node === 'self' || (node !== undefined && isLive(node)));
-    const replies: SuccessionReply[] = [];
-    let [open, isRefused, isComplete] = [running.length, false, true];
+    const running = nodes.filter(isUp);
+    const votes = new Votes(before, question.ballot, nodes.length);
+    let open = running.length;
     return new Promise((resolve) => {
       const count = (node: Counted, reply: SuccessionReply | undefined): void => {
-        open--;
         if (reply?.promised) this.#ports.clock.follow(reply.promised);
-        const order = reply?.promised && compareVersions(reply.promised, question.ballot);
-        if (reply !== undefined && order === 0) replies.push(reply);
-        else isComplete &&= !couldAgree(node, before);
-        isRefused ||= order !== undefined && order > 0;
-        const known = reply?.list && (!before || compareLists(reply.list, before) > 0) ? reply.list : undefined;
-        const isMajority = replies.filter(({ hasForgotten }) => !hasForgotten).length >= majorityOf(nodes.length);
-        if (known || isMajority || open === 0)
-          resolve({ replies: [...replies], isMajority, isRefused, isComplete, known });
+        votes.add(node, reply);
+        if (--open === 0 || votes.known !== undefined || votes.isMajority) resolve(votes);
       };
       for (const node of running) void this.#askOne(node, question).then((reply) => count(node, reply));
-      if (open === 0) resolve({ replies, isMajority: false, isRefused, isComplete, known: undefined });
+      if (open === 0) resolve(votes);
     });
   }
 

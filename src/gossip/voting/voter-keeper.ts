@@ -262,7 +262,10 @@ export class VoterKeeper {
   async #haveLearned({ voters }: VoterList): Promise<boolean> {
     const answers = await Promise.all(voters.map((voter) => this.#voters.ask(voter, this.#voters.announcement)));
     for (const answer of answers) if (answer !== undefined) this.#voters.heardFrom(answer);
-    return holdsForMajority(answers, (answer) => answer?.isReady === true) || answers.every((answer) => answer?.isReady ?? true);
+    return (
+      holdsForMajority(answers, (answer) => answer?.isReady === true) ||
+      answers.every((answer) => answer?.isReady ?? true)
+    );
   }
 
   #doubt(): void {

@@ -78,6 +78,13 @@ export function isLater(a: ListName | undefined, b: ListName | undefined): boole
   return a !== undefined && (b === undefined || compareLists(a, b) > 0);
 }
 
+/** Whether a voter of `own` has the id or address of a current or previous voter of `other`. */
+export function haveNodeInCommon(other: VoterList, own: VoterList): boolean {
+  return [...other.voters, ...other.former].some((voter) =>
+    own.voters.some(({ id, address }) => id === voter.id || address === voter.address),
+  );
+}
+
 /** Whether `next` directly succeeds `before`, in the same era or as the first list of the next era. */
 export function follows(before: VoterList, next: VoterList): boolean {
   const isInLine = compareEras(before.era, next.era) === 0 || next.era.losses === before.era.losses + 1;

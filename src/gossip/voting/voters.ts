@@ -16,7 +16,15 @@ import { VOTE_TIMEOUT_MS, type VotersView } from './polls.js';
 import type { StepResult, VoteStep } from './register.js';
 import type { Registers } from './registers.js';
 import { type ElectorView, Succession } from './succession.js';
-import { compareEras, compareLists, isIn, type Voter, type VoterList } from './voter-list.js';
+import {
+  compareEras,
+  compareLists,
+  haveNodeInCommon,
+  isIn,
+  type Voter,
+  type VoterList,
+  voterOf,
+} from './voter-list.js';
 
 /** Delay before telling the voters about a rival list again. */
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;
@@ -133,11 +141,11 @@ export class Voters implements VotersView, ElectorView {
   isGoneForGood({ id, instance, incarnation, address }: Voter): boolean {
     const { self, members } = this.#peers;
     if (instance === self.instance) return false;
-    // This node now has the voter's address, so the voter must have exited. Don't compare incarnations, because the old
-    // one may be higher if the clock was ahead.
-    if (address === this.#address) return true;
+    // This node now has the voter's id or address, so the voter must have exited. Don't compare incarnations, because
+    // the old one may be higher if the clock was ahead.
+    if (id === self.id || address === this.#address) return true;
     const member = members.get(id);
-    const known = id === self.id ? self : member?.extension;
+    const known = member?.extension;
     const isReplaced = known !== undefined && known.instance !== instance;
     if (isReplaced) return known.incarnation > incarnation || this.#gone.has(instance);
     return member !== undefined && (isLive(member) || isGone(member)) ? isGone(member) : this.#gone.has(instance);
@@ -221,8 +229,14 @@ export class Voters implements VotersView, ElectorView {
     }
     const voters = list.voters.map(({ id }) => id).join(', ');
     this.#ports.log.info('voter list changed', { number: list.number, voters });
-    this.knowledge.follow(list);
-    if (before !== undefined && compareEras(before.era, list.era) !== 0) void this.#handOver(before, list);
+    const isOtherEra = before !== undefined && compareEras(before.era, list.era) !== 0;
+    // If the era was started to replace this node's list, its voters already wait as long as they have to.
+    const isReplacement = isOtherEra && list.era.losses > before.era.losses && haveNodeInCommon(list, before);
+    this.knowledge.follow(list, isOtherEra && !isReplacement);
+    if (!isOtherEra) return;
+    const isBegun = isReplacement && list.former.length === 0;
+    if (this.#works(before) && !isBegun && this.#registers.size > 0) this.#ports.log.warn(TWO_LISTS_WARNING);
+    void this.#handOver(before);
   }
 
   /** What this node tells another node about the list. */
@@ -232,10 +246,16 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Processes another node's announcement, or its reply to one. */
-  heardFrom({ list, gone, waitMs = 0, instance = '' }: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string }): void {
+  heardFrom({
+    list,
+    gone,
+    waitMs = 0,
+    instance = '',
+  }: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string }): void {
     if (list !== undefined) this.heard(list);
     this.#heardGone(gone);
-    if (isIn(this.list?.voters ?? [], { instance })) this.#waits.set(instance, this.#ports.clock.monotonicMs() + waitMs);
+    if (isIn(this.list?.voters ?? [], { instance }))
+      this.#waits.set(instance, this.#ports.clock.monotonicMs() + waitMs);
   }
 
   /** Whether a voter is waiting for old claims to expire. */
@@ -309,7 +329,7 @@ export class Voters implements VotersView, ElectorView {
   receiveLearner({ from, list, position, isMerge }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
     const { knowledge } = this;
-    const lesson = isMerge ? { waitMs: knowledge.lastWaitMs, hasValues: true } : knowledge.lessonFor(list);
+    const lesson = isMerge ? { waitMs: knowledge.rivalWaitMs, hasValues: true } : knowledge.lessonFor(list);
     if (lesson === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
     const { waitMs, hasValues } = lesson;
     const learner = this.#peers.members.get(from);
@@ -320,7 +340,10 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
-  async ask<Op extends 'vote' | 'voters'>(voter: Voter, question: QuestionOf<Op>): Promise<ReplicaAnswer<Op> | undefined> {
+  async ask<Op extends 'vote' | 'voters'>(
+    voter: Voter,
+    question: QuestionOf<Op>,
+  ): Promise<ReplicaAnswer<Op> | undefined> {
     const member = this.#peers.members.get(voter.id);
     if (member === undefined || !this.isRunning(voter)) return undefined;
     const outcome = await this.#client.ask<Op>(member, question, VOTE_TIMEOUT_MS);
@@ -365,10 +388,7 @@ export class Voters implements VotersView, ElectorView {
    */
   #supersedes(list: VoterList, own: VoterList): boolean {
     const isLater = compareLists(list, own) > 0;
-    const sharesNode = [...list.voters, ...list.former].some((voter) =>
-      own.voters.some(({ id, address }) => id === voter.id || address === voter.address),
-    );
-    if (sharesNode || compareEras(list.era, own.era) === 0) return isLater;
+    if (haveNodeInCommon(list, own) || compareEras(list.era, own.era) === 0) return isLater;
     if (this.#works(list)) return isLater || !this.#works(own);
     // This node may simply not have met those voters yet.
     if (isLater) this.doubted();
@@ -380,17 +400,23 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Tells a majority of the current voters to learn from the running voters of the list that this node has given up. */
-  async #handOver(before: VoterList, next: VoterList): Promise<void> {
-    const isBegun = next.former.length === 0 && next.era.losses > before.era.losses;
-    if (this.#works(before) && !isBegun && this.#registers.size > 0) this.#ports.log.warn(TWO_LISTS_WARNING);
-    const all = [...before.voters, ...before.former.filter((voter) => !isIn(before.voters, voter))];
+  async #handOver(before: VoterList): Promise<void> {
     this.#rivals++;
     for (let attempts = 0; !this.#isStopped; attempts++) {
-      const voters = all.filter((voter) => this.isRunning(voter));
+      const voters = this.#runningIn(before);
       if (voters.length === 0 || (await this.#tellOfRival({ ...before, voters, former: [] }))) break;
       await this.#ports.clock.sleep(ceilingMs(attempts, AGAIN));
     }
     this.#rivals--;
+  }
+
+  /** Returns the processes that now run in the places of a list's current and previous voters. */
+  #runningIn({ voters, former }: VoterList): readonly Voter[] {
+    const { self, voters: table } = this.#peers;
+    return [...new Set([...table.nodesOf(voters), ...table.nodesOf(former)])].flatMap((node) => {
+      if (node === 'self') return [voterOf(self, self)];
+      return node?.extension !== undefined && isLive(node) ? [voterOf(node, node.extension)] : [];
+    });
   }
 
   async #tellOfRival(rival: VoterList): Promise<boolean> {

@@ -291,12 +291,14 @@ export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: 
   while (at < puts.length) lacking.push(at++);
   const ack: Mutable<AckMessage> = { type: 'ACK', from, timestampS: 0, messageId, to, key: '' };
   if (lacking.length > 0) ack.lacking = lacking;
-  if (fields !== FIELDS.ack) {
-    const overtaken = readList(input, () => input.count(puts.length));
-    const clusterMs = input.count(MAX_TIMESTAMP_MS);
-    if (overtaken.length > 0) ack.overtaken = overtaken;
-    if (clusterMs > 0) ack.clusterMs = clusterMs;
-  }
+  if (fields !== FIELDS.ack) readRemarks(input, puts.length, ack);
   if (fields === FIELDS.witnessedAck) ack.witness = readWitness(input);
   return input.isWhole ? ack : undefined;
+}
+
+function readRemarks(input: CborInput, count: number, ack: Mutable<AckMessage>): void {
+  const overtaken = readList(input, () => input.count(count));
+  const clusterMs = input.count(MAX_TIMESTAMP_MS);
+  if (overtaken.length > 0) ack.overtaken = overtaken;
+  if (clusterMs > 0) ack.clusterMs = clusterMs;
 }

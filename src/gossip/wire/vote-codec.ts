@@ -80,7 +80,11 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     readQuestion: (fields) => ({
       op: 'voters',
       gone: readGone(fields),
-      ...present({ list: fields.parsed('list', readVoterList), rival: fields.parsed('rival', readVoterList), waitMs: readWait(fields) }),
+      ...present({
+        list: fields.parsed('list', readVoterList),
+        rival: fields.parsed('rival', readVoterList),
+        waitMs: readWait(fields),
+      }),
     }),
     reply: ({ isReady, list, gone, isLeaving, waitMs }) => ({
       ready: isReady,

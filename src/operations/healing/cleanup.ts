@@ -1,3 +1,4 @@
+import { majorityOf } from '../../gossip/membership/majority.js';
 import { isGone, type Member } from '../../gossip/membership/member.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import type { Task } from '../../gossip/wire/message.js';
@@ -11,7 +12,6 @@ import {
   targetOf,
 } from './cluster-groups.js';
 import { bySeniority, isLiveManager, logicalIdOf, type Manager, replacedIn } from './managers.js';
-import { majorityOf } from '../../gossip/membership/majority.js';
 import type { ProvisionerAnswer } from './provisioning.js';
 
 const DESTROY = 'destroy';
