@@ -4,11 +4,14 @@ import type { Override, Path } from '../../world/links.js';
 import type { SimNode } from '../../world/node.js';
 import { arrivalMs, between, chance, pick, wholeBetween } from '../random.js';
 import { type Fleet, idsOf, isAwake, type LinkFault, nodesOf, type Server } from './fleet.js';
+import { majorityOf } from './lists.js';
 import { type FaultKind, MAX_NODES, type Plan } from './plan.js';
 import type { Sides } from './sides.js';
 
 const SECOND_MS = 1000;
 const DAY_MS = 86_400_000;
+/** Restarted nodes wait for old claims before they decide, so their uplink must stay down for longer than that. */
+const LATEST_UPLINK_MS = 90 * SECOND_MS;
 const PATHS: readonly Path[] = ['silent', 'silent', 'refused', 'refused', 'reset'];
 
 /** Starts random faults at random times, without regard for the faults that are still active. */
@@ -29,9 +32,13 @@ export class Faults {
   }
 
   start(): void {
-    this.#after(arrivalMs(this.#rng, this.#plan.faultsPerSecond), () => {
+    this.#schedule(between(this.#rng, 0, 2 * SECOND_MS));
+  }
+
+  #schedule(ms: number): void {
+    this.#after(ms, () => {
       this.#inject();
-      this.start();
+      this.#schedule(arrivalMs(this.#rng, this.#plan.faultsPerSecond));
     });
   }
 
@@ -80,7 +87,7 @@ export class Faults {
     return this.#plan.longestFaultMs * (chance(this.#rng, 0.3) ? this.#rng.next() ** 4 : this.#rng.next());
   }
 
-  /** Picks one machine, a site, a random subset, or all machines. */
+  /** Picks one machine, a site, a bare majority, a random subset, or all machines. */
   #group(): readonly Server[] {
     const rng = this.#rng;
     const servers = shuffled(
@@ -88,8 +95,9 @@ export class Faults {
       this.#fleet.servers.filter(({ isRetired }) => !isRetired),
     );
     const drawn = rng.next();
-    if (drawn < 0.4) return servers.slice(0, 1);
-    if (drawn < 0.65) return servers.filter(({ site }) => site === servers[0]?.site);
+    if (drawn < 0.3) return servers.slice(0, 1);
+    if (drawn < 0.55) return servers.slice(0, majorityOf(servers.length));
+    if (drawn < 0.75) return servers.filter(({ site }) => site === servers[0]?.site);
     return drawn < 0.93 ? servers.slice(0, wholeBetween(rng, 1, Math.max(1, servers.length - 1))) : servers;
   }
 
@@ -102,10 +110,10 @@ export class Faults {
   #outage(ways: readonly Ending[]): void {
     const rng = this.#rng;
     const group = this.#group();
-    const gapMs = chance(rng, 0.4) ? 0 : between(rng, 0, 2 * SECOND_MS);
+    const gapMs = chance(rng, 0.3) ? 0 : between(rng, 0, 2 * SECOND_MS);
     for (const [at, server] of group.entries()) this.#after(at * gapMs, () => this.#end(server, pick(rng, ways)));
     this.#after(group.length * gapMs + this.#durationMs() / 3, () => {
-      if (chance(rng, this.#plan.lateUplinkShare)) this.#isolate(group, 2 * this.#durationMs());
+      if (chance(rng, this.#plan.lateUplinkShare)) this.#isolate(group, between(rng, 0, LATEST_UPLINK_MS));
       const spreadMs = pick(rng, [0, SECOND_MS, this.#durationMs()]) ?? 0;
       for (const server of group) this.#after(between(rng, 0, spreadMs), () => this.#restart(server));
     });

@@ -24,6 +24,9 @@ export const FAULT_KINDS = [
 ] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
+/** How often some kinds are on. Most hard cases need a restart, and a second cluster leaves few nodes for the first. */
+const SHARES: Partial<Record<FaultKind, number>> = { crash: 0.5, stop: 0.6, merge: 0.12 };
+
 /** The choices that a seed makes before its run starts. */
 export interface Plan {
   /** The number of nodes that each cluster starts with. There is a second cluster only if `merge` is on. */
@@ -50,8 +53,7 @@ export function drawPlan(rng: Rng): Plan {
   const share = pick(rng, [0.1, 0.2, 0.35, 0.6]) ?? 1;
   const possible = FAULT_KINDS.filter((kind) => hasDisks || kind !== 'full disk');
   const certain = pick(rng, possible);
-  // Most hard cases need a restart, so crashes and stops are on more often.
-  const shareOf = (kind: FaultKind): number => (kind === 'crash' || kind === 'stop' ? Math.max(share, 0.45) : share);
+  const shareOf = (kind: FaultKind): number => SHARES[kind] ?? share;
   const kinds = possible.filter((kind) => chance(rng, shareOf(kind)) || kind === certain);
   const drawnSize = pick(rng, [1, 2, 3, 3, 3, 4, 4, 5, 5, 6, 7]) ?? 3;
   // Leave room for the nodes that join later.
@@ -62,8 +64,8 @@ export function drawPlan(rng: Rng): Plan {
     hasDisks,
     hasTransient: chance(rng, 0.15),
     kinds,
-    lateUplinkShare: pick(rng, [0, 0.4, 0.8]) ?? 0,
-    faultsPerSecond: 0.1 * 6 ** rng.next(),
+    lateUplinkShare: pick(rng, [0, 0.5, 0.9]) ?? 0,
+    faultsPerSecond: 0.03 * 20 ** rng.next(),
     longestFaultMs: pick(rng, [3000, 15_000, 45_000, 45_000]) ?? 0,
     stormMs: between(rng, 15_000, 50_000),
     longestClaimSeconds: chance(rng, 0.02) ? 600 : (pick(rng, [5, 15, 60, 60]) ?? 60),
