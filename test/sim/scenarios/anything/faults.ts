@@ -12,6 +12,8 @@ const SECOND_MS = 1000;
 const DAY_MS = 86_400_000;
 /** Restarted nodes wait for old claims before they decide, so their uplink must stay down for longer than that. */
 const LATEST_UPLINK_MS = 90 * SECOND_MS;
+/** New nodes copy slowly. That costs less to simulate than a cluster with gigabytes of values. */
+const SLOW_COPY_BYTES_PER_SECOND = 20_000;
 const PATHS: readonly Path[] = ['silent', 'silent', 'refused', 'refused', 'reset'];
 
 /** Starts random faults at random times, without regard for the faults that are still active. */
@@ -64,9 +66,9 @@ export class Faults {
   }
 
   readonly #kinds: Readonly<Record<FaultKind, () => void>> = {
-    crash: () => this.#outage(['crash']),
-    stop: () => this.#outage(this.#plan.kinds.includes('crash') ? ['stop', 'stop', 'crash'] : ['stop']),
-    'power cut': () => this.#outage(['power cut']),
+    crash: () => this.#outage('crash'),
+    stop: () => this.#outage('stop'),
+    'power cut': () => this.#outage('power cut'),
     'new address': () => this.#relocate(),
     pause: () => this.#pause(),
     partition: () => this.#isolate(this.#group(), this.#durationMs()),
@@ -107,8 +109,9 @@ export class Faults {
   }
 
   /** Takes machines down, together or one after the other. They may return before their uplink does. */
-  #outage(ways: readonly Ending[]): void {
+  #outage(way: Ending): void {
     const rng = this.#rng;
+    const ways = chance(rng, 0.3) ? [way] : ENDINGS.filter((each) => this.#plan.kinds.includes(each));
     const group = this.#group();
     const gapMs = chance(rng, 0.3) ? 0 : between(rng, 0, 2 * SECOND_MS);
     for (const [at, server] of group.entries()) this.#after(at * gapMs, () => this.#end(server, pick(rng, ways)));
@@ -222,7 +225,7 @@ export class Faults {
     for (const { machine } of group) machine.wall.offsetMs += ms;
   }
 
-  /** Adds nodes. They may have a slow link at first, so that copying takes a while. */
+  /** Adds nodes. They may have a slow link at first. */
   #grow(): void {
     const [fleet, rng] = [this.#fleet, this.#rng];
     const home = pick(rng, fleet.wanted)?.home ?? 0;
@@ -231,11 +234,12 @@ export class Faults {
     const added = Array.from({ length: count }, () => fleet.add(home));
     fleet.log(`grow: ${idsOf(added)}`);
     if (chance(rng, 0.6)) {
-      const bytesPerSecond = wholeBetween(rng, 20, 200) * 1000;
-      const text = `slow link to ${idsOf(added)}: ${bytesPerSecond} B/s`;
-      this.#breakLinks(text, (_, to) => added.includes(to), { bytesPerSecond }, 10 * SECOND_MS);
+      const maxMs = wholeBetween(rng, 20, 200);
+      const affects = (from: Server, to: Server): boolean => added.includes(from) !== added.includes(to);
+      const delay = { kind: 'uniform', minMs: 1, maxMs } as const;
+      this.#breakLinks(`slow link to ${idsOf(added)}: up to ${maxMs} ms`, affects, { delay }, 10 * SECOND_MS);
     }
-    for (const server of added) fleet.start(server);
+    for (const server of added) fleet.start(server, { repairBandwidth: SLOW_COPY_BYTES_PER_SECOND });
   }
 
   /** Brings back a node that was scaled down or removed, with its old data directory. */
@@ -308,7 +312,8 @@ export class Faults {
   }
 }
 
-type Ending = 'crash' | 'stop' | 'power cut';
+const ENDINGS = ['crash', 'stop', 'power cut'] as const;
+type Ending = (typeof ENDINGS)[number];
 
 /** Runs the operator's `merge` command on the node. */
 export function merge(fleet: Fleet, node: SimNode, other: Server | undefined): void {

@@ -1,5 +1,6 @@
 import type { HostPort } from '../../../../src/gossip/address.js';
 import type { Rng } from '../../../../src/gossip/ports/ports.js';
+import type { NodeConfig } from '../../../../src/node/config/node-config.js';
 import type { Machine, Override } from '../../world/links.js';
 import { SimDisk, type SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
@@ -110,11 +111,11 @@ export class Fleet {
   }
 
   /** Starts a process unless one is running. Its seeds are the wanted members of its home cluster. */
-  start(server: Server): void {
+  start(server: Server, options: Partial<NodeConfig> = {}): void {
     if (server.node !== undefined) return;
     const { id, address, disk, home, isTransient } = server;
     const seeds = this.wanted.filter((each) => each.home === home).map((each) => each.address);
-    const config = { minTtlSeconds: 1, ...(isTransient && { inbound: 'false' as const }) };
+    const config = { minTtlSeconds: 1, ...options, ...(isTransient && { inbound: 'false' as const }) };
     this.log(`${id} starts`);
     server.node = this.world.makeNode({ id, address, seeds, config, ...(disk && { disk }) });
     this.world.adopt(server.node);
