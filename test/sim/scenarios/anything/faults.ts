@@ -34,6 +34,8 @@ export class Faults {
   }
 
   start(): void {
+    // A cluster that starts small grows early, so that later faults hit it while the new nodes copy.
+    if (this.#plan.kinds.includes('grow') && chance(this.#rng, 0.6)) this.#after(0, () => this.#grow());
     this.#schedule(between(this.#rng, 0, 2 * SECOND_MS));
   }
 
@@ -98,9 +100,14 @@ export class Faults {
     );
     const drawn = rng.next();
     if (drawn < 0.3) return servers.slice(0, 1);
-    if (drawn < 0.55) return servers.slice(0, majorityOf(servers.length));
+    if (drawn < 0.55) return this.#bareMajority();
     if (drawn < 0.75) return servers.filter(({ site }) => site === servers[0]?.site);
     return drawn < 0.93 ? servers.slice(0, wholeBetween(rng, 1, Math.max(1, servers.length - 1))) : servers;
+  }
+
+  #bareMajority(): readonly Server[] {
+    const { wanted } = this.#fleet;
+    return shuffled(this.#rng, wanted).slice(0, majorityOf(wanted.length));
   }
 
   /** Picks a member that can take an operator's command. */
@@ -112,11 +119,13 @@ export class Faults {
   #outage(way: Ending): void {
     const rng = this.#rng;
     const ways = chance(rng, 0.3) ? [way] : ENDINGS.filter((each) => this.#plan.kinds.includes(each));
-    const group = this.#group();
+    const isUplinkLate = chance(rng, this.#plan.lateUplinkShare);
+    // A cut-off group is most dangerous if it just reaches a majority.
+    const group = isUplinkLate && chance(rng, 0.6) ? this.#bareMajority() : this.#group();
     const gapMs = chance(rng, 0.3) ? 0 : between(rng, 0, 2 * SECOND_MS);
     for (const [at, server] of group.entries()) this.#after(at * gapMs, () => this.#end(server, pick(rng, ways)));
     this.#after(group.length * gapMs + this.#durationMs() / 3, () => {
-      if (chance(rng, this.#plan.lateUplinkShare)) this.#isolate(group, between(rng, 0, LATEST_UPLINK_MS));
+      if (isUplinkLate) this.#isolate(group, between(rng, 0, LATEST_UPLINK_MS));
       const spreadMs = pick(rng, [0, SECOND_MS, this.#durationMs()]) ?? 0;
       for (const server of group) this.#after(between(rng, 0, spreadMs), () => this.#restart(server));
     });
