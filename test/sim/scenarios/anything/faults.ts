@@ -4,11 +4,16 @@ import type { Override, Path } from '../../world/links.js';
 import type { SimNode } from '../../world/node.js';
 import { arrivalMs, between, chance, pick, wholeBetween } from '../random.js';
 import { type Fleet, idsOf, isAwake, type LinkFault, nodesOf, type Server } from './fleet.js';
+import { majorityOf } from './lists.js';
 import { type FaultKind, MAX_NODES, type Plan } from './plan.js';
 import type { Sides } from './sides.js';
 
 const SECOND_MS = 1000;
 const DAY_MS = 86_400_000;
+/** Restarted nodes wait for old claims before they decide, so their uplink must stay down for longer than that. */
+const LATEST_UPLINK_MS = 90 * SECOND_MS;
+/** New nodes copy slowly. That costs less to simulate than a cluster with gigabytes of values. */
+const SLOW_COPY_BYTES_PER_SECOND = 20_000;
 const PATHS: readonly Path[] = ['silent', 'silent', 'refused', 'refused', 'reset'];
 
 /** Starts random faults at random times, without regard for the faults that are still active. */
@@ -29,9 +34,15 @@ export class Faults {
   }
 
   start(): void {
-    this.#after(arrivalMs(this.#rng, this.#plan.faultsPerSecond), () => {
+    // A cluster that starts small grows early, so that later faults hit it while the new nodes copy.
+    if (this.#plan.kinds.includes('grow') && chance(this.#rng, 0.6)) this.#after(0, () => this.#grow());
+    this.#schedule(between(this.#rng, 0, 2 * SECOND_MS));
+  }
+
+  #schedule(ms: number): void {
+    this.#after(ms, () => {
       this.#inject();
-      this.start();
+      this.#schedule(arrivalMs(this.#rng, this.#plan.faultsPerSecond));
     });
   }
 
@@ -57,9 +68,9 @@ export class Faults {
   }
 
   readonly #kinds: Readonly<Record<FaultKind, () => void>> = {
-    crash: () => this.#outage(['crash']),
-    stop: () => this.#outage(this.#plan.kinds.includes('crash') ? ['stop', 'stop', 'crash'] : ['stop']),
-    'power cut': () => this.#outage(['power cut']),
+    crash: () => this.#outage('crash'),
+    stop: () => this.#outage('stop'),
+    'power cut': () => this.#outage('power cut'),
     'new address': () => this.#relocate(),
     pause: () => this.#pause(),
     partition: () => this.#isolate(this.#group(), this.#durationMs()),
@@ -80,7 +91,7 @@ export class Faults {
     return this.#plan.longestFaultMs * (chance(this.#rng, 0.3) ? this.#rng.next() ** 4 : this.#rng.next());
   }
 
-  /** Picks one machine, a site, a random subset, or all machines. */
+  /** Picks one machine, a site, a bare majority, a random subset, or all machines. */
   #group(): readonly Server[] {
     const rng = this.#rng;
     const servers = shuffled(
@@ -88,9 +99,15 @@ export class Faults {
       this.#fleet.servers.filter(({ isRetired }) => !isRetired),
     );
     const drawn = rng.next();
-    if (drawn < 0.4) return servers.slice(0, 1);
-    if (drawn < 0.65) return servers.filter(({ site }) => site === servers[0]?.site);
+    if (drawn < 0.3) return servers.slice(0, 1);
+    if (drawn < 0.55) return this.#bareMajority();
+    if (drawn < 0.75) return servers.filter(({ site }) => site === servers[0]?.site);
     return drawn < 0.93 ? servers.slice(0, wholeBetween(rng, 1, Math.max(1, servers.length - 1))) : servers;
+  }
+
+  #bareMajority(): readonly Server[] {
+    const { wanted } = this.#fleet;
+    return shuffled(this.#rng, wanted).slice(0, majorityOf(wanted.length));
   }
 
   /** Picks a member that can take an operator's command. */
@@ -99,13 +116,16 @@ export class Faults {
   }
 
   /** Takes machines down, together or one after the other. They may return before their uplink does. */
-  #outage(ways: readonly Ending[]): void {
+  #outage(way: Ending): void {
     const rng = this.#rng;
-    const group = this.#group();
-    const gapMs = chance(rng, 0.4) ? 0 : between(rng, 0, 2 * SECOND_MS);
+    const ways = chance(rng, 0.3) ? [way] : ENDINGS.filter((each) => this.#plan.kinds.includes(each));
+    const isUplinkLate = chance(rng, this.#plan.lateUplinkShare);
+    // A cut-off group is most dangerous if it just reaches a majority.
+    const group = isUplinkLate && chance(rng, 0.6) ? this.#bareMajority() : this.#group();
+    const gapMs = chance(rng, 0.3) ? 0 : between(rng, 0, 2 * SECOND_MS);
     for (const [at, server] of group.entries()) this.#after(at * gapMs, () => this.#end(server, pick(rng, ways)));
     this.#after(group.length * gapMs + this.#durationMs() / 3, () => {
-      if (chance(rng, this.#plan.lateUplinkShare)) this.#isolate(group, 2 * this.#durationMs());
+      if (isUplinkLate) this.#isolate(group, between(rng, 0, LATEST_UPLINK_MS));
       const spreadMs = pick(rng, [0, SECOND_MS, this.#durationMs()]) ?? 0;
       for (const server of group) this.#after(between(rng, 0, spreadMs), () => this.#restart(server));
     });
@@ -214,7 +234,7 @@ export class Faults {
     for (const { machine } of group) machine.wall.offsetMs += ms;
   }
 
-  /** Adds nodes. They may have a slow link at first, so that copying takes a while. */
+  /** Adds nodes. They may have a slow link at first. */
   #grow(): void {
     const [fleet, rng] = [this.#fleet, this.#rng];
     const home = pick(rng, fleet.wanted)?.home ?? 0;
@@ -223,11 +243,12 @@ export class Faults {
     const added = Array.from({ length: count }, () => fleet.add(home));
     fleet.log(`grow: ${idsOf(added)}`);
     if (chance(rng, 0.6)) {
-      const bytesPerSecond = wholeBetween(rng, 20, 200) * 1000;
-      const text = `slow link to ${idsOf(added)}: ${bytesPerSecond} B/s`;
-      this.#breakLinks(text, (_, to) => added.includes(to), { bytesPerSecond }, 10 * SECOND_MS);
+      const maxMs = wholeBetween(rng, 20, 200);
+      const affects = (from: Server, to: Server): boolean => added.includes(from) !== added.includes(to);
+      const delay = { kind: 'uniform', minMs: 1, maxMs } as const;
+      this.#breakLinks(`slow link to ${idsOf(added)}: up to ${maxMs} ms`, affects, { delay }, 10 * SECOND_MS);
     }
-    for (const server of added) fleet.start(server);
+    for (const server of added) fleet.start(server, { repairBandwidth: SLOW_COPY_BYTES_PER_SECOND });
   }
 
   /** Brings back a node that was scaled down or removed, with its old data directory. */
@@ -300,7 +321,8 @@ export class Faults {
   }
 }
 
-type Ending = 'crash' | 'stop' | 'power cut';
+const ENDINGS = ['crash', 'stop', 'power cut'] as const;
+type Ending = (typeof ENDINGS)[number];
 
 /** Runs the operator's `merge` command on the node. */
 export function merge(fleet: Fleet, node: SimNode, other: Server | undefined): void {
