@@ -33,13 +33,21 @@ async function three(): Promise<[SimNode, SimNode, SimNode]> {
   return [a, b, c];
 }
 
+/** Returns once the process has exited. It first takes itself off the voter list. */
+async function stopInOrder(node: SimNode): Promise<void> {
+  let hasExited = false;
+  void world.leave(node).then(() => {
+    hasExited = true;
+  });
+  expect(await world.runUntil(() => hasExited, 1000)).toBe(true);
+}
+
 const members = (node: SimNode) => node.core.gossip.members;
 
 describe('Gossip over a network', () => {
   it('a node that restarts without seeds and with its clock set back learns its old incarnation by probing', async () => {
     const [a, b, c] = await three();
-    void world.leave(a);
-    await world.run(100);
+    await stopInOrder(a);
     world.jumpClock(a, -60_000);
     const again = world.startNode({ id: a.id, address: a.address });
     const newcomer = world.startNode({ seeds: [a.address] });
@@ -54,8 +62,7 @@ describe('Gossip over a network', () => {
 
   it("a node that restarts with its clock set back rejoins even if its predecessor's goodbye arrives late", async () => {
     const [a, b, c] = await three();
-    void world.leave(a);
-    await world.run(100);
+    await stopInOrder(a);
     world.kill(b);
     world.kill(c);
     world.jumpClock(a, -60_000);

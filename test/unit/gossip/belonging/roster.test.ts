@@ -3,19 +3,24 @@ import { Roster } from '../../../../src/gossip/belonging/roster.js';
 import { DEAD_MEMORY_MS, MemberTable } from '../../../../src/gossip/membership/member-table.js';
 import { tombstoneFor } from '../../../../src/gossip/membership/tombstones.js';
 import { newMember } from '../../../../src/gossip/membership/transitions.js';
+import { VoterTable } from '../../../../src/gossip/voting/voter-table.js';
 import { entryOf, evict, meet, seedOf } from '../../../support/belonging.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
+import { currentInfoOf, listOf } from '../../../support/voter-bench.js';
 
 let clock: VirtualClock;
 let members: MemberTable;
+let voters: VoterTable;
 let roster: Roster;
 
 beforeEach(() => {
   clock = new VirtualClock();
-  members = new MemberTable({ clock, log: new RecordingLog(), metrics: new ReadableMetrics() }, { ...SELF });
-  roster = new Roster(members);
+  const [self, log] = [{ ...SELF }, new RecordingLog()];
+  members = new MemberTable({ clock, log, metrics: new ReadableMetrics() }, self);
+  voters = new VoterTable(log, self, members);
+  roster = new Roster({ self, members, voters });
   members.subscribe(({ member }) => roster.update(member.id));
 });
 
@@ -41,6 +46,14 @@ it.each([
   await join(...others);
   await evict(members, ...dead);
   expect([roster.hasMajority, roster.absent.map(({ id }) => id)]).toEqual([expected, dead]);
+});
+
+it('asks the voter list for a majority, unless the cluster has several enclaves', async () => {
+  await meet(members, currentInfoOf('a'));
+  voters.set(listOf('self a b c d'));
+  expect(roster.hasMajority).toBe(false);
+  await meet(members, infoOf('x', { enclave: 'far' }));
+  expect(roster.hasMajority).toBe(true);
 });
 
 it('hasMajoritySince counts only the members that answered after that time', async () => {

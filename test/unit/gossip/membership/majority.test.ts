@@ -1,13 +1,19 @@
 import { expect, it } from 'vitest';
 import { MemberTable } from '../../../../src/gossip/membership/member-table.js';
+import { VoterTable } from '../../../../src/gossip/voting/voter-table.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-/** @param others one entry per member, such as `alive` or `dead learner` */
-function tableOf(others: readonly string[], isLearner = false, enclave = SELF.enclave): MemberTable {
+/**
+ * Creates the tables of a node that has no voter list, so that its replicas count.
+ *
+ * @param others one entry per member, such as `alive` or `dead learner`
+ */
+function tablesOf(others: readonly string[], isLearner = false, enclave = SELF.enclave) {
   const ports = { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() };
-  const table = new MemberTable(ports, { ...SELF, ...(isLearner && { learner: true }) });
+  const self = { ...SELF, ...(isLearner && { learner: true }) };
+  const table = new MemberTable(ports, self);
   for (const [at, words] of others.entries()) {
     const id = `n${at}`;
     const extension = { incarnation: 1, instance: id, ...(words.includes('learner') && { learner: true as const }) };
@@ -18,7 +24,7 @@ function tableOf(others: readonly string[], isLearner = false, enclave = SELF.en
     if (words.includes('dead')) table.markDead(id);
     if (words.includes('left')) table.leave(id);
   }
-  return table;
+  return { members: table, voters: new VoterTable(ports.log, self, table) };
 }
 
 it.each([
@@ -37,8 +43,8 @@ it.each([
   [['alive', 'dead', 'dead learner'], 'held'],
   [['alive learner', 'dead', 'dead'], 'lost'],
 ])('a replica whose peers are %j reports its majority as %s', (others, majority) => {
-  const table = tableOf(others);
-  expect([table.majorityIn(SELF.enclave), table.isMinority]).toEqual([majority, majority === 'lost']);
+  const { voters } = tablesOf(others);
+  expect([voters.majorityIn(SELF.enclave), voters.isMinority]).toEqual([majority, majority === 'lost']);
 });
 
 it.each([
@@ -48,15 +54,15 @@ it.each([
   [['alive', 'alive', 'dead'], 'held'],
   [['alive', 'dead'], 'lost'],
 ])('a learner, or a node in another enclave, that sees %j reports the majority as %s', (others, majority) => {
-  expect(tableOf(others, true).majorityIn(SELF.enclave)).toBe(majority);
-  expect(tableOf(others, false, 'other').majorityIn('other')).toBe(majority);
+  expect(tablesOf(others, true).voters.majorityIn(SELF.enclave)).toBe(majority);
+  expect(tablesOf(others, false, 'other').voters.majorityIn('other')).toBe(majority);
 });
 
 it('counts an overdue member again once it answers, and gives it time if it is suspected again', () => {
-  const table = tableOf(['overdue']);
-  expect(table.isMinority).toBe(true);
-  table.answered('n0');
-  expect(table.majorityIn(SELF.enclave)).toBe('held');
-  table.probeFailed('n0', false);
-  expect(table.majorityIn(SELF.enclave)).toBe('doubtful');
+  const { members, voters } = tablesOf(['overdue']);
+  expect(voters.isMinority).toBe(true);
+  members.answered('n0');
+  expect(voters.majorityIn(SELF.enclave)).toBe('held');
+  members.probeFailed('n0', false);
+  expect(voters.majorityIn(SELF.enclave)).toBe('doubtful');
 });

@@ -17,7 +17,7 @@ function writing() {
     { clock, metrics: new ReadableMetrics(), store: { get: () => undefined } },
     { maxSeconds: 60, tagOf: ({ tag }) => tag },
     { list: { longestSeconds: 60 } },
-    { search: async () => 'found' },
+    { search: async () => 'found', areThere: true },
     decider,
     {},
   );

@@ -73,7 +73,7 @@ test('a small vote does not wait for a large value that is on its way to the vot
   const list = { era: 1, number: 1, voters: [{ id: 'b', instance: 'b' }] };
   const ask = async (_voter, { steps }) =>
     steps[0].kind === 'accept' ? new Promise(() => undefined) : { results: [{ kind: 'told' }] };
-  const polls = new Polls(ports.clock, { self: { id: 'a', instance: 'a' } }, { list, ask });
+  const polls = new Polls(ports.clock, { self: { id: 'a', instance: 'a' } }, { list, mayUseList: true, ask });
   void polls.ask({ kind: 'accept', key: 'large', ballot: VERSION, decided: { bytes: LARGEST } });
   await time.run(10);
   const outcomes = [];

@@ -20,7 +20,8 @@ function polling(replies = {}, self = 'a', ids = ['a', 'b', 'c']) {
   const heard = [];
   const view = {
     list: { era: 1, number: 1, voters: ids.map((id) => ({ id, instance: id })) },
-    isCatchingUp: false,
+    mayUseList: true,
+    waitMs: 0,
     doubts: 0,
     votes: 0,
     vote() {
@@ -49,6 +50,12 @@ function polling(replies = {}, self = 'a', ids = ['a', 'b', 'c']) {
 test('a poll ends immediately if there is no voter list', async () => {
   const { view, poll, requests } = polling();
   view.list = undefined;
+  expect([(await poll()).outcome, requests]).toEqual([{ kind: 'none' }, []]);
+});
+
+test("a poll ends immediately until the voters know about this node's previous list", async () => {
+  const { view, poll, requests } = polling();
+  view.mayUseList = false;
   expect([(await poll()).outcome, requests]).toEqual([{ kind: 'none' }, []]);
 });
 
@@ -158,17 +165,14 @@ test('a reply that is over a second old does not count', async () => {
   expect((await poll()).outcome).toEqual({ kind: 'silent' });
 });
 
-test('a poll hears all voters if one is catching up', async () => {
-  const { poll } = polling({ b: says(TOLD, { isCatchingUp: true }) });
-  expect((await poll()).outcome.told).toHaveLength(3);
+test('a poll reports the longest wait if too many voters are waiting for old claims to expire', async () => {
+  const { poll } = polling({ b: () => ({ waitMs: 9000 }), c: () => ({ waitMs: 4000 }) });
+  expect((await poll()).outcome).toEqual({ kind: 'waiting', waitMs: 9000 });
 });
 
-test('a poll settles for a majority after 50 ms, even if a voter is catching up', async () => {
-  const { time, poll } = polling({ b: says(TOLD, { isCatchingUp: true }), c: stalled });
-  const state = await poll();
-  expect(state.outcome).toBeUndefined();
-  await time.run(45);
-  expect(state.outcome.told).toHaveLength(2);
+test('a poll succeeds without a voter that is waiting for old claims to expire', async () => {
+  const { poll } = polling({ b: () => ({ waitMs: 9000 }) });
+  expect((await poll()).outcome).toEqual({ kind: 'majority', told: [TOLD, TOLD] });
 });
 
 test('a different list in a reply is passed on', async () => {

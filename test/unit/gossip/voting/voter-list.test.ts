@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest';
+import { majorityOf, overlapOf } from '../../../../src/gossip/membership/majority.js';
 import {
-  areEnough,
   compareLists,
+  follows,
   isIn,
-  keepsMemory,
+  isLater,
+  keptUnder,
   longestFor,
-  majorityOf,
   votersFor,
 } from '../../../../src/gossip/voting/voter-list.js';
 
@@ -22,8 +23,15 @@ test('a majority is more than half', () => {
   expect([1, 2, 3, 4, 5].map(majorityOf)).toEqual([1, 2, 2, 3, 3]);
 });
 
-test('an enclave has one, three or five voters', () => {
-  expect([0, 1, 2, 3, 4, 5, 6, 300].map(votersFor)).toEqual([1, 1, 1, 3, 3, 5, 5, 5]);
+test('half of the nodes, rounded up, overlap every majority', () => {
+  expect([1, 2, 3, 4, 5].map(overlapOf)).toEqual([1, 1, 2, 2, 3]);
+});
+
+test.each([
+  ['every replica is a voter, up to seven', false, [0, 1, 2, 3, 4, 5, 6, 7, 7, 7]],
+  ['a mixed enclave has one, three or five voters', true, [0, 1, 1, 3, 3, 5, 5, 5, 5, 5]],
+])('%s', (_, isMixed, sizes) => {
+  expect([0, 1, 2, 3, 4, 5, 6, 7, 8, 300].map((available) => votersFor(available, isMixed))).toEqual(sizes);
 });
 
 test('the TTL limit rounds up to the next step, and equals the TTL above a day', () => {
@@ -46,23 +54,35 @@ test.each([
   expect(compareLists(winner, winner)).toBe(0);
 });
 
-test.each([
-  ['one of three voters is replaced', list(1, 'abc'), list(2, 'abd'), true],
-  ['one voter becomes three', list(1, 'a'), list(2, 'abc'), true],
-  ['every new majority includes a new voter', list(1, 'abcde'), list(2, 'axy'), true],
-  ['three voters shrink to one', list(1, 'abc'), list(2, 'a'), false],
-  ['five voters shrink to three', list(1, 'abcde'), list(2, 'abc'), false],
-  ['it missed a list', list(1, 'abc'), list(3, 'abd'), false],
-  ['the era changed', list(1, 'abc'), list(2, 'abc', { losses: 1 }), false],
-  ['it is new', list(1, 'bcd'), list(2, 'abc'), false],
-])('whether a voter may skip reading past decisions if %s', (_, before, next, maySkip) => {
-  expect(keepsMemory(before, next, { instance: 'a' })).toBe(maySkip);
+test('any list is later than none', () => {
+  expect([isLater(list(1), undefined), isLater(undefined, list(1)), isLater(undefined, undefined)]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+  expect([isLater(list(2), list(1)), isLater(list(1), list(1))]).toEqual([true, false]);
 });
 
-test('areEnough ignores a stalled answer once the result is certain', async () => {
-  const [yes, no, stalled] = [Promise.resolve(true), Promise.resolve(false), new Promise(() => undefined)];
-  expect(await areEnough([stalled, yes, yes], 2)).toBe(true);
-  expect(await areEnough([stalled, no, no], 2)).toBe(false);
-  expect(await areEnough([no, yes, yes], 2)).toBe(true);
-  expect(await areEnough([stalled], 2)).toBe(false);
+test.each([
+  ['one of three voters is replaced', 'abc', 'abd', 'all'],
+  ['one voter becomes three', 'a', 'abc', 'all'],
+  ['every new majority includes a new voter', 'abcde', 'axy', 'all'],
+  ['four voters shrink to three', 'abcd', 'abc', 'all'],
+  ['three voters shrink to two', 'abc', 'ab', 'votes'],
+  ['five voters shrink to four', 'abcde', 'abcd', 'votes'],
+  ['three voters shrink to one', 'abc', 'a', 'nothing'],
+  ['five voters shrink to three', 'abcde', 'abc', 'nothing'],
+])('what a voter that stays can do without learning if %s', (_, before, next, kept) => {
+  expect(keptUnder(list(1, before), list(2, next))).toBe(kept);
+});
+
+test.each([
+  ['it has the next number', list(2, 'abd'), 'abc', true],
+  ['it starts the next era', list(2, 'abd', { losses: 1 }), 'abc', true],
+  ['a list was missed', list(3, 'abd'), 'abc', false],
+  ['an era was missed', list(2, 'abd', { losses: 2 }), 'abc', false],
+  ['it comes from another cluster', list(2, 'abd', { by: 'x' }), 'abc', false],
+  ['it names other previous voters', list(2, 'abd'), 'abx', false],
+])('whether a list directly follows another if %s', (_, next, former, isNext) => {
+  expect(follows(list(1, 'abc'), { ...next, former: list(1, former).voters })).toBe(isNext);
 });
