@@ -11,7 +11,7 @@ import { MUX_PATH } from '../../src/node/envelope/paths.js';
 import { HttpServer } from '../../src/node/http/http-server.js';
 import { type PeerReply, rawResponse } from '../../src/node/http/replies.js';
 import type { RunningNode } from '../../src/node/node.js';
-import { decodeFrames, type Frame, MAX_MESSAGE_BYTES, MAX_MUXES } from '../../src/node/transport/mux.js';
+import { decodeFrames, type Frame, MAX_MESSAGE_BYTES, MAX_MUXES, QUESTION } from '../../src/node/transport/mux.js';
 import { MuxServer, UNUSED_MS } from '../../src/node/transport/mux-server.js';
 import { putOf } from '../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../support/ports.js';
@@ -41,6 +41,8 @@ describe('the mux server', () => {
   const refuse = { upgrade: undefined as string | undefined, peer: undefined as PeerReply | undefined };
   let draining: boolean;
   let answer: (body: Uint8Array) => PeerReply;
+  /** Each of these sends the answer to one question, oldest first. */
+  let questions: (() => void)[];
   let server: HttpServer;
   let muxes: MuxServer;
   let metrics: ReadableMetrics;
@@ -59,7 +61,10 @@ describe('the mux server', () => {
         return { isDraining: draining };
       },
     };
-    muxes = new MuxServer({ metrics, log }, { message: (body) => answer(body) }, gate, { trustProxy: false });
+    questions = [];
+    const question = (body: Uint8Array) =>
+      new Promise<PeerReply>((resolve) => questions.push(() => resolve(answer(body))));
+    muxes = new MuxServer({ metrics, log }, { message: (body) => answer(body), question }, gate, { trustProxy: false });
     const handlers = { request: () => undefined, expectation: () => undefined, unknownExpectation: () => undefined };
     port = await server.listen(0, '127.0.0.1', () => ({ ...handlers, upgrade: muxes.upgrade }));
   });
@@ -80,6 +85,29 @@ describe('the mux server', () => {
     ws.send(encodeFrames([post(7), post(0), post(2 ** 32 - 1)]));
     await waitUntil(() => answers.length === 3);
     expect(answers).toEqual([7, 0, 2 ** 32 - 1].map((id) => ({ ...post(id), status: 200 })));
+  });
+
+  it('sends a late answer under its id, without delaying the other posts', async () => {
+    const { ws, answers } = await connect(port);
+    ws.send(encodeFrames([{ ...post(1), status: QUESTION }, post(2)]));
+    await once(ws, 'message');
+    expect(answers.map(({ id }) => id)).toEqual([2]);
+    questions[0]?.();
+    await once(ws, 'message');
+    expect(answers).toEqual([2, 1].map((id) => ({ ...post(id), status: 200 })));
+  });
+
+  it('drops a late answer whose connection has closed', async () => {
+    const [{ ws, answers, closed }, other] = [await connect(port), await connect(port)];
+    ws.send(encodeFrames([{ ...post(1), status: QUESTION }]));
+    ws.close();
+    await closed;
+    await waitUntil(() => open() === 1);
+    expect(questions).toHaveLength(1);
+    questions[0]?.();
+    other.ws.send(encodeFrames([post(2)]));
+    await once(other.ws, 'message');
+    expect([answers, other.answers.map(({ id }) => id), log.messages('error')]).toEqual([[], [2], []]);
   });
 
   it('rejects posts from a rate-limited address, and accepts them again later', async () => {

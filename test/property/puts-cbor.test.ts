@@ -4,6 +4,7 @@ import { formatMessageId, writeIdOf } from '../../src/gossip/version.js';
 import { isKey, isName } from '../../src/gossip/wire/fields.js';
 import { decodeMessage, encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import { decodeAckCbor, decodePutsCbor, encodeAckCbor, encodePutsCbor } from '../../src/gossip/wire/puts-cbor.js';
+import { witnesses } from '../support/vote-messages.js';
 
 const names = fc.oneof(
   fc.constantFrom('a', 'nöde'),
@@ -107,6 +108,28 @@ describe('a CBOR-encoded ACK', () => {
     const message = { puts: Array.from({ length: 31 }) };
     const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs }, 31), message);
     expect([ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([overtaken, clusterMs]);
+  });
+
+  it.prop([witnesses, sets, fc.nat()])('round-trips a witness next to remarks', (witness, overtaken, clusterMs) => {
+    const message = { puts: Array.from({ length: 31 }) };
+    const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs, witness }, 31), message);
+    expect([ack.witness, ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([witness, overtaken, clusterMs]);
+  });
+
+  it.prop([witnesses, fc.nat(), fc.nat(255)], { numRuns: 500 })(
+    'with a witness is rejected if truncated or padded, and never throws if a byte changes',
+    (witness, at, byte) => {
+      const [bytes, message] = [Buffer.from(encodeAckCbor({ from: 'a', witness }, 1)), { puts: [1] }];
+      expect(decodeAckCbor(bytes.subarray(0, at % bytes.length), message)).toBeUndefined();
+      expect(decodeAckCbor(Buffer.concat([bytes, Buffer.of(byte)]), message)).toBeUndefined();
+      bytes[at % bytes.length] = byte;
+      decodeAckCbor(bytes, message);
+    },
+  );
+
+  it('has the two or four fields that earlier releases accept, unless it has a witness', () => {
+    const fieldsOf = (notes) => encodeAckCbor({ from: 'a', ...notes }, 1)[0] - 0x80;
+    expect([{}, { clusterMs: 5 }, { witness: { instance: 'a1' } }].map(fieldsOf)).toEqual([2, 4, 6]);
   });
 
   it('acknowledges only as many writes as it counts, and is rejected if it counts too many', () => {

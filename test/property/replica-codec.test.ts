@@ -28,6 +28,9 @@ const FIELDS = [
   'era',
   'ballot',
   'next',
+  'witness',
+  'rival',
+  'wait',
 ];
 const lenient = new Encoder({ useRecords: false, variableMapSize: true, tagUint8Array: false });
 

@@ -22,6 +22,7 @@ import type {
   Seat,
   Tombstone,
 } from '../../src/gossip/wire/message.js';
+import { witnesses } from './vote-messages.js';
 
 /** Generators of valid message parts, for property tests. */
 const text = (maxBytes: number): fc.Arbitrary<string> =>
@@ -154,6 +155,7 @@ export const messages: fc.Arbitrary<Message> = fc.oneof(
       lacking: fc.array(fc.nat(100), { maxLength: 5 }),
       overtaken: fc.array(fc.nat(100), { maxLength: 5 }),
       clusterMs: fc.nat(),
+      witness: witnesses,
     },
     { requiredKeys: ['type', 'from', 'timestampS', 'messageId', 'to', 'key'] },
   ),

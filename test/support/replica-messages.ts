@@ -10,7 +10,7 @@ import type {
 import { MAX_LOGICAL, type Version } from '../../src/gossip/version.js';
 import { MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
 import { names } from './messages.js';
-import { voteMessages } from './vote-messages.js';
+import { voteMessages, witnesses } from './vote-messages.js';
 
 const DIGEST_BYTES = 8;
 
@@ -81,6 +81,9 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   fc.option(entries, { nil: undefined }).map((entry) => ({ op: 'read', ...(entry && { entry }) }) as const),
   optionalVersions.map((version) => ({ op: 'read', ...(version && { version }) }) as const),
   fc.nat().map((replicas) => ({ op: 'read', replicas, isCatchingUp: true }) as const),
+  fc
+    .tuple(witnesses, fc.boolean())
+    .map(([witness, canRead]) => ({ op: 'read', witness, ...(canRead && { canRead }) }) as const),
   fc.array(versions, { maxLength: 9 }).map((lineage) => ({ op: 'read', lineage }) as const),
   heldKeys.map((item) => ({ op: 'list', items: [{ ...item, keptMs: 5000 }] }) as const),
   fc.nat(16_384).map((taken) => ({ op: 'give', taken }) as const),

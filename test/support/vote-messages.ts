@@ -4,7 +4,7 @@ import type { ReplicaQuestion, ReplicaReply } from '../../src/gossip/replication
 import type { Version } from '../../src/gossip/version.js';
 import type { ChangeOutcome } from '../../src/gossip/voting/outcomes.js';
 import type { Decided, RegisterRecord, StepResult, VoteStep } from '../../src/gossip/voting/register.js';
-import type { VoterList } from '../../src/gossip/voting/voter-list.js';
+import type { VoterList, Witness } from '../../src/gossip/voting/voter-list.js';
 
 interface VoteArbitraries {
   readonly keys: fc.Arbitrary<string>;
@@ -15,6 +15,19 @@ interface VoteArbitraries {
 
 const instances = fc.stringMatching(/^[\da-f]{1,16}$/);
 const moments = fc.integer({ min: 0, max: 2_000_000_000_000 });
+const eras = fc.record({ losses: fc.nat(), sinceMs: moments, by: instances });
+const wait = { waitMs: fc.nat() };
+const flag = fc.constant(true as const);
+
+export const witnesses: fc.Arbitrary<Witness> = fc.record({
+  instance: instances,
+  list: fc.option(fc.record({ era: eras, number: fc.nat() }), { nil: undefined }),
+});
+
+/** Generates any subset of the fields. */
+function someOf<Fields>(fields: { [Name in keyof Fields]: fc.Arbitrary<Fields[Name]> }): fc.Arbitrary<Partial<Fields>> {
+  return fc.record(fields, { requiredKeys: [] });
+}
 
 /** Generators for the requests and replies of the voting protocol. */
 export function voteMessages({ keys, names, versions, entries }: VoteArbitraries): {
@@ -52,11 +65,10 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     fc.record({ id: names, instance: instances, incarnation: moments, address: fc.constant('host:1') }),
     {
       minLength: 1,
-      maxLength: 5,
+      maxLength: 7,
     },
   );
   const gone = fc.array(instances, { maxLength: 10 });
-  const eras = fc.record({ losses: fc.nat(), sinceMs: moments, by: instances });
   const lists: fc.Arbitrary<VoterList> = fc.record({
     era: eras,
     number: fc.nat(),
@@ -85,28 +97,36 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
           return { op: 'change', key, condition, value: { bytes: value, ttlSeconds } } as const;
         }),
       fc.tuple(keys, conditions).map(([key, condition]) => ({ op: 'change', key, condition }) as const),
-      fc.tuple(optional(lists), gone).map(([list, of]) => ({ op: 'voters', gone: of, ...(list && { list }) }) as const),
+      fc
+        .tuple(someOf({ list: lists, rival: lists, ...wait }), gone)
+        .map(([parts, of]) => ({ op: 'voters', gone: of, ...parts }) as const),
       fc.tuple(eras, fc.nat(), versions, optional(lists)).map(([era, number, ballot, next]) => {
         return { op: 'succeed', after: { era, number }, ballot, ...(next && { next }) } as const;
       }),
-      fc.tuple(lists, optional(fc.nat())).map(([list, position]) => {
-        return { op: 'learn', list, ...(position !== undefined && { position }) } as const;
+      fc.tuple(lists, someOf({ position: fc.nat(), isMerge: flag })).map(([list, parts]) => {
+        return { op: 'learn', list, ...parts } as const;
       }),
     ),
     replies: fc.oneof(
       fc.array(results, { maxLength: 5 }).map((of) => ({ op: 'vote', results: of }) as const),
-      lists.map((list) => ({ op: 'vote', list }) as const),
+      someOf({ list: lists, ...wait }).map((parts) => ({ op: 'vote', ...parts }) as const),
       outcomes.map((outcome) => ({ op: 'change', outcome }) as const),
       fc
-        .tuple(fc.boolean(), lists, gone)
-        .map(([isReady, list, of]) => ({ op: 'voters', isReady, list, gone: of }) as const),
-      fc.tuple(versions, versions, lists).map(([promised, accepted, next]) => {
-        return { op: 'succeed', promised, accepted, next } as const;
+        .tuple(fc.boolean(), gone, someOf({ list: lists, isLeaving: flag, ...wait }))
+        .map(([isReady, of, parts]) => ({ op: 'voters', isReady, gone: of, ...parts }) as const),
+      fc.tuple(versions, versions, lists, someOf({ hasForgotten: flag })).map(([promised, accepted, next, parts]) => {
+        return { op: 'succeed', promised, accepted, next, ...parts } as const;
       }),
       fc
-        .tuple(fc.array(records, { maxLength: 5 }), versions, fc.nat(), fc.boolean())
-        .map(([of, floor, next, isLast]) => {
-          return { op: 'learn', page: { records: of, floor, next, isLast } } as const;
+        .tuple(
+          fc.array(records, { maxLength: 5 }),
+          versions,
+          fc.nat(),
+          fc.boolean(),
+          someOf({ lacksValues: flag, ...wait }),
+        )
+        .map(([of, floor, next, isLast, parts]) => {
+          return { op: 'learn', page: { records: of, floor, next, isLast }, ...parts } as const;
         }),
     ),
   };

@@ -9,7 +9,7 @@ import { SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-const FEATURES: readonly Feature[] = ['membership', 'digests', 'replicaRequests', 'batches', 'remarks'];
+const FEATURES: readonly Feature[] = ['membership', 'digests', 'replicaRequests', 'batches', 'remarks', 'lists'];
 const FLAGS = { spreads: true, remarks: true };
 
 /** Reads a description with the given fields in `x`, or without `x`. */
@@ -25,6 +25,7 @@ it.each([
   [0, []],
   [1, ['membership', 'digests', 'replicaRequests']],
   [2, ['membership', 'digests', 'replicaRequests', 'batches']],
+  [3, ['membership', 'digests', 'replicaRequests', 'batches', 'remarks']],
   [PROTOCOL, FEATURES],
   [PROTOCOL + 1, FEATURES],
 ])('version %i supports %j', (protocol, expected) => {

@@ -128,6 +128,23 @@ describe('replica codec', () => {
     }
   });
 
+  test.each([
+    ['read', { witness: ['a1', [0, 1000, 'a1'], 2] }, true],
+    ['read', { witness: [] }, false],
+    ['read', { witness: 'a1' }, false],
+    ['read', { witness: ['a1', [0, 1000, 'a1']] }, false],
+    ['read', { witness: ['a1', [0, 1000], 2] }, false],
+    ['read', { witness: ['a1', [0, 1000, 'a1'], -1] }, false],
+    ['vote', { wait: 1000 }, true],
+    ['vote', { wait: -1 }, false],
+    ['vote', { wait: 'soon' }, false],
+    // Earlier releases send this while they are catching up.
+    ['vote', { behind: true }, true],
+  ] as const)('whether a %s answer with %j is valid: %s', (op, fields, isValid) => {
+    const answer = decodeCbor(encodeReplicaAnswer({ op, ...AUTHOR }), BOUNDS) as object;
+    expect(decodeReplicaAnswer(encodeCbor({ ...answer, ...fields }), op, timeOf(NOW_MS)) !== undefined).toBe(isValid);
+  });
+
   test('rejects an answer that does not identify its sender', () => {
     expect(decodeReplicaAnswer(encodeCbor({ op: 'give', taken: 1 }), 'give', timeOf(NOW_MS))).toBeUndefined();
   });
