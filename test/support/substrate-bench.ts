@@ -7,6 +7,7 @@ import type { ReadOutcome } from '../../src/gossip/replication/quorum-reader.js'
 import type { ReplicaAnswer, ReplicaRequest } from '../../src/gossip/replication/requests.js';
 import type { ProxyOutcome } from '../../src/gossip/replication/writes/proxy-writer.js';
 import type { Remark } from '../../src/gossip/replication/writes/receiver.js';
+import type { VoterList } from '../../src/gossip/voting/voter-list.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import type { HelloFrame } from '../../src/tree/frame.js';
 import type { LinkCodec } from '../../src/tree/ports.js';
@@ -25,10 +26,22 @@ interface Proxied {
 /** The methods of one gossip component that the substrate calls. */
 type Calls<Part extends keyof Gossip, Names extends keyof Gossip[Part]> = Pick<Gossip[Part], Names>;
 
+function voterTableOf(cluster: Pick<FakeCluster, 'list'>): Calls<'voterTable', 'list' | 'majorityIn' | 'decidesFor'> {
+  return {
+    get list() {
+      return cluster.list;
+    },
+    majorityIn: () => 'held',
+    decidesFor: (enclave) => enclave === SELF.enclave && cluster.list !== undefined,
+  };
+}
+
 /** A fake of the cluster around the substrate, controlled by the test. */
 export class FakeCluster {
   /** All members count as verified and alive. */
   members: NodeInfo[] = [];
+  /** The voter list of the substrate's enclave. */
+  list: VoterList | undefined;
   /** The ids of rejected nodes from other clusters. */
   readonly foreigners: string[] = [];
   /** The number of free child slots that each member has announced. */
@@ -46,8 +59,8 @@ export class FakeCluster {
       live: () => this.#live(),
       replicaCount: (enclave = SELF.enclave) =>
         Number(enclave === SELF.enclave) + this.members.filter((member) => member.enclave === enclave).length,
-      majorityIn: () => 'held',
-    } satisfies Calls<'members', 'get' | 'live' | 'replicaCount' | 'majorityIn'>,
+    } satisfies Calls<'members', 'get' | 'live' | 'replicaCount'>,
+    voterTable: voterTableOf(this),
     belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,
     rooms: {
       of: (id) => (this.members.some((member) => member.id === id) ? this.rooms.get(id) : undefined),

@@ -60,3 +60,13 @@ test.each<[readonly Other[], string | undefined]>([
 ])('warns before stopping a node whose peers are %j: %s', (others, warning) => {
   expect(stopWarning(cluster(...others), 3)).toBe(warning);
 });
+
+test.each<[readonly MemberState[], string]>([
+  [['alive', 'alive', 'dead', 'dead'], 'degraded: n4 and n5 are down; writes still work'],
+  [['alive', 'dead', 'dead', 'dead'], 'no quorum: n3, n4 and n5 are down; writes return 202'],
+  [['left', 'left'], 'no quorum: n2 and n3 are stopped, but still on the voter list; writes return 202'],
+])('assesses a voter whose fellow voters are %j as "%s"', (others, text) => {
+  const voters = cluster(...others).map((node): NodeFacts => ({ ...node, isVoter: true }));
+  const { state, detail } = assess(voters, 3);
+  expect(`${state}: ${detail}`).toBe(text);
+});

@@ -8,9 +8,12 @@ import { DELETED, type Version } from '../../../../src/gossip/version.js';
 import { evict, FakeSeeds } from '../../../support/belonging.js';
 import { entry } from '../../../support/entries.js';
 import { GossipBench, infoOf } from '../../../support/gossip-bench.js';
+import { currentInfoOf, ERA, listOf } from '../../../support/voter-bench.js';
 
 type Read = ReplicaReply<'read'>;
 type ScriptedRead = Omit<Read, 'op'> | 'silent' | 'refused' | Promise<Omit<Read, 'op'>>;
+
+const VOTERS_UNKNOWN = { kind: 'unreached', why: expect.stringContaining('does not know the voters yet') };
 
 let bench: GossipBench;
 /** What each member answers to a read. */
@@ -70,6 +73,7 @@ async function textRead(): Promise<string | undefined> {
   return outcome.kind === 'found' ? Buffer.from(outcome.entry.bytes).toString() : outcome.kind;
 }
 
+const timingOut = (ms: number): Promise<ReplicaOutcome> => bench.clock.sleep(ms).then(() => ({ kind: 'timeout' }));
 const held = (): string => Buffer.from(bench.store.get('k')?.bytes ?? []).toString();
 const asked = (): readonly string[] =>
   bench.transport.questions.filter(({ request }) => request.op === 'read').map(({ to }) => to.host);
@@ -101,7 +105,8 @@ describe('QuorumReader', () => {
     await joined('a', 'b');
     bench.store.put(made(1000, 'mine'));
     await read();
-    expect(bench.transport.questions[0]?.request).toMatchObject({ op: 'read', held: made(1000, '').version });
+    const first = bench.transport.questions.find(({ request }) => request.op === 'read');
+    expect(first?.request).toMatchObject({ held: made(1000, '').version });
   });
 
   it('returns absent if the newest version has expired elsewhere, instead of an older value', async () => {
@@ -245,11 +250,20 @@ describe('QuorumReader', () => {
 
   it('fails at the timeout if members do not answer', async () => {
     await joined('a', 'b');
-    bench.transport.onAsk = (_to, _request, timeoutMs) =>
-      bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' }) as const);
+    const { onAsk } = bench.transport;
+    bench.transport.onAsk = (to, request, timeoutMs) =>
+      request.op === 'read' ? timingOut(timeoutMs) : onAsk(to, request, timeoutMs);
     const outcome = bench.gossip.reader.read('k');
     await bench.clock.run(5000);
     expect(await outcome).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
+  });
+
+  it('fails without reading if it knows no voters and cannot ask the members for them', async () => {
+    await joined('a', 'b');
+    bench.transport.onAsk = (_to, _request, timeoutMs) => timingOut(timeoutMs);
+    const outcome = bench.gossip.reader.read('k');
+    await bench.clock.run(5000);
+    expect([await outcome, asked()]).toMatchObject([VOTERS_UNKNOWN, []]);
   });
 
   it('does not query or count older nodes', async () => {
@@ -293,7 +307,8 @@ describe('QuorumReader', () => {
     const { onAsk } = bench.transport;
     bench.transport.onAsk = async (to, request, timeoutMs) => {
       const outcome = await onAsk(to, request, timeoutMs);
-      return outcome.kind === 'ok' ? { kind: 'ok', answer: { ...outcome.answer, from: 'usurper' } } : outcome;
+      if (outcome.kind !== 'ok' || request.op !== 'read') return outcome;
+      return { kind: 'ok', answer: { ...outcome.answer, from: 'usurper' } };
     };
     expect(await read()).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
   });
@@ -360,7 +375,54 @@ describe('QuorumReader', () => {
     open({ clock, start: { seeds: new FakeSeeds('a') } });
     const outcome = bench.gossip.reader.read('k');
     await clock.run(1000);
-    expect(await outcome).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
+    expect(await outcome).toMatchObject(VOTERS_UNKNOWN);
+  });
+});
+
+describe('a read under a voter list', () => {
+  const vote = (id: string, number = 2) =>
+    ({ canRead: true, witness: { instance: `${id}1`, list: { era: ERA, number } } }) as const;
+
+  /** The list has five voters. This node and `x` aren't on it. */
+  beforeEach(async () => {
+    await bench.verify(...[...'abcdex'].map((id) => currentInfoOf(id)));
+    bench.gossip.voterTable.set(listOf('a b c d e', { number: 2 }));
+    vi.spyOn(bench.gossip.conditional, 'recall').mockResolvedValue(undefined);
+    answers.set('a', vote('a')).set('b', vote('b')).set('d', 'refused').set('e', 'refused');
+  });
+
+  it('asks only the voters, and needs a majority of them', async () => {
+    answers.set('c', { ...vote('c'), entry: made(1000, 'newest') });
+    expect(await textRead()).toBe('newest');
+    expect(asked()).toEqual([...'abcde'].map((id) => `${id}.test`));
+  });
+
+  it.each<[string, ScriptedRead]>([
+    ['is still learning', { witness: vote('c').witness }],
+    ['has an earlier list', vote('c', 1)],
+    ['has a later list', vote('c', 3)],
+    ['names no list', { canRead: true }],
+  ])('does not count a voter that %s', async (_, answer) => {
+    answers.set('c', answer);
+    const outcome = bench.gossip.reader.read('k');
+    await bench.clock.run(6000);
+    expect(await outcome).toMatchObject({ kind: 'unreached', answered: 2, needed: 3 });
+  });
+
+  it('asks again until a voter has finished learning', async () => {
+    answers.set('c', { witness: vote('c').witness });
+    const outcome = bench.gossip.reader.read('k');
+    await bench.clock.run(1000);
+    answers.set('c', { ...vote('c'), entry: made(1000, 'newest') });
+    await bench.clock.run(200);
+    expect((await outcome).kind).toBe('found');
+  });
+
+  it('fails at once if most voters are dead', async () => {
+    await evict(bench.gossip.members, 'c', 'd', 'e');
+    expect(await read()).toMatchObject({
+      why: expect.stringMatching(/^3 of the 5 voters must answer, but only 2 can/),
+    });
   });
 });
 

@@ -39,6 +39,7 @@ describe('ReplicaHandler', () => {
         sentMs: nowMs(),
         clusterMs: nowMs(),
         replicas: 2,
+        witness: { instance: SELF.instance, list: undefined },
         isCatchingUp: true,
       },
     });

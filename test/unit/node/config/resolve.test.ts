@@ -43,6 +43,17 @@ describe('precedence', () => {
   });
 });
 
+test.each([
+  ['nothing', {}, undefined],
+  ['an empty variable', { env: { REPRAM_REPLICATION: '' } }, undefined],
+  ['a flag', { flags: { replication: '3' } }, true],
+  ['a variable', { env: { REPRAM_REPLICATION: '3' } }, true],
+  ['a file', { flags: { config: 'f.toml' }, files: { 'f.toml': 'replication = 3' } }, true],
+])('a replication of 3 counts as set only if the operator gave it: %s', (_, input, isSet) => {
+  const { replication, isReplicationSet } = configOf(input);
+  expect([replication, isReplicationSet]).toEqual([3, isSet]);
+});
+
 test("defaultConfig matches the command line's defaults", () => {
   expect(defaultConfig()).toEqual(configOf({ memory: memoryLimit() }));
 });

@@ -151,6 +151,11 @@ describe('the environment of a command', () => {
     expect(configOf({ env })).toMatchObject({ ...expected, ...own });
   });
 
+  test('passes on a replication of 3 only if the operator gave it, because it then limits the quorum', () => {
+    expect(given({})).not.toHaveProperty('REPRAM_REPLICATION');
+    expect(given({ REPRAM_REPLICATION: '3' })).toHaveProperty('REPRAM_REPLICATION', '3');
+  });
+
   test('passes on the current stage of a secret or TLS rollout', () => {
     const round = {
       REPRAM_CLUSTER_SECRET: 's',

@@ -4,6 +4,7 @@ import { MAX_VIEW_MEMBERS } from '../../../../src/tree/frame.js';
 import type { FakeLink } from '../../../support/fake-link-substrate.js';
 import { infoOf } from '../../../support/gossip-bench.js';
 import { SubstrateBench } from '../../../support/substrate-bench.js';
+import { listOf } from '../../../support/voter-bench.js';
 
 let bench = new SubstrateBench();
 
@@ -131,6 +132,12 @@ describe('a view', () => {
         .slice(1, 3)
         .sort(),
     ).toEqual(['x', 'y']);
+  });
+
+  it("counts voters that the parent has not met, so that the child does not take the parent's ACK for a quorum", () => {
+    bench.cluster.members = [];
+    bench.cluster.list = listOf('self a b');
+    expect(bench.greet('child').of('view')[0]?.replicas).toBe(3);
   });
 
   it('is not sent to a child that is leaving', () => {

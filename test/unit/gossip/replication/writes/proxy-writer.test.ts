@@ -3,6 +3,7 @@ import { MAX_PROXIED_WRITES } from '../../../../../src/gossip/replication/writes
 import { formatMessageId } from '../../../../../src/gossip/version.js';
 import type { AckMessage, PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
+import { currentInfoOf, listOf } from '../../../../support/voter-bench.js';
 
 const WRITE_TIMEOUT_MS = 5000;
 
@@ -65,6 +66,28 @@ describe('ProxyWriter', () => {
     expect(authors().sort()).toEqual(['a', 'b']);
     bench.gossip.receive(ackOf('a', 'm1'));
     expect(acks).toHaveLength(2);
+  });
+
+  it('holds back the ACKs until a majority of the voters has the write, because a child only counts them', async () => {
+    await bench.verify(...[...'abcd'].map((id) => currentInfoOf(id, { incarnation: 2 })));
+    const list = listOf('self a b c d');
+    const voters = list.voters.map((voter) => (voter.id === SELF.id ? voter : { ...voter, instance: `${voter.id}2` }));
+    bench.gossip.voterTable.set({ ...list, voters });
+    const answers = new Map<string, () => void>();
+    bench.transport.onSend = (to, message) => {
+      if (message.type !== 'PUTS') return answerOf(to, message);
+      const id = to.host.replace('.test', '');
+      const reply = { ...ackOf(id, message.messageId), witness: { instance: `${id}2`, list } };
+      return new Promise((resolve) => answers.set(id, () => resolve({ kind: 'ok', reply })));
+    };
+    write(putOf('child', 'm1'));
+    await bench.clock.run(100);
+    answers.get('a')?.();
+    await bench.clock.run(0);
+    expect(authors()).toEqual([]);
+    answers.get('b')?.();
+    await bench.clock.run(0);
+    expect(authors()).toEqual(['a', 'b']);
   });
 
   it('ignores ACKs from unknown, unverified and departed nodes, and from other enclaves', async () => {

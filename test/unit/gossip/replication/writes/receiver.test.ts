@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DELETED, formatMessageId, versionOf } from '../../../../../src/gossip/version.js';
-import { GossipBench, infoOf, putOf } from '../../../../support/gossip-bench.js';
+import { GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
 import { settle, VIRTUAL_START_MS } from '../../../../support/virtual-clock.js';
+import { currentInfoOf, ERA, listOf } from '../../../../support/voter-bench.js';
 
 describe('Receiver', () => {
   let bench: GossipBench;
@@ -25,6 +26,17 @@ describe('Receiver', () => {
     const messageId = formatMessageId({ ms, logical, origin: from }, 'ab');
     return putOf(from, messageId, { timestampS: Math.floor(ms / 1000), data: bytes(value) });
   }
+
+  it.each([
+    [3, undefined],
+    [4, { instance: SELF.instance, list: { era: ERA, number: 1 } }],
+  ])('acknowledges a batch from a peer with protocol version %i with the witness %j', async (protocol, witness) => {
+    await bench.verify(currentInfoOf('b', { protocol }));
+    bench.gossip.voterTable.set(listOf('self b'));
+    const base = { from: 'b', timestampS: 1, messageId: 'm', sentMs: bench.clock.nowMs() };
+    const { reply } = bench.gossip.receive({ type: 'PUTS', ...base, puts: [stamped(0, 'v', 'b')], wantsReply: true });
+    expect([reply.type, reply.witness]).toEqual(['ACK', witness]);
+  });
 
   it('applies a deletion, and ignores older writes that arrive after it', () => {
     const deletion = () => {

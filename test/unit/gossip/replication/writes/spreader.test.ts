@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { isWithin, placeOf } from '../../../../../src/gossip/replication/writes/spreader.js';
 import { entry } from '../../../../support/entries.js';
 import { answerOf, GossipBench, infoOf, putOf } from '../../../../support/gossip-bench.js';
+import { currentInfoOf, listOf } from '../../../../support/voter-bench.js';
 
 /** Together with this node, these nodes form two groups of seven. The relays are `a` and `r`. */
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'r', 's', 't', 'u', 'v', 'w'];
@@ -129,23 +130,68 @@ describe('in an enclave with one group', () => {
   });
 });
 
-it("holds an older node's ACK until the voters have answered, since they may have a remark", async () => {
-  const voter = { ...infoOf('a'), extension: { incarnation: 1, instance: 'a', protocol: 3 } };
-  await bench.verify(voter, infoOf('old'));
-  let letVoterAnswer = () => {};
-  const released = new Promise<void>((resolve) => {
-    letVoterAnswer = resolve;
+describe('under a voter list', () => {
+  /** Answers like a process of this release that has the same list. */
+  const witnessed = (to, message) => {
+    const outcome = ackOf(to, message);
+    const witness = { ...bench.gossip.voterTable.witness, instance: `${outcome.reply?.from}1` };
+    return message.type === 'PUTS' ? { ...outcome, reply: { ...outcome.reply, witness } } : outcome;
+  };
+  const silentAt =
+    (...ids) =>
+    (to, message, timeoutMs) =>
+      ids.includes(to.host.replace('.test', ''))
+        ? bench.clock.sleep(timeoutMs).then(() => ({ kind: 'timeout' }))
+        : witnessed(to, message);
+
+  async function following(voters, others = NAMES) {
+    await bench.verify(...others.map((id) => currentInfoOf(id)));
+    bench.gossip.voterTable.set(listOf(voters));
+    bench.transport.onSend = witnessed;
+  }
+
+  it('waits for a voter, since it may have a remark, even if another member has acknowledged', async () => {
+    await following('self a', ['a', 'x']);
+    let letVoterAnswer = () => {};
+    const released = new Promise<void>((resolve) => {
+      letVoterAnswer = resolve;
+    });
+    bench.transport.onSend = async (to, message) => {
+      if (to.host === 'a.test') await released;
+      return witnessed(to, message);
+    };
+    const outcomes: string[] = [];
+    void begin().then((outcome) => outcomes.push(outcome));
+    await bench.clock.run(100);
+    expect([told().sort(), outcomes]).toEqual([['a k', 'x k'], []]);
+    letVoterAnswer();
+    await bench.clock.run(0);
+    expect(outcomes).toEqual(['quorum']);
   });
-  bench.transport.onSend = (to, message) =>
-    message.type === 'PUTS' ? released.then(() => ackOf(to, message)) : ackOf(to, message);
-  const outcomes: string[] = [];
-  void begin().then((outcome) => outcomes.push(outcome));
-  await bench.clock.run(100);
-  expect(bench.transport.of('PUT')).toHaveLength(1);
-  expect(outcomes).toEqual([]);
-  letVoterAnswer();
-  await bench.clock.run(0);
-  expect(outcomes).toEqual(['quorum']);
+
+  it('sends a write straight to a majority of the voters, even if they are in another group', async () => {
+    await following('a b c d e f g');
+    expect(await write()).toBe('quorum');
+    expect(told().filter((text) => !text.includes('-'))).toEqual(['a k', 'b k', 'c k', 'd k']);
+  });
+
+  it('asks another voter if one is slow', async () => {
+    await following('a b c d e f g');
+    bench.transport.onSend = silentAt('a');
+    const written = begin();
+    await bench.clock.run(1000);
+    expect([await written, told()]).toEqual(['quorum', expect.arrayContaining(['e k'])]);
+  });
+
+  it('asks the new voters if the list changes during a write', async () => {
+    await following('self a b');
+    bench.transport.onSend = silentAt('a', 'b');
+    const written = begin();
+    await bench.clock.run(0);
+    bench.gossip.voterTable.set(listOf('self a c', { number: 2 }));
+    await bench.clock.run(0);
+    expect(await written).toBe('quorum');
+  });
 });
 
 describe('in an enclave with several groups', () => {

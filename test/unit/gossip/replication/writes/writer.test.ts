@@ -2,37 +2,12 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
 import type { SendOutcome } from '../../../../../src/gossip/ports/transport.js';
 import { quorumSize } from '../../../../../src/gossip/replication/quorum.js';
-import {
-  MAX_PENDING_WRITES,
-  PendingWrite,
-  type WriteOutcome,
-} from '../../../../../src/gossip/replication/writes/writer.js';
+import { MAX_PENDING_WRITES, type WriteOutcome } from '../../../../../src/gossip/replication/writes/writer.js';
 import { SEND_TIMEOUT_MS } from '../../../../../src/gossip/sender.js';
 import type { PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { FakeSeeds, meet } from '../../../../support/belonging.js';
 import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
 import { settle } from '../../../../support/virtual-clock.js';
-
-describe('PendingWrite', () => {
-  it.each<[string, number, string | undefined, string, boolean]>([
-    ['counts two ACKs from one member once', 2, 'abc', 'ack a, ack a, ack b', true],
-    ['fails if the remaining members cannot make a quorum', 2, 'abc', 'lose a, lose b', false],
-    ['counts an ACK from a member that is lost afterwards', 2, 'ab', 'ack a, lose a, ack b', true],
-    ['discards a revoked ACK', 2, 'abc', 'ack a, revoke a, ack b, lose c', false],
-    ['counts an ACK that arrives after a revocation', 2, 'ab', 'revoke a, ack b, ack a', true],
-    ['ignores the loss of a node that was not asked', 1, 'a', 'lose x, ack a', true],
-    ['keeps waiting despite lost members if the write is being forwarded', 1, undefined, 'lose a, lose b, ack x', true],
-  ])('%s', (_, needed, asked, steps, reached) => {
-    const settled: boolean[] = [];
-    const pending = new PendingWrite(needed, asked?.split(''), (isReached) => void settled.push(isReached));
-    for (const step of steps.split(', ')) {
-      expect(settled).toEqual([]);
-      const [change, id = ''] = step.split(' ');
-      pending[change as 'ack' | 'lose' | 'revoke'](id);
-    }
-    expect(settled).toEqual([reached]);
-  });
-});
 
 describe('Writer', () => {
   let bench: GossipBench;
