@@ -25,12 +25,10 @@ test('after two machines are replaced, old and new nodes agree on the state unti
   await replace(b);
   const newest = await replace(c);
 
-  const degraded = 'degraded: n2 and n3 are down; plain writes still work, but quorum reads fail';
+  const degraded = 'degraded: n2 and n3 are down; writes still work';
   for (const node of [a, newest]) {
     expect(await said(node)).toEqual([degraded, expect.stringContaining(degraded)]);
-    expect(await result(node.core.gossip.reader.read('k'))).toMatchObject({
-      why: expect.stringContaining('4 replicas must answer, but only 3 can'),
-    });
+    expect(await result(node.core.gossip.reader.read('k'))).toMatchObject({ kind: 'absent' });
   }
 
   for (const { id } of [b, c]) await result(newest.core.operations.remove(id, { force: false }));

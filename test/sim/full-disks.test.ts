@@ -99,7 +99,7 @@ test('claims can be read and released while all disks are full', async () => {
   expect(await ask(node, (writer) => writer.recall('long'))).toMatchObject({ entry: { key: 'long' } });
   expect(await ask(node, (writer) => writer.delete('long'))).toMatchObject({ kind: 'deleted' });
   await world.run(45 * SECOND_MS);
-  expect(await ask(node, (writer) => writer.recall('short'))).toEqual({ version: expect.anything() });
+  expect(await ask(node, (writer) => writer.recall('short'))).toEqual({ version: expect.anything(), isDecided: true });
 });
 
 test('a new voter saves the expiry of the claims that it learns', async () => {
@@ -152,11 +152,11 @@ test('a sole voter adds voters once its disk has room again', async () => {
   expect(first.core.gossip.voters.report.seats).toBe(3);
 });
 
-test('a sole voter with a full disk stops without waiting for a handover', async () => {
-  const [first] = await start(2);
+test('a voter of two with a full disk stops without waiting for a handover', async () => {
+  const [first, second] = await start(2);
   setFault([first], FULL);
   const beganMs = world.elapsedMs;
   await ask(first, () => first.core.gossip.voters.leave(new AbortController().signal));
   expect(world.elapsedMs - beganMs).toBeLessThan(SECOND_MS);
-  expect(first.core.gossip.voters.report.running).toEqual([first.id]);
+  expect(first.core.gossip.voters.report.running).toEqual([first.id, second?.id]);
 });

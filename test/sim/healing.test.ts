@@ -316,9 +316,10 @@ describe('two sides of a partition that have each restored the group', () => {
     expect([await written(nodes[0], 'default/many'), await written(nodes[2], 'default/few')]).toEqual([201, 201]);
     world.network.heal();
     expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
-    expect(managers.live.filter((node) => nodes.includes(node))).toEqual([]);
     await world.run(MINUTE_MS);
+    const ids = managers.live.map(({ id }) => id).sort();
     for (const node of managers.live) {
+      expect(node.core.gossip.voters.list?.voters.map(({ id }) => id).sort()).toEqual(ids);
       expect([node.get('default/many'), node.get('default/few')]).not.toContain(undefined);
     }
   });

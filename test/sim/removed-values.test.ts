@@ -9,7 +9,7 @@ const QUIET_MS = 30 * SECOND_MS;
 let world: World;
 let [a, b, c, d, e]: SimNode[] = [];
 
-/** Partitions d and e from the others, so that writes to them are acknowledged only on their side. */
+/** Partitions d and e from the others, so that writes to them are stored only on their side. */
 beforeEach(async () => {
   world = new World(11);
   [a, b, c, d, e] = await startMany(world, 5);
@@ -25,7 +25,7 @@ const mayRestart = (node: SimNode): boolean => node.core.gossip.repair.removalHa
 async function write(node: SimNode, prefix = 'k', ttlSeconds = 600): Promise<void> {
   const writes = Array.from({ length: VALUES }, (_, i) => world.clients.put(node, `${prefix}/${i}`, ttlSeconds));
   await world.run(6 * SECOND_MS);
-  expect(new Set(writes.map(({ status }) => status))).toEqual(new Set([201]));
+  expect(new Set(writes.map(({ status }) => status))).toEqual(new Set([[d, e].includes(node) ? 202 : 201]));
 }
 
 async function stop(node: SimNode): Promise<void> {

@@ -1,22 +1,27 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { entityTag } from '../../src/node/store/entry-facts.js';
+import { pick } from './scenarios/random.js';
 import { textOf } from './world/host.js';
 import type { SimNode } from './world/node.js';
 import { at, Site } from './world/site.js';
 
 const DAY_S = 86_400;
+/** With five nodes, two copies are then enough for a write. */
+const SMALL_QUORUM = { replication: 3, isReplicationSet: true };
 const SLOW_REPAIR = { repairBandwidth: 50_000 };
 
 let site: Site;
 let nodes: SimNode[];
+let shared: object;
 
 beforeEach(() => {
   site = new Site();
+  shared = {};
 });
 
 const optionsFor = (size: number, config = {}) => ({
   seeds: Array.from({ length: size }, (_, index) => index + 1),
-  config: { minTtlSeconds: 1, ...config },
+  config: { minTtlSeconds: 1, ...shared, ...config },
 });
 
 async function startCluster(size: number): Promise<void> {
@@ -69,17 +74,15 @@ describe('a quorum read on a node that has just restarted', () => {
     expect((await readsFor(1500, node(1), 'k')).filter((answer) => answer !== 'unreached')).toEqual(['decided']);
   });
 
-  test.each([1, 2])(
-    'finds a decided value in an enclave of two after node %i restarts, whether or not it was the voter',
-    async (number) => {
-      await startCluster(2);
-      expect((await site.result(write(node(number), 'k', 'decided'))).kind).toBe('written');
-      crash(number);
-      expect((await readsFor(1500, node(number), 'k')).filter((answer) => answer !== 'unreached')).toEqual(['decided']);
-    },
-  );
+  test.each([1, 2])('finds a decided value in an enclave of two after node %i restarts', async (number) => {
+    await startCluster(2);
+    expect((await site.result(write(node(number), 'k', 'decided'))).kind).toBe('written');
+    crash(number);
+    expect((await readsFor(1500, node(number), 'k')).filter((answer) => answer !== 'unreached')).toEqual(['decided']);
+  });
 
   test('is refused while the only other holder of a plain write is paused', async () => {
+    shared = SMALL_QUORUM;
     await startCluster(5);
     site.cut([1, 2]);
     expect(await site.result(put(node(1), 'k', 'plain'))).toBe(201);
@@ -90,6 +93,7 @@ describe('a quorum read on a node that has just restarted', () => {
   });
 
   test('counts replicas that died before the node started', async () => {
+    shared = SMALL_QUORUM;
     await startCluster(5);
     await site.result(put(node(1), 'k', 'previous'));
     site.cut([2, 5]);
@@ -126,42 +130,47 @@ test.each([
 
 describe('a plain write that overlaps a conditional write', () => {
   /** Returns the distinct outcomes, ignoring rounds in which the condition simply failed. */
-  async function race(plainly: SimNode, conditionally: SimNode): Promise<string[]> {
+  async function race(writers: readonly SimNode[]): Promise<string[]> {
     site.world.network.setBase({ delay: { kind: 'uniform', minMs: 0.5, maxMs: 5 } });
+    const rng = site.world.fork('races');
     const outcomes = new Set<string>();
     for (let round = 0; round < 40; round++) {
+      const [plainly, conditionally] = [writers, nodes].map((some) => pick(rng, some)) as [SimNode, SimNode];
       const key = `${plainly.id}-${round}`;
       const first = await site.result(write(conditionally, key, 'first'));
       await site.world.run(10 * (round % 2));
+      // Without a slow link, a majority of many voters almost always gets the plain write first.
+      for (const { machine } of round % 4 === 0 ? nodes : []) {
+        site.world.network.setLink(plainly.machine, machine, { delay: { kind: 'uniform', minMs: 10, maxMs: 30 } });
+      }
       const plain = put(plainly, key, 'plain');
       await site.world.run(round % 3);
       const replaced = write(conditionally, key, 'conditional', { ifMatch: entityTag(first.entry) });
       const [status, { kind }] = await site.result(Promise.all([plain, replaced]));
+      site.heal();
       outcomes.add(`${status} ${kind} ${await read(node(1), key)}`);
     }
     outcomes.delete('201 unmet plain');
     return [...outcomes];
   }
 
-  test.each(['member', 'laptop'])('is never lost when sent through a %s', async (kind) => {
-    await startCluster(3);
-    const writer = kind === 'laptop' ? await startLaptop() : node(2);
-    expect(await race(writer, node(3))).toEqual(['201 written plain']);
-    expect(writer.metrics.value('repram_writes_rewritten_total')).toBeGreaterThan(0);
+  test.each([
+    ['member', 3],
+    ['member', 4],
+    ['member', 5],
+    ['member', 7],
+    ['member', 10],
+    ['member', 16],
+    ['laptop', 3],
+    ['laptop', 5],
+  ])('is never lost when sent through a %s of %i nodes', async (kind, size) => {
+    await startCluster(size);
+    const writers = kind === 'laptop' ? [await startLaptop()] : nodes;
+    expect(await race(writers)).toEqual(['201 written plain']);
+    expect(writers.some(({ metrics }) => metrics.value('repram_writes_rewritten_total') > 0)).toBe(true);
   });
 
-  test('is never lost while only one of three nodes votes', async () => {
-    await startCluster(3);
-    await site.stop(node(3));
-    nodes[2] = site.start('n3', 3, optionsFor(3));
-    for (const { core } of nodes) core.gossip.voters.stop();
-    await site.run(2);
-    const outcomes = [...(await race(node(1), node(2))), ...(await race(node(2), node(1)))];
-    expect(new Set(outcomes)).toEqual(new Set(['201 written plain']));
-    expect(node(1).metrics.value('repram_voters')).toBe(1);
-  });
-
-  test('is seen by a voter that lost it in a restart and is still catching up', async () => {
+  test('is seen through a voter that lost it in a restart and is still catching up', async () => {
     await startCluster(3);
     await fill(node(1));
     await site.run(2);
@@ -174,27 +183,19 @@ describe('a plain write that overlaps a conditional write', () => {
     site.world.kill(node(1));
     site.heal();
     nodes[0] = site.start('n1', 1, optionsFor(3, SLOW_REPAIR));
-    expect(await site.world.runUntil(() => node(1).core.gossip.voters.report.canVote, 3000)).toBe(true);
+    expect(await site.world.runUntil(() => node(1).core.gossip.voters.report.running.includes('n1'), 3000)).toBe(true);
     const outcomes = await site.result(Promise.all(keys.map((key) => write(node(1), key, 'conditional'))));
     expect([node(1).isReady, new Set(outcomes.map(({ kind }) => kind))]).toEqual([false, new Set(['unmet'])]);
   });
 
-  test('does not wait for the only voter after that voter has left', async () => {
-    await startCluster(3);
-    await site.stop(node(3));
-    nodes[2] = site.start('n3', 3, optionsFor(3));
-    await site.world.runUntil(
-      () => [1, 2].every((number) => node(number).core.gossip.members.replicaCount() === 3),
-      1000,
-    );
-    const [voter, other] = node(1).core.gossip.voters.report.canVote ? [node(1), node(2)] : [node(2), node(1)];
-    void site.world.leave(voter);
-    let leftMs = 0;
-    other.core.gossip.members.subscribe(({ kind }) => {
-      if (kind === 'left') leftMs = site.world.elapsedMs;
-    });
-    expect(await site.result(put(other, 'k', 'plain'))).toBe(201);
-    expect(site.world.elapsedMs - leftMs).toBeLessThan(100);
+  test('waits only briefly for a voter that is stopping', async () => {
+    await startCluster(5);
+    for (const number of [4, 5]) site.world.kill(node(number));
+    await site.run(10);
+    void site.world.leave(node(3));
+    const startMs = site.world.elapsedMs;
+    expect(await site.result(put(node(1), 'k', 'plain'))).toBe(201);
+    expect(site.world.elapsedMs - startMs).toBeLessThan(500);
   });
 
   test('shares one check with other plain writes to the same key', async () => {

@@ -193,11 +193,12 @@ export class Belonging {
   }
 
   /**
-   * Whether the voter list in the data directory still applies. It doesn't if the directory names another cluster or
-   * enclave.
+   * Whether the voter list in the data directory still applies. It doesn't if the directory has another cluster id,
+   * cluster name or enclave.
    */
   get isSameAsBefore(): boolean {
-    return !this.#memory.wasSaved || this.#record?.enclave === this.#peers.self.enclave;
+    const { enclave, cluster } = this.#peers.self;
+    return !this.#memory.wasSaved || (this.#record?.enclave === enclave && this.#record.name === cluster);
   }
 
   /** The addresses at which this node looks for its cluster: the seeds and former members. */

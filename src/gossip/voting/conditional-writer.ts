@@ -23,6 +23,8 @@ import type { Voters } from './voters.js';
 /** Maximum number of concurrent conditional writes. */
 export const MAX_PENDING_CHANGES = 10_000;
 
+const UNSAVED = 'too few voters can write to their data directories; see their logs';
+
 export interface ConditionalOptions {
   /** The maximum TTL. */
   readonly maxSeconds: number;
@@ -55,7 +57,7 @@ export class ConditionalWriter {
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #options: ConditionalOptions;
   readonly #voters: Pick<Voters, 'list' | 'waitsMs'>;
-  readonly #keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere'>;
+  readonly #keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly #decider: Decider;
   readonly #outcomes;
   /** For each key, the result of this node's latest proposal. Bounded by `MAX_PENDING_CHANGES`. */
@@ -79,7 +81,7 @@ export class ConditionalWriter {
     },
     options: ConditionalOptions,
     voters: Pick<Voters, 'list' | 'waitsMs'>,
-    keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere'>,
+    keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
     decider: Decider,
     registers: Pick<Registers, 'unsharedBytes'>,
   ) {
@@ -201,10 +203,6 @@ export class ConditionalWriter {
     }
     if (!this.#keeper.areThere)
       return undecided('a majority of the voters is permanently gone; waiting for their claims to expire');
-    const isLonger = value !== undefined && value.ttlSeconds > list.longestSeconds;
-    if (isLonger && !(await this.#keeper.allow(value.ttlSeconds))) {
-      return undecided('no majority of the voters is answering');
-    }
     const held = this.#ports.store.get(key);
     const seemsMet = this.#holds(condition, held);
     const proposal: Proposal = {
@@ -212,7 +210,11 @@ export class ConditionalWriter {
       // Voters save an announced TTL and wait that long after a restart. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? value?.ttlSeconds : undefined,
     };
-    const kept = held && !seemsMet ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
+    const isLonger = value !== undefined && value.ttlSeconds > list.longestSeconds;
+    const kept = !seemsMet && (held || isLonger) ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
+    if (kept === undefined && isLonger && !(await this.#keeper.allow(value.ttlSeconds))) {
+      return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
+    }
     const verdict = kept ?? (await this.#inTurn(key, proposal));
     return this.#outcomeOf(verdict, value === undefined && isEmpty(condition));
   }
@@ -247,7 +249,7 @@ export class ConditionalWriter {
           `waiting ${Math.ceil(verdict.waitMs / 1000)} s for claims granted before the restart to expire`,
         );
       case 'unsaved':
-        return undecided('too few voters can write to their data directories; see their logs');
+        return undecided(UNSAVED);
       default:
         return { kind: verdict.kind };
     }
