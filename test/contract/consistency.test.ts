@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { RunningNode } from '../../src/node/node.js';
 import { ask, metric } from './support/ask.js';
 import { FakePeer } from './support/fake-peer.js';
@@ -88,4 +88,19 @@ describe('in a cluster of three nodes', () => {
       expect(answer.body.equals(Buffer.from(value))).toBe(true);
     }
   });
+});
+
+test.each([
+  ['the default replication', {}, 3],
+  ['--replication 3', { isReplicationSet: true }, 2],
+  ['a replication of 2 that a program passed in', { replication: 2 }, 2],
+] as const)('on four nodes with %s, a write needs the right number of copies', async (_, settings, needed) => {
+  const first = await startTestNode(settings);
+  const peers = [{ host: '127.0.0.1', port: first.port }];
+  const others = await Promise.all([1, 2, 3].map(() => startTestNode({ peers, ...settings })));
+  onTestFinished(async () => void (await Promise.all([first, ...others].map((node) => node.stop()))));
+  await expect.poll(() => metric(first.port, 'repram_voters')).toBe(4);
+  const status = async () => JSON.parse((await ask(first.port, 'GET', '/v1/status')).body.toString());
+  await expect.poll(status).toMatchObject({ quorum: { needed, live: 4 } });
+  expect((await put(first, 'k', 'value')).status).toBe(201);
 });

@@ -1,5 +1,6 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { expect } from 'vitest';
+import type { ReplicaReply, ReplicaRequest } from '../../../src/gossip/replication/requests.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../../src/gossip/wire/replica-codec.js';
 import { listening } from '../../support/listening.js';
 import { timeOf } from '../../support/virtual-clock.js';
@@ -72,8 +73,7 @@ export class FakePeer {
   #replica(body: Uint8Array, res: ServerResponse): void {
     const asked = decodeReplicaRequest(body, timeOf(Date.now()));
     if (this.isMute || !asked.ok) return;
-    const { request } = asked;
-    const reply = request.op === 'give' ? { op: request.op, taken: request.entries.length } : { op: 'digest' as const };
+    const reply = replyTo(asked.request);
     res.end(
       encodeReplicaAnswer({ ...reply, from: this.id, instance: 'fake', sentMs: Date.now(), clusterMs: Date.now() }),
     );
@@ -83,4 +83,10 @@ export class FakePeer {
     this.#server.close();
     this.#server.closeAllConnections();
   }
+}
+
+/** The peer knows no voter list and never becomes a voter. It gives no usable answer to a read. */
+function replyTo(request: ReplicaRequest): ReplicaReply {
+  if (request.op === 'give') return { op: 'give', taken: request.entries.length };
+  return request.op === 'voters' ? { op: 'voters', isReady: false, gone: [] } : { op: 'digest' };
 }

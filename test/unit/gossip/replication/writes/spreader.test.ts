@@ -183,6 +183,19 @@ describe('under a voter list', () => {
     expect([await written, told()]).toEqual(['quorum', expect.arrayContaining(['e k'])]);
   });
 
+  it('returns pending immediately if so many voters are full that the others are no majority', async () => {
+    await following('self a b c', ['a', 'b', 'c']);
+    bench.transport.onSend = (to, message) => {
+      const outcome = witnessed(to, message);
+      const isFull = message.type === 'PUTS' && to.host !== 'a.test';
+      return isFull ? { ...outcome, reply: { ...outcome.reply, lacking: [0] } } : outcome;
+    };
+    const outcomes: string[] = [];
+    void begin().then((outcome) => outcomes.push(outcome));
+    await bench.clock.run(200);
+    expect(outcomes).toEqual(['pending']);
+  });
+
   it('asks the new voters if the list changes during a write', async () => {
     await following('self a b');
     bench.transport.onSend = silentAt('a', 'b');
