@@ -1,4 +1,4 @@
-import { distinctHostPorts, type HostPort, type Seed, seedIsAt } from '../address.js';
+import { distinctHostPorts, type HostPort, parseHostPort, type Seed, seedIsAt } from '../address.js';
 import { EventQueue } from '../event-queue.js';
 import { isAvailableFor, isGone, isQuiet, type Member, type MemberEvent } from '../membership/member.js';
 import { addressOf } from '../membership/transitions.js';
@@ -184,7 +184,11 @@ export class Belonging {
 
   /** Whether there are seeds or remembered members to contact. */
   get hasSeeds(): boolean {
-    return this.#seeds.areConfigured || (!this.isSettled && (this.#memory.former?.members.length ?? 0) > 0);
+    return (
+      this.#seeds.areConfigured ||
+      (!this.isSettled && (this.#memory.former?.members.length ?? 0) > 0) ||
+      this.#unmetVoters.length > 0
+    );
   }
 
   /** The members saved in the data directory. Empty once this node has settled. */
@@ -209,7 +213,7 @@ export class Belonging {
     const absent = this.#state === 'minority' ? this.#roster.absent : [];
     const lost = absent.filter(({ address }) => this.#sightings.isAt(address));
     const former = [...this.remembered, ...this.#cutOff, ...lost].slice(0, MAX_FORMER);
-    const addresses = [...former, ...this.#recentlyLeft].map(({ address }) => address);
+    const addresses = [...[...former, ...this.#recentlyLeft].map(({ address }) => address), ...this.#unmetVoters];
     return distinctHostPorts([
       ...seeds,
       ...addresses.filter((address) => !seeds.some((seed) => seedIsAt(seed, address))),
@@ -506,6 +510,13 @@ export class Belonging {
   get #recentlyLeft(): readonly Member[] {
     const sinceMs = this.#ports.clock.monotonicMs() - RETURN_MS;
     return [...this.#peers.members.all()].filter((member) => member.state === 'left' && member.sinceMs > sinceMs);
+  }
+
+  /** The voter list can be newer than the saved members, and this node has no majority without its voters. */
+  get #unmetVoters(): readonly HostPort[] {
+    const { voters } = this.#peers;
+    const listed = voters.hasVoters ? [] : (voters.list?.voters ?? []);
+    return listed.flatMap((voter) => (voters.nodeOf(voter, listed) ? [] : (parseHostPort(voter.address) ?? [])));
   }
 
   get #isStarting(): boolean {

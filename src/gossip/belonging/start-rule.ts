@@ -77,9 +77,8 @@ function judgeCluster(facts: StartFacts): StartVerdict {
   const { members, seeds, book, remembered } = facts;
   const closed = seeds.current().find((seed) => book.stateOf(seed) === 'closed');
   if (closed !== undefined) return refused(facts, closed);
-  const hadOthers =
-    (remembered?.members.length ?? 0) > 0 || facts.voters.list?.voters.some(({ id }) => id !== facts.self.id);
-  if (remembered !== undefined && hadOthers) return judgeReturn(facts, remembered, 'a cluster');
+  const isReturning = remembered !== undefined && (remembered.members.length > 0 || facts.voters.list !== undefined);
+  if (isReturning) return judgeReturn(facts, remembered, 'a cluster');
   const returning = members.live().find(({ extension }) => extension?.returning);
   if (returning !== undefined && !areMostSeedsNew(facts))
     return orBegin('a cluster', `${returning.id} is waiting for its former members`);

@@ -162,6 +162,11 @@ export class VoterKeeper {
     return { list: `${era.by}-${era.losses}-${number}`, seats: voters.length, running, canVote: mayVote };
   }
 
+  /** Whether this node is a voter whose answers count for quorum reads. */
+  get mayRead(): boolean {
+    return this.#voters.mayRead;
+  }
+
   /** True while this node can't save its votes. */
   get cannotSave(): boolean {
     return this.#voters.cannotSave;

@@ -314,7 +314,7 @@ export class SimNode implements SimHost {
   /** True if the node reports that it has caught up with its enclave. */
   get isReady(): boolean {
     const { gossip, tree } = this.core;
-    return gossip.repair.catchUp.kind === 'over' || tree.transient.hasCaughtUp;
+    return (gossip.repair.hasCaughtUp && !gossip.voters.isJoining) || tree.transient.hasCaughtUp;
   }
 
   get peers(): readonly string[] {

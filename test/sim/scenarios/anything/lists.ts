@@ -39,8 +39,8 @@ export class Lists {
   readonly #ofNode = new Map<SimNode, KnownList>();
   /** The last list that any process of a server knew, by node id. */
   readonly #ofServer = new Map<string, KnownList>();
-  /** The last era in which each process could vote. */
-  readonly #votedIn = new Map<SimNode, string>();
+  /** The last era in which each process had the values that a voter needs. */
+  readonly #countedIn = new Map<SimNode, string>();
   /** The moments at which all nodes had the same list, in order. */
   readonly #agreedMs: number[] = [];
 
@@ -79,7 +79,7 @@ export class Lists {
   /** Returns the running processes on the list that have caught up. A restarted node is not the process on the list. */
   caughtUp(list: KnownList): readonly SimNode[] {
     const nodes = nodesOf(this.#fleet.members);
-    return nodes.filter((node) => isVoter(list, node) && node.isReady && this.#votedIn.get(node) === list.era);
+    return nodes.filter((node) => isVoter(list, node) && node.isReady && this.#countedIn.get(node) === list.era);
   }
 
   /** The list that all running members have, provided that no stopped member would return with another era. */
@@ -122,7 +122,7 @@ export class Lists {
       this.#adopt(node, { era, number: raw.number, voters: raw.voters });
     }
     const era = this.of(node)?.era ?? '';
-    if (this.#votedIn.get(node) !== era && voters.report.canVote) this.#votedIn.set(node, era);
+    if (this.#countedIn.get(node) !== era && voters.mayRead) this.#countedIn.set(node, era);
     if (isChanged) this.review();
   }
 

@@ -93,7 +93,13 @@ export class Recovery {
     this.#keepRunning();
     // Give the nodes time to mark the broken ones as dead, or to add them to the list.
     await fleet.world.run(SETTLE_MS * this.#rng.next() ** 3);
-    return this.#serve(choose, () => undefined);
+    const merge = this.#merger(SETTLE_MS, () => [...fleet.healthy].filter(({ isTransient }) => !isTransient));
+    const operate = (): void => {
+      choose();
+      for (const node of nodesOf([...fleet.healthy])) this.#repairNeeded(node);
+      merge();
+    };
+    return this.#serve(operate, () => undefined);
   }
 
   /** Repairs everything. The operator merges clusters that are still separate. */
@@ -109,10 +115,7 @@ export class Recovery {
     fleet.endLinkFaults();
     this.#declareHealthy(fleet.servers.filter((server) => !server.isRetired && !fleet.healthy.has(server)));
     this.#reseed();
-    let mergeMs = world.elapsedMs + 2 * SECOND_MS;
-    const mergeIfDue = (): void => {
-      if (world.elapsedMs >= mergeMs && this.#mergeHomes()) mergeMs = world.elapsedMs + MERGE_EVERY_MS;
-    };
+    const mergeIfDue = this.#merger(2 * SECOND_MS, () => fleet.wanted);
     return this.#serve(mergeIfDue, () => (this.#lists.agreed === undefined ? 'the lists differ' : undefined));
   }
 
@@ -125,16 +128,43 @@ export class Recovery {
     }
   }
 
-  /** The two clusters have different seeds, so only an operator merges them. Returns false if they are one. */
-  #mergeHomes(): boolean {
+  /**
+   * The docs name two things that a majority of the list needs besides. A node that knows no list needs most of its
+   * seeds to start. And a write needs a second copy as long as a dead replica counts, even if the list has one voter.
+   */
+  #repairNeeded(node: SimNode): void {
+    const { members, healthy, world } = this.#fleet;
+    if (node.isTransient || world.elapsedMs - this.#repairedMs < SETTLE_MS) return;
+    const list = this.#lists.of(node);
+    const isSeed = ({ address }: Server): boolean => node.config.peers.some(({ host }) => host === address.host);
+    const isReplica = ({ id }: Server): boolean => node.core.gossip.members.get(id)?.verified === true;
+    const isAlone = list?.voters.length === 1 && node.peers.length === 0;
+    const needed = list === undefined ? members.filter(isSeed) : members.filter((each) => isAlone && isReplica(each));
+    const broken = needed.find((server) => !healthy.has(server));
+    if (broken === undefined) return;
+    world.count(list === undefined ? 'seeds repaired for a node without a list' : 'second replicas repaired', 1);
+    this.#declareHealthy([broken]);
+  }
+
+  /** Returns a function that merges separate clusters now and then, for the first time after `afterMs`. */
+  #merger(afterMs: number, servers: () => readonly Server[]): () => void {
+    const { world } = this.#fleet;
+    let dueMs = world.elapsedMs + afterMs;
+    return () => {
+      if (world.elapsedMs >= dueMs && this.#mergeOnce(servers())) dueMs = world.elapsedMs + MERGE_EVERY_MS;
+    };
+  }
+
+  /** Clusters with the same seeds merge by themselves, and others need an operator. Returns false if none does. */
+  #mergeOnce(servers: readonly Server[]): boolean {
     const fleet = this.#fleet;
-    const [first, ...others] = shuffled(this.#rng, nodesOf(fleet.wanted));
+    const [first, ...others] = shuffled(this.#rng, nodesOf(servers)).filter(({ self }) => self.identity.id !== '');
     if (first === undefined) return false;
-    const server = fleet.server(first.id);
+    const seedsOf = ({ config }: SimNode): string => config.peers.map(({ host }) => host).join();
     const other = others.find(
-      ({ id, self }) => fleet.server(id).home !== server.home && self.identity.id !== first.self.identity.id,
+      (node) => seedsOf(node) !== seedsOf(first) && node.self.identity.id !== first.self.identity.id,
     );
-    if (other !== undefined) merge(fleet, other, server);
+    if (other !== undefined) merge(fleet, other, fleet.server(first.id));
     return other !== undefined;
   }
 

@@ -143,9 +143,10 @@ export class Sides {
     const list = this.#lists.of(node);
     const near = nodesOf(fleet.members).filter((other) => other === node || fleet.areConnected(node, other));
     const voters = near.filter((other) => list !== undefined && isVoter(list, other) && other.id !== target);
-    if (list !== undefined && fleet.largestGroup(voters) >= majorityOf(list.voters.length))
+    // `begin` also ends the wait for old claims, so it counts even with a majority.
+    if (target !== undefined && list !== undefined && fleet.largestGroup(voters) >= majorityOf(list.voters.length))
       return list.voters.some(({ id }) => id === target);
-    fleet.log(`    excuse forced: ${node.id} has no majority`);
+    fleet.log(`    excuse forced: ${node.id} ${target === undefined ? 'was told to begin' : 'has no majority'}`);
     this.#forced = { excuse: 'forced', sinceMs: fleet.world.elapsedMs, hasBegun: true };
     for (const other of near) if (other.id !== target) this.#move(other, this.#forced);
     return false;
