@@ -1,8 +1,10 @@
 import { describe, expect, test, vi } from 'vitest';
 import { ClaimsMemory, type ClaimsRecord } from '../../../../src/gossip/voting/claims-memory.js';
 import { Succession } from '../../../../src/gossip/voting/succession.js';
+import { claimsFileText, readClaimsFile } from '../../../../src/node/data-dir/claims-file.js';
 import { evict } from '../../../support/belonging.js';
-import { ERA, FakeClaimsFile, listOf, VoterBench } from '../../../support/voter-bench.js';
+import { GossipBench } from '../../../support/gossip-bench.js';
+import { currentInfoOf, ERA, FakeClaimsFile, listOf, VoterBench } from '../../../support/voter-bench.js';
 
 const LIST = listOf('self a b');
 const NEXT = listOf('self a c', { number: 2, former: LIST.voters });
@@ -91,6 +93,32 @@ describe('a restarted voter', () => {
       accepted: ballot(5),
       next: NEXT,
     });
+  });
+
+  test.each([
+    ['is intact', {}],
+    ['has a damaged list', { list: [] }],
+  ])('does not silently break a promise if its record %s', async (_, damage) => {
+    const list = {
+      ...LIST,
+      voters: LIST.voters.map((voter, at) => (at === 0 ? { ...voter, instance: 'old' } : voter)),
+    };
+    const promised = { after: { era: ERA, number: 1 }, ballot: ballot(5) };
+    const clocks = { wallMs: 1000, upMs: 1000 };
+    const json = JSON.parse(claimsFileText({ leftMs: 0, voters: [], list, instances: ['old'], promised }, clocks));
+    const former = readClaimsFile(JSON.stringify({ ...json, ...damage }), clocks);
+    const bench = new GossipBench({ claimsFile: new FakeClaimsFile(former) });
+    await bench.verify(currentInfoOf('a'));
+    const envelope = { from: 'a', enclave: 'default', sentMs: bench.clock.nowMs(), clusterMs: bench.clock.nowMs() };
+    await bench.gossip.replica.receive({ op: 'voters', list, gone: [], ...envelope });
+    const { answer } = await bench.gossip.replica.receive({ ...accept(4), ...envelope });
+    bench.gossip.stop();
+    expect(answer).toEqual(
+      expect.toBeOneOf([
+        expect.objectContaining({ promised: ballot(5) }),
+        expect.objectContaining({ hasForgotten: true }),
+      ]),
+    );
   });
 
   test('says that it has forgotten its promises if it has no record', async () => {

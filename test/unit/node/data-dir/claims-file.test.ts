@@ -77,10 +77,13 @@ describe('a damaged file', () => {
 
   test.each([
     [{ time: 'now' }, 'clusterMs'],
-    [{ list: [1, 2] }, 'list'],
     [{ instances: [7] }, 'instances'],
   ])('with %j keeps everything but its %s', (fields, lost) => {
     expect(readWith(fields)).toEqual({ ...RECORD, [lost]: undefined });
+  });
+
+  test('with a damaged list still says how long to wait, and for whom', () => {
+    expect(readWith({ list: [1, 2] })).toMatchObject({ leftMs: 30_000, voters: VOTERS, list: undefined });
   });
 
   test.each([{ era: [] }, { number: -1 }, { ballot: 'x' }, { accepted: undefined }, { next: [] }])(
