@@ -32,8 +32,8 @@ test('a seed in another cluster does not merge the two clusters, and both sides 
   const stray = await start('stray', [blue, green], { cluster: 'blue' });
   await says(green, 'rejected a node from another cluster');
   await says(stray, 'rejected by a seed: it belongs to another cluster');
-  expect(await get(stray, '/v1/topology')).toMatchObject({ peers: [{ id: 'blue' }] });
-  expect(await get(blue, '/v1/topology')).toMatchObject({ peers: [{ id: 'stray' }] });
+  await expect.poll(() => get(stray, '/v1/topology')).toMatchObject({ peers: [{ id: 'blue' }] });
+  await expect.poll(() => get(blue, '/v1/topology')).toMatchObject({ peers: [{ id: 'stray' }] });
   expect(await get(green, '/v1/topology')).toMatchObject({ peers: [] });
   expect(await get(stray, '/v1/status')).not.toHaveProperty('alone');
 });
