@@ -512,10 +512,10 @@ export class Belonging {
     return [...this.#peers.members.all()].filter((member) => member.state === 'left' && member.sinceMs > sinceMs);
   }
 
-  /** The voter list can be newer than the saved members, and this node has no majority without its voters. */
+  /** The voter list can name nodes that this node hasn't met since it started, and that no seed leads to. */
   get #unmetVoters(): readonly HostPort[] {
     const { voters } = this.#peers;
-    const listed = voters.hasVoters ? [] : (voters.list?.voters ?? []);
+    const listed = voters.list?.voters ?? [];
     return listed.flatMap((voter) => (voters.nodeOf(voter, listed) ? [] : (parseHostPort(voter.address) ?? [])));
   }
 

@@ -164,7 +164,7 @@ interface Replies {
   readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly waitMs?: number };
   readonly change: { readonly outcome: ChangeOutcome };
   readonly voters: {
-    /** A voter has finished learning. Any other node could become a voter. */
+    /** A voter has finished learning, or another node could become a voter. A node without a list has asked for one. */
     readonly isReady: boolean;
     readonly list?: VoterList;
     readonly gone: readonly string[];

@@ -1,5 +1,12 @@
 import { holdsForMajority } from '../membership/majority.js';
-import { isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../membership/member.js';
+import {
+  incarnationOf,
+  isAvailableFor,
+  isLive,
+  type Member,
+  type MemberEvent,
+  supports,
+} from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { sample, type Timer } from '../ports/ports.js';
@@ -20,7 +27,7 @@ const SETTLED_MS = 20;
 const TURN_MS = 200;
 /** How long a stopping voter waits for a replacement. The wait is limited because the whole cluster may be stopping. */
 const LEAVE_MS = 2000;
-/** Number of random members to ask for the list. */
+/** Number of members that a node without a list asks for one. */
 const ASKED = 3;
 /**
  * How long a lone node waits before making itself the only voter. If it was restarted, its former cluster will contact
@@ -145,9 +152,9 @@ export class VoterKeeper {
    */
   get isJoining(): boolean {
     const { self, members, voters } = this.#peers;
-    const { list, isLearning, hasAsked } = this.#voters;
+    const { list, isLearning } = this.#voters;
     if (this.#hasJoined || voters.isMixed || members.ownCopies === 0) return false;
-    if (list === undefined) return !hasAsked && this.#capable.length > 0;
+    if (list === undefined) return !voters.isUnlisted && this.#capable.length > 0;
     const isDue = list.voters.length < MAX_VOTERS || voters.nodesOf(list.voters).includes('self');
     const isJoining = voters.hasVoters && (isIn(list.voters, self) ? isLearning : isDue);
     this.#hasJoined = !isJoining && this.#voters.isSettled;
@@ -178,11 +185,10 @@ export class VoterKeeper {
    */
   async search(): Promise<'found' | 'none' | 'unknown'> {
     if (this.areThere) return 'found';
-    const haveAllAnswered = await this.#askAround();
+    const { list, hasFormerVoters } = this.#voters;
+    const isSure = list === undefined ? (await this.#lookForFirst()) && hasFormerVoters : await this.#askAround();
     if (this.areThere) return 'found';
-    const { list, isSettled, hasFormerVoters } = this.#voters;
-    const mayBeElsewhere = !isSettled || (list === undefined && !hasFormerVoters);
-    return mayBeElsewhere || !haveAllAnswered ? 'unknown' : 'none';
+    return isSure ? 'none' : 'unknown';
   }
 
   /** Raises the list's TTL limit to allow `ttlSeconds`. Resolves with whether the list then allows it. */
@@ -226,9 +232,12 @@ export class VoterKeeper {
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
-    const { list, waitsMs, hasFormerVoters, isLost, isAnyWaiting } = this.#voters;
-    const { voters, self } = this.#peers;
-    const isStuck = list === undefined ? waitsMs > 0 || !hasFormerVoters : isAnyWaiting || !voters.hasVoters || isLost;
+    const { list, waitsMs, hasFormerVoters, isLost, isAnyWaiting, isSettled } = this.#voters;
+    const { voters, members, self } = this.#peers;
+    const isStuck =
+      list === undefined
+        ? waitsMs > 0 || !hasFormerVoters || (isSettled && !voters.isUnlisted && members.dead().length > 0)
+        : isAnyWaiting || !voters.hasVoters || isLost;
     if (!isStuck || this.#isStopped) return false;
     this.#voters.forgetFormer();
     const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
@@ -313,7 +322,7 @@ export class VoterKeeper {
   /** Returns the delay until the next review in milliseconds, or `undefined` if none is needed. */
   async #improve(): Promise<number | undefined> {
     if (!this.#voters.isSettled) return undefined;
-    if (this.list === undefined) await this.#askForList();
+    if (this.list === undefined) await this.#lookForFirst();
     if (this.#voters.isLeaving) return undefined;
     return this.list === undefined ? this.#begin() : this.#complete(this.list);
   }
@@ -419,7 +428,7 @@ export class VoterKeeper {
     if (leftMs > 0) return leftMs;
     this.#askedMs = nowMs;
     this.#isDoubtful = false;
-    void this.#askForList();
+    void this.#askAt(sample(this.#ports.rng, this.#capable, MAX_VOTERS));
     return undefined;
   }
 
@@ -431,9 +440,32 @@ export class VoterKeeper {
     this.#asking.delete(member.id);
   }
 
-  async #askForList(): Promise<void> {
-    const outcomes = await this.#askAt(sample(this.#ports.rng, this.#capable, this.list ? MAX_VOTERS : ASKED));
-    this.#voters.hasAsked ||= outcomes.every(({ kind }) => kind === 'ok' || kind === 'rejected');
+  /**
+   * Asks the longest-running members for a list. Returns true if there can't be one, because they all answered and no
+   * other member could know more.
+   */
+  async #lookForFirst(): Promise<boolean> {
+    const { self, members, voters } = this.#peers;
+    const mayKnowMore = (member: Member): boolean =>
+      member.enclave === self.enclave &&
+      supports(member, 'replicaRequests') &&
+      !member.extension.seeking &&
+      (member.verified ? member.state !== 'alive' : isLive(member) && member.strikes === 0);
+    const isComplete = this.#voters.isSettled && ![...members.all()].some(mayKnowMore);
+    const oldest = this.#capable.toSorted((a, b) => incarnationOf(a) - incarnationOf(b)).slice(0, ASKED);
+    const outcomes = await this.#askAt(oldest);
+    const hasAsked = isComplete && outcomes.every(isAnswer);
+    this.#voters.hasAsked ||= hasAsked;
+    // A member that has just joined may not have heard of the list yet.
+    const isStillAsking = (member: Member, at: number): boolean => {
+      const outcome = outcomes[at];
+      return (
+        supports(member, 'lists') && !member.extension.seeking && outcome?.kind === 'ok' && !outcome.answer.isReady
+      );
+    };
+    const isSure = hasAsked && !oldest.some(isStillAsking);
+    if (isSure) voters.foundNone();
+    return isSure;
   }
 
   /** Asks up to ten members for their list, including suspects. Returns whether all of them answered. */

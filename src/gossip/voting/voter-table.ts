@@ -27,7 +27,7 @@ interface Counts {
  * enclave, or if the enclave is mixed, because its list then leaves nodes out.
  */
 export class VoterTable {
-  /** Fires after the list has changed. */
+  /** Fires after the list has changed, or has turned out not to exist. */
   readonly changes: EventQueue<void>;
   /** Emits a member that seems to know another list than this node, or `undefined` if any member may. */
   readonly doubts: EventQueue<Member | undefined>;
@@ -35,6 +35,7 @@ export class VoterTable {
   readonly #members: MemberTable;
   readonly #address: string;
   #list: VoterList | undefined;
+  #hasSearched = false;
   #witness: Witness;
   #counts: Counts | undefined;
 
@@ -54,6 +55,18 @@ export class VoterTable {
   set(list: VoterList): void {
     this.#list = list;
     this.#witness = { instance: this.#self.instance, list: { era: list.era, number: list.number } };
+    this.changes.add();
+  }
+
+  /** Whether the enclave has no list yet. False if this node merely hasn't heard of it. */
+  get isUnlisted(): boolean {
+    return this.#list === undefined && this.#hasSearched;
+  }
+
+  /** Called when every member that could know a list has said that it knows none. */
+  foundNone(): void {
+    if (this.#hasSearched) return;
+    this.#hasSearched = true;
     this.changes.add();
   }
 

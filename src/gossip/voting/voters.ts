@@ -42,7 +42,7 @@ const AGAIN = { baseMs: 50, capMs: 1000 } as const;
 export class Voters implements VotersView, ElectorView {
   /** Set when this node is about to stop, so that it doesn't become a voter. */
   isLeaving = false;
-  /** Whether this node has asked other members for a list since it started. */
+  /** Whether the members that this node knows have answered its request for a list. */
   hasAsked = false;
   readonly succession: Succession;
   readonly knowledge: Knowledge;
@@ -52,7 +52,7 @@ export class Voters implements VotersView, ElectorView {
   readonly #registers: Registers;
   readonly #memory: ClaimsMemory;
   readonly #belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>;
-  readonly #repair: Pick<Repair, 'hasCaughtUp'>;
+  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'unheld'>;
   /** This node's address, in the format of `Voter.address`. */
   readonly #address: string;
   #isStopped = false;
@@ -70,7 +70,7 @@ export class Voters implements VotersView, ElectorView {
     registers: Registers,
     memory: ClaimsMemory,
     belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
-    repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>,
+    repair: Pick<Repair, 'hasCaughtUp' | 'unheld' | 'takeFrom'>,
   ) {
     this.#repair = repair;
     this.#belonging = belonging;
@@ -128,7 +128,7 @@ export class Voters implements VotersView, ElectorView {
   }
 
   get mayBegin(): boolean {
-    return this.hasAsked && this.waitsMs === 0 && this.hasFormerVoters;
+    return this.#peers.voters.isUnlisted && this.waitsMs === 0 && this.hasFormerVoters;
   }
 
   /** Whether so many voters' processes have exited that the others aren't a majority. */
@@ -308,7 +308,7 @@ export class Voters implements VotersView, ElectorView {
     const isKnown = known === undefined || (list !== undefined && compareLists(known, list) === 0);
     return {
       op: 'voters',
-      isReady: known !== undefined && (list === undefined || isKnown) && this.#isReady(known),
+      isReady: known === undefined ? this.hasAsked : (list === undefined || isKnown) && this.#isReady(known),
       gone: this.gone,
       ...(!isKnown && { list: known }),
       ...(this.isLeaving && { isLeaving: true }),
@@ -369,16 +369,17 @@ export class Voters implements VotersView, ElectorView {
   #isReady({ voters }: VoterList): boolean {
     if (isIn(voters, this.#peers.self)) return !this.isLearning;
     if (this.isLeaving) return false;
-    return this.#peers.voters.nodesOf(voters).includes('self') || (this.isSettled && this.#repair.hasCaughtUp);
+    const hasValues = this.isSettled && this.#repair.hasCaughtUp && this.#repair.unheld === 0;
+    return hasValues || this.#peers.voters.nodesOf(voters).includes('self');
   }
 
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
   #restore(): void {
     if (this.list !== undefined || !this.#belonging.isSameAsBefore) return;
     const { list, promised } = this.#memory.restore();
+    this.succession.restore(promised);
     if (list === undefined) return;
     this.#peers.voters.set(list);
-    this.succession.restore(promised);
     this.knowledge.restore(list);
   }
 

@@ -39,7 +39,7 @@ export class Voting {
     peers: Peers,
     client: ReplicaClient,
     belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
-    repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>,
+    repair: Pick<Repair, 'hasCaughtUp' | 'unheld' | 'takeFrom'>,
     options: VotingOptions,
   ) {
     this.registers = new Registers(ports);

@@ -13,6 +13,8 @@ export interface WriteContext {
   readonly quorums: Quorums;
 }
 
+const NOBODY: readonly string[] = [];
+
 /** A member that has stored the write. */
 interface Holder {
   readonly id: string;
@@ -47,6 +49,8 @@ export class PendingWrite implements AckWaiter {
   readonly #asked: readonly string[] | undefined;
   /** Members that can no longer acknowledge the write. */
   readonly #lost: string[] = [];
+  /** Those of them that have answered, but have no room for the write. */
+  #full: readonly string[] = NOBODY;
 
   /** @param onSettled called once */
   constructor(
@@ -85,7 +89,9 @@ export class PendingWrite implements AckWaiter {
     if (this.#asked !== undefined && this.#asked.filter(mayHold).length < this.#copies) return false;
     // A voter that is stopping or has restarted is about to leave the list, and the write may then have a majority.
     const mayCount = (node: Counted): boolean =>
-      typeof node === 'object' ? holds(node.id) || node.state !== 'dead' : isUp(node);
+      typeof node === 'object'
+        ? holds(node.id) || (node.state !== 'dead' && !this.#full.includes(node.id))
+        : isUp(node);
     return !needsVoters || holdsForMajority(peers.voters.nodesOf(list.voters), mayCount);
   }
 
@@ -93,6 +99,7 @@ export class PendingWrite implements AckWaiter {
   settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void {
     if (!this.isWaiting) return;
     this.remark = bothRemarks(this.remark, remark);
+    if (!isTaken && witness !== undefined) this.#full = [...this.#full, member.id];
     if (!isTaken) return this.#lose(member.id);
     const { id } = member;
     const { voters } = this.#context.peers;
@@ -136,6 +143,7 @@ export class PendingWrite implements AckWaiter {
   get #hasVoters(): boolean {
     const { self, members, voters } = this.#context.peers;
     const { list } = voters;
+    if (list === undefined && !voters.isUnlisted && members.replicaCount() > 1) return false;
     let count = this.#isHeld && (list === undefined || isIn(list.voters, self)) ? 1 : 0;
     for (const { witness } of this.#holders) {
       if (witness === undefined || isLater(witness.list, list)) continue;

@@ -13,6 +13,9 @@ import type { AckMessage, AckNotes, PutMessage, PutsMessage } from '../../wire/m
 import type { ExpiredKey } from '../requests.js';
 import { Dedup } from './dedup.js';
 
+/** The ACK of a write that looks older than this carries the cluster time. */
+const LATE_MS = 500;
+
 /** The range of TTLs that a node allows. */
 export interface TtlRange {
   readonly minSeconds: number;
@@ -186,7 +189,7 @@ export class Receiver {
    * enclave or cluster.
    */
   receiveAll({ from, puts }: PutsMessage): AckNotes | undefined {
-    const { self, members, voters } = this.#peers;
+    const { self } = this.#peers;
     const lacking: number[] = [];
     const overtaken: number[] = [];
     let isOutdated = false;
@@ -195,8 +198,15 @@ export class Receiver {
       const outcome = put.from === self.id ? 'repeated' : this.take(put);
       if (outcome === 'full' || outcome === 'ignored') lacking.push(at);
       else if (this.#mayBeOvertaken(put)) overtaken.push(at);
-      isOutdated ||= outcome === 'outdated';
+      isOutdated ||= outcome === 'outdated' || this.#seemsLate(put);
     }
+    return this.#notesFor(from, { lacking, overtaken }, isOutdated);
+  }
+
+  /** Leaves out what the sender's release can't read. */
+  #notesFor(from: string, positions: { lacking: number[]; overtaken: number[] }, isOutdated: boolean): AckNotes {
+    const { members, voters } = this.#peers;
+    const { lacking, overtaken } = positions;
     const sender = members.get(from);
     const readsRemarks = sender !== undefined && supports(sender, 'remarks');
     return {
@@ -209,8 +219,13 @@ export class Receiver {
 
   /** Returns the remark (a possible-loss warning) for a write that this node applied for an attached node. */
   remarkOn(put: PutMessage): Remark {
-    const isOutdated = writeIdOf(put) !== undefined && !this.#applier.holds(put);
+    const isOutdated = writeIdOf(put) !== undefined && (!this.#applier.holds(put) || this.#seemsLate(put));
     return { isOvertaken: this.#mayBeOvertaken(put), clusterMs: isOutdated ? this.#ports.clock.clusterMs() : 0 };
+  }
+
+  /** If the writer's clock is behind, a write looks older than it is, and this node's copy would expire early. */
+  #seemsLate({ sentMs }: PutMessage): boolean {
+    return sentMs !== undefined && this.#ports.clock.sinceMs(sentMs) > LATE_MS;
   }
 
   #mayBeOvertaken(put: PutMessage): boolean {
@@ -266,14 +281,14 @@ export class Receiver {
  * writes are concurrent and either may win. In two cases, however, the new write should have won:
  *
  * - A conditional write got a higher version without having seen this write.
- * - The writer's clock was behind cluster time, so an earlier write has the higher version.
+ * - The writer's clock was behind cluster time, so an earlier write has the higher version, or the copy expires early.
  *
  * After a remark, the writer checks whether the write was lost, and if so repeats it under a new version.
  */
 export interface Remark {
   /** True if a conditional write may have been ordered after this write without seeing it. */
   readonly isOvertaken: boolean;
-  /** The cluster time reported by a replica that already has a higher version. 0 if no replica has a higher version. */
+  /** The cluster time reported by a replica that already has a higher version, or got the write late. Otherwise 0. */
   readonly clusterMs: number;
 }
 

@@ -367,7 +367,7 @@ async function fateOf(clock: ClusterClock, entry: Entry, remark: Remark, lineage
   const { key, version, createdMs } = entry;
   const wasBehind = remark.clusterMs > version.ms + (clock.nowMs() - createdMs) + ROUNDING_MS;
   clock.follow({ ms: remark.clusterMs, logical: 0 });
-  const lineage = remark.isOvertaken ? await lineageOf(key) : [];
+  const lineage = remark.isOvertaken || wasBehind ? await lineageOf(key) : [];
   if (lineage === undefined) return 'unknown';
   // A conditional write saw this write and replaced it. Repeating the write would bring the old value back.
   if (lineage.some((each) => compareVersions(each, version) === 0)) return 'stands';

@@ -31,6 +31,10 @@ export class Sides {
   /** Each process's sides, in order. */
   readonly #ofNode = new Map<SimNode, { readonly fromMs: number; readonly side: Side }[]>();
   readonly #eraOf = new Map<SimNode, string>();
+  readonly #homeOfEra = new Map<string, number>();
+  readonly #lastLists = new Map<string, KnownList>();
+  /** The nodes that joined the other cluster on their own, in order. */
+  readonly #defections: { readonly id: string; readonly ms: number; readonly home: number }[] = [];
   /** Forced removals that the list doesn't show yet. */
   #forces: Force[] = [];
   /** The latest forced side, until all nodes have the same list again. */
@@ -72,10 +76,41 @@ export class Sides {
     this.#ofNode.set(node, [...(this.#ofNode.get(node) ?? []), { fromMs: this.#fleet.world.elapsedMs, side }]);
   }
 
-  #adopted(node: SimNode, { era }: KnownList, isNewEra: boolean): void {
+  /** Returns the cluster that the call's node belonged to, for the `merge` excuse. */
+  homeOf({ node, invokedMs, completedMs = invokedMs }: Call): number {
+    return this.#homeAt(node, completedMs);
+  }
+
+  #homeAt(id: string, ms: number): number {
+    return this.#defections.findLast((each) => each.id === id && each.ms <= ms)?.home ?? this.#fleet.server(id).home;
+  }
+
+  /** A node takes its cluster's values into a merge only if it reaches a majority of its voters. */
+  #followHome(node: SimNode, list: KnownList): void {
+    const fleet = this.#fleet;
+    const [ms, before] = [fleet.world.elapsedMs, this.#lastLists.get(node.id)];
+    const own = this.#homeAt(node.id, ms);
+    const home = this.#homeOfEra.get(list.era) ?? own;
+    this.#homeOfEra.set(list.era, home);
+    this.#lastLists.set(node.id, list);
+    if (home === own || (before !== undefined && this.#homeOfEra.get(before.era) === home)) return;
+    const near = nodesOf(fleet.members).filter((other) => other === node || fleet.areConnected(node, other));
+    if (
+      before !== undefined &&
+      near.filter((other) => isVoter(before, other)).length >= majorityOf(before.voters.length)
+    )
+      return;
+    fleet.log(`    excuse merge: ${node.id} joins the other cluster without a majority of its own`);
+    this.#defections.push({ id: node.id, ms, home });
+  }
+
+  #adopted(node: SimNode, list: KnownList, isNewEra: boolean): void {
+    const { era } = list;
+    this.#followHome(node, list);
     if (isNewEra) {
       const own = this.#sideOf(node);
-      const side = own.hasBegun ? (this.#forced ?? own) : own;
+      const isForced = own.hasBegun && this.#forced !== undefined && own !== this.#forced;
+      const side: Side = isForced ? { excuse: 'forced', sinceMs: this.#fleet.world.elapsedMs, hasBegun: true } : own;
       if (!side.hasBegun) this.#fleet.log(`    excuse ${side.excuse}: ${node.id} started cut off and began ${era}`);
       side.hasBegun = true;
       this.#ofEra.set(era, side);
@@ -101,8 +136,8 @@ export class Sides {
       this.mergedMs = world.elapsedMs;
       this.#fleet.log('    the merge is complete');
     }
-    if (this.#forced === undefined || this.#fleet.largestGroup(this.#lists.caughtUp(agreed)) < agreed.voters.length)
-      return;
+    if (this.#forced === undefined || this.#forced.sinceMs === world.elapsedMs) return;
+    if (this.#fleet.largestGroup(this.#lists.caughtUp(agreed)) < agreed.voters.length) return;
     this.#forced = undefined;
     for (const node of nodesOf(members)) this.#move(node, this.#ofEra.get(agreed.era) ?? this.#first);
   }

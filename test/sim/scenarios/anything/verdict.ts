@@ -183,8 +183,8 @@ class KeyCheck {
 
   /** Returns the reason why the call may conflict with the change, if they were served by different sides. */
   #apart(change: Change, call: Call): Excuse | undefined {
-    const { sides, fleet } = this.#evidence;
-    const homeOf = ({ node }: Call): number => fleet.server(node).home;
+    const { sides } = this.#evidence;
+    const homeOf = (each: Call): number => sides.homeOf(each);
     const early = this.#calls.filter(({ invokedMs }) => invokedMs < sides.mergedMs);
     if (homeOf(change) !== homeOf(call) && early.includes(change) && new Set(early.map(homeOf)).size > 1)
       return 'merge';
