@@ -197,12 +197,12 @@ export class Belonging {
   }
 
   /**
-   * Whether the voter list in the data directory still applies. It doesn't if the directory has another cluster id,
-   * cluster name or enclave.
+   * Whether the voter list in the data directory still applies. It does if the directory has this node's cluster id,
+   * cluster name and enclave.
    */
   get isSameAsBefore(): boolean {
     const { enclave, cluster } = this.#peers.self;
-    return !this.#memory.wasSaved || (this.#record?.enclave === enclave && this.#record.name === cluster);
+    return this.#record?.enclave === enclave && this.#record.name === cluster;
   }
 
   /** The addresses at which this node looks for its cluster: the seeds and former members. */

@@ -54,11 +54,6 @@ export class ClusterMemory {
     this.former = isRenamed || file?.former?.network !== settings.network ? undefined : file?.former;
   }
 
-  /** Whether the previous process saved a record, even one that no longer applies. */
-  get wasSaved(): boolean {
-    return this.#file?.former !== undefined;
-  }
-
   get saved(): Promise<void> {
     return this.#saved;
   }

@@ -198,7 +198,7 @@ export class ClusterGroups implements Groups {
     if (size === undefined) return 'healing is suspended because the managers disagree about the group size';
     if (holders.size === size) {
       if (former.length === 0) return 'the group is complete';
-      return `the group is complete; these replaced managers count towards quorums until they are removed: ${former.join(', ')}`;
+      return `the group is complete; these replaced managers stay members until they are removed: ${former.join(', ')}`;
     }
     const live = `${holders.size} of ${size} managers alive`;
     if (this.isPaused(name)) return `${live}; healing is paused`;
