@@ -167,8 +167,8 @@ export class QuorumReader {
     // Without enough voters, the recall would only time out.
     const isHopeless = asksVoters && !this.#peers.voters.hasVoters;
     const [outcome, recalled] = await Promise.all([reading, isHopeless ? undefined : this.#voting.writer.recall(key)]);
-    // A lock needs only its voters, even if plain values need more replicas.
-    const isLock = !asksVoters && typeof recalled === 'object' && recalled.isDecided;
+    // While a large enclave may be split, a lock still needs only its voters.
+    const isLock = !asksVoters && this.#quorums.writesNeedVoters && typeof recalled === 'object' && recalled.isDecided;
     return combined(outcome.kind === 'unreached' && isLock ? ABSENT : outcome, recalled);
   }
 

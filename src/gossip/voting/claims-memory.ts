@@ -99,6 +99,8 @@ export class ClaimsMemory {
   /** Counts the changes to the list and the promise. `#savedChanges` of them are on disk. */
   #changes = 0;
   #savedChanges = 0;
+  /** The value of `#changes` after the last `forget`. */
+  #forgottenAt = 0;
   #writing: Promise<void> | undefined;
   /** Why the last write failed. */
   #fault: string | undefined;
@@ -168,9 +170,12 @@ export class ClaimsMemory {
     this.#retries.stop();
   }
 
-  /** Discards the previous process's record at the operator's request. */
+  /** Called when an operator declares that no claims are still held. */
   forget(): void {
     this.#former = undefined;
+    this.#coveredMs = Number.NEGATIVE_INFINITY;
+    this.#wantedMs = Number.NEGATIVE_INFINITY;
+    this.#forgottenAt = ++this.#changes;
   }
 
   /** @param clearMs the monotonic time until which decisions may exist that this node hasn't learned */
@@ -249,7 +254,7 @@ export class ClaimsMemory {
     if (this.isFailing) this.#log.info('the data directory is writable again; this node votes for new claims');
     this.#fault = undefined;
     this.#retries.stop();
-    this.#coveredMs = untilMs;
+    if (changes >= this.#forgottenAt) this.#coveredMs = untilMs;
     this.#leadMs = leadMs;
     this.#clusterLeadMs = clusterLeadMs;
     this.#savedChanges = changes;

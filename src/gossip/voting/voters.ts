@@ -232,9 +232,10 @@ export class Voters implements VotersView, ElectorView {
     const isOtherEra = before !== undefined && compareEras(before.era, list.era) !== 0;
     // If the era was started to replace this node's list, its voters already wait as long as they have to.
     const isReplacement = isOtherEra && list.era.losses > before.era.losses && haveNodeInCommon(list, before);
+    const isBegun = isReplacement && list.former.length === 0;
+    if (isBegun) this.#memory.forget();
     this.knowledge.follow(list, isOtherEra && !isReplacement);
     if (!isOtherEra) return;
-    const isBegun = isReplacement && list.former.length === 0;
     if (this.#works(before) && !isBegun && this.#registers.size > 0) this.#ports.log.warn(TWO_LISTS_WARNING);
     void this.#handOver(before);
   }

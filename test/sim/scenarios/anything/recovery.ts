@@ -161,8 +161,14 @@ export class Recovery {
     const [first, ...others] = shuffled(this.#rng, nodesOf(servers)).filter(({ self }) => self.identity.id !== '');
     if (first === undefined) return false;
     const seedsOf = ({ config }: SimNode): string => config.peers.map(({ host }) => host).join();
+    // Nodes of one cluster can't find each other either if both have moved, and no seed leads to the other.
+    const isAt = (node: SimNode, { self }: SimNode): boolean =>
+      node.core.gossip.voters.list?.voters.some(({ address }) => address.startsWith(`${self.address.host}:`)) === true;
+    const haveMoved = (node: SimNode): boolean =>
+      !isAt(node, first) && !isAt(first, node) && !node.peers.includes(first.id);
     const other = others.find(
-      (node) => seedsOf(node) !== seedsOf(first) && node.self.identity.id !== first.self.identity.id,
+      (node) =>
+        seedsOf(node) !== seedsOf(first) && (node.self.identity.id !== first.self.identity.id || haveMoved(node)),
     );
     if (other !== undefined) merge(fleet, other, fleet.server(first.id));
     return other !== undefined;

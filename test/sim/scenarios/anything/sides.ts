@@ -35,10 +35,15 @@ export class Sides {
   readonly #lastLists = new Map<string, KnownList>();
   /** The nodes that joined the other cluster on their own, in order. */
   readonly #defections: { readonly id: string; readonly ms: number; readonly home: number }[] = [];
+  /** The eras that a process has left for another, taking its decisions along. */
+  readonly #carried = new Set<string | undefined>();
+  readonly #forgottenMs = new Map<string, number>();
   /** Forced removals that the list doesn't show yet. */
   #forces: Force[] = [];
   /** The latest forced side, until all nodes have the same list again. */
   #forced: Side | undefined;
+  /** The list that was current when that side started. */
+  #overruled: KnownList | undefined;
   #isWatching = false;
 
   constructor(fleet: Fleet, lists: Lists) {
@@ -81,6 +86,11 @@ export class Sides {
     return this.#homeAt(node, completedMs);
   }
 
+  /** Whether every process that knew the change's list had exited before the call, and none had a data directory. */
+  isForgotten({ via }: Call, { invokedMs, completedMs = invokedMs }: Call): boolean {
+    return (this.#forgottenMs.get(this.#eraOf.get(via) ?? '') ?? Number.POSITIVE_INFINITY) <= completedMs;
+  }
+
   #homeAt(id: string, ms: number): number {
     return this.#defections.findLast((each) => each.id === id && each.ms <= ms)?.home ?? this.#fleet.server(id).home;
   }
@@ -119,6 +129,7 @@ export class Sides {
     if (this.#eraOf.get(node) === era) return;
     if (this.#eraOf.has(node) && before !== after) for (const side of [before, after]) side.hasMet = true;
     this.#move(node, after);
+    this.#carried.add(this.#eraOf.get(node));
     this.#eraOf.set(node, era);
   }
 
@@ -127,6 +138,7 @@ export class Sides {
     const { world, members } = this.#fleet;
     for (const node of nodesOf(members)) if (this.#lists.of(node) === undefined) this.#reviewStarting(node);
     for (const node of world.transients) this.#followParent(node);
+    this.#reviewForgotten();
     this.#forces = this.#forces.filter((force) => this.#isPending(force));
     const { agreed } = this.#lists;
     if (agreed === undefined) return;
@@ -136,10 +148,19 @@ export class Sides {
       this.mergedMs = world.elapsedMs;
       this.#fleet.log('    the merge is complete');
     }
-    if (this.#forced === undefined || this.#forced.sinceMs === world.elapsedMs) return;
+    if (this.#forced === undefined || agreed === this.#overruled) return;
     if (this.#fleet.largestGroup(this.#lists.caughtUp(agreed)) < agreed.voters.length) return;
     this.#forced = undefined;
     for (const node of nodesOf(members)) this.#move(node, this.#ofEra.get(agreed.era) ?? this.#first);
+  }
+
+  #reviewForgotten(): void {
+    const { world, members } = this.#fleet;
+    if (members.some(({ disk }) => disk !== undefined)) return;
+    const known = new Set([...this.#carried, ...nodesOf(members).map((node) => this.#eraOf.get(node))]);
+    for (const era of this.#ofEra.keys()) {
+      if (!known.has(era) && !this.#forgottenMs.has(era)) this.#forgottenMs.set(era, world.elapsedMs);
+    }
   }
 
   #followParent(transient: SimNode): void {
@@ -182,6 +203,7 @@ export class Sides {
     if (target !== undefined && list !== undefined && fleet.largestGroup(voters) >= majorityOf(list.voters.length))
       return list.voters.some(({ id }) => id === target);
     fleet.log(`    excuse forced: ${node.id} ${target === undefined ? 'was told to begin' : 'has no majority'}`);
+    this.#overruled = list;
     this.#forced = { excuse: 'forced', sinceMs: fleet.world.elapsedMs, hasBegun: true };
     for (const other of near) if (other.id !== target) this.#move(other, this.#forced);
     return false;

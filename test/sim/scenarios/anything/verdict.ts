@@ -188,6 +188,7 @@ class KeyCheck {
     const early = this.#calls.filter(({ invokedMs }) => invokedMs < sides.mergedMs);
     if (homeOf(change) !== homeOf(call) && early.includes(change) && new Set(early.map(homeOf)).size > 1)
       return 'merge';
+    if (sides.isForgotten(change, call)) return 'no-data-dir';
     const ofChange = sides.of(change).filter(({ hasBegun }) => hasBegun || change.outcome === 'done');
     const differing = ofChange.flatMap((a) => sides.of(call).flatMap((b) => (a === b ? [] : [a, b])));
     return differing.sort((a, b) => b.sinceMs - a.sinceMs).find((side) => this.#isExcusedBy(side))?.excuse;
