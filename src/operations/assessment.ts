@@ -1,6 +1,6 @@
 import type { Gossip } from '../gossip/gossip.js';
 import { holdsForMajority, majorityOf } from '../gossip/membership/majority.js';
-import { type Member, type MemberState, supports } from '../gossip/membership/member.js';
+import type { Member, MemberState } from '../gossip/membership/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/replication/quorum.js';
 import { listed } from '../gossip/text.js';
 import { MAX_VOTERS } from '../gossip/voting/voter-list.js';
@@ -70,16 +70,14 @@ export function standingOf({ verified, extension }: Member): Pick<NodeFacts, 'st
  */
 export function withVoters<Facts extends NodeFacts>(
   nodes: readonly Facts[],
-  { voterTable, quorums, members }: Pick<Gossip, 'voterTable' | 'quorums' | 'members'>,
+  { voterTable, quorums }: Pick<Gossip, 'voterTable' | 'quorums'>,
 ): readonly Facts[] {
   const self = nodes.find(({ isSelf }) => isSelf);
   const ids = new Set<string | undefined>();
   for (const enclave of new Set(nodes.map((node) => node.enclave))) {
     const counted = voterTable.nodesIn(enclave);
     const { voters = [] } = (voterTable.decidesFor(enclave) && voterTable.list) || {};
-    const isAlike = counted.every((node) => typeof node !== 'object' || supports(node, 'lists'));
-    const isSmall = isAlike && members.replicaCount(enclave) <= MAX_VOTERS && quorums.covers(counted.length);
-    if (!(enclave === self?.enclave ? quorums.writesNeedVoters : isSmall)) continue;
+    if (!(enclave === self?.enclave ? quorums.writesNeedVoters : quorums.needsMostOf(enclave))) continue;
     for (const [at, node] of counted.entries()) ids.add(node === 'self' ? self?.id : (node ?? voters[at])?.id);
   }
   return nodes.map((node) => (ids.has(node.id) ? { ...node, isVoter: true } : node));
@@ -217,7 +215,8 @@ function canRead(
   replication: number,
 ): boolean {
   const hasVoters = nodes.some(({ enclave, isVoter }) => enclave === name && isVoter);
-  return live >= (hasVoters ? quorum : readQuorumSize(replicas, replication));
+  const isSplit = replicas > MAX_VOTERS && live < majorityOf(replicas);
+  return live >= (hasVoters && !isSplit ? quorum : readQuorumSize(replicas, replication));
 }
 
 function adviceFor(nodes: readonly NodeFacts[], home: string | undefined): Pick<Assessment, 'advice'> {
@@ -227,7 +226,9 @@ function adviceFor(nodes: readonly NodeFacts[], home: string | undefined): Pick<
   // Without a majority, a removal is rejected, and forcing it could split the cluster.
   const replicas = nodes.filter((node) => node.enclave === home && isReplica(node));
   const voters = replicas.filter(({ isVoter }) => isVoter);
-  if (home !== undefined && !holdsForMajority(voters.length > 0 ? voters : replicas, isUp)) {
+  const groups = voters.length === 0 || replicas.length > MAX_VOTERS ? [replicas] : [];
+  if (voters.length > 0) groups.push(voters);
+  if (home !== undefined && !groups.every((group) => holdsForMajority(group, isUp))) {
     return { advice: `restart ${subject}, or check the network: this node may be cut off from ${them}` };
   }
   return { advice: `restart ${subject}, or remove ${them} with "repram-node nodes rm --dead"` };

@@ -77,12 +77,14 @@ async function ask(clients: NodeClients): Promise<Next> {
   return verdicts.find(({ ok }) => !ok) ?? verdicts[0] ?? { ok: false, detail: 'no nodes specified' };
 }
 
-/** `begin`: makes a waiting node start a new cluster or enclave. */
+/** `begin`: makes a waiting node start a new cluster, enclave or voter list. */
 export async function runBegin(io: CliIo, flags: ClientFlags): Promise<number> {
   const [client] = operatorClients(io, flags);
   const { status } = await client.begin();
   const text =
-    status === 'begun' ? `${client.url} started a new cluster or enclave` : `${client.url} is already in a cluster`;
+    status === 'begun'
+      ? `${client.url} started a new cluster, enclave or voter list`
+      : `${client.url} is already in a cluster`;
   return tell(io, flags, { status }, text);
 }
 

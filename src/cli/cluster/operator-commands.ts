@@ -129,7 +129,9 @@ function addJoining(program: Command, io: CliIo, run: CommandRunner): void {
   addOperatorOptions(next, 'Comma-separated node URLs; all nodes must agree');
   next.action((flags: NextFlags) => run(async () => (await load()).runNext(io, flags)));
 
-  const begin = program.command('begin').description('Make a waiting node start a new cluster or enclave');
+  const begin = program
+    .command('begin')
+    .description('Stop waiting for missing nodes or old claims; unsafe if either still exists');
   addOperatorOptions(begin).action((flags: ClientFlags) => run(async () => (await load()).runBegin(io, flags)));
 
   const merge = program.command('merge').description('Merge this cluster into another one');

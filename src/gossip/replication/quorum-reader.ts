@@ -227,12 +227,11 @@ export class QuorumReader {
   #tooFewVoters({ voters }: VoterList): ReadOutcome {
     const up = this.#peers.voters.nodesOf(voters).filter(isUp).length;
     const needed = majorityOf(voters.length);
-    return {
-      kind: 'unreached',
-      answered: 0,
-      needed,
-      why: `${needed} of the ${voters.length} voters must answer, but only ${up} can; ${DEAD_NODES}`,
-    };
+    const lack =
+      voters.length === 1
+        ? 'the only voter is down'
+        : `${needed} of the ${voters.length} voters must answer, but only ${up} can`;
+    return { kind: 'unreached', answered: 0, needed, why: `${lack}; "repram-node status" names the missing nodes` };
   }
 
   /**

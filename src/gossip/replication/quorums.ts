@@ -1,4 +1,5 @@
 import { majorityOf } from '../membership/majority.js';
+import { supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { Clock } from '../ports/ports.js';
 import { MAX_VOTERS } from '../voting/voter-list.js';
@@ -12,7 +13,7 @@ const REJOINED_MS = 30_000;
 export interface ReplicationOptions {
   /** The configured number of copies of each value. */
   readonly replication: number;
-  /** Whether the operator set `replication`. It may then ask for less than a majority of the voters. */
+  /** True if the operator set `replication`. It may then ask for less than a majority of the voters. */
   readonly isReplicationSet?: boolean | undefined;
 }
 
@@ -55,7 +56,7 @@ export class Quorums {
   /** Whether a write needs a majority of the voters. Until there is a list, it needs a majority of the replicas. */
   get writesNeedVoters(): boolean {
     const { members, voters } = this.#peers;
-    if (voters.isMixed || !this.covers(voters.list?.voters.length ?? members.replicaCount())) return false;
+    if (voters.isMixed || !this.#covers(voters.list?.voters.length ?? members.replicaCount())) return false;
     return this.#voterlessMs === undefined || this.#clock.monotonicMs() - this.#voterlessMs < WITHOUT_VOTERS_MS;
   }
 
@@ -65,16 +66,26 @@ export class Quorums {
     return this.#peers.voters.list !== undefined && this.writesNeedVoters && !wasSplit;
   }
 
+  /**
+   * Whether every replica of another enclave is one of its voters, as far as this node can tell. A write there then needs
+   * a majority of them.
+   */
+  needsMostOf(enclave: string): boolean {
+    const replicas = this.#peers.voters.replicasIn(enclave);
+    const isAlike = replicas.every((node) => typeof node !== 'object' || supports(node, 'lists'));
+    return isAlike && replicas.length <= MAX_VOTERS && this.#covers(replicas.length);
+  }
+
   /** Whether `--replication` allows a quorum that is a majority of this many voters. */
-  covers(voters: number): boolean {
+  #covers(voters: number): boolean {
     const { replication, isReplicationSet } = this.#options;
     return !isReplicationSet || majorityOf(replication) >= majorityOf(Math.min(voters, MAX_VOTERS));
   }
 
   #review(): void {
-    const { self, voters } = this.#peers;
+    const { voters } = this.#peers;
     const nowMs = this.#clock.monotonicMs();
-    const hasNodes = !voters.isLarge || voters.majorityOf(voters.replicasIn(self.enclave)) !== 'lost';
+    const hasNodes = !voters.isLarge || voters.majorityOf(voters.everybody) !== 'lost';
     const hasVoters = !voters.isLarge || voters.hasVoters;
     this.#voterlessMs = hasNodes && !hasVoters ? (this.#voterlessMs ?? nowMs) : undefined;
     if (this.#isSplit) this.#splitMs = nowMs;

@@ -56,7 +56,7 @@ interface Turn {
 export class ConditionalWriter {
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #options: ConditionalOptions;
-  readonly #voters: Pick<Voters, 'list' | 'waitsMs'>;
+  readonly #voters: Pick<Voters, 'list' | 'savedWaitMs'>;
   readonly #keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly #decider: Decider;
   readonly #outcomes;
@@ -80,7 +80,7 @@ export class ConditionalWriter {
       readonly budgets?: Budgets | undefined;
     },
     options: ConditionalOptions,
-    voters: Pick<Voters, 'list' | 'waitsMs'>,
+    voters: Pick<Voters, 'list' | 'savedWaitMs'>,
     keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
     decider: Decider,
     registers: Pick<Registers, 'unsharedBytes'>,
@@ -196,7 +196,7 @@ export class ConditionalWriter {
   async #decide({ key, condition, value }: ConditionalChange): Promise<ChangeOutcome> {
     const { list } = this.#voters;
     if (list === undefined) {
-      const isWaiting = this.#voters.waitsMs > 0;
+      const isWaiting = this.#voters.savedWaitMs > 0;
       return undecided(
         isWaiting ? 'waiting for claims granted before the restart to expire' : 'there are no voters yet',
       );
@@ -246,7 +246,7 @@ export class ConditionalWriter {
         return undecided('no majority of the voters is answering');
       case 'waiting':
         return undecided(
-          `waiting ${Math.ceil(verdict.waitMs / 1000)} s for claims granted before the restart to expire`,
+          `waiting ${Math.ceil(verdict.waitMs / 1000)} s for claims to expire that were granted before the restart or removal of most voters`,
         );
       case 'unsaved':
         return undecided(UNSAVED);

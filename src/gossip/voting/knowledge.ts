@@ -216,7 +216,7 @@ export class Knowledge {
     void new Learning(this.#parts, term, before, this.#learning.signal).run();
   }
 
-  /** Combines the terms that reach up to the time before `list`. */
+  /** Combines this node's terms under the list before `list` and under later lists. */
   #knownBefore(list: VoterList): Known | undefined {
     const isRecent = (other: VoterList): boolean =>
       follows(other, list) || (compareEras(other.era, list.era) === 0 && other.number >= list.number);

@@ -130,7 +130,7 @@ export class Learning {
   async #askForDecisions(teacher: Teacher, member: Member): Promise<boolean> {
     const { clock, lessons } = this.#parts;
     const lesson = await lessons.decisions(member, this.#term.list);
-    // This release sends no decisions only while it is busy with a merge.
+    // A current release withholds its decisions only during a merge.
     if (lesson === undefined || (lesson.waitMs === undefined && supports(member, 'lists'))) return false;
     if (lesson.waitMs !== undefined) teacher.clearMs = Math.min(teacher.clearMs, clock.monotonicMs() + lesson.waitMs);
     const hasValues = lesson.hasValues && lesson.instance === teacher.voter.instance;
@@ -154,7 +154,7 @@ export class Learning {
     if (term.clearMs !== before.clearMs || term.isLearning !== before.isLearning) onProgress();
   }
 
-  /** Whether all running voters have given their values, and the group is complete only with voters that have none. */
+  /** True if too few previous voters still have their values, and no other can answer. */
   get #areValuesLost(): boolean {
     const hasNone = ({ values, voter }: Teacher): boolean => values === 'none' || this.#parts.hasExited(voter);
     const open = this.#teachers.filter((teacher) => teacher.values !== 'copied' && !hasNone(teacher));

@@ -232,11 +232,11 @@ export class VoterKeeper {
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
-    const { list, waitsMs, hasFormerVoters, isLost, isAnyWaiting, isSettled } = this.#voters;
+    const { list, savedWaitMs, hasFormerVoters, isLost, isAnyWaiting, isSettled } = this.#voters;
     const { voters, members, self } = this.#peers;
     const isStuck =
       list === undefined
-        ? waitsMs > 0 || !hasFormerVoters || (isSettled && !voters.isUnlisted && members.dead().length > 0)
+        ? savedWaitMs > 0 || !hasFormerVoters || (isSettled && !voters.isUnlisted && members.dead().length > 0)
         : isAnyWaiting || !voters.hasVoters || isLost;
     if (!isStuck || this.#isStopped) return false;
     this.#voters.forgetFormer();
@@ -378,15 +378,15 @@ export class VoterKeeper {
 
   /** Time until this node may create the first list, or until it should check again. */
   get #firstWaitMs(): number {
-    const { waitsMs, hasFormerVoters, isNew } = this.#voters;
-    if (waitsMs > 0 && !this.#hasWarned) {
+    const { savedWaitMs, hasFormerVoters, isNew } = this.#voters;
+    if (savedWaitMs > 0 && !this.#hasWarned) {
       this.#hasWarned = true;
-      const seconds = Math.ceil(waitsMs / 1000);
+      const seconds = Math.ceil(savedWaitMs / 1000);
       this.#ports.log.warn('conditional writes are unavailable until the claims from before the restart expire', {
         seconds,
       });
     }
-    if (waitsMs > 0 || !hasFormerVoters) return Math.min(waitsMs || LOST_MS, LOST_MS);
+    if (savedWaitMs > 0 || !hasFormerVoters) return Math.min(savedWaitMs || LOST_MS, LOST_MS);
     if (isNew || this.#peers.members.enclavePeers().length > 0) return 0;
     return Math.max(0, (this.#startedMs ?? 0) + ALONE_MS - this.#ports.clock.monotonicMs());
   }

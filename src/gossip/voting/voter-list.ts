@@ -32,7 +32,7 @@ export interface VoterList {
 
 /** A sequence of voter lists that descend from the same first list. */
 export interface Era {
-  /** Number of times that a list was replaced without a majority of voters that remembered their promises. */
+  /** Number of times that a list was replaced by force. */
   readonly losses: number;
   /** When the era started, in cluster time. */
   readonly sinceMs: number;
@@ -92,8 +92,8 @@ export function follows(before: VoterList, next: VoterList): boolean {
 }
 
 /**
- * What a voter that is on both lists can still do without learning from the others. Its knowledge is enough as long as
- * the voters that stay can't form a group that is too small to overlap every majority of `before`.
+ * What a voter that is on both lists can still do without learning from the others. From three voters to four, any two
+ * of them still know everything. From three to two, both together do, but one alone doesn't.
  *
  * - `all`: it can vote, and teach new voters.
  * - `votes`: it can vote, but must learn before it teaches.

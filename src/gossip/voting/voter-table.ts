@@ -18,6 +18,7 @@ interface Counts {
   /** By enclave. Bounded by the number of enclaves that callers ask about. */
   readonly majorities: Map<string, Majority>;
   hasVoters?: boolean;
+  everybody?: readonly Counted[];
 }
 
 /**
@@ -80,9 +81,19 @@ export class VoterTable {
     return this.#counted.isMixed;
   }
 
-  /** Whether the list is full and the enclave has further replicas. */
+  /** Whether the list is full and the enclave has further nodes. */
   get isLarge(): boolean {
-    return this.#list?.voters.length === MAX_VOTERS && this.#members.replicaCount() > MAX_VOTERS;
+    return this.#list?.voters.length === MAX_VOTERS && this.everybody.length > MAX_VOTERS;
+  }
+
+  /** The replicas of this node's enclave, and the voters that died before this node started. */
+  get everybody(): readonly Counted[] {
+    const counts = this.#counted;
+    counts.everybody ??= [
+      ...this.replicasIn(this.#self.enclave),
+      ...this.nodesOf(this.#list?.voters ?? []).filter((node) => node === undefined),
+    ];
+    return counts.everybody;
   }
 
   /** Whether the list says who counts in this enclave. */
@@ -130,14 +141,13 @@ export class VoterTable {
     return enclave === this.#self.enclave && this.#members.ownCopies > 0 ? ['self', ...others] : others;
   }
 
-  /** In a large enclave, most of the replicas are a majority too, because plain writes still work there. */
+  /** A large enclave also needs most of its nodes, because they may write without the voters (see `Quorums`). */
   majorityIn(enclave: string): Majority {
     const { majorities } = this.#counted;
     let majority = majorities.get(enclave);
     if (majority === undefined) {
-      majority = this.majorityOf(this.nodesIn(enclave));
-      if (majority !== 'held' && this.isLarge && this.majorityOf(this.replicasIn(enclave)) === 'held')
-        majority = 'held';
+      const lacksNodes = enclave === this.#self.enclave && this.isLarge && this.majorityOf(this.everybody) === 'lost';
+      majority = lacksNodes ? 'lost' : this.majorityOf(this.nodesIn(enclave));
       majorities.set(enclave, majority);
     }
     return majority;

@@ -128,7 +128,7 @@ export class Voters implements VotersView, ElectorView {
   }
 
   get mayBegin(): boolean {
-    return this.#peers.voters.isUnlisted && this.waitsMs === 0 && this.hasFormerVoters;
+    return this.#peers.voters.isUnlisted && this.savedWaitMs === 0 && this.hasFormerVoters;
   }
 
   /** Whether so many voters' processes have exited that the others aren't a majority. */
@@ -173,7 +173,7 @@ export class Voters implements VotersView, ElectorView {
    * Time until this node may create a first list. It must first wait for the writes it voted for before its restart to
    * expire.
    */
-  get waitsMs(): number {
+  get savedWaitMs(): number {
     return this.#memory.leftMs;
   }
 

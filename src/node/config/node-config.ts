@@ -63,7 +63,7 @@ export interface NodeConfig {
   readonly omegaPublicKeyFile: string | undefined;
   /** A write needs a majority of this many copies, and normally a majority of the voters too. */
   readonly replication: number;
-  /** True if `replication` was set to its default on purpose. Like any other value, it then limits the quorum. */
+  /** True if the operator set `replication`. Even the default value then limits the quorum. */
   readonly isReplicationSet?: true;
   readonly minTtlSeconds: number;
   readonly maxTtlSeconds: number;

@@ -225,7 +225,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
   ...inGroup('Data', {
     replication: {
       name: 'replication',
-      summary: 'If set, a write needs a majority of this many copies; below the number of voters, that weakens quorums',
+      summary: 'Copies of each value. Leave it unset: a value below the number of voters weakens quorums',
       type: wholeNumber({ min: 1, max: 1000 }),
       fallback: 3,
     },

@@ -44,13 +44,24 @@ async function heal(world: World, oracle: Oracle, cluster: SimCluster): Promise<
   await oracle.atRest({ replicas: 'complete', equalWithinMs: EQUAL_AND_CARRIED_MS });
 }
 
+/** Picks `few` substrates that include as many voters as a minority can have. Returns them and the others. */
+async function sidesOf(cluster: SimCluster, few: number): Promise<readonly [readonly Seat[], readonly Seat[]]> {
+  const { world, seats } = cluster;
+  await reached(world, 'the list is complete', () => cluster.nodes.every(({ isReady }) => isReady), ALL_TOGETHER_MS);
+  const listed = seats[0]?.node?.core.gossip.voters.list?.voters ?? [];
+  const voters = seats.filter((seat) => listed.some(({ id }) => id === seat.id));
+  const others = seats.filter((seat) => !voters.includes(seat));
+  const minority = [...voters.slice(0, (voters.length - 1) / 2), ...others].slice(0, few);
+  return [minority, seats.filter((seat) => !minority.includes(seat))];
+}
+
 function cutOff(few: number, many: number): Scenario {
   return {
     name: `tree-cut-off-${few}-${many}`,
     summary: `substrates split ${few} to ${many}; children of the minority move to the majority within 15 s, once, with their writes`,
     play: async (world, oracle) => {
       const cluster = await running(new SimCluster(world), few + many);
-      const [minority, majority] = [cluster.seats.slice(0, few), cluster.seats.slice(few)];
+      const [minority, majority] = await sidesOf(cluster, few);
       const [parent] = minority;
       if (parent === undefined) return;
       const children = await attach(cluster, oracle, parent, 4);

@@ -49,7 +49,7 @@ export class PendingWrite implements AckWaiter {
   readonly #asked: readonly string[] | undefined;
   /** Members that can no longer acknowledge the write. */
   readonly #lost: string[] = [];
-  /** Those of them that have answered, but have no room for the write. */
+  /** Members that answered but had no room for the write. */
   #full: readonly string[] = NOBODY;
 
   /** @param onSettled called once */

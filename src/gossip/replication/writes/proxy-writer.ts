@@ -1,3 +1,4 @@
+import { majorityOf } from '../../membership/majority.js';
 import { countsForQuorum, isGone, type Member } from '../../membership/member.js';
 import type { OlderNodes } from '../../older/older-nodes.js';
 import type { Peers } from '../../peers.js';
@@ -120,9 +121,15 @@ export class ProxyWriter {
     const proxied = this.#proxied.get(messageId);
     if (proxied === undefined) return;
     const { pending, held, onAck } = proxied;
-    const needsVoters = pending !== undefined && this.#context.quorums.writesNeedVoters;
-    if (needsVoters && !pending.isReached) return;
+    if (!this.#hasMajority(proxied)) return;
     for (const ack of held.splice(0)) onAck(withRemark(ack, bothRemarks(remarkIn(ack), pending?.remark)));
+  }
+
+  /** True also if the write needs no majority. */
+  #hasMajority({ pending, enclave, acked }: Proxied): boolean {
+    const { peers, quorums } = this.#context;
+    if (pending !== undefined) return !quorums.writesNeedVoters || pending.isReached;
+    return !quorums.needsMostOf(enclave) || acked.size >= majorityOf(peers.members.replicaCount(enclave));
   }
 
   #listChanged(): void {
@@ -178,8 +185,9 @@ export class ProxyWriter {
 
   #forget(messageId: string): void {
     const proxied = this.#proxied.get(messageId);
-    proxied?.timer.cancel();
-    proxied?.write.waiter.onEnd?.();
     this.#proxied.delete(messageId);
+    proxied?.timer.cancel();
+    proxied?.pending?.settle(false);
+    proxied?.write.waiter.onEnd?.();
   }
 }

@@ -6,7 +6,7 @@ import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Ports, Timer } from '../../ports/ports.js';
 import type { SendOutcome } from '../../ports/transport.js';
 import { Ticker } from '../../timers.js';
-import { isIn, type VoterList, type Witness } from '../../voting/voter-list.js';
+import { isIn, MAX_VOTERS, type VoterList, type Witness } from '../../voting/voter-list.js';
 import type { AckMessage, Part, PutMessage, PutsMessage } from '../../wire/message.js';
 import { FULL_FAN_OUT } from '../quorum.js';
 import type { Quorums } from '../quorums.js';
@@ -114,7 +114,7 @@ export class Spreader implements BatchListener {
       this.#sendTo(route.members, [write], wanted, this.#quorums.replication - 1 - wanted);
       return this.#older.send(route.members, [write]);
     }
-    this.#start([write], 0);
+    this.#start([write], 0, this.#quorums.replication - 1 - wanted);
     this.#ask(write, wanted, route.members);
   }
 
@@ -137,8 +137,9 @@ export class Spreader implements BatchListener {
 
   /** Relays writes to the part of the enclave that the sender specified. */
   passOn({ from, puts }: PutsMessage, part: Part): void {
-    // Subtract two copies, because the writer and this node already have the write.
-    const soon = this.#quorums.replication - 2;
+    // The writer and this node already have the write, and so does a majority of the voters if it needs them.
+    const { replication, writesNeedVoters } = this.#quorums;
+    const soon = replication - (writesNeedVoters ? majorityOf(MAX_VOTERS) : 2);
     const writes = puts.map((message) => ({ message }));
     this.#cover(part, writes, 0, soon, from);
   }
@@ -222,10 +223,11 @@ export class Spreader implements BatchListener {
     if (decided.length > 0) this.#start(decided, 0);
   }
 
-  #start(writes: readonly OutgoingWrite[], acks: number): void {
+  /** @param soon number of further members that `--replication` asks for */
+  #start(writes: readonly OutgoingWrite[], acks: number, soon = this.#quorums.replication - 1 - acks): void {
     const relay = this.#relay;
-    if (relay === undefined) return this.#cover(this.#everybody, writes, acks, this.#quorums.replication - 1 - acks);
-    this.#batcher.add(relay, this.#everybody, writes, acks > 0 ? 'now' : 'soon');
+    if (relay === undefined) return this.#cover(this.#everybody, writes, acks, soon);
+    this.#batcher.add(relay, this.#everybody, writes, urgencyOf(0, acks, soon));
     for (const write of acks > 0 ? writes : []) {
       write.asked ??= [];
       write.asked.push(relay.id);

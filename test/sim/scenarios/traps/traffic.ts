@@ -1,5 +1,7 @@
 import { formatHostPort } from '../../../../src/gossip/address.js';
+import { majorityOf } from '../../../../src/gossip/membership/majority.js';
 import { QUIET_PERIOD_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
+import { MAX_VOTERS } from '../../../../src/gossip/voting/voter-list.js';
 import type { WriteOperation } from '../../world/host.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
@@ -97,11 +99,12 @@ class Quota {
 const FORWARDING_NODES = 14;
 
 /**
- * With more than ten peers, writes are forwarded. Every node except the origin must receive each write exactly once.
+ * With more than ten peers, writes are forwarded. Every node except the origin must receive each write exactly once,
+ * apart from the voters that the origin asks directly for its quorum.
  */
 export const forwarding: Scenario = {
   name: 'forwarding',
-  summary: `writes are forwarded among ${FORWARDING_NODES} nodes; each node receives each write once, and none returns to its origin`,
+  summary: `writes are forwarded among ${FORWARDING_NODES} nodes; each node gets each write once, or twice if the quorum needs it, and none returns to its origin`,
   play: async (world, oracle) => {
     const cluster = await running(new SimCluster(world), FORWARDING_NODES);
     await world.run(3000);
@@ -120,12 +123,20 @@ export const forwarding: Scenario = {
 /** Records which write was sent to which node. The returned set grows as more writes are sent. */
 function watchForwarding(world: World): ReadonlySet<string> {
   const sent = new Set<string>();
+  const extras = new Map<string, readonly string[]>();
+  const isAllowed = (messageId: string, host: string, { core }: SimNode): boolean => {
+    const hosts = [...(extras.get(messageId) ?? []), host];
+    extras.set(messageId, hosts);
+    const isVoter = core.gossip.voters.list?.voters.some(({ address }) => address.startsWith(`${host}:`)) === true;
+    return isVoter && new Set(hosts).size === hosts.length && hosts.length <= majorityOf(MAX_VOTERS);
+  };
   for (const node of world.nodes) {
     watchSent(world, node, (message, { to }) => {
       for (const { from, messageId } of writesOf(message)) {
         const copy = `${messageId} to ${to.host}`;
         const text = `${node.id} sends ${copy}`;
-        if (sent.has(copy)) world.violated(CHECKS.passedOnOnce, `${text} again`);
+        if (sent.has(copy) && !isAllowed(messageId, to.host, node))
+          world.violated(CHECKS.passedOnOnce, `${text} again`);
         sent.add(copy);
         if (world.network.machineAt(to).listener === originOf(world, from)) world.violated(CHECKS.neverBack, text);
       }

@@ -368,7 +368,7 @@ describe('next', () => {
 });
 
 test.each([
-  ['begun', 'started a new cluster or enclave'],
+  ['begun', 'started a new cluster, enclave or voter list'],
   ['in_a_cluster', 'is already in a cluster'],
 ])('begin reports the outcome: %s', async (status, text) => {
   const said = await run({ answer: script({ 'POST /v1/cluster/begin': [jsonAnswer({ status })] }) }, 'begin');
