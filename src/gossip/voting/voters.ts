@@ -25,6 +25,7 @@ import {
   type VoterList,
   voterOf,
 } from './voter-list.js';
+import { isUp } from './voter-table.js';
 
 /** Delay before telling the voters about a rival list again. */
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;
@@ -391,10 +392,17 @@ export class Voters implements VotersView, ElectorView {
   #supersedes(list: VoterList, own: VoterList): boolean {
     const isLater = compareLists(list, own) > 0;
     if (haveNodeInCommon(list, own) || compareEras(list.era, own.era) === 0) return isLater;
-    if (this.#works(list)) return isLater || !this.#works(own);
+    const [strength, ownStrength] = [this.#strengthOf(list), this.#strengthOf(own)];
+    if (strength > ownStrength || (strength === ownStrength && strength > 0 && isLater)) return true;
     // This node may simply not have met those voters yet.
     if (isLater) this.doubted();
     return false;
+  }
+
+  /** Returns 2 if most of a list's voters are running, 1 if they are up again after a restart, and otherwise 0. */
+  #strengthOf(list: VoterList): number {
+    if (this.#works(list)) return 2;
+    return holdsForMajority(this.#peers.voters.nodesOf(list.voters), isUp) ? 1 : 0;
   }
 
   #works({ voters }: VoterList): boolean {

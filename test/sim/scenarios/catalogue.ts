@@ -151,6 +151,7 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'tree-rough', seed: 18, protects: 'the return to an enclave that has no majority' },
   { scenario: 'tree-cut-off-2-3', seed: 23, protects: 'a minority that is slow to suspect the last member' },
   { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
+  { scenario: 'anything', seed: 337, protects: 'two rival voter lists whose voters have all restarted' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */

@@ -275,6 +275,7 @@ describe('QuorumReader', () => {
 
   it('counts the replicas that it did not need to ask, and says what to do about dead ones', async () => {
     await joined('a', 'b', 'c', 'd');
+    bench.gossip.voterTable.set(listOf('a b c'));
     for (const id of ['c', 'd']) await evict(bench.gossip.members, id);
     const why = /^4 replicas must answer, but only 3 can; dead nodes count .*nodes rm --dead/;
     expect(await read()).toMatchObject({ why: expect.stringMatching(why) });

@@ -22,7 +22,8 @@ async function writing({ others, voters, asked = others, isForwarded, isHeld, pr
   const { peers } = bench;
   const { members } = peers;
   await meet(members, ...others.split(' ').map((id) => currentInfoOf(id, protocol ? { protocol } : {})));
-  if (voters !== undefined) peers.voters.set(listOf(voters, { number: 2 }));
+  if (voters === undefined) peers.voters.foundNone();
+  else peers.voters.set(listOf(voters, { number: 2 }));
   const quorums = new Quorums(bench.ports.clock, peers, { replication: 3, ...options });
   const outcomes: boolean[] = [];
   const ids = isForwarded ? undefined : asked.split(' ');
