@@ -278,7 +278,9 @@ describe('QuorumReader', () => {
     bench.gossip.voterTable.set(listOf('a b c'));
     for (const id of ['c', 'd']) await evict(bench.gossip.members, id);
     const why = /^4 replicas must answer, but only 3 can; dead nodes count .*nodes rm --dead/;
-    expect(await read()).toMatchObject({ why: expect.stringMatching(why) });
+    const outcome = bench.gossip.reader.read('k');
+    await bench.clock.run(10_000);
+    expect(await outcome).toMatchObject({ why: expect.stringMatching(why) });
   });
 
   it('counts the replicas that it did not wait for, if a member knows of more replicas', async () => {
