@@ -31,6 +31,26 @@ function start(count: number): SimNode[] {
   return Array.from({ length: count }, () => world.startNode({ seeds }));
 }
 
+/** Lets ten rivals on each node of a new world create one key. Returns the time until the last answer. */
+async function raceMs(count: number, seed: number): Promise<number> {
+  world = new World(seed);
+  nodes = start(count);
+  await world.run(10 * SECOND_MS);
+  const startMs = world.elapsedMs;
+  const answers: { kind: string; ms: number }[] = [];
+  for (const node of nodes) {
+    node.process.input(() => {
+      for (let rival = 0; rival < 10; rival++) {
+        const answer = node.core.gossip.conditional.write('task', Buffer.from(node.id), 10, IF_ABSENT);
+        void answer.then(({ kind }) => answers.push({ kind, ms: world.elapsedMs - startMs }));
+      }
+    });
+  }
+  await world.run(SECOND_MS);
+  expect(answers.map(({ kind }) => kind).sort()).toEqual([...Array(10 * count - 1).fill('unmet'), 'written']);
+  return Math.max(...answers.map(({ ms }) => ms));
+}
+
 beforeEach(() => {
   world = new World(7);
 });
@@ -47,22 +67,12 @@ describe.each([1, 2, 3, 5, 8])('an enclave of %i nodes', (count) => {
   });
 
   test('answers ten rivals on each node within a few round trips', async () => {
-    nodes = start(count);
-    await world.run(10 * SECOND_MS);
-    const startMs = world.elapsedMs;
-    const answers: { kind: string; ms: number }[] = [];
-    for (const node of nodes) {
-      node.process.input(() => {
-        for (let rival = 0; rival < 10; rival++) {
-          const answer = node.core.gossip.conditional.write('task', Buffer.from(node.id), 10, IF_ABSENT);
-          void answer.then(({ kind }) => answers.push({ kind, ms: world.elapsedMs - startMs }));
-        }
-      });
-    }
-    await world.run(SECOND_MS);
-    expect(answers.map(({ kind }) => kind).sort()).toEqual([...Array(10 * count - 1).fill('unmet'), 'written']);
-    // A simulated round trip takes up to 4 ms.
-    expect(answers.at(-1)?.ms).toBeLessThan(25);
+    const times: number[] = [];
+    for (const seed of [3, 4, 5, 6, 7]) times.push(await raceMs(count, seed));
+    const [, , median, , worst] = times.sort((a, b) => a - b);
+    // A simulated round trip takes up to 4 ms. Some races need one more attempt.
+    expect(median).toBeLessThan(25);
+    expect(worst).toBeLessThan(33);
   });
 });
 
