@@ -160,6 +160,9 @@ async function withoutParent(
   } finally {
     await parent.restart(others.map((node) => node.endpoint));
     await cluster.untilComplete(arena.options.topologyTimeoutMs, [parent, ...others]);
+    // A node that left the voters counts again once it is ready. Older nodes have no `/readyz`, and answer 404.
+    const isReady = async (): Promise<boolean> => (await parent.request('/readyz')).status !== 503;
+    await eventually(isReady, `${parent.name} to become ready`, WRITE_MS);
   }
 }
 
