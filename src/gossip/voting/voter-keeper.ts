@@ -1,4 +1,4 @@
-import { holdsForMajority } from '../membership/majority.js';
+import { holdsForMajority, majorityOf } from '../membership/majority.js';
 import {
   incarnationOf,
   isAvailableFor,
@@ -29,6 +29,11 @@ const TURN_MS = 200;
 const LEAVE_MS = 2000;
 /** Number of members that a node without a list asks for one. */
 const ASKED = 3;
+/**
+ * A node without a list pauses this long per member between two searches. All such nodes ask the same few members, so a
+ * large cluster that starts would otherwise overload them.
+ */
+const SEARCH_PAUSE_MS = 50;
 /**
  * How long a lone node waits before making itself the only voter. If it was restarted, its former cluster will contact
  * it within this time.
@@ -85,6 +90,8 @@ export class VoterKeeper {
   #dueMs = Number.POSITIVE_INFINITY;
   /** Monotonic time at which this node last asked whether its list is outdated. */
   #askedMs = Number.NEGATIVE_INFINITY;
+  /** Monotonic time at which a review may next search for a first list. */
+  #searchMs = Number.NEGATIVE_INFINITY;
   /** Set when the list may be outdated, for example because a voter didn't answer. */
   #isDoubtful = false;
   /** Ids of the members that are being asked for their list. Bounded by the size of the enclave. */
@@ -322,7 +329,13 @@ export class VoterKeeper {
   /** Returns the delay until the next review in milliseconds, or `undefined` if none is needed. */
   async #improve(): Promise<number | undefined> {
     if (!this.#voters.isSettled) return undefined;
-    if (this.list === undefined) await this.#lookForFirst();
+    if (this.list === undefined) {
+      const { clock } = this.#ports;
+      const leftMs = this.#searchMs - clock.monotonicMs();
+      if (leftMs > 0) return leftMs;
+      await this.#lookForFirst();
+      this.#searchMs = clock.monotonicMs() + SEARCH_PAUSE_MS * this.#capable.length;
+    }
     if (this.#voters.isLeaving) return undefined;
     return this.list === undefined ? this.#begin() : this.#complete(this.list);
   }
@@ -333,7 +346,7 @@ export class VoterKeeper {
     const { voters: table } = this.#peers;
     const alive = table.nodesOf(list.voters).filter(isAlive).length;
     const left = list.voters.length - this.#choice.writtenOff(list).length;
-    if (left > 0 && 2 * alive <= left) return undefined;
+    if (left > 0 && alive < majorityOf(left)) return undefined;
     // If voters were written off, any node may have to start the new era.
     const rank = this.#choice.rankIn(list) ?? (table.hasVoters ? undefined : MAX_VOTERS + this.#lowerIds);
     if (rank === undefined) return undefined;
@@ -446,13 +459,14 @@ export class VoterKeeper {
    */
   async #lookForFirst(): Promise<boolean> {
     const { self, members, voters } = this.#peers;
+    const mayVote = (member: Member): boolean =>
+      member.enclave === self.enclave && supports(member, 'replicaRequests') && !member.extension.seeking;
     const mayKnowMore = (member: Member): boolean =>
-      member.enclave === self.enclave &&
-      supports(member, 'replicaRequests') &&
-      !member.extension.seeking &&
-      (member.verified ? member.state !== 'alive' : isLive(member) && member.strikes === 0);
-    const isComplete = this.#voters.isSettled && ![...members.all()].some(mayKnowMore);
-    const oldest = this.#capable.toSorted((a, b) => incarnationOf(a) - incarnationOf(b)).slice(0, ASKED);
+      member.verified ? member.state !== 'alive' : isLive(member) && member.strikes === 0;
+    // The longest-running nodes become voters, so a list would have some of these.
+    const likelyVoters = oldestOf([...members.all()].filter(mayVote), MAX_VOTERS);
+    const isComplete = this.#voters.isSettled && !likelyVoters.some(mayKnowMore);
+    const oldest = oldestOf(this.#capable, ASKED);
     const outcomes = await this.#askAt(oldest);
     const hasAsked = isComplete && outcomes.every(isAnswer);
     this.#voters.hasAsked ||= hasAsked;
@@ -479,6 +493,10 @@ export class VoterKeeper {
   #askAt(members: readonly Member[]): Promise<readonly ReplicaOutcome<'voters'>[]> {
     return Promise.all(members.map((member) => this.#choice.exchange(member, VOTE_TIMEOUT_MS)));
   }
+}
+
+function oldestOf(members: readonly Member[], count: number): readonly Member[] {
+  return members.toSorted((a, b) => incarnationOf(a) - incarnationOf(b)).slice(0, count);
 }
 
 /**
