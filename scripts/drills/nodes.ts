@@ -162,15 +162,9 @@ export async function untilComplete(nodes: readonly DrillNode[], timeoutMs: numb
   throw new Error(`member lists still incomplete after ${timeoutMs} ms on: ${late.map(({ id }) => id).join(', ')}`);
 }
 
-const MOST_VOTERS = 5;
-
-/**
- * Returns whether all voters have been chosen. A new cluster starts with one voter, and killing that voter would block
- * conditional writes.
- */
-export async function haveVoters(nodes: readonly DrillNode[]): Promise<boolean> {
-  const known = await Promise.all(nodes.map((node) => node.metric('repram_voters')));
-  return known.every((voters) => voters >= (nodes.length < MOST_VOTERS ? 3 : MOST_VOTERS));
+/** A new node is ready once it votes. Killing nodes before then could leave the voters without a majority. */
+export async function areReady(nodes: readonly DrillNode[]): Promise<boolean> {
+  return (await Promise.all(nodes.map((node) => node.isReady()))).every(Boolean);
 }
 
 const COMPLETE_TIMEOUT_MS = 60_000;

@@ -280,6 +280,10 @@ export class NodeProcess {
     return health?.node_id === this.id;
   }
 
+  async isReady(): Promise<boolean> {
+    return (await this.request('/readyz')).status === 200;
+  }
+
   async peers(): Promise<readonly ListedPeer[]> {
     return (await this.json<{ peers: ListedPeer[] }>('/v1/topology')).peers;
   }

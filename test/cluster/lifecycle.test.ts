@@ -22,6 +22,7 @@ describe('lifecycle', () => {
     const seeds = { REPRAM_PEERS: `127.0.0.1:${port}` };
     await Promise.all(['a', 'b'].map(async (id) => cluster.add(id, await freePort(), seeds).start()));
     await cluster.complete();
+    await cluster.ready();
     await seed.kill();
     await cluster.complete(cluster.nodes.slice(1));
     await seed.start();

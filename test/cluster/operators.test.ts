@@ -29,7 +29,7 @@ test('a paused node is not removed, and a drain that leaves values behind fails 
     code: 3,
     stdout: expect.stringContaining('use --force (force=true in the API) to remove it anyway'),
   });
-  await expect.poll(async () => (await third.request('/readyz')).status).toBe(200);
+  await cluster.ready([third]);
 
   await Promise.all([second.kill(), third.kill()]);
   expect(await first.put('last', 'copy')).toBe(202);

@@ -1,4 +1,4 @@
-import { freePorts, NodeProcess, untilComplete } from '../../scripts/lib/node-process.js';
+import { eventually, freePorts, NodeProcess, untilComplete } from '../../scripts/lib/node-process.js';
 
 /**
  * Runs nodes in separate processes, with each other as seeds. The default write timeout is long because the machine may
@@ -13,7 +13,8 @@ export class ProcessCluster {
   }
 
   /**
-   * Starts `count` nodes concurrently, each with all of them as seeds, and waits until they all see each other.
+   * Starts `count` nodes concurrently, each with all of them as seeds, and waits until they all see each other and are
+   * ready.
    *
    * @param envOf returns extra environment variables for a node, given its number (starting at 1)
    */
@@ -23,6 +24,7 @@ export class ProcessCluster {
     const started = ports.map((port, i) => this.add(`node-${i + 1}`, port, { REPRAM_PEERS: peers, ...envOf(i + 1) }));
     await Promise.all(started.map((node) => node.start()));
     await this.complete();
+    await this.ready();
     return this;
   }
 
@@ -42,6 +44,11 @@ export class ProcessCluster {
   /** Waits until each node lists exactly the other nodes as its peers. */
   async complete(nodes: readonly NodeProcess[] = this.nodes): Promise<void> {
     await untilComplete(nodes);
+  }
+
+  /** Waits until the nodes are ready. A new node votes only from then on, so call this before killing another. */
+  async ready(nodes: readonly NodeProcess[] = this.nodes): Promise<void> {
+    await Promise.all(nodes.map((node) => eventually(() => node.isReady(), `${node.id} to be ready`, 60_000)));
   }
 
   async stop(): Promise<void> {

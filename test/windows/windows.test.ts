@@ -35,9 +35,7 @@ const ask = (...args: string[]) => repram(args, { REPRAM_URL: cluster.node(0).ur
 
 test('nodes on Windows and Linux form one cluster', async () => {
   await cluster.complete();
-  const isReady = async () =>
-    (await Promise.all(cluster.nodes.map((one) => one.request('/readyz')))).every(({ status }) => status === 200);
-  await eventually(isReady, 'every node to be ready', 60_000);
+  await cluster.ready();
   const bytes = Buffer.from(Array.from({ length: 100_000 }, (_, i) => i % 256));
   for (const [i, writer] of cluster.nodes.entries()) {
     expect(await writer.put(`from ${i}`, bytes)).toBe(201);

@@ -51,10 +51,6 @@ async function withSite<T>(
   }).finally(() => line.close());
 }
 
-async function isReady(node: DrillNode): Promise<boolean> {
-  return (await node.request('/readyz')).status === 200;
-}
-
 async function allHave(nodes: readonly DrillNode[], key: string): Promise<boolean> {
   return (await Promise.all(nodes.map((node) => node.countKeys(key)))).every((count) => count === 1);
 }
@@ -73,7 +69,7 @@ async function askNext(node: DrillNode): Promise<{ readonly ok: boolean; readonl
 async function join({ members, behind }: SlowLinkFixtures, role: Role): Promise<void> {
   await behind.start();
   if (role === 'member') await untilComplete([...members, behind], TIMEOUT_MS);
-  await msUntil({ timeoutMs: TIMEOUT_MS, everyMs: EVERY_MS }, () => isReady(behind));
+  await msUntil({ timeoutMs: TIMEOUT_MS, everyMs: EVERY_MS }, () => behind.isReady());
   await delay(SETTLE_MS);
 }
 
@@ -91,7 +87,7 @@ async function cross(
   if (transfer === 'catch-up') await behind.start();
   let wrong = 0;
   const ms = await msUntil({ timeoutMs: TIMEOUT_MS, everyMs: EVERY_MS }, async () => {
-    const claimsReady = transfer === 'catch-up' && (await isReady(behind));
+    const claimsReady = transfer === 'catch-up' && (await behind.isReady());
     if (await allHave(nodes, 'large')) return true;
     if (claimsReady || (await Promise.all(nodes.map(isStalled))).includes(true)) wrong++;
     return false;

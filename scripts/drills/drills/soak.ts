@@ -134,8 +134,7 @@ class Soak {
 
   /** A restarted node reports ready once it has caught up. Until then it may be missing values. */
   async #untilCaughtUp(node: DrillNode): Promise<number> {
-    const isReady = async (): Promise<boolean> => (await node.request('/readyz')).status === 200;
-    const elapsedMs = await eventually(isReady, `${node.id} to catch up`, CATCH_UP_MS);
+    const elapsedMs = await eventually(() => node.isReady(), `${node.id} to catch up`, CATCH_UP_MS);
     this.#settledMs.set(node, performance.now() + SETTLE_MS);
     this.#progress(`${node.id} caught up after ${(elapsedMs / 1000).toFixed(0)} s`);
     return elapsedMs;

@@ -4,9 +4,9 @@ import { concurrently } from '../../lib/concurrently.js';
 import { type Figure, figureOf, NONE } from '../figures.js';
 import { isInside, NamespaceNetwork } from '../network.js';
 import {
+  areReady,
   type DrillCluster,
   type DrillNode,
-  haveVoters,
   loopbackPlaces,
   msUntil,
   untilComplete,
@@ -43,7 +43,7 @@ export const tasks: Drill = {
     const network = isInside() ? new NamespaceNetwork(nodes) : undefined;
     const places = network?.places ?? (await loopbackPlaces(nodes));
     return withCluster(places, environment, async (cluster) => {
-      const votersMs = await msUntil({ timeoutMs: COMPLETE_MS }, () => haveVoters(cluster.nodes));
+      const votersMs = await msUntil({ timeoutMs: COMPLETE_MS }, () => areReady(cluster.nodes));
       const beliefs = new Beliefs();
       const tookMs = await work(cluster, network, keys, beliefs, progress);
       if (tookMs === undefined) for (const node of cluster.nodes) print(`${node.id}: ${node.lastLines(1)}`);
