@@ -174,6 +174,6 @@ function ask(nodes: Nodes, key: string, known: string | undefined, signal: Abort
     headers: known === undefined ? {} : { 'if-none-match': known },
     value: { key, known, waitS: WAIT_S },
     signal,
-    savedWaitMs: 1000 * WAIT_S,
+    waitsMs: 1000 * WAIT_S,
   });
 }

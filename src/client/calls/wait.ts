@@ -42,9 +42,9 @@ export async function waitFor(
     const told: Record<string, string> = !(answer instanceof Error) && answer.status === 404 ? {} : headers;
     const seconds = Math.min(WAIT_S, Math.ceil((endMs - startMs) / 1000));
     const value = { key, known: told['if-none-match'], waitS: seconds };
-    const savedWaitMs = seconds * 1000;
+    const waitsMs = seconds * 1000;
     const query = `?wait=${seconds}s${nodes.failoverQuery}`;
-    const call = { method: 'GET', path: path + query, headers: told, value, signal, savedWaitMs } as const;
+    const call = { method: 'GET', path: path + query, headers: told, value, signal, waitsMs } as const;
     answer = await poll(nodes, call, endMs - startMs, read).catch(passingError);
     if (answer instanceof Error || !isNews(answer)) {
       await pause(Math.min(startMs + ROUND_MS, endMs) - performance.now(), signal);
@@ -64,7 +64,7 @@ async function poll(
   leftMs: number,
   read: () => Promise<ClientAnswer>,
 ): Promise<ClientAnswer> {
-  if ((call.savedWaitMs ?? 0) <= leftMs + OVERRUN_MS) return nodes.ask(call);
+  if ((call.waitsMs ?? 0) <= leftMs + OVERRUN_MS) return nodes.ask(call);
   try {
     return await within(leftMs, call.signal, (signal) => nodes.ask({ ...call, signal }));
   } catch (error) {

@@ -36,7 +36,7 @@ export interface NodeRequest {
   /** Overrides the client's timeout. */
   readonly timeoutMs?: number | undefined;
   /** How long the node may hold a long poll. This time doesn't count toward the timeout. */
-  readonly savedWaitMs?: number;
+  readonly waitsMs?: number;
 }
 
 interface ValueCall {
@@ -205,7 +205,7 @@ export class Nodes {
     call: NodeRequest,
     urls: readonly string[],
   ): Promise<{ url: string; answer: ClientAnswer; endMs: number }> {
-    const { signal, timeoutMs = this.timeoutMs, savedWaitMs = 0 } = call;
+    const { signal, timeoutMs = this.timeoutMs, waitsMs = 0 } = call;
     const faults = new Map<string, Error>();
     const queue: Queue = urls.map((url) => ({ url, atMs: 0 }));
     let endMs = performance.now() + timeoutMs;
@@ -217,12 +217,12 @@ export class Nodes {
       if (askedMs >= endMs && faults.size > 0) break;
       // Split the remaining time so that one slow node can't use all of it.
       const shareMs = (endMs - askedMs) / (queue.length + 1);
-      const hangsMs = (queue.length > 0 ? HANGS_MS : LAST_HANGS_MS) + savedWaitMs;
+      const hangsMs = (queue.length > 0 ? HANGS_MS : LAST_HANGS_MS) + waitsMs;
       const ask = call.value?.condition === undefined ? this.#askOne : this.#askOnce;
-      const outcome = await ask.call(this, url, call, shareMs + savedWaitMs, hangsMs);
+      const outcome = await ask.call(this, url, call, shareMs + waitsMs, hangsMs);
       // Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately would be
       // retried forever.
-      endMs += Math.min(savedWaitMs, performance.now() - askedMs);
+      endMs += Math.min(waitsMs, performance.now() - askedMs);
       if (!(outcome instanceof Error)) return { url, answer: outcome, endMs };
       if (!isPassing(outcome)) throw outcome;
       const former = faults.get(url);
@@ -404,8 +404,8 @@ function moreTelling(former: Error | undefined, latter: Error): Error {
  * Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A long
  * poll isn't repeated here, because only its caller knows how much longer to wait.
  */
-function isWorthRepeating({ value, savedWaitMs }: NodeRequest, { status }: ClientAnswer): boolean {
-  return status !== 201 && value?.condition === undefined && !value?.isQuorum && savedWaitMs === undefined;
+function isWorthRepeating({ value, waitsMs }: NodeRequest, { status }: ClientAnswer): boolean {
+  return status !== 201 && value?.condition === undefined && !value?.isQuorum && waitsMs === undefined;
 }
 
 function isExpected({ method, value }: NodeRequest, status: number): boolean {
