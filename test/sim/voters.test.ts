@@ -124,3 +124,17 @@ describe('voters that stop gracefully one after another', () => {
     expect((await create(nodes[0] as SimNode, 'lock')).kind).toBe('written');
   });
 });
+
+test('a large enclave gets its first list although a node that started late has died', async () => {
+  nodes = start(9);
+  world.stall(nodes[0] as SimNode, SECOND_MS);
+  await world.run(SECOND_MS / 2);
+  const late = world.startNode({ seeds: nodes.map(({ address }) => address) });
+  const hasMet = (node: SimNode) => node.core.gossip.members.get(late.id)?.verified === true;
+  expect(await world.runUntil(() => nodes.every(hasMet), 10 * SECOND_MS)).toBe(true);
+  const voterCounts = () => new Set(nodes.map((node) => node.metrics.value('repram_voters')));
+  expect(voterCounts()).toEqual(new Set([0]));
+  world.kill(late);
+  await world.run(20 * SECOND_MS);
+  expect(voterCounts()).toEqual(new Set([7]));
+});
