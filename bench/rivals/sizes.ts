@@ -10,7 +10,9 @@ import { type RunningSystem, type TargetMeasurement, warmUp, withAllRunning } fr
 const SIZES = [3, 5, 16] as const;
 /** Spread evenly over the nodes, because a write may cost more on a node that isn't a voter. */
 const CONNECTIONS = 64;
-/** The rate falls with the number of nodes. Scaling the keys by this factor ÷ nodes keeps all turns about equally long. */
+/**
+ * The rate falls with the number of nodes. Scaling the keys by this factor ÷ nodes keeps all turns about equally long.
+ */
 const KEYS_FACTOR = 2.25;
 const REST_MS = 300;
 

@@ -105,22 +105,13 @@ function buildDataPlane(
   const ttl = { minSeconds: config.minTtlSeconds, maxSeconds: config.maxTtlSeconds };
   const timing = tuned(PROFILES[config.profile], config.pingIntervalMs, config.pingTimeoutMs);
   const requiresToken = config.joinPolicy === 'token';
+  // A program that embeds a node sets `replication` without the flag.
+  const isReplicationSet = config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback;
+  const { claimsFile } = platform;
   const gossip = buildGossip(
     { ...ports, transport, store },
     self,
-    {
-      ...{
-        ...config,
-        ttl,
-        timing,
-        localHealth,
-        tokens,
-        requiresToken,
-        tagOf: entityTag,
-        claimsFile: platform.claimsFile,
-      },
-      isReplicationSet: config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback,
-    },
+    { ...config, ttl, timing, localHealth, tokens, requiresToken, isReplicationSet, tagOf: entityTag, claimsFile },
     {
       seeds,
       network: config.network,

@@ -240,9 +240,9 @@ export class ClusterOperations implements Operations {
   }
 
   /**
-   * The nodes that answer must be a majority of the enclave's voters, whatever `--replication` says. Otherwise both sides
-   * of a partition could remove each other. Members are probed because, just after a partition, they all still count as
-   * alive.
+   * The nodes that answer must be a majority of the enclave's voters, whatever `--replication` says. Otherwise both
+   * sides of a partition could remove each other. Members are probed because, just after a partition, they all still
+   * count as alive.
    *
    * @param lost dead members that only other nodes know about
    */

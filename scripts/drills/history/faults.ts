@@ -95,8 +95,8 @@ async function crashAfterNext(scene: FaultContext): Promise<void> {
 }
 
 /**
- * Returns how long it takes until one of the nodes accepts a conditional write, or `undefined` if the nodes are blocked.
- * Each attempt uses a new key with this prefix.
+ * Returns how long it takes until one of the nodes accepts a conditional write, or `undefined` if the nodes are
+ * blocked. Each attempt uses a new key with this prefix.
  */
 export function msUntilGranted(
   recorder: Recorder,

@@ -16,8 +16,8 @@ const HOLD_MS = 200;
 const ROTATE_MS = 10_000;
 
 /**
- * Clients that use every running node, ready or not. Locks and values have separate keys, because earlier releases can't
- * mix both kinds of write on five nodes.
+ * Clients that use every running node, ready or not. Locks and values have separate keys, because earlier releases
+ * can't mix both kinds of write on five nodes.
  */
 export class UpgradeClients {
   /** The keys whose write returned 201. Each is written only once. */

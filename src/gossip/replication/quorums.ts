@@ -60,15 +60,17 @@ export class Quorums {
     return this.#voterlessMs === undefined || this.#clock.monotonicMs() - this.#voterlessMs < WITHOUT_VOTERS_MS;
   }
 
-  /** Whether a majority of the voters is enough for a quorum read. It isn't if some node may be writing without them. */
+  /**
+   * Whether a majority of the voters is enough for a quorum read. It isn't if some node may be writing without them.
+   */
   get readsAskVoters(): boolean {
     const wasSplit = this.#isSplit || this.#clock.monotonicMs() - this.#splitMs < REJOINED_MS;
     return this.#peers.voters.list !== undefined && this.writesNeedVoters && !wasSplit;
   }
 
   /**
-   * Whether every replica of another enclave is one of its voters, as far as this node can tell. A write there then needs
-   * a majority of them.
+   * Whether every replica of another enclave is one of its voters, as far as this node can tell. A write there then
+   * needs a majority of them.
    */
   needsMostOf(enclave: string): boolean {
     const replicas = this.#peers.voters.replicasIn(enclave);

@@ -15,7 +15,9 @@ export interface FormerVoter {
   readonly address: string;
 }
 
-/** A node's Paxos state for choosing the successor of the list `after`: its promise, and the proposal it has accepted. */
+/**
+ * A node's Paxos state for choosing the successor of the list `after`: its promise, and the proposal it has accepted.
+ */
 export interface Promised {
   readonly after: ListName;
   readonly ballot: Ballot;
@@ -196,7 +198,9 @@ export class ClaimsMemory {
     while (this.#writing !== undefined && this.#savedChanges < this.#changes) await this.#writing;
   }
 
-  /** Like `covers`, for the values in `rows`. Deletions and expired values need no record, because nobody holds them. */
+  /**
+   * Like `covers`, for the values in `rows`. Deletions and expired values need no record, because nobody holds them.
+   */
   coversAll(rows: readonly { readonly decided?: Decided | undefined }[]): boolean {
     let lastMs = 0;
     for (const { decided } of rows) {

@@ -143,8 +143,8 @@ export class ConditionalWriter {
 
   /**
    * Returns the voters' newest state of a key, for a quorum read. Returns `undefined` if there are no voters or they
-   * are waiting for old claims to expire. Returns `undecided` if too few answer or this node doesn't know them yet. Never
-   * rejects.
+   * are waiting for old claims to expire. Returns `undecided` if too few answer or this node doesn't know them yet.
+   * Never rejects.
    */
   async recall(key: string): Promise<Recalled | 'undecided' | undefined> {
     const voters = await this.#keeper.search();

@@ -16,8 +16,8 @@ export const TWO_LISTS_WARNING = 'two groups of nodes had separate voter lists; 
 
 /**
  * Tracks what this node knows about the time before the current list, and so whether it may vote, answer quorum reads
- * or teach a new voter. `Learning` fills the gaps when this node becomes a voter. After a merge, it also learns from the
- * voters of the list that lost.
+ * or teach a new voter. `Learning` fills the gaps when this node becomes a voter. After a merge, it also learns from
+ * the voters of the list that lost.
  */
 export class Knowledge {
   readonly #ports: GossipPorts;
@@ -25,7 +25,9 @@ export class Knowledge {
   readonly #lessons: Lessons;
   readonly #memory: ClaimsMemory;
   readonly #parts: LearningParts;
-  /** This node's last two terms, the latest first. They may belong to a previous process with the same data directory. */
+  /**
+   * This node's last two terms, the latest first. They may belong to a previous process with the same data directory.
+   */
   #terms: readonly Term[] = [];
   /** The term of this process under the current list. */
   #current: Term | undefined;
@@ -101,7 +103,9 @@ export class Knowledge {
     this.#learning.abort();
   }
 
-  /** Takes over the term of the previous process. Its values are gone, and its record says when its decisions expire. */
+  /**
+   * Takes over the term of the previous process. Its values are gone, and its record says when its decisions expire.
+   */
   restore(list: VoterList): void {
     if (!list.voters.some((voter) => this.#memory.isOwn(voter))) return;
     const clearMs = this.#ports.clock.monotonicMs() + this.#memory.leftMs;

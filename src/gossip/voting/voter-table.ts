@@ -115,7 +115,8 @@ export class VoterTable {
 
   /**
    * Returns the node that now runs in a voter's place. That is the node with its id. A node without a fixed id gets a
-   * new id at every restart, so otherwise it is the node at the voter's address, unless that is another of the `voters`.
+   * new id at every restart, so otherwise it is the node at the voter's address, unless that is another of the
+   * `voters`.
    */
   nodeOf({ id, address }: Voter, voters: readonly Voter[]): Counted {
     if (id === this.#self.id) return 'self';

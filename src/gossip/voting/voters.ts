@@ -59,7 +59,9 @@ export class Voters implements VotersView, ElectorView {
   #isStopped = false;
   /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
   readonly #gone = new Set<string>();
-  /** Monotonic time until which each voter is waiting for old claims to expire, by instance. Holds only current voters. */
+  /**
+   * Monotonic time until which each voter is waiting for old claims to expire, by instance. Holds only current voters.
+   */
   readonly #waits = new Map<string, number>();
   /** Number of lists that this node has given up, and that the current voters haven't been told about yet. */
   #rivals = 0;
@@ -97,7 +99,9 @@ export class Voters implements VotersView, ElectorView {
     return this.#peers.voters.list;
   }
 
-  /** False until the current voters know about the list that this node followed before. They could miss its decisions. */
+  /**
+   * False until the current voters know about the list that this node followed before. They could miss its decisions.
+   */
   get mayUseList(): boolean {
     return this.#rivals === 0;
   }
@@ -409,7 +413,9 @@ export class Voters implements VotersView, ElectorView {
     return holdsForMajority(voters, (voter) => this.isRunning(voter));
   }
 
-  /** Tells a majority of the current voters to learn from the running voters of the list that this node has given up. */
+  /**
+   * Tells a majority of the current voters to learn from the running voters of the list that this node has given up.
+   */
   async #handOver(before: VoterList): Promise<void> {
     this.#rivals++;
     for (let attempts = 0; !this.#isStopped; attempts++) {

@@ -98,7 +98,10 @@ export class ClusterView {
     if (this.#timer === undefined && this.#children.attached().some(isOutdated)) this.#sendSoon();
   }
 
-  /** Includes voters that this node hasn't met since it started. Otherwise the child would treat this node's ACK as a quorum. */
+  /**
+   * Includes voters that this node hasn't met since it started. Otherwise the child would treat this node's ACK as a
+   * quorum.
+   */
   #replicasIn(enclave: string): number {
     const { members, voterTable } = this.#gossip;
     const voters = voterTable.decidesFor(enclave) ? (voterTable.list?.voters.length ?? 0) : 0;

@@ -188,7 +188,9 @@ export class Spreader implements BatchListener {
     return this.#route;
   }
 
-  /** Makes up for a member that won't acknowledge. In a single group, the other members' batches hold the writes too. */
+  /**
+   * Makes up for a member that won't acknowledge. In a single group, the other members' batches hold the writes too.
+   */
   #hurry(writes: readonly OutgoingWrite[]): void {
     if (!writes.some(({ waiter }) => waiter?.isWaiting)) return;
     if (this.#place.otherGroups.length === 0) this.#batcher.flush();
