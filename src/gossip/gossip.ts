@@ -282,7 +282,7 @@ export class Gossip {
 
   /** Handles one message from a peer. Never throws. */
   receive(message: Message): Receipt {
-    if (message.from !== this.#peers.self.id) this.belonging.reachability.heard();
+    if (message.from !== this.#peers.self.id) this.belonging.reachability.heard(message.type);
     return this.#receive(message);
   }
 

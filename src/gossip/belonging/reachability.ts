@@ -3,8 +3,9 @@ import { isAvailableFor } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import { Ticker, within } from '../timers.js';
+import type { Message } from '../wire/message.js';
 
-/** A node counts as unreachable after this many failed dial-backs, if no message has arrived in the meantime. */
+/** A node counts as unreachable after this many failed dial-backs, if no PING has arrived in the meantime. */
 export const FAILED_DIAL_BACKS = 3;
 /** Minimum time between the first and the last failed dial-back before the node counts as unreachable. */
 export const LEAST_DOUBT_MS = 2000;
@@ -106,9 +107,13 @@ export class Reachability {
     this.#conclude(true);
   }
 
-  /** Called for each message from another node. */
-  heard(): void {
+  /**
+   * Called for each message from another node. Only a PING proves that this node is reachable. Writes and updates may
+   * have been queued for a previous process, which had another `--address`.
+   */
+  heard(type: Message['type']): void {
     this.#hasHeard = true;
+    if (type !== 'PING') return;
     this.#wasReached = true;
     this.#conclude(true);
   }

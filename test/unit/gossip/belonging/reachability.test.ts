@@ -40,6 +40,14 @@ describe('the reachability check', () => {
     expect([told, check.isOpen, check.isUndialable]).toEqual([0, false, false]);
   });
 
+  it('passes on a PING, but not on a message that may have been queued for a previous process', () => {
+    check.heard('PUTS');
+    check.heard('NEWS');
+    expect(check.isOpen).toBe(true);
+    check.heard('PING');
+    expect([check.isOpen, check.isUndialable]).toEqual([false, false]);
+  });
+
   it('does not fail on a burst of failures, because this machine may have been paused', async () => {
     fail(10 * FAILED_DIAL_BACKS);
     await clock.run(LEAST_DOUBT_MS - 1);
