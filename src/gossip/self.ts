@@ -27,6 +27,8 @@ export interface Self {
   /** A copy of `Belonging`'s state, for sending to peers. Local code should query `Belonging` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
+  /** This node is still starting, and a seed has said that a running node has its id. Only `Belonging` may set it. */
+  isIdTaken?: boolean;
   /**
    * How often this node has raised its incarnation in a conflict, keyed by the other instance. Holds at most
    * `MAX_CONFLICTS` entries. When the map is full, a new instance is only added if it is dead or has left, and replaces
@@ -58,7 +60,7 @@ export type IncarnationConflict = 'raised' | 'duplicate-id' | 'none';
 
 /**
  * Raises this node's incarnation if other nodes know its id with an equal or higher one. That usually happens because a
- * previous process had a clock that was ahead. A node that is leaving never raises its incarnation.
+ * previous process had a clock that was ahead. A node never does so while it is leaving, or its id is taken.
  *
  * The conflict can also be with this node's own instance. A LEAVE doesn't name its instance, so a delayed LEAVE is
  * attributed to the current process. At the maximum incarnation, only the instance names distinguish two processes.
@@ -69,7 +71,7 @@ export function raiseAbove(self: Self, known: NodeExtension, isGone = false): In
   const { incarnation, instance } = known;
   const { conflicts } = self;
   const isOwn = instance === self.instance && incarnation <= self.incarnation;
-  if (self.leaving || isOwn || incarnation < self.incarnation) return 'none';
+  if (self.leaving || self.isIdTaken || isOwn || incarnation < self.incarnation) return 'none';
   const before = conflicts.get(instance) ?? 0;
   const times = isGone && before > RAISES.length ? 0 : before;
   if (times > RAISES.length || !mayRemember(conflicts, instance, isGone)) return 'none';
@@ -78,6 +80,11 @@ export function raiseAbove(self: Self, known: NodeExtension, isGone = false): In
   if (raise === undefined) return 'duplicate-id';
   self.incarnation = Math.min(incarnation + raise, Number.MAX_SAFE_INTEGER);
   return 'raised';
+}
+
+/** Whether this node has given up the fight for its id with another live process. */
+export function hasYieldedTo({ conflicts }: Self, instance: string): boolean {
+  return (conflicts.get(instance) ?? 0) > RAISES.length;
 }
 
 /**

@@ -572,7 +572,7 @@ describe('a join refusal lasts only while the refusing node runs', () => {
       const [old] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
       const fresh = site.start('n1', 4, { seeds: ALL });
       await site.run(5);
-      expect(checks(fresh)).toContain('it has the same node id as this node');
+      expect(checks(fresh)).toContain('a running node has the same node id as this node');
       void site.world[end](old);
       await site.run(45);
       expect([isReady(fresh), site.clusters]).toEqual([true, ['n1 n2 n3']]);
@@ -588,6 +588,39 @@ describe('a join refusal lasts only while the refusing node runs', () => {
       statuses.add(await site.put(old, `k${second}`));
     }
     expect([...statuses]).toEqual([201]);
+  });
+
+  test.each([[ALL], [[3]], [[3, 2]]])(
+    "a node that restarts with a member's id and seeds %j leaves the voters and their writes alone",
+    async (seeds) => {
+      const [first, ...rest] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
+      await site.stop(first);
+      const { list } = rest[1].core.gossip.voters;
+      const twin = site.start('n2', 1, { seeds });
+      const statuses = new Set();
+      for (let tick = 0; tick < 200; tick++) {
+        await site.run(0.2);
+        for (const node of rest) statuses.add(await site.put(node, `k${tick}`));
+      }
+      expect([...statuses]).toEqual([201]);
+      expect(rest[1].core.gossip.voters.list).toBe(list);
+      expect(checks(twin)).toContain('a running node has the same node id as this node');
+    },
+  );
+
+  test('two nodes that fight over an id stop changing the voter list', async () => {
+    const [, , third] = await site.startAll('n', ALL, () => ({ seeds: ALL }));
+    const { network } = site.world;
+    // The seed can't reach the first n2, so it admits the second.
+    network.partition([[network.machineAt(at(2))], [1, 3, 4].map((machine) => network.machineAt(at(machine)))]);
+    site.start('n2', 4, { seeds: [3] });
+    await site.run(5);
+    network.heal();
+    await site.run(60);
+    const { list } = third.core.gossip.voters;
+    await site.run(30);
+    expect(third.core.gossip.voters.list).toBe(list);
+    expect(await site.put(third, 'k')).toBe(201);
   });
 
   test('a node returns 201 for writes once the seed that rejected it is gone', async () => {

@@ -15,7 +15,7 @@ import { Reachability } from './reachability.js';
 import { Roster, type RosterEntry } from './roster.js';
 import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
-import { judgeStart, type StartVerdict } from './start-rule.js';
+import { judgeStart, type StartVerdict, seedAgainstId } from './start-rule.js';
 import {
   type BelongingAction,
   type BelongingEvent,
@@ -375,6 +375,7 @@ export class Belonging {
    * to reject this node.
    */
   #reviewStart(): void {
+    this.#peers.self.isIdTaken = seedAgainstId({ seeds: this.#seeds, book: this.book }) !== undefined;
     if (this.#peers.identity.id === '' && this.#seedsLeadNowhere) this.#recall();
     const live = this.#peers.members.live();
     this.#cameFirst ||= live.length > 0 && live.every(({ verified, extension }) => verified && extension?.seeking);
@@ -408,6 +409,7 @@ export class Belonging {
     const { self, identity } = this.#peers;
     self.seeking = undefined;
     self.returning = undefined;
+    self.isIdTaken = false;
     this.#onSettled();
     if (this.#state === 'transient') return;
     if (identity.id === '') identity.take({ id: this.#oldestInstance, epoch: 0 });

@@ -41,14 +41,19 @@ const WAIT: StartVerdict = { kind: 'wait' };
 const START_CLUSTER: StartVerdict = { kind: 'start', what: 'a cluster' };
 const MAX_NAMED = 3;
 
+/** Returns a seed that has said that a running node has this node's id. */
+export function seedAgainstId({ seeds, book }: Pick<StartFacts, 'seeds' | 'book'>): Seed | undefined {
+  return seeds.current().find((seed) => book.refusalOf(seed)?.cause === 'id-taken');
+}
+
 /**
  * Decides whether a node has found its cluster, may start a new one, or must wait. It never guesses. A rollout stops
  * the next node as soon as this one is ready, so starting a new cluster by mistake would lose the data.
  */
 export function judgeStart(facts: StartFacts): StartVerdict {
-  const { self, members, seeds, book } = facts;
-  const idHolder = seeds.current().find((seed) => book.refusalOf(seed)?.cause === 'id-taken');
-  if (idHolder !== undefined) return refused(facts, idHolder);
+  const { self, members } = facts;
+  const objector = seedAgainstId(facts);
+  if (objector !== undefined) return refused(facts, objector);
   const live = members.live();
   const settled = live.filter(({ verified, extension }) => verified && extension?.seeking !== true);
   if (settled.some(({ enclave }) => enclave === self.enclave)) {

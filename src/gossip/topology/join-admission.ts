@@ -1,6 +1,6 @@
 import { sameHostPort } from '../address.js';
 import type { Belonging } from '../belonging/belonging.js';
-import { incarnationOf, isLive, memberInfo } from '../membership/member.js';
+import { incarnationOf, isLive, type Member, memberInfo } from '../membership/member.js';
 import { wordToRemoved } from '../membership/tombstones.js';
 import { addressOf, isSameProcess } from '../membership/transitions.js';
 import type { Peers } from '../peers.js';
@@ -16,11 +16,12 @@ import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from '
  *   being admitted: those with another identity, those that couldn't be dialled back, and older nodes without an
  *   address, which then attach to a listed node.
  * - `self`: the joiner is this node, which has itself as a seed.
- * - `id-taken`: the joiner is a different node with this node's id.
+ * - `id-taken`: the joiner has the id of this node, or of a member that is still running.
  * - `refused`: the member table is full, the joiner claims this node's address, or an operator removed the joiner.
  * - `foreign`: the joiner belongs to another cluster. `cluster` is this node's cluster name.
  * - `uninvited`: the joiner is unknown and has no valid join token. `why` gives the reason.
- * - `busy`: too many dial-backs are in progress. The check can't be skipped, because a joiner only requests it once.
+ * - `busy`: too many dial-backs are in progress, or this node's own id is taken. A dial-back can't be skipped, because a
+ *   joiner only requests it once.
  */
 export type JoinDecision =
   | { readonly kind: 'welcome'; readonly answer: BootstrapAnswer }
@@ -93,8 +94,13 @@ export class JoinAdmission {
   }
 
   #admit(request: BootstrapRequest): JoinDecision | Promise<JoinDecision> {
-    if (!request.wantsReach || request.nodeId === this.#peers.self.id) return this.#receive(request);
-    if (this.#hasAnswered(infoOf(request))) return withReach(this.#receive(request));
+    const { self } = this.#peers;
+    const joiner = infoOf(request);
+    if (joiner.id === self.id) return this.#receive(request);
+    // The joiner would take this node for the member whose id it has.
+    if (self.isIdTaken) return { kind: 'busy' };
+    if (!request.wantsReach && this.#namesakeOf(joiner) === undefined) return this.#receive(request);
+    if (this.#hasAnswered(joiner)) return withReach(this.#receive(request));
     if (this.#dialBacks < MAX_DIAL_BACKS) return this.#receiveAfterLook(request);
     this.#counters.repram_joiners_put_off_total.inc();
     return { kind: 'busy' };
@@ -103,13 +109,31 @@ export class JoinAdmission {
   async #receiveAfterLook(request: BootstrapRequest): Promise<JoinDecision> {
     this.#dialBacks++;
     const joiner = infoOf(request);
-    const reachable = isDialable(joiner) && (await this.#dialBack(joiner));
+    const reachable = !request.wantsReach || (isDialable(joiner) && (await this.#dialBack(joiner)));
+    const isIdTaken = reachable && (await this.#isRunning(this.#namesakeOf(joiner)));
     this.#dialBacks--;
+    if (isIdTaken) return { kind: 'id-taken' };
     if (!reachable) {
       const others = this.#peers.members.live().filter(({ id }) => id !== request.nodeId);
       return { kind: 'welcome', answer: { peers: [...others.map(memberInfo), selfInfo(this.#peers.self)], reachable } };
     }
-    return withReach(this.#receive(request));
+    return request.wantsReach ? withReach(this.#receive(request)) : this.#receive(request);
+  }
+
+  /** Returns the live member that has the joiner's id, if that is another process at another address. */
+  #namesakeOf(joiner: NodeInfo): Member | undefined {
+    const known = this.#peers.members.get(joiner.id);
+    if (known?.state !== 'alive' || known.extension === undefined || joiner.extension === undefined) return undefined;
+    return isSameProcess(joiner, known) || sameHostPort(addressOf(joiner), known.address) ? undefined : known;
+  }
+
+  /** Whether the member's own process answers. Its address may also lead to the joiner. */
+  async #isRunning(member: Member | undefined): Promise<boolean> {
+    if (member === undefined) return false;
+    const { id, address, extension } = member;
+    const outcome = await this.#ports.transport.send(address, this.#peers.composer.ping(id), DIAL_BACK_MS);
+    const reply = outcome.kind === 'ok' ? outcome.reply : undefined;
+    return reply?.type === 'PONG' && reply.nodeInfo?.extension?.instance === extension?.instance;
   }
 
   /** Whether this process is already known to be reachable at this address, from an earlier request or from gossip. */

@@ -282,7 +282,10 @@ export class Joiner {
   }
 }
 
-const ID_TAKEN: SeedRefusal = { cause: 'id-taken', detail: `it has the same node id as this node; ${UNIQUE_IDS}` };
+const ID_TAKEN: SeedRefusal = {
+  cause: 'id-taken',
+  detail: `a running node has the same node id as this node; ${UNIQUE_IDS}`,
+};
 
 function findingOf(outcome: Exclude<BootstrapOutcome, { readonly kind: 'joined' }>): SeedFinding {
   switch (outcome.kind) {

@@ -6,6 +6,7 @@ import type { Clock } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { ReplicaReply } from '../replication/requests.js';
+import { hasYieldedTo } from '../self.js';
 import { isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from './voter-list.js';
 import { type Counted, isAlive, isUp } from './voter-table.js';
 import type { Voters } from './voters.js';
@@ -169,7 +170,8 @@ export class VoterChoice {
       (!member.extension?.seeking || placed.includes(member.id));
     const others = members.enclavePeers().filter(isFit);
     const able = others.flatMap((member) => (member.extension ? [voterOf(member, member.extension)] : []));
-    if (!this.#voters.isLeaving && members.ownCopies > 0) able.push(voterOf(self, self));
+    const hasLostId = voters.some(({ instance }) => hasYieldedTo(self, instance));
+    if (!this.#voters.isLeaving && !hasLostId && members.ownCopies > 0) able.push(voterOf(self, self));
     // The list may name a later process of a node than the member table does.
     const isListed = ({ id, instance }: Voter): boolean =>
       voters.some((voter) => voter.instance === instance || (voter.id === id && !this.#voters.isGoneForGood(voter)));

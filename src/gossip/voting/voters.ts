@@ -376,7 +376,9 @@ export class Voters implements VotersView, ElectorView {
     if (isIn(voters, this.#peers.self)) return !this.isLearning;
     if (this.isLeaving) return false;
     const hasValues = this.isSettled && this.#repair.hasCaughtUp && this.#repair.unheld === 0;
-    return hasValues || this.#peers.voters.nodesOf(voters).includes('self');
+    const own = voters[this.#peers.voters.nodesOf(voters).indexOf('self')];
+    // At another address, a node that is still starting may turn out to be a second node with the voter's id.
+    return hasValues || (own !== undefined && (this.isSettled || own.address === this.#address));
   }
 
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
