@@ -33,6 +33,15 @@ async function three(): Promise<[SimNode, SimNode, SimNode]> {
   return [a, b, c];
 }
 
+/** Starts a second process with a node's id. The seed admits it, because it can't reach the original at that moment. */
+async function startDuplicate(original: SimNode, seed: SimNode): Promise<SimNode> {
+  setPath(seed, original, 'refused');
+  const duplicate = world.startNode({ id: original.id, seeds: [seed.address] });
+  await world.run(200);
+  setPath(seed, original, undefined);
+  return duplicate;
+}
+
 /** Returns once the process has exited. It first takes itself off the voter list. */
 async function stopInOrder(node: SimNode): Promise<void> {
   let hasExited = false;
@@ -88,7 +97,7 @@ describe('Gossip over a network', () => {
     const [a, b] = await three();
     const moves: string[] = [];
     members(a).subscribe(({ kind, member }) => void (kind === 'moved' && moves.push(member.id)));
-    world.startNode({ id: b.id, seeds: [a.address] });
+    await startDuplicate(b, a);
     await world.run(60_000);
     const meanwhile = moves.length;
     await world.run(120_000);
@@ -99,7 +108,7 @@ describe('Gossip over a network', () => {
     'the original node is restored after a duplicate with its id stops (%s)',
     async (going) => {
       const [a, b] = await three();
-      const other = world.startNode({ id: b.id, seeds: [a.address] });
+      const other = await startDuplicate(b, a);
       await world.run(60_000);
       expect(members(a).get(b.id)?.address).toEqual(other.address);
       void world[going](other);
@@ -114,7 +123,7 @@ describe('Gossip over a network', () => {
       const [a, b, c] = await three();
       for (let started = 0; started < times; started++) {
         await world.run(3000);
-        const other = world.startNode({ id: b.id, seeds: [a.address] });
+        const other = await startDuplicate(b, a);
         await world.run(10_000);
         world.kill(other);
       }
