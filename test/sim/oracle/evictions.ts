@@ -1,5 +1,5 @@
 import { type HostPort, sameHostPort } from '../../../src/gossip/address.js';
-import { isGone, type MemberEvent } from '../../../src/gossip/membership/member.js';
+import { isGone, type MemberEvent, mayBeProcessOf } from '../../../src/gossip/membership/member.js';
 import type { SimHost } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';
 import type { Post, PostResult, RequestInTransit } from '../world/network.js';
@@ -175,6 +175,8 @@ export class EvictionTakesEvidence implements Invariant {
  * - The sender is unknown to the receiver, or is gone. Nodes don't track such senders, because their number is
  *   unbounded.
  * - The receiver knows another process with the same id and a higher incarnation. That process may well be dead.
+ * - A new process with the member's id sends an update before it has introduced itself. The receiver drops the update,
+ *   and it says nothing about the process that the receiver knows.
  */
 function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: WireMessage): boolean {
   if (type === 'PUT' && !wantsReply) return false;
@@ -182,6 +184,7 @@ function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: Wire
   if (member === undefined || isGone(member)) return false;
   if (!isOurs(sender) || member.extension === undefined) return true;
   const { incarnation, instance } = sender.self;
+  if (type === 'NEWS' && !mayBeProcessOf(member, instance)) return false;
   return instance === member.extension.instance || incarnation >= member.extension.incarnation;
 }
 
