@@ -20,8 +20,8 @@ import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from '
  * - `refused`: the member table is full, the joiner claims this node's address, or an operator removed the joiner.
  * - `foreign`: the joiner belongs to another cluster. `cluster` is this node's cluster name.
  * - `uninvited`: the joiner is unknown and has no valid join token. `why` gives the reason.
- * - `busy`: too many dial-backs are in progress, or this node's own id is taken. A dial-back can't be skipped, because a
- *   joiner only requests it once.
+ * - `busy`: too many dial-backs are in progress, or this node's own id is taken. A dial-back can't be skipped, because
+ *   a joiner only requests it once.
  */
 export type JoinDecision =
   | { readonly kind: 'welcome'; readonly answer: BootstrapAnswer }

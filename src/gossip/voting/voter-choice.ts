@@ -123,8 +123,7 @@ export class VoterChoice {
 
   /**
    * Returns this node's position among the running voters, or `undefined` if it isn't one of them. The voter at
-   * position
-   * 0 is responsible for changing the list, and the others step in if it doesn't.
+   * position 0 is responsible for changing the list, and the others step in if it doesn't.
    */
   rankIn({ voters }: VoterList): number | undefined {
     const rank = this.#peers.voters.nodesOf(voters).filter(isAlive).indexOf('self');
