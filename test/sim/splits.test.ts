@@ -82,6 +82,20 @@ describe('two halves that have removed each other', () => {
     expect([site.clusters, nodes[0].core.gossip.repair.isMerging]).toEqual([[all], false]);
   });
 
+  test('reunite if one side has since restarted with a clock that is behind', async () => {
+    const seeds = [1, 2, 3];
+    const { site, nodes } = await split(3, 1, { seeds });
+    for (const machine of [2, 3]) {
+      site.world.jumpClock(nodes[machine - 1], -3_600_000);
+      site.world.kill(nodes[machine - 1]);
+      site.start(`n${machine}`, machine, { seeds });
+      await site.run(20);
+    }
+    site.heal();
+    await site.run(30);
+    expect(site.clusters).toEqual(['n1 n2 n3']);
+  });
+
   test('reunite even if their seed is gone', async () => {
     const site = new Site();
     const [seed] = await site.startAll('seed', [9], () => ({}));

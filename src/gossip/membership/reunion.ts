@@ -5,6 +5,7 @@ import { SEND_TIMEOUT_MS } from '../sender.js';
 import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
 import { isGone, isLive, supports } from './member.js';
+import { isSameRemoval } from './tombstones.js';
 import type { UpdateSender } from './update-sender.js';
 
 /** Removals that are undone within this time of each other count as one split. */
@@ -47,14 +48,23 @@ export class Reunion {
    */
   check(speaker: NodeInfo, updates: readonly MembershipUpdate[]): void {
     const { self, members, serving } = this.#peers;
-    const ofSpeaker = members.tombstones.get(speaker.id);
-    if (ofSpeaker === undefined || !members.tombstones.bars(speaker) || serving.removal !== undefined) return;
     const told = updates.filter((update): update is Removal => 'tombstone' in update);
     const ofSelf = told.find(({ tombstone }) => tombstone.id === self.id && tombstone.instance === self.instance);
+    // The speaker has missed the reunion, so gossip about it again.
+    if (ofSelf?.kind === 'removed' && members.tombstones.isLifted(ofSelf.tombstone))
+      this.#updates.tell({ kind: 'restored', tombstone: ofSelf.tombstone });
+    const ofSpeaker = members.tombstones.get(speaker.id);
+    if (ofSpeaker === undefined || !members.tombstones.bars(speaker) || serving.removal !== undefined) return;
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
     // If a member on this side of the partition removed both nodes, there is no split. The sender is only forwarding
     // that removal.
-    if (ofSelf === undefined || (remover !== undefined && !isGone(remover))) return;
+    if (ofSelf === undefined || (remover !== undefined && !isGone(remover))) {
+      // The speaker may have seen a split that this node can't see, for example because this node has restarted since.
+      // The speaker then ignores its removal for good.
+      if (told.some(({ kind, tombstone }) => kind === 'restored' && isSameRemoval(tombstone, ofSpeaker)))
+        this.lift(ofSpeaker);
+      return;
+    }
     const shared = new Set(told.filter(({ kind }) => kind === 'removed').map(({ tombstone }) => tombstone.id));
     const ours = members.tombstones.all().filter(({ id, by }) => !shared.has(id) && this.#isHere(by));
     const theirs = told.filter(({ kind, tombstone }) => kind === 'restored' || this.#isHere(tombstone.id));

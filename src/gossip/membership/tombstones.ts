@@ -76,12 +76,11 @@ export class Tombstones {
   }
 
   isLifted(tombstone: Tombstone): boolean {
-    const isSameRemoval = ({ id, removedAtMs }: Tombstone): boolean =>
-      id === tombstone.id && removedAtMs === tombstone.removedAtMs;
     // Earlier releases drop the instance when they forward a tombstone.
-    if (tombstone.instance === undefined) return [...this.#lifted.values()].some(isSameRemoval);
+    if (tombstone.instance === undefined)
+      return [...this.#lifted.values()].some((lifted) => isSameRemoval(lifted, tombstone));
     const lifted = this.#lifted.get(processOf(tombstone));
-    return lifted !== undefined && (isSameRemoval(lifted) || tombstone.incarnation <= lifted.incarnation);
+    return lifted !== undefined && (isSameRemoval(lifted, tombstone) || tombstone.incarnation <= lifted.incarnation);
   }
 
   /**
@@ -182,6 +181,10 @@ export function compareTombstones(a: Tombstone, b: Tombstone): number {
     compareTexts(a.by, b.by) ||
     compareTexts(a.instance ?? '', b.instance ?? '')
   );
+}
+
+export function isSameRemoval(a: Tombstone, b: Tombstone): boolean {
+  return a.id === b.id && a.removedAtMs === b.removedAtMs;
 }
 
 /** Returns the map key for a process. A newline is a safe separator, because node ids contain no control characters. */
