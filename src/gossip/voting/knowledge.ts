@@ -176,10 +176,10 @@ export class Knowledge {
       this.#merged.add(name);
       const [oldest = name] = this.#merged;
       if (this.#merged.size > MAX_MERGED) this.#merged.delete(oldest);
-      const endMs = this.#ports.clock.monotonicMs() + GIVE_UP_MS;
+      const sinceMs = this.#ports.clock.monotonicMs();
       this.#merges++;
       this.#merging = this.#merging.then(async () => {
-        await this.#mergeFrom(voter, rival, endMs);
+        await this.#mergeFrom(voter, rival, sinceMs);
         this.#merges--;
         this.#seatedMs = this.#ports.clock.clusterMs();
         this.#progressed();
@@ -187,14 +187,18 @@ export class Knowledge {
     }
   }
 
-  /** Gives up if the voter is dead, or if an attempt fails after `endMs`. */
-  async #mergeFrom({ id, instance }: Voter, rival: VoterList, endMs: number): Promise<void> {
+  /** Gives up if the voter is dead, or if attempts have failed for too long. */
+  async #mergeFrom({ id, instance }: Voter, rival: VoterList, sinceMs: number): Promise<void> {
     const { clock } = this.#ports;
     const { signal } = this.#running;
+    let endMs: number | undefined = sinceMs + GIVE_UP_MS;
     do {
       const member = this.#peers.members.get(id);
-      const isOver = member !== undefined && (!isLive(member) || member.extension?.instance !== instance);
-      if (isOver || (member !== undefined && (await this.#copyFrom(member, rival, signal)))) return;
+      if (member !== undefined) {
+        if (!isLive(member) || member.extension?.instance !== instance) return;
+        endMs = this.#lessons.attempted(member, await this.#copyFrom(member, rival, signal), sinceMs);
+      }
+      if (endMs === undefined) return;
       await clock.sleep(AGAIN_MS, signal);
     } while (!signal.aborted && clock.monotonicMs() < endMs);
   }

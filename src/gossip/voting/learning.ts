@@ -2,7 +2,6 @@ import { overlapOf } from '../membership/majority.js';
 import { isLive, type Member, supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { Clock } from '../ports/ports.js';
-import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
 import { ceilingMs } from '../timers.js';
 import type { Lessons } from './lessons.js';
 import type { Voter, VoterList } from './voter-list.js';
@@ -35,8 +34,8 @@ interface Teacher {
   clearMs: number;
   /** `unknown` until the voter, or the node in its place, has answered. */
   values: 'unknown' | 'none' | 'offered' | 'copied';
-  /** Monotonic time of the first of the latest failed attempts. */
-  failingMs: number | undefined;
+  /** Monotonic time at which this node stops waiting for the voter. Set only if the last attempt failed. */
+  giveUpMs: number | undefined;
 }
 
 export interface LearningParts {
@@ -80,7 +79,7 @@ export class Learning {
     this.#signal = signal;
     this.#needed = overlapOf(former.length);
     this.#teachers = former.map((voter) => {
-      const teacher: Teacher = { voter, clearMs, values: 'unknown', failingMs: undefined };
+      const teacher: Teacher = { voter, clearMs, values: 'unknown', giveUpMs: undefined };
       if (parts.peers.voters.nodeOf(voter, former) !== 'self') return teacher;
       return { ...teacher, clearMs: own?.clearMs ?? clearMs, values: own?.hasValues ? 'copied' : 'none' };
     });
@@ -103,12 +102,11 @@ export class Learning {
   }
 
   async #learnFrom(teacher: Teacher): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock, lessons } = this.#parts;
     for (let [attempts, waits] = [0, 0]; !this.#isOver; ) {
       const member = this.#memberOf(teacher);
       if (member !== undefined) {
-        const isDone = await this.#ask(teacher, member);
-        teacher.failingMs = isDone ? undefined : (teacher.failingMs ?? clock.monotonicMs());
+        teacher.giveUpMs = lessons.attempted(member, await this.#ask(teacher, member));
         this.#judge();
       }
       const pauseMs = this.#term.isLearning ? ceilingMs(attempts++, AGAIN) : ceilingMs(waits++, WAITING);
@@ -170,8 +168,8 @@ export class Learning {
   }
 
   #mayAnswer(teacher: Teacher): boolean {
-    const { failingMs = Number.POSITIVE_INFINITY } = teacher;
-    return this.#memberOf(teacher) !== undefined && this.#parts.clock.monotonicMs() - failingMs < GIVE_UP_MS;
+    const { giveUpMs = Number.POSITIVE_INFINITY } = teacher;
+    return this.#memberOf(teacher) !== undefined && this.#parts.clock.monotonicMs() < giveUpMs;
   }
 
   /** Returns the running member in the voter's place, if it can be asked. */

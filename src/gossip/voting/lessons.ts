@@ -3,6 +3,7 @@ import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { sample } from '../ports/ports.js';
 import { FULL_FAN_OUT } from '../replication/quorum.js';
+import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { ClaimsMemory } from './claims-memory.js';
@@ -32,6 +33,8 @@ export class Lessons {
   readonly #repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>;
   /** How far this node has read in each process's records, keyed by instance. Pruned when the list changes. */
   readonly #positions = new Map<string, number>();
+  /** The monotonic times of each process's latest run of failures, keyed by instance. Holds only recent runs. */
+  readonly #failures = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
 
   constructor(
     ports: GossipPorts,
@@ -53,6 +56,21 @@ export class Lessons {
   /** Values are copied only after the catch-up, which would otherwise transfer them a second time. */
   get mayCopyValues(): boolean {
     return this.#repair.hasCaughtUp;
+  }
+
+  /**
+   * Records whether an attempt to learn from a member worked. After a failure, returns the monotonic time at which to
+   * give up. Failures under earlier lists count too, so that an unreachable member delays this node only once.
+   *
+   * @param sinceMs monotonic time since which this node has been waiting for the member
+   */
+  attempted(member: Member, isDone: boolean, sinceMs: number = this.#ports.clock.monotonicMs()): number | undefined {
+    const instance = member.extension?.instance ?? '';
+    if (isDone) return void this.#failures.delete(instance);
+    this.#forgetOldFailures();
+    const firstMs = Math.min(sinceMs, this.#failures.get(instance)?.firstMs ?? sinceMs);
+    this.#failures.set(instance, { firstMs, lastMs: this.#ports.clock.monotonicMs() });
+    return firstMs + GIVE_UP_MS;
   }
 
   /**
@@ -93,6 +111,11 @@ export class Lessons {
       if (outcome.kind === 'ok') await this.values(member, outcome.answer.instance, signal);
     };
     await Promise.all(sample(this.#ports.rng, peers, FULL_FAN_OUT).map(copy));
+  }
+
+  #forgetOldFailures(): void {
+    const oldestMs = this.#ports.clock.monotonicMs() - GIVE_UP_MS;
+    for (const [instance, { lastMs }] of this.#failures) if (lastMs < oldestMs) this.#failures.delete(instance);
   }
 
   #prune(): void {

@@ -152,6 +152,7 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'tree-cut-off-2-3', seed: 23, protects: 'a minority that is slow to suspect the last member' },
   { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
   { scenario: 'anything', seed: 337, protects: 'two rival voter lists whose voters have all restarted' },
+  { scenario: 'anything', seed: 2732, protects: 'voters that wait for the same unreachable member under two lists' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */
