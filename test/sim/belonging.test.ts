@@ -5,6 +5,7 @@ import { DOMAIN, PUBLIC_KEY } from './world/discovery.js';
 import { startLegacy } from './world/legacy-host.js';
 import { SimDisk } from './world/node.js';
 import { at, isReady, Site } from './world/site.js';
+import { World } from './world/world.js';
 
 const ALL = [1, 2, 3];
 const NAME = { host: 'nodes.test', port: 8080 };
@@ -55,6 +56,21 @@ describe('a new cluster forms without an operator', () => {
         ]);
       }
     }
+  });
+
+  test('and without a warning, even if a seed starts the cluster while it is checking a joiner', async () => {
+    const warnings = [];
+    for (let seed = 1; seed <= 80; seed++) {
+      const world = new World(seed, { onEvent: ({ kind, text }) => kind === 'warn' && warnings.push(text) });
+      world.network.setBase({ delay: { kind: 'uniform', minMs: 1, maxMs: 100 } });
+      const rng = world.fork('starts');
+      for (const machine of ALL) {
+        world.startNode({ address: at(machine), seeds: ALL.map((each) => at(each)), config: { inbound: 'auto' } });
+        await world.run(rng.next() ** 2 * 1500);
+      }
+      await world.run(1000);
+    }
+    expect(warnings).toEqual([]);
   });
 
   test('if each node starts once the previous one is ready, and DNS lists only the started nodes', async () => {

@@ -117,6 +117,8 @@ export class JoinAdmission {
       const others = this.#peers.members.live().filter(({ id }) => id !== request.nodeId);
       return { kind: 'welcome', answer: { peers: [...others.map(memberInfo), selfInfo(this.#peers.self)], reachable } };
     }
+    // This node may have started or joined a cluster while it waited.
+    if (this.#peers.members.hasOtherIdentity(joiner)) return this.#receiveOther(request);
     return request.wantsReach ? withReach(this.#receive(request)) : this.#receive(request);
   }
 
