@@ -10,8 +10,8 @@ export interface Side {
   readonly sinceMs: number;
   /** False while its node is merely cut off and has no list. */
   hasBegun: boolean;
-  /** Set once a process has moved between this side and another, and so could carry values across. */
-  hasMet?: true;
+  /** When a process first moved between this side and another, and so could carry values across. */
+  metMs?: number;
 }
 
 /** An operator's forced removal of `target`, or `begin` if there is no target. */
@@ -127,7 +127,8 @@ export class Sides {
     }
     const [before, after] = [this.#sideOf(node), this.#ofEra.get(era) ?? this.#first];
     if (this.#eraOf.get(node) === era) return;
-    if (this.#eraOf.has(node) && before !== after) for (const side of [before, after]) side.hasMet = true;
+    if (this.#eraOf.has(node) && before !== after)
+      for (const side of [before, after]) side.metMs ??= this.#fleet.world.elapsedMs;
     this.#move(node, after);
     this.#carried.add(this.#eraOf.get(node));
     this.#eraOf.set(node, era);

@@ -196,9 +196,10 @@ class KeyCheck {
 
   /** A new node's own cluster excuses only the keys that it used before it merged, if it ever did. */
   #isExcusedBy(side: Side): boolean {
-    if (side.excuse !== 'merge' || !side.hasMet) return side.excuse !== undefined;
+    if (side.excuse !== 'merge' || side.metMs === undefined) return side.excuse !== undefined;
     const { sides, lists } = this.#evidence;
-    const mergedMs = lists.agreedAfter(side.sinceMs);
+    // If the old nodes were all shut down, the lists agree although nothing has merged.
+    const mergedMs = Math.max(side.metMs, lists.agreedAfter(side.sinceMs));
     return this.#calls.some((call) => call.invokedMs < mergedMs && sides.of(call).includes(side));
   }
 }
