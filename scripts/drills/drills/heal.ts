@@ -29,6 +29,8 @@ interface Healed {
   readonly surplus: number;
   /** The difference between the actual and desired number of managers, after the group has settled. */
   readonly excess: number;
+  /** What each manager reported, if the group didn't heal in time. */
+  readonly reports: readonly string[];
 }
 
 function left(size: number, ...survivors: readonly number[]): HealCase {
@@ -69,7 +71,7 @@ function healing(
   names: Pick<Drill, 'name' | 'title'>,
   cases: readonly HealCase[],
   withinMs: number,
-  counted: { readonly what: keyof Healed; readonly title: string },
+  counted: { readonly what: 'surplus' | 'excess'; readonly title: string },
   env: Readonly<Record<string, string>> = {},
 ): Drill {
   return {
@@ -84,6 +86,7 @@ function healing(
         const one = await healOnce(found, withinMs, { ...env, ...environment });
         healed[at]?.push(one);
         progress(`${found.title}: ${showMs(one.completeMs)}`);
+        for (const report of one.reports) progress(`  ${report}`);
       });
       const times = cases.map(({ title }, at) => {
         const values = (healed[at] ?? []).map(({ completeMs }) => completeMs);
@@ -131,9 +134,17 @@ async function healOnce(
     const inTime = await managers.complete(withinMs).catch(() => undefined);
     const completeMs = inTime === undefined ? undefined : performance.now() - sinceMs;
     const surplus = managers.started.length - size - killed.length;
+    const reports =
+      inTime === undefined ? await Promise.all(managers.running.map((each) => reportOf(managers, each))) : [];
     await delay(SETTLE_MS);
-    return { completeMs, surplus, excess: Math.abs(managers.running.length - size) };
+    return { completeMs, surplus, excess: Math.abs(managers.running.length - size), reports };
   } finally {
     managers.end();
   }
+}
+
+async function reportOf(managers: Managers, manager: Manager): Promise<string> {
+  const [plan, places = []] = [await managers.planBy(manager), await managers.placesBy(manager)];
+  const slots = places.map((place) => `${place.node_id ?? place.logical_id} ${place.state}`);
+  return `${manager.nodeId}: ${plan?.detail ?? 'no answer'}; slots: ${slots.join(', ')}`;
 }
