@@ -132,9 +132,13 @@ export class Managers {
     return eventually(() => this.isComplete(), `${this.size} managers to see each other`, withinMs);
   }
 
-  /** Resumes healing, even if the hourly limit on starts has been reached. */
+  /** Resumes healing, even if the hourly limit on starts has been reached. Waits until all managers know. */
   async resume(): Promise<void> {
     await this.#order('resume');
+    const isPaused = async (manager: Manager): Promise<boolean> =>
+      (await this.planBy(manager))?.detail.includes('healing is paused') ?? true;
+    const haveAllHeard = async (): Promise<boolean> => !(await Promise.all(this.running.map(isPaused))).includes(true);
+    await eventually(haveAllHeard, 'all managers to resume healing', START_MS);
   }
 
   kill(...managers: readonly Manager[]): void {
