@@ -14,7 +14,14 @@ import {
   type ProposalResult,
   RECALL,
 } from './decider.js';
-import type { ChangeOutcome, Condition, ConditionalChange, PresentValue } from './outcomes.js';
+import {
+  type ChangeOutcome,
+  type Condition,
+  type ConditionalChange,
+  KEEP_TTL,
+  type NewValue,
+  type PresentValue,
+} from './outcomes.js';
 import { isLive } from './register.js';
 import type { Registers } from './registers.js';
 import type { VoterKeeper } from './voter-keeper.js';
@@ -106,8 +113,13 @@ export class ConditionalWriter {
    *
    * @param ttlSeconds clamped between one second and this node's maximum TTL
    */
-  write(key: string, bytes: Uint8Array, ttlSeconds: number, condition: Condition): Promise<ChangeOutcome> {
-    const lifetime = Math.min(Math.max(1, ttlSeconds), this.#options.maxSeconds);
+  write(
+    key: string,
+    bytes: Uint8Array,
+    ttlSeconds: NewValue['ttlSeconds'],
+    condition: Condition,
+  ): Promise<ChangeOutcome> {
+    const lifetime = ttlSeconds === KEEP_TTL ? ttlSeconds : Math.min(Math.max(1, ttlSeconds), this.#options.maxSeconds);
     return this.make({ key, condition, value: { bytes, ttlSeconds: lifetime } });
   }
 
@@ -204,18 +216,20 @@ export class ConditionalWriter {
     if (!this.#keeper.areThere)
       return undecided('a majority of the voters is permanently gone; waiting for their claims to expire');
     const held = this.#ports.store.get(key);
-    const seemsMet = this.#holds(condition, held);
+    const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
+    const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? undefined : value?.ttlSeconds;
+    const isMet = (present: Present): boolean => this.#holds(condition, present) && !(keepsExpiry && !present);
+    const seemsMet = isMet(held);
     const proposal: Proposal = {
-      plan: (present) => (this.#holds(condition, present) ? (value ?? 'nothing') : 'keep'),
+      plan: (present) => (isMet(present) ? (value ?? 'nothing') : 'keep'),
       // Voters save an announced TTL and wait that long after a restart. So announce it only if the write is likely.
-      ttlSeconds: seemsMet ? value?.ttlSeconds : undefined,
+      ttlSeconds: seemsMet ? ttlSeconds : undefined,
     };
-    const isLonger = value !== undefined && value.ttlSeconds > list.longestSeconds;
-    const kept = !seemsMet && (held || isLonger) ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
-    if (kept === undefined && isLonger && !(await this.#keeper.allow(value.ttlSeconds))) {
-      return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
-    }
-    const verdict = kept ?? (await this.#inTurn(key, proposal));
+    const isLonger = ttlSeconds !== undefined && ttlSeconds > list.longestSeconds;
+    let verdict = !seemsMet && (held || isLonger) ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
+    verdict ??= isLonger ? { kind: 'too-long', seconds: ttlSeconds } : await this.#inTurn(key, proposal);
+    while (verdict.kind === 'too-long' && (await this.#keeper.allow(verdict.seconds)))
+      verdict = await this.#inTurn(key, proposal);
     return this.#outcomeOf(verdict, value === undefined && isEmpty(condition));
   }
 
@@ -248,6 +262,8 @@ export class ConditionalWriter {
         return undecided(
           `waiting ${Math.ceil(verdict.waitMs / 1000)} s for claims to expire that were granted before the restart or removal of most voters`,
         );
+      case 'too-long':
+        return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
         return undecided(UNSAVED);
       default:

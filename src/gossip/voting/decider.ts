@@ -4,6 +4,7 @@ import type { Entry, Store } from '../ports/store.js';
 import type { Self } from '../self.js';
 import { backoffMs } from '../timers.js';
 import { type ClockReading, compareVersions, DELETED, isDeletion, isShareable, type Version } from '../version.js';
+import { KEEP_TTL, type NewValue } from './outcomes.js';
 import type { PollOutcome, Polls } from './polls.js';
 import {
   type Ballot,
@@ -57,7 +58,7 @@ export function needsVote({ isToBeTold, isConcluding }: Proposal): boolean {
   return isToBeTold === true || isConcluding === true;
 }
 
-export type ProposedValue = { readonly bytes: Uint8Array; readonly ttlSeconds: number } | 'nothing' | 'keep';
+export type ProposedValue = NewValue | 'nothing' | 'keep';
 
 /**
  * - `changed`: the change was decided. `entry` is the new value or the deletion.
@@ -68,6 +69,7 @@ export type ProposedValue = { readonly bytes: Uint8Array; readonly ttlSeconds: n
  * - `full`: the voters have no room. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
+ * - `too-long`: the value would keep an expiry `seconds` away, which the voter list doesn't allow. Nothing has changed.
  */
 export type ProposalResult =
   | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
@@ -78,6 +80,7 @@ export type ProposalResult =
       readonly lineage: readonly Version[];
     }
   | { readonly kind: 'waiting'; readonly waitMs: number }
+  | { readonly kind: 'too-long'; readonly seconds: number }
   | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
 
 type VoterAnswer = Extract<StepResult, { readonly kind: 'told' }>;
@@ -342,21 +345,23 @@ class ProposalState {
       return 'at-once';
     }
     const decided = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
+    const keepsExpiry = plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL;
+    const seconds = Math.min(decided.ttlSeconds, Math.ceil((decided.expiresAtMs - this.#ports.clock.nowMs()) / 1000));
+    if (keepsExpiry && seconds > (this.#polls.list?.longestSeconds ?? 0))
+      return this.isOpen ? { kind: 'unknown' } : { kind: 'too-long', seconds };
     const asked = { decided, former: present };
     this.#asked.push(asked);
-    const votes = await this.#accept(ballot, decided);
+    const votes = await this.#accept(ballot, decided, keepsExpiry);
     if (votes.kind === 'majority') return changed(this.#key, asked);
     this.#isFull = votes.kind === 'full';
     return votes.kind;
   }
 
-  #value(
-    { ms, logical }: Ballot,
-    newest: Decided | undefined,
-    { bytes, ttlSeconds }: Exclude<ProposedValue, string>,
-  ): Decided {
+  #value({ ms, logical }: Ballot, newest: Decided | undefined, { bytes, ttlSeconds: ttl }: NewValue): Decided {
+    const ttlSeconds = ttl === KEEP_TTL ? (newest?.ttlSeconds ?? 1) : ttl;
+    const keptMs = ttl === KEEP_TTL ? newest?.expiresAtMs : undefined;
     // Add 1 ms because the current millisecond may be almost over, and the value must not expire early.
-    const expiresAtMs = this.#ports.clock.nowMs() + 1 + ttlSeconds * 1000;
+    const expiresAtMs = keptMs ?? this.#ports.clock.nowMs() + 1 + ttlSeconds * 1000;
     const version = { ms, logical, origin: this.#self.id };
     const untilMs = Math.max(expiresAtMs, newest?.untilMs ?? 0);
     return { version, former: formerOf(newest), ttlSeconds, expiresAtMs, untilMs, bytes };
@@ -376,9 +381,10 @@ class ProposalState {
     };
   }
 
-  async #accept(ballot: Ballot, decided: Decided | undefined): Promise<PollOutcome> {
+  async #accept(ballot: Ballot, decided: Decided | undefined, keepsExpiry = false): Promise<PollOutcome> {
     this.valueBytes = decided?.bytes?.byteLength ?? 0;
-    return this.#heard(await this.#polls.ask({ kind: 'accept', key: this.#key, ballot, decided }));
+    const step = { kind: 'accept', key: this.#key, ballot, decided } as const;
+    return this.#heard(await this.#polls.ask(keepsExpiry ? { ...step, keepsExpiry } : step));
   }
 
   #heard(outcome: PollOutcome): PollOutcome {

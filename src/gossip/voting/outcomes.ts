@@ -12,11 +12,20 @@ export interface Condition {
 /** Holds only if the key has no value. */
 export const IF_ABSENT: Condition = { ifNoneMatch: '*' };
 
+/** As a TTL, keeps the expiry of the value that is replaced. The write fails if the key has no value. */
+export const KEEP_TTL = 'keep';
+
+/** The value of a conditional write. */
+export interface NewValue {
+  readonly bytes: Uint8Array;
+  readonly ttlSeconds: number | typeof KEEP_TTL;
+}
+
 /** A conditional write, or a conditional delete if `value` is absent. */
 export interface ConditionalChange {
   readonly key: string;
   readonly condition: Condition;
-  readonly value?: { readonly bytes: Uint8Array; readonly ttlSeconds: number } | undefined;
+  readonly value?: NewValue | undefined;
 }
 
 /** Metadata of the current value, returned when a condition fails. */

@@ -45,6 +45,11 @@ export interface VoteStep {
   readonly ballot: Ballot;
   readonly decided?: Decided | undefined;
   readonly withValue?: boolean | undefined;
+  /**
+   * Set if `decided` expires together with the value that it replaces. A voter then keeps its own reading of that time,
+   * because each message would add its transit time.
+   */
+  readonly keepsExpiry?: true;
 }
 
 /**

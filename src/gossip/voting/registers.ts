@@ -182,7 +182,9 @@ export class Registers {
     this.#clock.follow(version);
   }
 
-  #accept({ key, ballot, decided }: VoteStep, known: Node<Register> | undefined): StepResult {
+  #accept(step: VoteStep, known: Node<Register> | undefined): StepResult {
+    const { key, ballot } = step;
+    const decided = withOwnExpiry(step, known?.value.decided);
     const hasRoom = sizeOf(decided) <= this.#store.capacity || isSame(known?.value.decided, decided);
     if (!hasRoom || (known === undefined && this.#registers.size >= MAX_REGISTERS)) return { kind: 'full' };
     this.#set(known ?? this.#add(key, ballot), ballot, decided);
@@ -319,6 +321,14 @@ export class Registers {
 
 function isSame(a: Decided | undefined, b: Decided | undefined): boolean {
   return a !== undefined && b !== undefined && compareVersions(a.version, b.version) === 0;
+}
+
+/** Returns the step's decision. If this voter already knows when that decision expires, it keeps the earlier time. */
+function withOwnExpiry({ decided, keepsExpiry }: VoteStep, own: Decided | undefined): Decided | undefined {
+  if (decided === undefined || own === undefined || own.expiresAtMs >= decided.expiresAtMs) return decided;
+  const [replaced = LOWEST] = decided.former;
+  const isKnown = isSame(own, decided) || (keepsExpiry && compareVersions(own.version, replaced) === 0);
+  return isKnown ? { ...decided, expiresAtMs: own.expiresAtMs, untilMs: own.untilMs } : decided;
 }
 
 function sizeOf(decided: Decided | undefined): number {

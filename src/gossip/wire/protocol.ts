@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 4;
+export const PROTOCOL = 5;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -18,6 +18,8 @@ const SINCE = {
   remarks: 3,
   /** Counts writes and quorum reads by the voter list, and names its list in ACKs and answers. */
   lists: 4,
+  /** Waits for old claims key by key, and passes on which keys those are. */
+  heldKeys: 5,
 } as const;
 
 export type Feature = keyof typeof SINCE;

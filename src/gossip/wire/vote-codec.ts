@@ -1,10 +1,10 @@
-import type { ChangeOutcome, PresentValue } from '../voting/outcomes.js';
+import { type ChangeOutcome, KEEP_TTL, type PresentValue } from '../voting/outcomes.js';
 import type { Ballot, Decided, StepResult, VoteStep } from '../voting/register.js';
 import type { RegisterPage } from '../voting/registers.js';
 import type { Era, ListName, VoterList } from '../voting/voter-list.js';
 import type { CborFields } from './cbor.js';
 import { type FieldReader, fitsUtf8, isName } from './fields.js';
-import { MAX_EXPIRY_MS, MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
+import { MAX_EXPIRY_MS, MAX_INSTANCE_BYTES, MAX_REPLICA_ITEMS, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
 import {
   entryFields,
   listOf,
@@ -22,12 +22,17 @@ import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } fr
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
 export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpCodec<Op> } = {
   vote: {
-    question: ({ steps, ...list }) => ({ ...listFields(list), data: encodeSteps(steps) }),
-    readQuestion: (fields) => ({
-      op: 'vote',
-      ...readListName(fields),
-      steps: fields.certain('data', rowsOf(decodeSteps)) ?? [],
-    }),
+    question: ({ steps, ...list }) => {
+      // This isn't part of the rows, because earlier releases would reject them.
+      const keeps = steps.flatMap(({ keepsExpiry }, at) => (keepsExpiry ? [at] : []));
+      return { ...listFields(list), data: encodeSteps(steps), keeps: keeps.length > 0 ? keeps : undefined };
+    },
+    readQuestion: (fields) => {
+      const steps = fields.certain('data', rowsOf(decodeSteps)) ?? [];
+      const keeps = new Set(fields.parsed('keeps', listOf(MAX_REPLICA_ITEMS, upTo(MAX_REPLICA_ITEMS))));
+      const marked = (step: VoteStep, at: number): VoteStep => (keeps.has(at) ? { ...step, keepsExpiry: true } : step);
+      return { op: 'vote', ...readListName(fields), steps: keeps.size > 0 ? steps.map(marked) : steps };
+    },
     reply: ({ results, list, waitMs }) => ({
       data: results && encodeResults(results),
       list: list && voterListFields(list),
@@ -55,7 +60,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       key: fields.key('key'),
       condition: { ifMatch: fields.parsed('match', readText), ifNoneMatch: fields.parsed('other', readText) },
       ...(fields.has('ttl') && {
-        value: { bytes: fields.value('data'), ttlSeconds: fields.count('ttl', MAX_WIRE_TTL_S) },
+        value: { bytes: fields.value('data'), ttlSeconds: fields.certain('ttl', readTtl) ?? 0 },
       }),
     }),
     reply: ({ outcome }) => ({
@@ -167,6 +172,11 @@ const PLAIN_OUTCOMES = ['absent', 'unknown', 'full', 'overloaded'] as const;
 
 function readText(value: unknown): string | undefined {
   return typeof value === 'string' && fitsUtf8(value, MAX_TEXT_BYTES) ? value : undefined;
+}
+
+/** Earlier releases reject `KEEP_TTL`, because it isn't a number. */
+function readTtl(value: unknown): number | typeof KEEP_TTL | undefined {
+  return value === KEEP_TTL ? value : upTo(MAX_WIRE_TTL_S)(value);
 }
 
 function readWait(fields: FieldReader): number | undefined {

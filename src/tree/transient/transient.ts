@@ -16,7 +16,7 @@ import type { Self } from '../../gossip/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/sender.js';
 import { Ticker } from '../../gossip/timers.js';
 import type { Version } from '../../gossip/version.js';
-import type { ChangeOutcome, ConditionalChange } from '../../gossip/voting/outcomes.js';
+import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/voting/outcomes.js';
 import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { Candidate, Frame, WelcomeFrame } from '../frame.js';
@@ -237,8 +237,10 @@ export class Transient implements Uplink, AttachmentListener {
     const request = encodeReplicaRequest({ op: 'change', ...change, from, enclave, ...this.#ports.clock.sent() });
     const answer = await parent.ask('read', request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
     if (answer.status === 'overloaded') return { kind: 'overloaded' };
-    if (answer.status === 'refused')
-      return { kind: 'undecided', why: "this node's parent refused to forward the conditional write" };
+    if (answer.status === 'refused') {
+      const hint = change.value?.ttlSeconds === KEEP_TTL ? "; earlier releases don't support ttl=keep" : '';
+      return { kind: 'undecided', why: `this node's parent refused to forward the conditional write${hint}` };
+    }
     return decodeReplicaAnswer(answer.body, 'change', this.#ports.clock)?.outcome ?? { kind: 'unknown' };
   }
 

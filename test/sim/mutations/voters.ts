@@ -63,7 +63,7 @@ export const VOTERS: readonly Mutation[] = [
     scenario: 'claims-quiet',
     plant: method(ConditionalWriter, 'make', (_, make, change) => {
       const { value } = change;
-      return make({ ...change, value: value && { ...value, ttlSeconds: Math.ceil(value.ttlSeconds / 2) } });
+      return make({ ...change, value: value && { ...value, ttlSeconds: Math.ceil(Number(value.ttlSeconds) / 2) } });
     }),
   },
   {
