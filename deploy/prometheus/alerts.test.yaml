@@ -117,6 +117,21 @@ tests:
           - labels: ALERTS{alertname="RepramStorageNearlyFull", alertstate="firing", job="repram", instance="a", severity="warning"}
             value: 1
 
+  - name: alerts on blocked claims, but not on the short wait after a crash
+    interval: 30s
+    input_series:
+      - { series: 'repram_claims_blocked_seconds{job="repram", instance="all"}', values: 3600-30x10 }
+      - { series: 'repram_claims_blocked_seconds{job="repram", instance="crashed"}', values: 0 0 70 40 10 0x6 }
+      - { series: 'repram_claims_blocked_keys{job="repram", instance="some"}', values: 3x10 }
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 3m
+        exp_samples:
+          - labels: ALERTS{alertname="RepramClaimsBlocked", alertstate="firing", job="repram", instance="all", severity="critical"}
+            value: 1
+          - labels: ALERTS{alertname="RepramKeysBlocked", alertstate="firing", job="repram", instance="some", severity="warning"}
+            value: 1
+
   - name: alerts on replicas that are out of sync, but not on a single node
     interval: 30s
     input_series:

@@ -129,6 +129,28 @@ groups:
             Small messages pass while repair or forwarding keeps timing out, so replicas may differ. The network may be
             dropping large packets: check the MTU of the path, such as a VPN or tunnel. /v1/status names the peers.
 
+      - alert: RepramClaimsBlocked
+        expr: repram_claims_blocked_seconds{job="repram"} > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} grants no claims for another {{ $value | humanizeDuration }}"
+          description: >-
+            Most voters have restarted or were removed, so claims, conditional writes and deletes wait until the old
+            claims have expired. If nobody holds a claim from before, "repram-node begin" ends the wait. Otherwise it
+            may grant a lock twice.
+
+      - alert: RepramKeysBlocked
+        expr: repram_claims_blocked_keys{job="repram"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} allows no conditional writes on {{ $value }} keys"
+          description: >-
+            These keys had long-lived conditional values when most voters restarted, and stay blocked until those would
+            have expired. "repram-node status" says when. If nobody relies on those values, "repram-node begin" ends
+            the wait. Otherwise it may grant a lock twice.
+
       - alert: RepramSignatureFailures
         expr: rate(repram_signature_failures_total{job="repram"}[5m]) > 0
         for: 10m

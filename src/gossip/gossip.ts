@@ -52,6 +52,7 @@ import type {
 export interface GossipOptions extends MembershipOptions, WriterOptions, ReplicationOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
   readonly tagOf: VotingOptions['tagOf'];
+  readonly hashOf: VotingOptions['hashOf'];
   /** The file that records when this node's votes expire, so that the expiry survives a restart. */
   readonly claimsFile?: VotingOptions['claimsFile'];
   /** Set if unknown nodes need a join token. */
@@ -166,6 +167,7 @@ export class Gossip {
       timeoutMs,
       maxSeconds: options.ttl.maxSeconds,
       tagOf: options.tagOf,
+      hashOf: options.hashOf,
       claimsFile: options.claimsFile,
     });
     this.conditional = voting.writer;

@@ -22,7 +22,7 @@ import type { NodeConfig } from './config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from './config/options.js';
 import { AgeBound, ClusterKeys } from './envelope/authentication.js';
 import { problemsOf } from './routes/control-routes.js';
-import { entityTag } from './store/entry-facts.js';
+import { entityTag, keyHash } from './store/entry-facts.js';
 import { MemoryStore } from './store/memory-store.js';
 import { HttpTransport } from './transport/http-transport.js';
 import type { DialPeer } from './transport/peer-link.js';
@@ -111,7 +111,18 @@ function buildDataPlane(
   const gossip = buildGossip(
     { ...ports, transport, store },
     self,
-    { ...config, ttl, timing, localHealth, tokens, requiresToken, isReplicationSet, tagOf: entityTag, claimsFile },
+    {
+      ...config,
+      ttl,
+      timing,
+      localHealth,
+      tokens,
+      requiresToken,
+      isReplicationSet,
+      tagOf: entityTag,
+      hashOf: keyHash,
+      claimsFile,
+    },
     {
       seeds,
       network: config.network,

@@ -132,7 +132,7 @@ export async function drainAndStop(
     const told = await gossip.leave();
     steps.end('goodbye', { state: 'done', detail: `acknowledged by ${counted(told, 'member')}` });
     router.muxes.close();
-    await Promise.all([server.close(), gossip.belonging.saved]);
+    await Promise.all([server.close(), gossip.belonging.saved, gossip.voters.saveForRestart()]);
     return 'drained';
   };
   const timeout = clock.sleep(timeoutMs, over.signal).then(() => 'cut off' as const);

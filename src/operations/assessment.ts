@@ -3,6 +3,7 @@ import { holdsForMajority, majorityOf } from '../gossip/membership/majority.js';
 import type { Member, MemberState } from '../gossip/membership/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/replication/quorum.js';
 import { listed } from '../gossip/text.js';
+import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/blocks.js';
 import { MAX_VOTERS } from '../gossip/voting/voter-list.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
@@ -13,8 +14,10 @@ export interface Assessment {
   readonly state: (typeof ASSESSMENT_STATES)[number];
   /** What is wrong and what still works, in one line. */
   readonly detail: string;
-  /** What to do about dead nodes. */
+  /** What to do about dead nodes and blocked claims. */
   readonly advice?: string;
+  /** The worst wait for old claims that a node reports. */
+  readonly blocked?: Blocked;
 }
 
 /** The problems that a node reports about itself. */
@@ -27,6 +30,8 @@ export interface Problems {
   readonly full?: boolean;
   /** Set while the node can't save its votes in its data directory. */
   readonly unwritable?: boolean;
+  /** Set while the node waits for old claims to expire before it votes. */
+  readonly blocked?: Blocked | undefined;
 }
 
 /** What the assessment needs to know about one node. */
@@ -98,7 +103,9 @@ export function assess(nodes: readonly NodeFacts[], replication: number, attachm
   if (link !== undefined && (link.state !== 'healthy' || problems.length === 0)) return link;
   const enclaves = enclavesOf(nodes, replication);
   const home = enclaves.find(({ name }) => name === self?.enclave);
-  const advice = adviceFor(nodes, self?.enclave);
+  const blocked = mostBlocked(nodes)?.answer?.blocked;
+  const tips = [adviceOnDead(nodes, self?.enclave), blocked && BEGIN_ADVICE].filter((tip) => tip !== undefined);
+  const advice = { ...(tips.length > 0 && { advice: tips.join('; ') }), ...(blocked && { blocked }) };
   if (home !== undefined && home.live < home.quorum) {
     return { state: 'no quorum', detail: [...problems, 'writes return 202'].join('; '), ...advice };
   }
@@ -176,7 +183,21 @@ function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
     ...clause(waiting, 'not ready', waiting[0]?.answer?.waiting),
     ...clause(reporting(nodes, 'full'), 'out of storage'),
     ...clause(reporting(nodes, 'unwritable'), 'unable to save votes to disk'),
+    ...blockedClause(nodes),
   ];
+}
+
+/** Returns the node that waits longest for old claims. A wait for all keys is worse than one for a few. */
+function mostBlocked(nodes: readonly NodeFacts[]): NodeFacts | undefined {
+  const isForAll = ({ answer }: NodeFacts): number => Number(answer?.blocked?.keys === undefined);
+  const secondsOf = ({ answer }: NodeFacts): number => answer?.blocked?.seconds ?? 0;
+  return reporting(nodes, 'blocked').toSorted((a, b) => isForAll(b) - isForAll(a) || secondsOf(b) - secondsOf(a))[0];
+}
+
+function blockedClause(nodes: readonly NodeFacts[]): readonly string[] {
+  const { enclave, answer } = mostBlocked(nodes) ?? {};
+  const where = nodes.some((node) => node.enclave !== enclave) ? `in enclave ${enclave}, ` : '';
+  return answer?.blocked === undefined ? [] : [where + blockedText(answer.blocked)];
 }
 
 function reporting(nodes: readonly NodeFacts[], problem: keyof Problems): readonly NodeFacts[] {
@@ -205,6 +226,7 @@ function whatWorks(
     return `writes may return 507${canReadHome ? '' : ', and quorum reads fail'}`;
   // Conditional writes have their own voters, which may be among the missing nodes.
   if (!canReadHome) return `plain writes still work${except}, but quorum reads fail`;
+  if (reporting(nodes, 'blocked').length > 0) return `plain writes and reads still work${except}`;
   const canVote = reporting(nodes, 'unwritable').length === 0;
   return canVote ? `writes still work${except}` : `plain writes still work${except}, but claims may fail`;
 }
@@ -219,9 +241,9 @@ function canRead(
   return live >= (hasVoters && !isSplit ? quorum : readQuorumSize(replicas, replication));
 }
 
-function adviceFor(nodes: readonly NodeFacts[], home: string | undefined): Pick<Assessment, 'advice'> {
+function adviceOnDead(nodes: readonly NodeFacts[], home: string | undefined): string | undefined {
   const dead = nodes.filter(({ state }) => state === 'dead').length;
-  if (dead === 0) return {};
+  if (dead === 0) return undefined;
   const [subject, them] = dead === 1 ? ['the dead node', 'it'] : ['the dead nodes', 'them'];
   // Without a majority, a removal is rejected, and forcing it could split the cluster.
   const replicas = nodes.filter((node) => node.enclave === home && isReplica(node));
@@ -229,9 +251,9 @@ function adviceFor(nodes: readonly NodeFacts[], home: string | undefined): Pick<
   const groups = voters.length === 0 || replicas.length > MAX_VOTERS ? [replicas] : [];
   if (voters.length > 0) groups.push(voters);
   if (home !== undefined && !groups.every((group) => holdsForMajority(group, isUp))) {
-    return { advice: `restart ${subject}, or check the network: this node may be cut off from ${them}` };
+    return `restart ${subject}, or check the network: this node may be cut off from ${them}`;
   }
-  return { advice: `restart ${subject}, or remove ${them} with "repram-node nodes rm --dead"` };
+  return `restart ${subject}, or remove ${them} with "repram-node nodes rm --dead"`;
 }
 
 function allUp(nodes: readonly NodeFacts[]): string {

@@ -21,7 +21,14 @@ export interface NextAnswer {
  */
 export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[], replication: number): NextAnswer {
   // Full storage must not block the update, because raising the limit takes a restart.
-  const facts = nodes.map((node) => ({ ...node, answer: { ...node.answer, full: false } }));
+  // Single blocked keys don't either, because a restarted node learns which they are.
+  const facts = nodes.map((node) => {
+    const { blocked } = node.answer ?? {};
+    return {
+      ...node,
+      answer: { ...node.answer, full: false, blocked: blocked?.keys === undefined ? blocked : undefined },
+    };
+  });
   const { state, detail, advice } = assess(facts, replication);
   const attached = nodes.find(({ isSelf, answer }) => isSelf && answer?.role === 'transient');
   if (attached !== undefined && state !== 'stalled') {

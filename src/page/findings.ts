@@ -7,7 +7,7 @@ import { count, duration, names } from './format.js';
 const NEARLY_FULL = 0.9;
 
 /** Ids of the advice articles in page.html. */
-export type Topic = 'down' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'silent' | 'other';
+export type Topic = 'down' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'blocked' | 'silent' | 'other';
 
 /** One statement about the cluster's health, written for a reader who doesn't know the system. */
 export interface HealthFinding {
@@ -54,9 +54,12 @@ const TOPICS: Readonly<Record<Exclude<Assessment['state'], 'healthy'>, Topic>> =
 };
 
 /** Shows the node's assessment in the same words as `repram-node status`. */
-function headline({ assessment: { state, detail }, role, nodes }: Overview): HealthFinding {
+function headline({ assessment: { state, detail, blocked }, role, nodes }: Overview): HealthFinding {
   const title = state.charAt(0).toUpperCase() + state.slice(1);
   if (state === 'healthy') return { tone: 'good', text: `${title}: ${detail}.` };
+  // The detail counts down, which a screen reader would announce on every change.
+  if (state === 'degraded' && blocked)
+    return { tone: 'bad', text: `${title}: `, time: `${detail}.`, advice: 'blocked' };
   // The advice for a degraded cluster is about missing nodes, so it doesn't fit a full store or disk.
   if (state === 'degraded' && role === 'substrate' && !nodes.some((node) => ['dead', 'suspect'].includes(node.state))) {
     return { tone: 'bad', text: `${title}: ${detail}.` };

@@ -7,7 +7,7 @@ import { PROFILES } from '../../src/gossip/membership/timing.js';
 import type { SendOutcome } from '../../src/gossip/ports/transport.js';
 import type { Self } from '../../src/gossip/self.js';
 import type { ClusterIdentity, Message, NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
-import { entityTag } from '../../src/node/store/entry-facts.js';
+import { entityTag, keyHash } from '../../src/node/store/entry-facts.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';
 import { ScriptedTransport } from './scripted-transport.js';
@@ -22,6 +22,7 @@ const GOSSIP_DEFAULTS: GossipOptions = {
   localHealth: true,
   syncIntervalMs: 30_000,
   tagOf: entityTag,
+  hashOf: keyHash,
   repairBandwidth: 16 * 1024 * 1024,
 };
 

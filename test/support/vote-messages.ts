@@ -17,6 +17,7 @@ const instances = fc.stringMatching(/^[\da-f]{1,16}$/);
 const moments = fc.integer({ min: 0, max: 2_000_000_000_000 });
 const eras = fc.record({ losses: fc.nat(), sinceMs: moments, by: instances });
 const wait = { waitMs: fc.nat() };
+const hashes = fc.integer({ min: 0, max: 2 ** 52 - 1 });
 const flag = fc.constant(true as const);
 
 export const witnesses: fc.Arbitrary<Witness> = fc.record({
@@ -42,12 +43,19 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
       return { version, former, ttlSeconds, expiresAtMs, untilMs, ...(value && { bytes: value }) };
     });
   const steps: fc.Arbitrary<VoteStep> = fc
-    .tuple(fc.constantFrom('look', 'prepare', 'accept'), keys, versions, optional(decided), fc.boolean())
-    .map(([kind, key, ballot, of, withValue]) => {
-      return { kind, key, ballot, ...(of && { decided: of }), ...(withValue && { withValue }) };
+    .tuple(
+      fc.constantFrom('look', 'prepare', 'accept'),
+      keys,
+      versions,
+      optional(decided),
+      someOf({ withValue: flag, keepsExpiry: flag }),
+    )
+    .map(([kind, key, ballot, of, flags]) => {
+      return { kind, key, ballot, ...(of && { decided: of }), ...flags };
     });
   const results: fc.Arbitrary<StepResult> = fc.oneof(
     fc.constantFrom({ kind: 'accepted' } as const, { kind: 'full' } as const, { kind: 'unsaved' } as const),
+    fc.nat().map((waitMs) => ({ kind: 'waiting', waitMs }) as const),
     versions.map((promised) => ({ kind: 'refused', promised }) as const),
     fc.tuple(optional(versions), optional(decided), optional(decided)).map(([accepted, of, held]) => {
       return {
@@ -92,7 +100,7 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
         .tuple(eras, fc.nat(), fc.array(steps, { maxLength: 5 }))
         .map(([era, number, of]) => ({ op: 'vote', era, number, steps: of }) as const),
       fc
-        .tuple(keys, conditions, bytes, fc.integer({ min: 1, max: 86_400 }))
+        .tuple(keys, conditions, bytes, fc.oneof(fc.integer({ min: 1, max: 86_400 }), fc.constant('keep' as const)))
         .map(([key, condition, value, ttlSeconds]) => {
           return { op: 'change', key, condition, value: { bytes: value, ttlSeconds } } as const;
         }),
@@ -103,13 +111,14 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
       fc.tuple(eras, fc.nat(), versions, optional(lists)).map(([era, number, ballot, next]) => {
         return { op: 'succeed', after: { era, number }, ballot, ...(next && { next }) } as const;
       }),
-      fc.tuple(lists, someOf({ position: fc.nat(), isMerge: flag })).map(([list, parts]) => {
+      fc.tuple(lists, someOf({ position: fc.nat(), isMerge: flag, fromHash: hashes })).map(([list, parts]) => {
         return { op: 'learn', list, ...parts } as const;
       }),
     ),
     replies: fc.oneof(
       fc.array(results, { maxLength: 5 }).map((of) => ({ op: 'vote', results: of }) as const),
       someOf({ list: lists, ...wait }).map((parts) => ({ op: 'vote', ...parts }) as const),
+      fc.array(fc.tuple(hashes, fc.nat()), { maxLength: 5 }).map((blocked) => ({ op: 'learn', blocked }) as const),
       outcomes.map((outcome) => ({ op: 'change', outcome }) as const),
       fc
         .tuple(fc.boolean(), gone, someOf({ list: lists, isLeaving: flag, ...wait }))

@@ -3,6 +3,7 @@ import type { Member } from '../../src/gossip/membership/member.js';
 import { Peers } from '../../src/gossip/peers.js';
 import type { Self } from '../../src/gossip/self.js';
 import type { ClaimsFile, ClaimsRecord } from '../../src/gossip/voting/claims-memory.js';
+import type { JournalWrite } from '../../src/gossip/voting/saved-keys.js';
 import type { Era, Voter, VoterList } from '../../src/gossip/voting/voter-list.js';
 import type { NodeExtension, NodeInfo } from '../../src/gossip/wire/message.js';
 import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
@@ -63,17 +64,26 @@ export class VoterBench {
   }
 }
 
-/** An in-memory `claims.json`. */
+/** An in-memory `claims.json` and `claims.keys`. */
 export class FakeClaimsFile implements ClaimsFile {
   readonly former: ClaimsRecord | undefined;
+  readonly formerKeys: ReadonlyMap<number, number> | undefined;
+  /** The journal on disk. */
+  keys: Map<number, number> = new Map();
   /** The records that reached the disk, oldest first. */
   readonly saved: ClaimsRecord[] = [];
   /** While this is set, writes fail with this reason. */
   fault: string | undefined;
   #held: Promise<void> | undefined;
 
-  constructor(former?: ClaimsRecord) {
+  constructor(former?: ClaimsRecord, formerKeys?: ReadonlyMap<number, number>) {
     this.former = former;
+    this.formerKeys = formerKeys;
+  }
+
+  writeKeys({ keys, isWhole }: JournalWrite): Promise<string | undefined> {
+    if (this.fault === undefined) this.keys = new Map([...(isWhole ? [] : this.keys), ...keys]);
+    return Promise.resolve(this.fault);
   }
 
   /** Keeps writes from finishing until the returned function is called. */

@@ -103,6 +103,10 @@ export interface Store {
   keys(query: KeyQuery): KeyPage;
   /** Size in bytes of the largest value that still fits, for any key. */
   readonly capacity: number;
+  /** Counts heap that is used outside the store towards the storage cap. A negative number gives it back. */
+  countBeside(bytes: number): void;
+  /** Whether `countBeside` would stay within the cap. If not, the store counts a rejected write. See `put` for `isNew`. */
+  hasRoomBeside(bytes: number, isNew: boolean): boolean;
   readonly inventory: Inventory;
 }
 

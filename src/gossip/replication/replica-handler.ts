@@ -30,7 +30,7 @@ type VoteOp = 'vote' | 'change' | 'voters' | 'succeed' | 'learn';
 export interface VoteAnswers {
   /** Whether this node's answer counts for a quorum read. */
   readonly mayRead: boolean;
-  receiveVote(question: ReplicaRequest<'vote'>): ReplicaReply<'vote'>;
+  receiveVote(question: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>>;
   receiveList(question: QuestionOf<'voters'>): ReplicaReply<'voters'>;
   receiveSuccession(question: QuestionOf<'succeed'>): Promise<ReplicaReply<'succeed'>>;
   receiveLearner(question: ReplicaRequest<'learn'>): ReplicaReply<'learn'>;
@@ -102,7 +102,7 @@ export class ReplicaHandler {
     });
   }
 
-  /** Returns a promise only for a vote on the next list, which is saved first. Never throws or rejects. */
+  /** Returns a promise only for a vote that has to be saved first. Never throws or rejects. */
   receive(request: ReplicaRequest): ReplicaReceipt | Promise<ReplicaReceipt> {
     const { self, members } = this.#peers;
     const { enclave } = self;
@@ -115,8 +115,9 @@ export class ReplicaHandler {
       return { kind: isRefused ? 'foreign' : 'stranger' };
     }
     members.heard(request.from);
-    if (request.op !== 'succeed') return this.#answer(this.#replyTo(request));
-    return this.#voters.receiveSuccession(request).then((reply) => this.#answer(reply));
+    if (request.op !== 'succeed' && request.op !== 'vote') return this.#answer(this.#replyTo(request));
+    const reply = request.op === 'vote' ? this.#voters.receiveVote(request) : this.#voters.receiveSuccession(request);
+    return reply instanceof Promise ? reply.then((saved) => this.#answer(saved)) : this.#answer(reply);
   }
 
   /**
@@ -181,15 +182,14 @@ export class ReplicaHandler {
         return this.#read(question);
       case 'give':
         return this.#give(question);
-      case 'vote':
-        return this.#voters.receiveVote(question);
       case 'change':
         return { op: 'change', outcome: { kind: 'undecided', why: 'members must contact the voters directly' } };
       case 'voters':
         return this.#voters.receiveList(question);
+      case 'vote':
       case 'succeed':
-        // Attached nodes have no say in the list.
-        return { op: 'succeed' };
+        // Attached nodes neither propose values nor have a say in the list.
+        return { op: question.op };
       case 'learn':
         return this.#voters.receiveLearner(question);
       default:

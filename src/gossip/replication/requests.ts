@@ -1,5 +1,6 @@
 import type { Entry } from '../ports/store.js';
 import type { Version } from '../version.js';
+import type { BlockedKey } from '../voting/blocks.js';
 import type { ChangeOutcome, ConditionalChange } from '../voting/outcomes.js';
 import type { Ballot, StepResult, VoteStep } from '../voting/register.js';
 import type { RegisterPage } from '../voting/registers.js';
@@ -73,6 +74,7 @@ export interface HeldKey extends KeyVersion {
  * - `succeed`: proposes `next` as the list that follows `after`. Without `next`, it requests a promise to reject lower
  *   ballots.
  * - `learn`: returns past decisions to a new voter of `list`. With `isMerge`, they come from a rival list.
+ *   With `fromHash`, it returns the keys whose decisions the receiver doesn't know, starting at that hash.
  *
  * `cursor` comes from the previous reply, if that reply had more results.
  */
@@ -94,7 +96,13 @@ export type ReplicaQuestion =
       readonly waitMs?: number;
     }
   | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
-  | { readonly op: 'learn'; readonly list: VoterList; readonly position?: number; readonly isMerge?: true };
+  | {
+      readonly op: 'learn';
+      readonly list: VoterList;
+      readonly position?: number;
+      readonly isMerge?: true;
+      readonly fromHash?: number;
+    };
 
 export type ReplicaOp = ReplicaQuestion['op'];
 
@@ -183,7 +191,9 @@ interface Replies {
   readonly learn: {
     /** One page of past decisions. Absent if the responder can't tell anything about them. */
     readonly page?: RegisterPage;
-    /** Decisions that are missing from the pages expire within this time. */
+    /** Answers `fromHash`: the next blocked keys, each with the time that is left. Empty if there are no more. */
+    readonly blocked?: readonly BlockedKey[];
+    /** Decisions that are missing from the pages expire within this time. With `blocked`, those of all other keys. */
     readonly waitMs?: number;
     readonly lacksValues?: true;
   };

@@ -2,8 +2,10 @@ import type { ClusterClock } from '../cluster-clock.js';
 import type { Clock, Log } from '../ports/ports.js';
 import { Ticker } from '../timers.js';
 import { isDeletion } from '../version.js';
+import { Blocks, type KeyHash } from './blocks.js';
 import type { Ballot, Decided } from './register.js';
-import { isIn, type ListName, type Voter, type VoterList } from './voter-list.js';
+import { type JournalWrite, SavedKeys } from './saved-keys.js';
+import { FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from './voter-list.js';
 
 /**
  * A node that was a voter. It may restart under a different id, but a new process at its address proves that the old
@@ -37,6 +39,17 @@ export interface ClaimsRecord {
   /** The instances of the processes whose promises are in this record, the latest first. */
   readonly instances?: readonly string[] | undefined;
   readonly promised?: Promised | undefined;
+  /**
+   * Set if the journal names the keys that matter after `allMs`. The journal has its own clock, which never jumps and
+   * reads `endMs` when `leftMs` runs out.
+   */
+  readonly journal?: { readonly allMs: number; readonly endMs: number } | undefined;
+}
+
+/** A key and the decision that this node has voted for or is about to. */
+interface Row {
+  readonly key: string;
+  readonly decided?: Decided | undefined;
 }
 
 /** A reading of the machine's clocks. The wall clock can jump. */
@@ -57,12 +70,22 @@ export function leftSince(leftMs: number, then: Clocks, now: Clocks): number {
 export interface ClaimsFile {
   /** The record found at startup, or `undefined` if there was none. */
   readonly former: ClaimsRecord | undefined;
+  /** The journal found at startup, as a time per hash. `undefined` if it is missing or damaged. */
+  readonly formerKeys: ReadonlyMap<number, number> | undefined;
   /** Resolves with an error message if the write failed. Never rejects. */
   write(record: ClaimsRecord): Promise<string | undefined>;
+  /** Like `write`, for the journal. The times are on the journal's clock, and 0 frees a key. */
+  writeKeys(write: JournalWrite): Promise<string | undefined>;
 }
 
 /** The saved expiry time is padded by this much, so that the record needn't be rewritten after every vote. */
 const AHEAD_MS = 10_000;
+/**
+ * A value that lives longer than this is saved by key. The others share one time, so that they don't wait for the disk.
+ */
+const SHORT_MS = (FIRST_LONGEST_S + 1) * 1000;
+/** Makes up for rounding when a record has no padding. */
+const ROUNDING_MS = 2;
 /** Interval between retries while the record can't be written. */
 const RETRY_MS = 1000;
 
@@ -71,38 +94,69 @@ const RECENT_INSTANCES = 8;
 
 type MemoryClock = Clock & Pick<ClusterClock, 'wallMs' | 'clusterMs' | 'follow'>;
 
+/** A monotonic time in the record that only needs a write every few seconds. */
+class Horizon {
+  savedMs = Number.NEGATIVE_INFINITY;
+  /** The earliest time that the next record may name. */
+  wantedMs = Number.NEGATIVE_INFINITY;
+
+  get nextMs(): number {
+    return Math.max(this.savedMs, this.wantedMs);
+  }
+
+  get isDue(): boolean {
+    return this.wantedMs - AHEAD_MS / 2 > this.savedMs;
+  }
+
+  /** @param setMs how far a clock has jumped since the record was written */
+  covers(untilMs: number, setMs: number): boolean {
+    if (untilMs + setMs + AHEAD_MS / 2 > this.savedMs) this.wantedMs = Math.max(this.wantedMs, untilMs + AHEAD_MS);
+    return untilMs + setMs <= this.savedMs;
+  }
+
+  reset(wantedMs: number): void {
+    this.savedMs = Number.NEGATIVE_INFINITY;
+    this.wantedMs = wantedMs;
+  }
+}
+
 /**
  * Saves the voter list, this node's promises about the next list, and the expiry of its votes in the data directory.
  *
  * A restarted process has forgotten its earlier votes. If no other node can supply them, nothing may be decided until
  * they have all expired. Otherwise a claim could be granted twice. So a node votes for a value only after it has
- * saved a record that outlasts the value.
+ * saved a record that outlasts the value. A long-lived value blocks only its own key, whose hash goes into a journal.
  */
 export class ClaimsMemory {
   readonly #clock: MemoryClock;
   readonly #log: Log;
   readonly #file: ClaimsFile | undefined;
   #former: ClaimsRecord | undefined;
-  /** Monotonic time at which this process started. `#coveredMs` and `#wantedMs` are monotonic too. */
-  readonly #startedMs: number;
-  /** When the saved record expires. */
-  #coveredMs = Number.NEGATIVE_INFINITY;
-  /** The earliest time at which the next record may expire. */
-  #wantedMs = Number.NEGATIVE_INFINITY;
+  readonly #hashOf: KeyHash;
+  /** What the previous process voted for. */
+  #formerBlocks: Blocks;
+  #isRestored = false;
+  /** The journal's clock minus monotonic time. */
+  readonly #journalLeadMs: number;
+  /** When all of this process's votes have expired. */
+  readonly #end = new Horizon();
+  /** When those votes have expired that the journal doesn't name. */
+  readonly #all = new Horizon();
+  readonly #keys = new SavedKeys();
   /** Offset of the wall clock from monotonic time when the record was last written. */
   #leadMs = 0;
   /** The same offset for cluster time. */
   #clusterLeadMs = 0;
   #list: VoterList | undefined;
-  /** Monotonic time until which decisions may exist that this node, as a voter of `#list`, hasn't learned. */
-  #clearMs = Number.NEGATIVE_INFINITY;
+  /** The decisions that this node hasn't voted on or learned, but must answer for. */
+  #unknown: readonly Blocks[];
   #instances: readonly string[];
   #promised: Promised | undefined;
   /** Counts the changes to the list and the promise. `#savedChanges` of them are on disk. */
   #changes = 0;
   #savedChanges = 0;
-  /** The value of `#changes` after the last `forget`. */
-  #forgottenAt = 0;
+  /** The value of `#changes` when the saved times were last discarded. */
+  #resetAt = 0;
   #writing: Promise<void> | undefined;
   /** Why the last write failed. */
   #fault: string | undefined;
@@ -114,6 +168,7 @@ export class ClaimsMemory {
     { clock, log }: { readonly clock: MemoryClock; readonly log: Log },
     file: ClaimsFile | undefined,
     instance: string,
+    hashOf: KeyHash,
   ) {
     this.#clock = clock;
     this.#log = log;
@@ -121,9 +176,16 @@ export class ClaimsMemory {
     this.#file = file;
     this.#former = file?.former;
     this.#instances = [instance];
-    this.#startedMs = clock.monotonicMs();
+    this.#hashOf = hashOf;
+    const { clusterMs = 0, leftMs = 0, journal } = file?.former ?? {};
+    const endMs = clock.monotonicMs() + leftMs;
+    this.#journalLeadMs = (journal?.endMs ?? leftMs) - endMs;
+    const ownOf = (ms: number): number => Math.min(endMs, ms - this.#journalLeadMs);
+    const keys = file?.formerKeys && new Map([...file.formerKeys].map(([hash, ms]) => [hash, ownOf(ms)]));
+    this.#formerBlocks = journal && keys ? Blocks.of(ownOf(journal.allMs), keys) : Blocks.of(endMs);
+    this.#unknown = [this.#formerBlocks];
+    this.#keys.inherit(this.#unknown, clock.monotonicMs());
     // The old cluster time may have been ahead of every wall clock, and fencing numbers must not go back.
-    const { clusterMs = 0, leftMs = 0 } = file?.former ?? {};
     if (clusterMs > leftMs) clock.follow({ ms: Math.floor(clusterMs - leftMs), logical: 0 });
   }
 
@@ -131,6 +193,7 @@ export class ClaimsMemory {
   restore(): Pick<ClaimsRecord, 'list' | 'promised'> {
     const { list, promised, instances = [] } = this.#file?.former ?? {};
     this.#list = list;
+    this.#isRestored = list !== undefined;
     this.#promised = promised;
     this.#instances = [...this.#instances, ...instances];
     return { list, promised };
@@ -146,9 +209,14 @@ export class ClaimsMemory {
     return this.#file !== undefined && this.#file.former === undefined;
   }
 
+  /** The keys on which the previous process may have voted for a value that is still alive. */
+  get formerBlocks(): Blocks {
+    return this.#formerBlocks;
+  }
+
   /** Time until everything that the previous process voted for has expired. */
   get leftMs(): number {
-    return Math.max(0, this.#startedMs + (this.#former?.leftMs ?? 0) - this.#clock.monotonicMs());
+    return Math.max(0, this.#formerBlocks.endMs - this.#clock.monotonicMs());
   }
 
   /** The last voters known to the previous process. They may still be running. */
@@ -175,16 +243,48 @@ export class ClaimsMemory {
   /** Called when an operator declares that no claims are still held. */
   forget(): void {
     this.#former = undefined;
-    this.#coveredMs = Number.NEGATIVE_INFINITY;
-    this.#wantedMs = Number.NEGATIVE_INFINITY;
-    this.#forgottenAt = ++this.#changes;
+    this.#formerBlocks = Blocks.NONE;
+    this.#unknown = [];
+    this.#reset(new Map());
   }
 
-  /** @param clearMs the monotonic time until which decisions may exist that this node hasn't learned */
-  knows(list: VoterList, clearMs: number): void {
+  /**
+   * @param blocks the decisions that may exist although this node hasn't learned them
+   * @param isWhole true if this node votes on everything else, so that the previous process's votes no longer matter
+   */
+  knows(list: VoterList, blocks: readonly Blocks[], isWhole = false): void {
     this.#list = list;
-    this.#clearMs = clearMs;
+    if (isWhole && this.#isRestored) this.#formerBlocks = Blocks.NONE;
+    // This process may exit too before the previous one's votes have expired.
+    this.#unknown = [this.#formerBlocks, ...blocks];
     void this.#save();
+  }
+
+  /**
+   * Before a shutdown, narrows the record to the values in `rows`, which must be all of this node's votes. After the
+   * restart, every other key is free at once. Never rejects.
+   */
+  async keepOnly(rows: Iterable<Row>): Promise<void> {
+    if (this.#file === undefined || this.#list === undefined) return;
+    const keys = new Map<number, number>();
+    const nowMs = this.#clock.monotonicMs();
+    for (const { key, decided } of rows) {
+      const leftMs = this.#lifeOf(decided);
+      if (leftMs <= 0) continue;
+      const hash = this.#hashOf(key);
+      keys.set(hash, Math.max(keys.get(hash) ?? nowMs, nowMs + leftMs + ROUNDING_MS));
+    }
+    this.#reset(keys);
+    await this.#save();
+  }
+
+  #reset(keys: Map<number, number>): void {
+    // Cluster time must pass this moment before the next process votes, or a fencing number could repeat.
+    const nowMs = this.#clock.monotonicMs() + ROUNDING_MS;
+    this.#all.reset(nowMs);
+    this.#end.reset([...keys.values()].reduce((latestMs, ms) => Math.max(latestMs, ms), nowMs));
+    this.#keys.reset(keys);
+    this.#resetAt = ++this.#changes;
   }
 
   /** Saves a promise. Resolves with true once it is on disk, or at once if there is no data directory. */
@@ -199,23 +299,13 @@ export class ClaimsMemory {
   }
 
   /**
-   * Like `covers`, for the values in `rows`. Deletions and expired values need no record, because nobody holds them.
-   */
-  coversAll(rows: readonly { readonly decided?: Decided | undefined }[]): boolean {
-    let lastMs = 0;
-    for (const { decided } of rows) {
-      if (decided !== undefined && !isDeletion(decided.version)) lastMs = Math.max(lastMs, decided.expiresAtMs);
-    }
-    const leftMs = lastMs - this.#clock.nowMs();
-    return leftMs <= 0 || this.covers(leftMs);
-  }
-
-  /**
-   * Whether the saved record lasts at least another `leftMs`. Starts saving a new record if it doesn't, or soon won't.
+   * Whether the disk has a record that outlasts the values in `rows`. Starts saving one if it doesn't, or soon won't.
+   * Deletions and expired values need no record, because nobody holds them.
+   *
    * The record expires by the wall clock, so a forward clock jump shortens it. So does a jump of cluster time, because
    * the record must be ahead of every fencing number.
    */
-  covers(leftMs: number): boolean {
+  covers(rows: readonly Row[]): boolean {
     if (this.#file === undefined) return true;
     const nowMs = this.#clock.monotonicMs();
     const setMs = Math.max(
@@ -223,12 +313,48 @@ export class ClaimsMemory {
       this.#clock.wallMs() - nowMs - this.#leadMs,
       this.#clock.clusterMs() - nowMs - this.#clusterLeadMs,
     );
-    const untilMs = nowMs + leftMs + setMs;
-    if (untilMs + AHEAD_MS / 2 > this.#coveredMs) {
-      this.#wantedMs = Math.max(this.#wantedMs, nowMs + leftMs + AHEAD_MS);
-      if (!this.isFailing) void this.#write();
+    let [hasValues, isCovered] = [false, true];
+    for (const { key, decided } of rows) {
+      const leftMs = this.#lifeOf(decided);
+      if (leftMs <= 0) continue;
+      const [untilMs, isLong] = [nowMs + leftMs, leftMs > SHORT_MS];
+      const checks = [
+        this.#end.covers(untilMs, setMs),
+        this.#all.covers(isLong ? nowMs : untilMs, setMs),
+        !isLong || this.#keys.covers(this.#hashOf(key), untilMs + setMs, untilMs + AHEAD_MS),
+      ];
+      hasValues = true;
+      isCovered &&= !checks.includes(false);
     }
-    return untilMs <= this.#coveredMs;
+    if (hasValues && setMs > AHEAD_MS / 2) this.#changes++;
+    if (hasValues) this.#writeIfDue();
+    return isCovered;
+  }
+
+  /** Resolves once `covers` is true, or the disk has failed. */
+  async cover(rows: readonly Row[], signal: { readonly aborted: boolean }): Promise<void> {
+    while (!signal.aborted && !this.isFailing && !this.covers(rows)) await (this.#writing ?? this.#save());
+  }
+
+  /** Takes the key out of the journal, unless this node's last vote on it is still a long-lived value. */
+  release({ key, decided }: Row): void {
+    if (this.#keys.isEmpty || this.#lifeOf(decided) > SHORT_MS) return;
+    // The key's value may have been long-lived when it was saved.
+    if (!this.covers([{ key, decided }])) return;
+    this.#keys.release(this.#hashOf(key));
+    this.#writeIfDue();
+  }
+
+  #lifeOf(decided: Decided | undefined): number {
+    return decided === undefined || isDeletion(decided.version) ? 0 : decided.expiresAtMs - this.#clock.nowMs();
+  }
+
+  get #isRecordDue(): boolean {
+    return this.#savedChanges < this.#changes || this.#end.isDue || this.#all.isDue;
+  }
+
+  #writeIfDue(): void {
+    if (!this.isFailing && (this.#isRecordDue || this.#keys.hasChanges)) void this.#write();
   }
 
   async #save(): Promise<boolean> {
@@ -246,35 +372,54 @@ export class ClaimsMemory {
   }
 
   async #writeTo(file: ClaimsFile): Promise<void> {
+    const isRecordDue = this.#isRecordDue || this.isFailing;
+    const [unknown, changes] = [this.#unknown, this.#changes];
+    const [endMs, allMs] = [this.#end.nextMs, this.#all.nextMs];
+    const record = this.#record(endMs, allMs);
+    // A crash may leave the old record with the new journal. So keys are added before the record, and dropped after it.
+    this.#keys.inherit([...this.#keys.inherited, ...unknown], this.#clock.monotonicMs());
+    let fault = await this.#writeKeys(file);
     const nowMs = this.#clock.monotonicMs();
-    // The new record must also outlast the previous process's votes, because this process may exit before they expire.
-    const untilMs = Math.max(this.#wantedMs, nowMs + this.leftMs, this.#coveredMs);
-    const changes = this.#changes;
-    const leadMs = this.#clock.wallMs() - nowMs;
-    const clusterLeadMs = this.#clock.clusterMs() - nowMs;
-    const fault = await file.write(this.#record(Math.max(untilMs, this.#clearMs) - nowMs));
+    const [leadMs, clusterLeadMs] = [this.#clock.wallMs() - nowMs, this.#clock.clusterMs() - nowMs];
+    if (isRecordDue) fault ??= await file.write(record(nowMs));
     this.#writing = undefined;
     if (fault !== undefined) return this.#failed(fault);
     if (this.isFailing) this.#log.info('the data directory is writable again; this node votes for new claims');
     this.#fault = undefined;
     this.#retries.stop();
-    if (changes >= this.#forgottenAt) this.#coveredMs = untilMs;
-    this.#leadMs = leadMs;
-    this.#clusterLeadMs = clusterLeadMs;
-    this.#savedChanges = changes;
-    if (changes < this.#changes || this.#wantedMs - AHEAD_MS / 2 > untilMs) void this.#write();
+    if (isRecordDue) {
+      if (changes >= this.#resetAt) [this.#end.savedMs, this.#all.savedMs] = [endMs, allMs];
+      [this.#leadMs, this.#clusterLeadMs] = [leadMs, clusterLeadMs];
+      this.#savedChanges = changes;
+      this.#keys.inherit(unknown, nowMs);
+    }
+    this.#writeIfDue();
   }
 
-  #record(leftMs: number): ClaimsRecord {
+  async #writeKeys(file: ClaimsFile): Promise<string | undefined> {
+    if (!this.#keys.hasChanges) return undefined;
+    const { keys, isWhole } = this.#keys.begin(this.#clock.monotonicMs());
+    const fault = await file.writeKeys({ isWhole, keys: keys.map(([hash, ms]) => [hash, this.#journalAt(ms)]) });
+    this.#keys.finish(fault === undefined);
+    return fault;
+  }
+
+  #journalAt(monotonicMs: number): number {
+    return Math.max(0, Math.ceil(monotonicMs + this.#journalLeadMs));
+  }
+
+  /** Captures what to save. The returned function builds the record at the moment at which it is written. */
+  #record(ownEndMs: number, ownAllMs: number): (nowMs: number) => ClaimsRecord {
     const [list, promised] = [this.#list, this.#promised];
     const listed = [...(list?.voters ?? []), ...(promised?.accepted?.next.voters ?? [])];
-    return {
-      leftMs,
-      voters: list?.voters.map(({ id, address }) => ({ id, address })) ?? this.formerVoters,
-      clusterMs: this.#clock.clusterMs() + Math.ceil(leftMs),
-      list,
-      instances: this.#instances.filter((instance, at) => at < RECENT_INSTANCES || isIn(listed, { instance })),
-      promised,
+    const voters = list?.voters.map(({ id, address }) => ({ id, address })) ?? this.formerVoters;
+    const instances = this.#instances.filter((instance, at) => at < RECENT_INSTANCES || isIn(listed, { instance }));
+    const allMs = Math.max(ownAllMs, ...this.#unknown.map((blocks) => blocks.allMs));
+    const lastMs = Math.max(allMs, ownEndMs, ...this.#unknown.map((blocks) => blocks.endMs));
+    return (nowMs) => {
+      const leftMs = Math.max(0, Math.ceil(lastMs - nowMs));
+      const journal = { allMs: this.#journalAt(allMs), endMs: this.#journalAt(nowMs + leftMs) };
+      return { leftMs, voters, clusterMs: this.#clock.clusterMs() + leftMs, list, instances, promised, journal };
     };
   }
 

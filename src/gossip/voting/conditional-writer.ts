@@ -5,6 +5,7 @@ import type { Entry, Store } from '../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import { PendingValues } from '../replication/writes/writer.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
+import { BEGIN_ADVICE, blockedText, waitText } from './blocks.js';
 import {
   CONCLUDE,
   type Decider,
@@ -22,7 +23,7 @@ import {
   type NewValue,
   type PresentValue,
 } from './outcomes.js';
-import { isLive } from './register.js';
+import { type Decided, isLive } from './register.js';
 import type { Registers } from './registers.js';
 import type { VoterKeeper } from './voter-keeper.js';
 import type { Voters } from './voters.js';
@@ -63,7 +64,7 @@ interface Turn {
 export class ConditionalWriter {
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #options: ConditionalOptions;
-  readonly #voters: Pick<Voters, 'list' | 'savedWaitMs'>;
+  readonly #voters: Pick<Voters, 'list' | 'blocked' | 'waitsLikeAll'>;
   readonly #keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly #decider: Decider;
   readonly #outcomes;
@@ -87,7 +88,7 @@ export class ConditionalWriter {
       readonly budgets?: Budgets | undefined;
     },
     options: ConditionalOptions,
-    voters: Pick<Voters, 'list' | 'savedWaitMs'>,
+    voters: Pick<Voters, 'list' | 'blocked' | 'waitsLikeAll'>,
     keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
     decider: Decider,
     registers: Pick<Registers, 'unsharedBytes'>,
@@ -163,7 +164,7 @@ export class ConditionalWriter {
     if (voters !== 'found') return voters === 'none' ? undefined : 'undecided';
     const seen = await this.#decider.look(key);
     const isAbsent = seen && !(seen.newest && isLive(seen.newest, this.#ports.clock.nowMs()));
-    const isDecided = seen?.decided !== undefined && seen.decided === seen.newest;
+    const isDecided = seen !== undefined && isDecision(seen);
     if (isAbsent) return { version: seen.newest?.version, isDecided };
     const held = this.#ports.store.get(key);
     if (held && seen?.newest && compareVersions(held.version, seen.newest.version) >= 0)
@@ -207,14 +208,10 @@ export class ConditionalWriter {
 
   async #decide({ key, condition, value }: ConditionalChange): Promise<ChangeOutcome> {
     const { list } = this.#voters;
-    if (list === undefined) {
-      const isWaiting = this.#voters.savedWaitMs > 0;
-      return undecided(
-        isWaiting ? 'waiting for claims granted before the restart to expire' : 'there are no voters yet',
-      );
+    if (list === undefined || !this.#keeper.areThere) {
+      const { blocked } = this.#voters;
+      return undecided(blocked ? `${blockedText(blocked)}; ${BEGIN_ADVICE}` : 'there are no voters yet');
     }
-    if (!this.#keeper.areThere)
-      return undecided('a majority of the voters is permanently gone; waiting for their claims to expire');
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
     const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? undefined : value?.ttlSeconds;
@@ -222,7 +219,7 @@ export class ConditionalWriter {
     const seemsMet = isMet(held);
     const proposal: Proposal = {
       plan: (present) => (isMet(present) ? (value ?? 'nothing') : 'keep'),
-      // Voters save an announced TTL and wait that long after a restart. So announce it only if the write is likely.
+      // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
     };
     const isLonger = ttlSeconds !== undefined && ttlSeconds > list.longestSeconds;
@@ -230,7 +227,7 @@ export class ConditionalWriter {
     verdict ??= isLonger ? { kind: 'too-long', seconds: ttlSeconds } : await this.#inTurn(key, proposal);
     while (verdict.kind === 'too-long' && (await this.#keeper.allow(verdict.seconds)))
       verdict = await this.#inTurn(key, proposal);
-    return this.#outcomeOf(verdict, value === undefined && isEmpty(condition));
+    return this.#outcomeOf(key, verdict, value === undefined && isEmpty(condition));
   }
 
   /** Runs proposals for the same key one at a time. */
@@ -249,7 +246,7 @@ export class ConditionalWriter {
     return verdict;
   }
 
-  #outcomeOf(verdict: ProposalResult, isPlainDeletion: boolean): ChangeOutcome {
+  #outcomeOf(key: string, verdict: ProposalResult, isPlainDeletion: boolean): ChangeOutcome {
     switch (verdict.kind) {
       case 'changed':
         if (isDeletion(verdict.entry.version)) return { kind: 'deleted', entry: verdict.entry };
@@ -259,9 +256,7 @@ export class ConditionalWriter {
       case 'undecided':
         return undecided('no majority of the voters is answering');
       case 'waiting':
-        return undecided(
-          `waiting ${Math.ceil(verdict.waitMs / 1000)} s for claims to expire that were granted before the restart or removal of most voters`,
-        );
+        return undecided(this.#waitingText(key, Math.ceil(verdict.waitMs / 1000)));
       case 'too-long':
         return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
@@ -269,6 +264,11 @@ export class ConditionalWriter {
       default:
         return { kind: verdict.kind };
     }
+  }
+
+  #waitingText(key: string, seconds: number): string {
+    const isAll = this.#voters.waitsLikeAll(key);
+    return `${isAll ? blockedText({ seconds }) : `this key is blocked for ${waitText(seconds)}`}; ${BEGIN_ADVICE}`;
   }
 
   #holds({ ifMatch, ifNoneMatch }: Condition, present: Present): boolean {
@@ -281,6 +281,17 @@ export class ConditionalWriter {
     const { createdMs, ttlSeconds, expiresAtMs } = present;
     return { tag: this.#options.tagOf(present), createdMs, ttlSeconds, expiresAtMs };
   }
+}
+
+/** Whether the voters decided the key's newest state. Only they delete, and they don't keep a register for that. */
+function isDecision({
+  decided,
+  newest,
+}: {
+  readonly decided: Decided | undefined;
+  readonly newest: Decided | undefined;
+}): boolean {
+  return newest !== undefined && (decided === newest || isDeletion(newest.version));
 }
 
 /** Whether the proposal's condition fails for the state that an earlier proposal found or left. */

@@ -16,6 +16,7 @@ import {
   type StepResult,
   type VoteStep,
 } from './register.js';
+import { REMEMBERED_MS } from './registers.js';
 
 /** Backoff between attempts, since other proposers may be competing for the key. */
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
@@ -191,6 +192,8 @@ type Again = PollOutcome['kind'] | 'at-once';
 interface AcceptRequest {
   readonly decided: Decided;
   readonly former: Present;
+  /** Monotonic time of the request. */
+  readonly askedMs: number;
 }
 
 /** The state of one proposal across all its attempts. */
@@ -263,14 +266,17 @@ class ProposalState {
    */
   #fateOfEarlier(decided: Decided | undefined): AcceptRequest | 'unknown' | undefined {
     const [first] = this.#asked;
-    if (decided === undefined || first === undefined) return undefined;
+    if (first === undefined) return undefined;
+    // After a pause, the voters may have forgotten the key's history.
+    const isForgotten = this.#ports.clock.monotonicMs() - first.askedMs >= REMEMBERED_MS;
+    if (decided === undefined) return isForgotten ? 'unknown' : undefined;
     const { version, former } = decided;
     const own = this.#asked.find((each) => [version, ...former].some((known) => isSame(known, each.decided.version)));
     // If the version history is too short to include the first attempt, there is no way to tell whether that attempt
     // succeeded.
     const oldest = former.length === MAX_FORMER ? former.at(-1) : undefined;
     const isBeyond = oldest !== undefined && compareVersions(oldest, first.decided.version) > 0;
-    return own ?? (isBeyond ? 'unknown' : undefined);
+    return own ?? (isBeyond || isForgotten ? 'unknown' : undefined);
   }
 
   /**
@@ -349,7 +355,7 @@ class ProposalState {
     const seconds = Math.min(decided.ttlSeconds, Math.ceil((decided.expiresAtMs - this.#ports.clock.nowMs()) / 1000));
     if (keepsExpiry && seconds > (this.#polls.list?.longestSeconds ?? 0))
       return this.isOpen ? { kind: 'unknown' } : { kind: 'too-long', seconds };
-    const asked = { decided, former: present };
+    const asked = { decided, former: present, askedMs: this.#ports.clock.monotonicMs() };
     this.#asked.push(asked);
     const votes = await this.#accept(ballot, decided, keepsExpiry);
     if (votes.kind === 'majority') return changed(this.#key, asked);

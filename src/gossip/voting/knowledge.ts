@@ -2,6 +2,7 @@ import { isLive, type Member } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
+import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash } from './blocks.js';
 import type { ClaimsMemory } from './claims-memory.js';
 import { type Known, Learning, type LearningParts, type Term } from './learning.js';
 import type { Lessons } from './lessons.js';
@@ -25,6 +26,7 @@ export class Knowledge {
   readonly #lessons: Lessons;
   readonly #memory: ClaimsMemory;
   readonly #parts: LearningParts;
+  readonly #hashOf: KeyHash;
   /**
    * This node's last two terms, the latest first. They may belong to a previous process with the same data directory.
    */
@@ -40,9 +42,13 @@ export class Knowledge {
   #merging: Promise<void> = Promise.resolve();
   /** The rival voters that this node has learned from, oldest first. Bounded by `MAX_MERGED`. */
   readonly #merged = new Set<string>();
-  /** Monotonic time until which a rival list was waiting for old claims to expire. */
-  #rivalClearMs = Number.NEGATIVE_INFINITY;
+  /** The old claims that a rival list was waiting for. */
+  #rivalBlocks = Blocks.NONE;
+  /** The end of the wait that was last logged, in monotonic time. */
+  #loggedMs = Number.NEGATIVE_INFINITY;
   #rivalSeconds = 0;
+  /** Caches `#blocks`, which every vote needs. */
+  #both = { own: Blocks.NONE, rival: Blocks.NONE, blocks: Blocks.NONE };
 
   /** @param hasExited whether a voter's process is known to have exited or left the cluster */
   constructor(
@@ -51,7 +57,9 @@ export class Knowledge {
     lessons: Lessons,
     memory: ClaimsMemory,
     hasExited: (voter: Voter) => boolean,
+    hashOf: KeyHash,
   ) {
+    this.#hashOf = hashOf;
     this.#ports = ports;
     this.#peers = peers;
     this.#lessons = lessons;
@@ -69,17 +77,40 @@ export class Knowledge {
     return term !== undefined && (term.hasValues || term.keepsVoting) && this.#merges === 0;
   }
 
-  /** Whether this node also has every earlier decision that still matters. */
+  /** Whether this node also has every earlier decision that still matters, apart from those of single blocked keys. */
   get isComplete(): boolean {
-    const term = this.#current;
-    if (term === undefined || !this.hasValues) return false;
-    const clearMs = Math.max(term.keepsVoting ? Number.NEGATIVE_INFINITY : term.clearMs, this.#rivalClearMs);
-    return clearMs <= this.#ports.clock.monotonicMs();
+    return this.hasValues && this.#blocks.allMs <= this.#ports.clock.monotonicMs();
   }
 
   /** How long this voter must still wait for claims that it couldn't learn to expire. 0 while it is still learning. */
   get waitMs(): number {
-    return this.#current === undefined || this.isLearning || this.isComplete ? 0 : this.#leftOf(this.#current);
+    return this.#current === undefined || this.isLearning ? 0 : this.#leftUntil(this.#blocks.allMs);
+  }
+
+  /** Like `waitMs`, but includes the wait for single keys. */
+  get longestWaitMs(): number {
+    return this.#current === undefined || this.isLearning ? 0 : this.#leftUntil(this.#blocks.endMs);
+  }
+
+  /** How long this voter must still wait before it votes on the key. */
+  waitMsOf(key: string): number {
+    const blocks = this.#blocks;
+    return this.#leftUntil(blocks.endMs) === 0 ? 0 : this.#leftUntil(blocks.untilOf(this.#hashOf(key)));
+  }
+
+  get blocked(): Blocked | undefined {
+    const { waitMs, longestWaitMs } = this;
+    if (waitMs > 0) return { seconds: Math.ceil(waitMs / 1000) };
+    if (longestWaitMs === 0) return undefined;
+    return { seconds: Math.ceil(longestWaitMs / 1000), keys: this.#blocks.countAfter(this.#ports.clock.monotonicMs()) };
+  }
+
+  /** What this node must not vote on. */
+  get #blocks(): Blocks {
+    const own = this.#current === undefined || this.#current.keepsVoting ? Blocks.NONE : this.#current.blocks;
+    const rival = this.#rivalBlocks;
+    if (this.#both.own !== own || this.#both.rival !== rival) this.#both = { own, rival, blocks: own.or(rival) };
+    return this.#both.blocks;
   }
 
   /** Conditional writes up to this cluster time may have been decided without this node. */
@@ -108,8 +139,9 @@ export class Knowledge {
    */
   restore(list: VoterList): void {
     if (!list.voters.some((voter) => this.#memory.isOwn(voter))) return;
-    const clearMs = this.#ports.clock.monotonicMs() + this.#memory.leftMs;
-    this.#terms = [{ list, clearMs, hasValues: false, isLearning: false, keepsVoting: false }];
+    this.#terms = [
+      { list, blocks: this.#memory.formerBlocks, hasValues: false, isLearning: false, keepsVoting: false },
+    ];
   }
 
   /**
@@ -121,9 +153,9 @@ export class Knowledge {
     const { clock } = this.#ports;
     const isVoter = isIn(list.voters, this.#peers.self);
     this.#learning.abort();
-    if (list.former.length === 0 && list.era.losses > 0) this.#rivalClearMs = Number.NEGATIVE_INFINITY;
+    if (list.former.length === 0 && list.era.losses > 0) this.#rivalBlocks = Blocks.NONE;
     const last = this.#terms.find(({ isLearning }) => !isLearning);
-    if (isRival && last !== undefined) this.#rivalClearMs = Math.max(this.#rivalClearMs, last.clearMs);
+    if (isRival && last !== undefined) this.#rivalBlocks = this.#rivalBlocks.or(last.blocks);
     const term = list.voters.some((voter) => this.#memory.isOwn(voter)) ? this.#termUnder(list, isVoter) : undefined;
     if (term !== undefined) this.#terms = [term, ...this.#terms.slice(0, 1)];
     this.#current = isVoter ? term : undefined;
@@ -141,11 +173,11 @@ export class Knowledge {
     const isSameProcess = (before === this.#current) === isVoter;
     const stays = before !== undefined && isSameProcess && list.former.length > 0 && follows(before.list, list);
     const kept = stays ? keptUnder(before.list, list) : 'nothing';
-    const isWhole = stays && before.hasValues && before.clearMs <= nowMs;
+    const isWhole = stays && before.hasValues && before.blocks.endMs <= nowMs;
     const known = kept === 'all' ? before : undefined;
     return {
       list,
-      clearMs: known?.clearMs ?? nowMs + list.longestSeconds * 1000,
+      blocks: known?.blocks ?? this.#allKeysUnder(list),
       hasValues: known?.hasValues ?? false,
       isLearning: isVoter && !(kept === 'all' && isWhole),
       keepsVoting: kept === 'votes' && isWhole,
@@ -156,15 +188,16 @@ export class Knowledge {
    * Returns what this node can teach a new voter of `list`, or `undefined` if it must finish a merge first. The
    * decisions are in the registers.
    */
-  lessonFor(list: VoterList): { readonly waitMs: number; readonly hasValues: boolean } | undefined {
+  lessonFor(list: VoterList): Known | undefined {
     if (this.#merges > 0) return undefined;
     const known = this.#knownBefore(list);
-    return { waitMs: known ? this.#leftOf(known) : list.longestSeconds * 1000, hasValues: known?.hasValues === true };
+    const blocks = known?.blocks.or(this.#rivalBlocks) ?? this.#allKeysUnder(list);
+    return { blocks, hasValues: known?.hasValues === true };
   }
 
-  /** How long a list that this node has given up would still have waited for old claims to expire. */
-  get rivalWaitMs(): number {
-    return this.#leftOf({ clearMs: Number.NEGATIVE_INFINITY });
+  /** The old claims that a list that this node has given up would still have waited for. */
+  get rivalBlocks(): Blocks {
+    return this.#rivalBlocks;
   }
 
   /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
@@ -208,10 +241,11 @@ export class Knowledge {
     const { clock, log } = this.#ports;
     const { list } = this.#peers.voters;
     const lesson = list && (await this.#lessons.decisions(member, list, true));
-    if (list === undefined || lesson?.waitMs === undefined) return false;
-    const { instance, records, waitMs } = lesson;
-    if (waitMs > 0) this.#rivalClearMs = Math.max(this.#rivalClearMs, clock.monotonicMs() + waitMs);
-    if (waitMs > 0 || records > 0) this.#rivalSeconds = Math.max(this.#rivalSeconds, rival.longestSeconds);
+    if (list === undefined || lesson?.blocks === undefined) return false;
+    const { instance, records, blocks } = lesson;
+    this.#rivalBlocks = this.#rivalBlocks.or(blocks);
+    if (blocks.endMs > clock.monotonicMs() || records > 0)
+      this.#rivalSeconds = Math.max(this.#rivalSeconds, rival.longestSeconds);
     if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });
     return this.#lessons.values(member, instance, signal);
@@ -231,31 +265,37 @@ export class Knowledge {
     const terms = this.#terms.filter((term) => isRecent(term.list));
     if (terms.length === 0) return undefined;
     return {
-      clearMs: Math.min(...terms.map(({ clearMs }) => clearMs)),
+      blocks: terms.map(({ blocks }) => blocks).reduce((a, b) => a.and(b)),
       hasValues: terms.some(({ hasValues }) => hasValues),
     };
   }
 
-  #leftOf({ clearMs }: Pick<Known, 'clearMs'>): number {
-    return Math.max(0, Math.ceil(Math.max(clearMs, this.#rivalClearMs) - this.#ports.clock.monotonicMs()));
+  /** What a node that knows nothing must assume. */
+  #allKeysUnder({ longestSeconds }: VoterList): Blocks {
+    return Blocks.of(this.#ports.clock.monotonicMs() + longestSeconds * 1000);
+  }
+
+  #leftUntil(monotonicMs: number): number {
+    return Math.max(0, Math.ceil(monotonicMs - this.#ports.clock.monotonicMs()));
   }
 
   #progressed(): void {
     this.#save();
     if (this.isLearning) return;
     this.#peers.voters.doubts.add(undefined);
-    const seconds = Math.ceil(this.waitMs / 1000);
-    if (seconds === 0) return;
-    this.#ports.log.warn(
-      'a majority of the voters has restarted or is gone; conditional writes are unavailable until all claims expire',
-      { seconds },
-    );
+    const { blocked } = this;
+    const { endMs } = this.#blocks;
+    if (blocked === undefined || Math.abs(endMs - this.#loggedMs) < 1000) return;
+    this.#loggedMs = endMs;
+    const keys = this.#blocks.countAfter(this.#ports.clock.monotonicMs());
+    this.#ports.log.warn(`${blockedText(blocked)}; ${BEGIN_ADVICE}`, { seconds: blocked.seconds, keys });
   }
 
   #save(): void {
     const { list } = this.#peers.voters;
     const [last] = this.#terms;
-    const clearMs = last !== undefined && last.list === list ? last.clearMs : Number.NEGATIVE_INFINITY;
-    if (list !== undefined) this.#memory.knows(list, Math.max(clearMs, this.#rivalClearMs));
+    const own = last !== undefined && last.list === list ? [last.blocks] : [];
+    const isWhole = last !== undefined && last === this.#current && !this.isLearning;
+    if (list !== undefined) this.#memory.knows(list, [...own, this.#rivalBlocks], isWhole);
   }
 }

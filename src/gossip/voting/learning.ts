@@ -3,6 +3,7 @@ import { isLive, type Member, supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { Clock } from '../ports/ports.js';
 import { ceilingMs } from '../timers.js';
+import { Blocks } from './blocks.js';
 import type { Lessons } from './lessons.js';
 import type { Voter, VoterList } from './voter-list.js';
 
@@ -11,10 +12,13 @@ const AGAIN = { baseMs: 25, capMs: 100 } as const;
 /** The same delay once this node has the values, and only waits for old claims to expire. */
 const WAITING = { baseMs: 100, capMs: 5000 } as const;
 
+/** A teacher's new answer counts only if it shortens the wait by this much, and not just by a faster reply. */
+const SHORTER_MS = 1000;
+
 /** What a voter knows about the time before its list. */
 export interface Known {
-  /** Monotonic time at which every decision that is missing from its registers has expired. */
-  clearMs: number;
+  /** The keys that may have a decision that is missing from its registers. */
+  blocks: Blocks;
   /** Whether its store has the values that were written under earlier lists. */
   hasValues: boolean;
 }
@@ -31,7 +35,7 @@ export interface Term extends Known {
 /** The progress with one voter of the previous list. */
 interface Teacher {
   readonly voter: Voter;
-  clearMs: number;
+  blocks: Blocks;
   /** `unknown` until the voter, or the node in its place, has answered. */
   values: 'unknown' | 'none' | 'offered' | 'copied';
   /** Monotonic time at which this node stops waiting for the voter. Set only if the last attempt failed. */
@@ -53,8 +57,8 @@ export interface LearningParts {
  *
  * A voter that has exited took its knowledge with it:
  *
- * - Its decisions matter until they expire. If it had a data directory, the node in its place says when that is.
- *   Otherwise the list's longest TTL applies.
+ * - Its decisions matter until they expire. If it had a data directory, the node in its place says when that is, and
+ *   for which keys. Otherwise the list's longest TTL applies to all keys.
  * - Its values may be lost. The new voter then copies what all running nodes have.
  *
  * A voter that is only unreachable still has its values, so the new voter waits for them unless others have exited.
@@ -73,22 +77,22 @@ export class Learning {
    */
   constructor(parts: LearningParts, term: Term, own: Known | undefined, signal: AbortSignal) {
     const { former, longestSeconds } = term.list;
-    const clearMs = parts.clock.monotonicMs() + longestSeconds * 1000;
+    const blocks = Blocks.of(parts.clock.monotonicMs() + longestSeconds * 1000);
     this.#parts = parts;
     this.#term = term;
     this.#signal = signal;
     this.#needed = overlapOf(former.length);
     this.#teachers = former.map((voter) => {
-      const teacher: Teacher = { voter, clearMs, values: 'unknown', giveUpMs: undefined };
+      const teacher: Teacher = { voter, blocks, values: 'unknown', giveUpMs: undefined };
       if (parts.peers.voters.nodeOf(voter, former) !== 'self') return teacher;
-      return { ...teacher, clearMs: own?.clearMs ?? clearMs, values: own?.hasValues ? 'copied' : 'none' };
+      return { ...teacher, blocks: own?.blocks ?? blocks, values: own?.hasValues ? 'copied' : 'none' };
     });
   }
 
   /** Updates the term until there is nothing left to learn. Never rejects. */
   async run(): Promise<void> {
     const { clock } = this.#parts;
-    this.#judge();
+    this.#judge(true);
     for (const teacher of this.#teachers) void this.#learnFrom(teacher);
     while (this.#term.isLearning && !this.#signal.aborted) {
       await clock.sleep(AGAIN.baseMs, this.#signal);
@@ -97,8 +101,8 @@ export class Learning {
   }
 
   get #isOver(): boolean {
-    const { isLearning, clearMs } = this.#term;
-    return this.#signal.aborted || (!isLearning && clearMs <= this.#parts.clock.monotonicMs());
+    const { isLearning, blocks } = this.#term;
+    return this.#signal.aborted || (!isLearning && blocks.endMs <= this.#parts.clock.monotonicMs());
   }
 
   async #learnFrom(teacher: Teacher): Promise<void> {
@@ -117,7 +121,7 @@ export class Learning {
   /** Returns false if a request failed. */
   async #ask(teacher: Teacher, member: Member): Promise<boolean> {
     const { clock, lessons } = this.#parts;
-    const isOpen = teacher.values === 'unknown' || teacher.clearMs > clock.monotonicMs();
+    const isOpen = teacher.values === 'unknown' || teacher.blocks.allMs > clock.monotonicMs();
     if (isOpen && !(await this.#askForDecisions(teacher, member))) return false;
     if (teacher.values !== 'offered' || this.#term.hasValues || !lessons.mayCopyValues) return true;
     if (!(await lessons.values(member, teacher.voter.instance, this.#signal))) return false;
@@ -126,30 +130,34 @@ export class Learning {
   }
 
   async #askForDecisions(teacher: Teacher, member: Member): Promise<boolean> {
-    const { clock, lessons } = this.#parts;
-    const lesson = await lessons.decisions(member, this.#term.list);
+    const lesson = await this.#parts.lessons.decisions(member, this.#term.list);
     // A current release withholds its decisions only during a merge.
-    if (lesson === undefined || (lesson.waitMs === undefined && supports(member, 'lists'))) return false;
-    if (lesson.waitMs !== undefined) teacher.clearMs = Math.min(teacher.clearMs, clock.monotonicMs() + lesson.waitMs);
+    if (lesson === undefined || (lesson.blocks === undefined && supports(member, 'lists'))) return false;
+    const { blocks = teacher.blocks } = lesson;
+    const isNews = teacher.values === 'unknown' || blocks.allMs < teacher.blocks.allMs - SHORTER_MS;
+    if (isNews) teacher.blocks = teacher.blocks.and(blocks);
     const hasValues = lesson.hasValues && lesson.instance === teacher.voter.instance;
     if (teacher.values !== 'copied') teacher.values = hasValues ? 'offered' : 'none';
-    this.#judge();
+    this.#judge(isNews);
     return true;
   }
 
-  #judge(): void {
+  /** @param hasNewBlocks whether a teacher's blocks have changed */
+  #judge(hasNewBlocks = false): void {
     if (this.#signal.aborted) return;
     const { clock, lessons, onProgress } = this.#parts;
     const term = this.#term;
     const before = { ...term };
-    const times = this.#teachers.map(({ clearMs }) => clearMs).sort((a, b) => a - b);
-    term.clearMs = Math.min(term.clearMs, times[this.#needed - 1] ?? Number.NEGATIVE_INFINITY);
+    if (hasNewBlocks) {
+      const taught = this.#teachers.map(({ blocks }) => blocks);
+      term.blocks = term.blocks.and(Blocks.untilFreeIn(this.#needed, taught));
+    }
     const copied = this.#teachers.filter(({ values }) => values === 'copied').length;
     term.hasValues ||= copied > 0 && copied >= this.#needed;
     if (!term.hasValues && !this.#isAskingAll && lessons.mayCopyValues && this.#areValuesLost) void this.#askAll();
     const isAwaited = (teacher: Teacher): boolean => teacher.values === 'unknown' && this.#mayAnswer(teacher);
-    term.isLearning &&= !term.hasValues || (term.clearMs > clock.monotonicMs() && this.#teachers.some(isAwaited));
-    if (term.clearMs !== before.clearMs || term.isLearning !== before.isLearning) onProgress();
+    term.isLearning &&= !term.hasValues || (term.blocks.endMs > clock.monotonicMs() && this.#teachers.some(isAwaited));
+    if (term.blocks !== before.blocks || term.isLearning !== before.isLearning) onProgress();
   }
 
   /** True if too few previous voters still have their values, and no other can answer. */

@@ -1,4 +1,4 @@
-import { isAvailableFor, type Member } from '../membership/member.js';
+import { isAvailableFor, type Member, supports } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { sample } from '../ports/ports.js';
@@ -6,21 +6,36 @@ import { FULL_FAN_OUT } from '../replication/quorum.js';
 import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
+import type { QuestionOf, ReplicaReply } from '../replication/requests.js';
+import { MAX_REPLICA_ITEMS } from '../wire/limits.js';
+import { type BlockedKey, Blocks } from './blocks.js';
 import type { ClaimsMemory } from './claims-memory.js';
 import { VOTE_TIMEOUT_MS } from './polls.js';
 import type { Registers } from './registers.js';
 import { isIn, type VoterList } from './voter-list.js';
 
+/** An answer that is older than this is discarded. */
+const LATE_MS = 2 * VOTE_TIMEOUT_MS;
+
 /** What a member said when it was asked for its past decisions. */
 export interface Lesson {
   /** The process that answered. */
   readonly instance: string;
-  /** Decisions that it couldn't pass on expire within this time. `undefined` if it passed on nothing. */
-  readonly waitMs: number | undefined;
+  /** The decisions that it couldn't pass on. `undefined` if it passed on nothing. */
+  readonly blocks: Blocks | undefined;
   /** Whether it has the values that were written under its list. */
   readonly hasValues: boolean;
   /** Number of decisions that were copied. */
   readonly records: number;
+}
+
+/** Returns the part of `blocks` that answers a learner's `fromHash`. */
+export function pageOfBlocks(blocks: Blocks, fromHash: number, nowMs: number): Omit<ReplicaReply<'learn'>, 'op'> {
+  const blocked: BlockedKey[] = [];
+  for (const [hash, untilMs] of blocks.keysAfter(nowMs, fromHash)) {
+    if (blocked.push([hash, Math.ceil(untilMs - nowMs)]) === MAX_REPLICA_ITEMS) break;
+  }
+  return { blocked, waitMs: Math.max(0, Math.ceil(blocks.allMs - nowMs)) };
 }
 
 /** Copies past decisions and values from other members. `Knowledge` decides whom to ask. No method rejects. */
@@ -80,21 +95,58 @@ export class Lessons {
    * @param isMerge true if the member voted under a rival list
    */
   async decisions(member: Member, list: VoterList, isMerge = false): Promise<Lesson | undefined> {
+    const question = { op: 'learn', list, ...(isMerge && { isMerge }) } as const;
+    // The blocks come first, because the member drops a block once it has learned the key's decision.
+    const byKey = supports(member, 'blockedKeys') ? await this.#blocks(member, question) : 'unknown';
+    if (byKey === undefined) return undefined;
+    const lesson = await this.#records(member, question);
+    return lesson === undefined || byKey === 'unknown' ? lesson : { ...lesson, blocks: lesson.blocks?.and(byKey) };
+  }
+
+  async #records(member: Member, question: QuestionOf<'learn'>): Promise<Lesson | undefined> {
+    const { clock } = this.#ports;
     const instance = member.extension?.instance ?? '';
     for (let records = 0; ; ) {
       const position = this.#positions.get(instance);
-      const question = { op: 'learn', list, ...(position !== undefined && { position }) } as const;
-      const outcome = await this.#client.ask(member, { ...question, ...(isMerge && { isMerge }) }, VOTE_TIMEOUT_MS);
-      if (outcome.kind !== 'ok' || outcome.answer.instance !== instance) return undefined;
-      const { page, waitMs = 0, lacksValues } = outcome.answer;
-      if (page === undefined) return { instance, waitMs: undefined, hasValues: false, records };
+      const answer = await this.#ask(member, { ...question, ...(position !== undefined && { position }) });
+      if (answer === undefined) return undefined;
+      const { page, waitMs = 0, lacksValues } = answer;
+      if (page === undefined) return { instance, blocks: undefined, hasValues: false, records };
       this.#registers.learn(page.records, page.floor);
       // The voters that saved these values may all be replaced before the values expire.
-      this.#memory.coversAll(page.records);
+      this.#memory.covers(page.records);
       this.#positions.set(instance, page.next);
       records += page.records.length;
-      if (page.isLast) return { instance, waitMs, hasValues: !lacksValues, records };
+      if (!page.isLast) continue;
+      const blocks = waitMs > 0 ? Blocks.of(clock.monotonicMs() + waitMs) : Blocks.NONE;
+      return { instance, blocks, hasValues: !lacksValues, records };
     }
+  }
+
+  /** Returns `unknown` if the member can't tell yet, and `undefined` if it doesn't answer. */
+  async #blocks(member: Member, question: QuestionOf<'learn'>): Promise<Blocks | 'unknown' | undefined> {
+    const keys = new Map<number, number>();
+    for (let [fromHash, allMs] = [0, Number.NEGATIVE_INFINITY]; ; ) {
+      const answer = await this.#ask(member, { ...question, fromHash });
+      if (answer?.blocked === undefined) return answer && 'unknown';
+      const { blocked, waitMs = 0 } = answer;
+      const nowMs = this.#ports.clock.monotonicMs();
+      if (waitMs > 0) allMs = Math.max(allMs, nowMs + waitMs);
+      for (const [hash, leftMs] of blocked) keys.set(hash, nowMs + leftMs);
+      const [lastHash = -1] = blocked.at(-1) ?? [];
+      if (blocked.length < MAX_REPLICA_ITEMS) return Blocks.of(allMs, keys);
+      if (lastHash < fromHash) return undefined;
+      fromHash = lastHash + 1;
+    }
+  }
+
+  async #ask(member: Member, question: QuestionOf<'learn'>): Promise<ReplicaReply<'learn'> | undefined> {
+    const instance = member.extension?.instance ?? '';
+    const outcome = await this.#client.ask<'learn'>(member, question, VOTE_TIMEOUT_MS);
+    if (outcome.kind !== 'ok' || outcome.answer.instance !== instance) return undefined;
+    // If this process was paused since the answer was sent, its values would expire that much too late.
+    const { clusterMs } = outcome.answer;
+    return clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > LATE_MS ? undefined : outcome.answer;
   }
 
   /** Copies the values that the process `instance` has and this node lacks. Returns whether that succeeded. */

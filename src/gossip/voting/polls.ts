@@ -43,8 +43,8 @@ export interface VotersView {
   readonly mayUseList: boolean;
   /** How long this node must still wait for old claims to expire before it votes. */
   readonly waitMs: number;
-  /** Casts this node's own vote. Returns `undefined` if it can't vote right now. */
-  vote(step: VoteStep): StepResult | undefined;
+  /** Casts this node's own vote. Returns `undefined` if it can't vote right now, and a promise if it must save first. */
+  vote(step: VoteStep): StepResult | undefined | Promise<StepResult | undefined>;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>): Promise<ReplicaAnswer<'vote'> | undefined>;
   /** Called when a voter reports a different list. */
@@ -139,6 +139,7 @@ class Poll {
     if (this.isOver) return;
     this.#pending.splice(this.#pending.indexOf(seat), 1);
     if (result === undefined) this.#waitMs = Math.max(this.#waitMs, seat.waitMs);
+    if (result?.kind === 'waiting') this.#waitMs = Math.max(this.#waitMs, result.waitMs);
     if (result?.kind === 'told' || result?.kind === 'accepted') this.#taken++;
     if (result?.kind === 'told') this.#told.push(result);
     if (result?.kind === 'full') this.#isFull = true;
@@ -251,11 +252,13 @@ class OwnSeat implements Seat {
 
   /** Doesn't vote if the list has changed since the poll started, like any other voter. */
   ask(poll: Poll): void {
-    poll.add(this, this.#voters.list === this.#list ? this.#voters.vote(poll.step) : undefined);
+    const result = this.#voters.list === this.#list ? this.#voters.vote(poll.step) : undefined;
+    if (result instanceof Promise) void result.then((saved) => poll.add(this, saved));
+    else poll.add(this, result);
   }
 
   markSilent(): void {
-    // This node votes synchronously, so it is never late.
+    // This node is only late while it waits for its disk, and its vote is still the cheapest.
   }
 }
 

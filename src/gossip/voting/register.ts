@@ -56,9 +56,10 @@ export interface VoteStep {
  * - `told`: the voter's last accepted value. `held` is the value in its store, if that is newer.
  * - `accepted`: the voter accepted the value.
  * - `refused`: the voter has promised a higher ballot.
- * - `full`: the voter has no room for the value, or has reached its limit on keys.
+ * - `full`: the voter has no room for the value, or for the key's register.
  * - `unsaved`: the voter can't write to its data directory. This only answers a `prepare` that announces a value.
  *   Earlier releases don't know this result, and never send such a step.
+ * - `waiting`: the key is blocked for another `waitMs` (see `Blocks`). Earlier releases don't get this result.
  */
 export type StepResult =
   | {
@@ -70,6 +71,7 @@ export type StepResult =
       readonly isDecided?: boolean | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
+  | { readonly kind: 'waiting'; readonly waitMs: number }
   | { readonly kind: 'accepted' | 'full' | 'unsaved' };
 
 /** A voter's state for one key, as sent to a new voter. */

@@ -1,9 +1,9 @@
 import { Node, Yallist } from 'yallist';
 import type { ClusterClock } from '../cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
-import type { Store } from '../ports/store.js';
+import { endOf, type Store } from '../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
-import { compareReadings, compareVersions, isShareable, type Version } from '../version.js';
+import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../version.js';
 import {
   type Ballot,
   type Decided,
@@ -13,15 +13,24 @@ import {
   type VoteStep,
 } from './register.js';
 
-/** Maximum number of keys that a voter keeps state for. Each takes about 500 bytes. */
-export const MAX_REGISTERS = 250_000;
 /**
- * How long a voter remembers a key after all its values have expired. Another voter may have a later expiry time, or
- * may have been paused.
+ * The heap that a register takes besides its texts, and that each version in it takes. They include the room that the
+ * garbage collector needs.
  */
-export const REMEMBERED_MS = 60_000;
+const REGISTER_BYTES = 640;
+const VERSION_BYTES = 96;
+/**
+ * A voter keeps a register at least this long after its last step, so that proposers can still find out what became of
+ * their writes. It also keeps it this long after all its values have expired, because another voter may have a later
+ * expiry time.
+ */
+export const REMEMBERED_MS = 10_000;
 /** Interval between sweeps for keys that can be forgotten. */
-const FORGET_MS = 30_000;
+const FORGET_MS = 5000;
+/** A deletion may expire this much earlier in the store than in its register, because of the time in transit. */
+const TRANSIT_MS = 1000;
+/** Number of new voters whose place in the list of registers is remembered. */
+const MAX_LEARNERS = 16;
 /** How long an accepted value may take to reach the store before `onUnshared` is called. */
 const SHARED_MS = 1000;
 /** Limits on the records and value bytes in one reply to a new voter. */
@@ -54,24 +63,33 @@ interface Register {
   untilMs: number;
   /** Whether the accepted value has yet to appear in the store. */
   isUnshared: boolean;
+  /** What the register counts towards the storage cap. */
+  bytes: number;
 }
 
 /**
  * The CASPaxos acceptor. It stores this voter's promises and accepted values, with one register per key and no log
  * (Rystsov, "CASPaxos: Replicated State Machines without logs", arXiv 1802.07000).
  *
- * A key is forgotten once it has expired on every replica. Its promised ballot then becomes the minimum ballot for all
- * unknown keys, so forgetting a key never breaks a promise.
+ * A key is forgotten once it has expired on every replica, or once the store has its deletion. Its promised ballot then
+ * becomes the minimum ballot for all unknown keys, so forgetting a key never breaks a promise.
+ *
+ * A live value keeps its register, because the store's copy may expire early if a clock has jumped.
  */
 export class Registers {
   /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
   onUnshared: ((key: string, valueBytes: number) => void) | undefined;
+  onForgotten: ((key: string) => void) | undefined;
   readonly #clock: ClusterClock;
   readonly #store: Store;
-  /** One register per key. Bounded by `MAX_REGISTERS`. */
+  readonly #idleMs: number;
+  /** One register per key. Bounded by the storage cap. */
   readonly #registers = new Map<string, Node<Register>>();
   /** The same registers, ordered by last change, oldest first. */
   readonly #changes = new Yallist<Register>();
+  /** The register at which each recent page ended, by its serial. Bounded by `MAX_LEARNERS`. */
+  readonly #pageEnds = new Map<number, Node<Register>>();
+  #bytes = 0;
   #floor = LOWEST;
   #serials = 1;
   /** Registers whose accepted value hasn't reached the store yet. Bounded by `#registers`. */
@@ -81,10 +99,29 @@ export class Registers {
   #forgetting: Timer | undefined;
   #sharing: Timer | undefined;
 
-  constructor(ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics }) {
+  /** @param timeoutMs how long a write may take. A plain write needs the registers until it is answered */
+  constructor(
+    ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics },
+    timeoutMs = 0,
+  ) {
+    this.#idleMs = Math.max(REMEMBERED_MS, 2 * timeoutMs);
     this.#clock = ports.clock;
     this.#store = ports.store;
     ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
+    ports.metrics.gauge(
+      'repram_registers_bytes',
+      'The part of the storage that those decisions use.',
+      () => this.#bytes,
+    );
+  }
+
+  get(key: string): RegisterRecord | undefined {
+    return this.#registers.get(key)?.value;
+  }
+
+  /** Yields the registers, apart from those whose key the store knows to be deleted. */
+  *all(): Generator<RegisterRecord, void, undefined> {
+    for (const register of this.#changes) if (!this.#isSettled(register)) yield register;
   }
 
   get size(): number {
@@ -128,16 +165,21 @@ export class Registers {
    */
   page(from = 0): RegisterPage {
     const records: RegisterRecord[] = [];
-    let [last, bytes] = [from, 0];
-    for (const { key, serial, accepted, decided } of this.#changes) {
+    const resumed = this.#pageEnds.get(from);
+    this.#pageEnds.delete(from);
+    let node = resumed?.value.serial === from && resumed.list === this.#changes ? resumed : this.#changes.head;
+    let [last, bytes] = [node, 0];
+    for (; node !== undefined && records.length < PAGE.records && bytes < PAGE.bytes; node = node.next) {
+      const { key, serial, accepted, decided } = node.value;
       if (serial <= from || accepted === undefined) continue;
-      if (records.length >= PAGE.records || bytes >= PAGE.bytes)
-        return { records, next: last, isLast: false, floor: this.#floor };
       records.push({ key, accepted, decided });
-      bytes += sizeOf(decided);
-      last = serial;
+      bytes += key.length + sizeOf(decided);
+      last = node;
     }
-    return { records, next: last, isLast: true, floor: this.#floor };
+    const next = records.length > 0 && last !== undefined ? last.value.serial : from;
+    if (this.#pageEnds.size >= MAX_LEARNERS) this.#pageEnds.clear();
+    if (node !== undefined && last !== undefined) this.#pageEnds.set(next, last);
+    return { records, next, isLast: node === undefined, floor: this.#floor };
   }
 
   /** Merges records from another voter. */
@@ -167,7 +209,7 @@ export class Registers {
   }
 
   #promise(step: VoteStep, known: Register | undefined): StepResult {
-    if (known === undefined && this.#registers.size >= MAX_REGISTERS) return { kind: 'full' };
+    if (known === undefined && !this.#hasRoomFor(step, step.decided !== undefined)) return { kind: 'full' };
     const { key, ballot } = step;
     const register = known ?? this.#add(key, ballot).value;
     register.promised = ballot;
@@ -185,10 +227,22 @@ export class Registers {
   #accept(step: VoteStep, known: Node<Register> | undefined): StepResult {
     const { key, ballot } = step;
     const decided = withOwnExpiry(step, known?.value.decided);
-    const hasRoom = sizeOf(decided) <= this.#store.capacity || isSame(known?.value.decided, decided);
-    if (!hasRoom || (known === undefined && this.#registers.size >= MAX_REGISTERS)) return { kind: 'full' };
+    const fits = sizeOf(decided) <= this.#store.capacity || isSame(known?.value.decided, decided);
+    if (!fits || (known === undefined && !this.#hasRoomFor(step, false))) return { kind: 'full' };
     this.#set(known ?? this.#add(key, ballot), ballot, decided);
     return { kind: 'accepted' };
+  }
+
+  /** @param isNewValue true if the register is for a new value. The last part of the storage is reserved for the rest */
+  #hasRoomFor({ key }: VoteStep, isNewValue: boolean): boolean {
+    return this.#store.hasRoomBeside(bytesOf(key, undefined), isNewValue);
+  }
+
+  /** Updates what the register counts towards the storage cap. */
+  #count(register: Register, bytes = bytesOf(register.key, register.decided)): void {
+    this.#store.countBeside(bytes - register.bytes);
+    this.#bytes += bytes - register.bytes;
+    register.bytes = bytes;
   }
 
   #add(key: string, promised: Ballot): Node<Register> {
@@ -202,7 +256,9 @@ export class Registers {
       steppedMs: this.#clock.monotonicMs(),
       untilMs: this.#clock.nowMs(),
       isUnshared: false,
+      bytes: 0,
     });
+    this.#count(node.value);
     this.#registers.set(key, node);
     this.#changes.pushNode(node);
     this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
@@ -214,6 +270,7 @@ export class Registers {
     if (compareVersions(ballot, register.promised) > 0) register.promised = ballot;
     register.accepted = ballot;
     register.decided = decided;
+    this.#count(register);
     if (decided !== undefined) this.#raise(register, decided.version);
     register.serial = this.#serials++;
     this.#changes.pushNode(node);
@@ -234,6 +291,7 @@ export class Registers {
 
   #dropValue(register: Register): void {
     register.decided = register.decided && withoutValue(register.decided);
+    if (register.bytes > 0) this.#count(register);
     this.#large.delete(register);
   }
 
@@ -304,19 +362,44 @@ export class Registers {
     if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
   };
 
+  /**
+   * Whether the store's entry can stand for the register. That is so for a deletion that is as new as the accepted
+   * ballot, because it then outranks every proposal that the register would have outranked.
+   */
+  #isSettled({ key, accepted, untilMs }: Register): boolean {
+    const version = this.#store.lastVersion(key);
+    if (accepted === undefined || version === undefined || !isDeletion(version)) return false;
+    const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
+    return entry !== undefined && endOf(entry) + TRANSIT_MS >= untilMs;
+  }
+
   readonly #forget = (): void => {
     this.#forgetting = undefined;
     const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
-    const steppedMs = this.#clock.monotonicMs() - REMEMBERED_MS;
+    const idleMs = this.#clock.monotonicMs() - this.#idleMs;
     for (const [key, node] of this.#registers) {
-      const { untilMs, steppedMs: lastMs, promised } = node.value;
-      if (untilMs > endedMs || lastMs > steppedMs) continue;
+      const register = node.value;
+      const { untilMs, steppedMs, promised } = register;
+      if (steppedMs > idleMs || (untilMs > endedMs && !this.#isSettled(register))) continue;
       if (compareVersions(promised, this.#floor) > 0) this.#floor = promised;
       this.#registers.delete(key);
       this.#changes.removeNode(node);
+      this.#count(register, 0);
+      this.onForgotten?.(key);
     }
     if (this.#registers.size > 0) this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
   };
+}
+
+/**
+ * Returns what a register counts towards the storage cap. A large value has its own budget (see `unsharedBytes`), since
+ * counting it here could keep it out of the store.
+ */
+function bytesOf(key: string, decided: Decided | undefined): number {
+  let bytes = REGISTER_BYTES + 2 * key.length;
+  if (decided === undefined) return bytes;
+  for (const { origin } of [decided.version, ...decided.former]) bytes += VERSION_BYTES + 2 * origin.length;
+  return bytes + (sizeOf(decided) > LARGE_VALUE_BYTES ? 0 : sizeOf(decided));
 }
 
 function isSame(a: Decided | undefined, b: Decided | undefined): boolean {

@@ -13,6 +13,7 @@ import { sample, type Timer } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import { FULL_FAN_OUT } from '../replication/quorum.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
+import { BEGIN_ADVICE, type Blocked, blockedText } from './blocks.js';
 import { VOTE_TIMEOUT_MS } from './polls.js';
 import { VoterChoice } from './voter-choice.js';
 import { FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type VoterList } from './voter-list.js';
@@ -179,6 +180,16 @@ export class VoterKeeper {
   /** Whether this node is a voter whose answers count for quorum reads. */
   get mayRead(): boolean {
     return this.#voters.mayRead;
+  }
+
+  /** Set while this node waits for old claims to expire. */
+  get blocked(): Blocked | undefined {
+    return this.#voters.blocked;
+  }
+
+  /** Call this last in a shutdown. Never rejects. */
+  saveForRestart(): Promise<void> {
+    return this.#voters.saveForRestart();
   }
 
   /** True while this node can't save its votes. */
@@ -395,9 +406,7 @@ export class VoterKeeper {
     if (savedWaitMs > 0 && !this.#hasWarned) {
       this.#hasWarned = true;
       const seconds = Math.ceil(savedWaitMs / 1000);
-      this.#ports.log.warn('conditional writes are unavailable until the claims from before the restart expire', {
-        seconds,
-      });
+      this.#ports.log.warn(`${blockedText({ seconds })}; ${BEGIN_ADVICE}`, { seconds });
     }
     if (savedWaitMs > 0 || !hasFormerVoters) return Math.min(savedWaitMs || LOST_MS, LOST_MS);
     if (isNew || this.#peers.members.enclavePeers().length > 0) return 0;

@@ -7,11 +7,13 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../replication/requests.js';
-import { ceilingMs } from '../timers.js';
+import { ceilingMs, within } from '../timers.js';
 import type { Version } from '../version.js';
+import type { Feature } from '../wire/protocol.js';
+import type { Blocked, KeyHash } from './blocks.js';
 import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
 import { Knowledge, TWO_LISTS_WARNING } from './knowledge.js';
-import { Lessons } from './lessons.js';
+import { Lessons, pageOfBlocks } from './lessons.js';
 import { VOTE_TIMEOUT_MS, type VotersView } from './polls.js';
 import type { StepResult, VoteStep } from './register.js';
 import type { Registers } from './registers.js';
@@ -29,6 +31,9 @@ import { isUp } from './voter-table.js';
 
 /** Delay before telling the voters about a rival list again. */
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;
+
+/** The results of a request's steps, or `undefined` if this node didn't vote. */
+type Results = readonly StepResult[] | undefined;
 
 /**
  * Adopts the voter lists that this node hears of, and casts its votes if it is on the current one.
@@ -74,6 +79,7 @@ export class Voters implements VotersView, ElectorView {
     memory: ClaimsMemory,
     belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
     repair: Pick<Repair, 'hasCaughtUp' | 'unheld' | 'takeFrom'>,
+    hashOf: KeyHash,
   ) {
     this.#repair = repair;
     this.#belonging = belonging;
@@ -85,11 +91,22 @@ export class Voters implements VotersView, ElectorView {
     this.#address = formatHostPort(peers.self.address);
     this.succession = new Succession(ports, peers, client, memory, this);
     const lessons = new Lessons(ports, peers, client, registers, memory, repair);
-    this.knowledge = new Knowledge(ports, peers, lessons, memory, (voter) => this.isGoneForGood(voter));
+    this.knowledge = new Knowledge(ports, peers, lessons, memory, (voter) => this.isGoneForGood(voter), hashOf);
+    registers.onForgotten = (key) => memory.release({ key });
     ports.metrics.gauge(
       'repram_voters',
       'Number of nodes on the voter list, or 0 if none is known.',
       () => this.list?.voters.length ?? 0,
+    );
+    ports.metrics.gauge(
+      'repram_claims_blocked_seconds',
+      'Time for which this node must still wait for old claims to expire before it votes on any key.',
+      () => (this.blocked?.keys === undefined ? (this.blocked?.seconds ?? 0) : 0),
+    );
+    ports.metrics.gauge(
+      'repram_claims_blocked_keys',
+      'Keys on which this node does not vote until their old claims have expired, while it votes on all others.',
+      () => this.blocked?.keys ?? 0,
     );
     this.#restore();
     peers.identity.changes.subscribe(() => this.#restore());
@@ -121,6 +138,20 @@ export class Voters implements VotersView, ElectorView {
 
   get waitMs(): number {
     return this.knowledge.waitMs;
+  }
+
+  /** Set while this node waits for old claims to expire. */
+  get blocked(): Blocked | undefined {
+    const { list, savedWaitMs } = this;
+    if (list === undefined) return savedWaitMs > 0 ? { seconds: Math.ceil(savedWaitMs / 1000) } : undefined;
+    // Earlier releases decide when this wait ends, and they don't say how much of it is left.
+    return this.#peers.voters.isMixed && this.isLost ? { seconds: list.longestSeconds } : this.knowledge.blocked;
+  }
+
+  /** Whether all keys are blocked, and this one no longer than the others. */
+  waitsLikeAll(key: string): boolean {
+    const { waitMs } = this;
+    return waitMs > 0 && this.knowledge.waitMsOf(key) <= waitMs;
   }
 
   /** Whether this node's answer counts for a quorum read. */
@@ -214,8 +245,14 @@ export class Voters implements VotersView, ElectorView {
     return this.#memory.flush();
   }
 
-  vote(step: VoteStep): StepResult | undefined {
-    return this.#vote([step])?.[0];
+  /** Saves exactly which keys may still be held, so that the others are free at once after a restart. Never rejects. */
+  saveForRestart(): Promise<void> {
+    return this.#memory.keepOnly(this.#registers.all());
+  }
+
+  vote(step: VoteStep): StepResult | undefined | Promise<StepResult | undefined> {
+    const results = this.#vote([step]);
+    return results instanceof Promise ? results.then((saved) => saved?.[0]) : results?.[0];
   }
 
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
@@ -267,7 +304,7 @@ export class Voters implements VotersView, ElectorView {
   /** Whether a voter is waiting for old claims to expire. */
   get isAnyWaiting(): boolean {
     const nowMs = this.#ports.clock.monotonicMs();
-    return this.waitMs > 0 || [...this.#waits.values()].some((untilMs) => untilMs > nowMs);
+    return this.knowledge.longestWaitMs > 0 || [...this.#waits.values()].some((untilMs) => untilMs > nowMs);
   }
 
   doubted(): void {
@@ -293,7 +330,7 @@ export class Voters implements VotersView, ElectorView {
    * If the request only looks old because the sender's clock is behind, the reply corrects that clock and the sender
    * retries.
    */
-  receiveVote(request: ReplicaRequest<'vote'>): ReplicaReply<'vote'> {
+  receiveVote(request: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>> {
     const { list } = this;
     const { steps, clusterMs } = request;
     if (clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'vote' };
@@ -302,7 +339,21 @@ export class Voters implements VotersView, ElectorView {
       return { op: 'vote', ...(list && { list }) };
     }
     const results = this.#vote(steps);
-    return results === undefined ? { op: 'vote', ...this.#wait } : { op: 'vote', results };
+    const reply = (saved: Results): ReplicaReply<'vote'> => this.#voteReply(request.from, saved);
+    return results instanceof Promise ? results.then(reply) : reply(results);
+  }
+
+  #voteReply(proposer: string, results: Results): ReplicaReply<'vote'> {
+    if (results === undefined) return { op: 'vote', ...(this.waitMs > 0 && { waitMs: this.waitMs }) };
+    const waits = results.flatMap((result) => (result.kind === 'waiting' ? [result.waitMs] : []));
+    if (waits.length === 0 || this.#supports(proposer, 'blockedKeys')) return { op: 'vote', results };
+    // An earlier release can't read that one key is blocked. It gets no result, and retries the other steps.
+    return { op: 'vote', ...(waits.length === results.length && { waitMs: Math.min(...waits) }) };
+  }
+
+  #supports(id: string, feature: Feature): boolean {
+    const member = this.#peers.members.get(id);
+    return member !== undefined && supports(member, feature);
   }
 
   /** Handles another node's announcement of, or request for, the voter list. */
@@ -332,15 +383,17 @@ export class Voters implements VotersView, ElectorView {
    * Returns past decisions to a new voter. This node adopts `list` first, which stops it from voting under the previous
    * list. The returned records are therefore complete, apart from those that expire within `waitMs`.
    */
-  receiveLearner({ from, list, position, isMerge }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
+  receiveLearner({ from, list, position, isMerge, fromHash }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
     const { knowledge } = this;
-    const lesson = isMerge ? { waitMs: knowledge.rivalWaitMs, hasValues: true } : knowledge.lessonFor(list);
+    const lesson = isMerge ? { blocks: knowledge.rivalBlocks, hasValues: true } : knowledge.lessonFor(list);
     if (lesson === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
-    const { waitMs, hasValues } = lesson;
-    const learner = this.#peers.members.get(from);
+    const { blocks, hasValues } = lesson;
+    const nowMs = this.#ports.clock.monotonicMs();
+    if (fromHash !== undefined) return { op: 'learn', ...pageOfBlocks(blocks, fromHash, nowMs) };
+    const waitMs = Math.ceil(blocks.endMs - nowMs);
     // An earlier release would take the page and ignore the wait.
-    if (waitMs > 0 && (learner === undefined || !supports(learner, 'lists'))) return { op: 'learn' };
+    if (waitMs > 0 && !this.#supports(from, 'lists')) return { op: 'learn' };
     const page = this.#registers.page(position);
     return { op: 'learn', page, ...(waitMs > 0 && { waitMs }), ...(!hasValues && { lacksValues: true }) };
   }
@@ -363,7 +416,7 @@ export class Voters implements VotersView, ElectorView {
   }
 
   get #wait(): { readonly waitMs?: number } {
-    const { waitMs } = this;
+    const waitMs = this.knowledge.longestWaitMs;
     return waitMs > 0 ? { waitMs } : {};
   }
 
@@ -450,13 +503,44 @@ export class Voters implements VotersView, ElectorView {
     return holdsForMajority(await Promise.all(list.voters.map(tell)), (isTold) => isTold);
   }
 
-  /** Returns `undefined` if this node can't vote yet, for example while it saves a record that covers the steps. */
-  #vote(steps: readonly VoteStep[]): readonly StepResult[] | undefined {
+  /** Returns a promise if a record that covers the steps has to be saved first. */
+  #vote(steps: readonly VoteStep[]): Results | Promise<Results> {
     if (!this.mayVote) return undefined;
-    const { isFailing } = this.#memory;
-    const isUnsaved = ({ kind, decided }: VoteStep): boolean =>
-      isFailing && kind === 'prepare' && decided !== undefined;
-    if (!this.#memory.coversAll(isFailing ? steps.filter((step) => !isUnsaved(step)) : steps)) return undefined;
-    return steps.map((step) => (isUnsaved(step) ? { kind: 'unsaved' } : this.#registers.take(step)));
+    const open = steps.filter((step) => this.#objectionTo(step) === undefined);
+    if (this.#memory.covers(open)) return this.#take(steps);
+    return this.#memory.isFailing ? undefined : this.#voteOnceSaved(steps, open);
+  }
+
+  async #voteOnceSaved(steps: readonly VoteStep[], open: readonly VoteStep[]): Promise<Results> {
+    const { list } = this;
+    const late = new AbortController();
+    await within(this.#ports.clock, this.#memory.cover(open, late.signal), VOTE_TIMEOUT_MS);
+    late.abort();
+    const mayVote = this.list === list && this.mayVote;
+    if (mayVote && this.#memory.covers(steps.filter((step) => this.#objectionTo(step) === undefined)))
+      return this.#take(steps);
+    this.#release(steps);
+    return undefined;
+  }
+
+  #take(steps: readonly VoteStep[]): Results {
+    const results = steps.map((step) => this.#objectionTo(step) ?? this.#registers.take(step));
+    this.#release(steps);
+    return results;
+  }
+
+  #objectionTo({ kind, key, decided }: VoteStep): StepResult | undefined {
+    const waitMs = this.knowledge.waitMsOf(key);
+    if (waitMs > 0) return { kind: 'waiting', waitMs };
+    return this.#memory.isFailing && kind === 'prepare' && decided !== undefined ? { kind: 'unsaved' } : undefined;
+  }
+
+  /** Frees the keys that no longer have a long-lived value, or didn't get the one that was announced. */
+  #release(steps: readonly VoteStep[]): void {
+    for (const { kind, key, decided } of steps) {
+      if (kind !== 'accept' && decided === undefined) continue;
+      const register = this.#registers.get(key);
+      if (register === undefined || kind === 'accept') this.#memory.release(register ?? { key });
+    }
   }
 }

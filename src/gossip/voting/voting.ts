@@ -5,6 +5,7 @@ import type { Entry } from '../ports/store.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import { PendingValues } from '../replication/writes/writer.js';
+import type { KeyHash } from './blocks.js';
 import { type ClaimsFile, ClaimsMemory } from './claims-memory.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
 import { Decider, RECALL } from './decider.js';
@@ -16,6 +17,7 @@ import { Voters } from './voters.js';
 export interface VotingOptions extends ConditionalOptions {
   readonly timeoutMs: number;
   readonly claimsFile: ClaimsFile | undefined;
+  readonly hashOf: KeyHash;
 }
 
 /**
@@ -42,15 +44,16 @@ export class Voting {
     repair: Pick<Repair, 'hasCaughtUp' | 'unheld' | 'takeFrom'>,
     options: VotingOptions,
   ) {
-    this.registers = new Registers(ports);
+    this.registers = new Registers(ports, options.timeoutMs);
     this.voters = new Voters(
       ports,
       peers,
       client,
       this.registers,
-      new ClaimsMemory(ports, options.claimsFile, peers.self.instance),
+      new ClaimsMemory(ports, options.claimsFile, peers.self.instance, options.hashOf),
       belonging,
       repair,
+      options.hashOf,
     );
     this.keeper = new VoterKeeper(ports, peers, client, this.voters);
     const polls = new Polls(ports.clock, peers, this.voters);

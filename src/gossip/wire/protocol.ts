@@ -19,7 +19,7 @@ const SINCE = {
   /** Counts writes and quorum reads by the voter list, and names its list in ACKs and answers. */
   lists: 4,
   /** Waits for old claims key by key, and passes on which keys those are. */
-  heldKeys: 5,
+  blockedKeys: 5,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -16,7 +16,16 @@ import {
   upTo,
   versionFields,
 } from './replica-fields.js';
-import { decodeRecords, decodeResults, decodeSteps, encodeRecords, encodeResults, encodeSteps } from './vote-rows.js';
+import {
+  decodeBlockedKeys,
+  decodeRecords,
+  decodeResults,
+  decodeSteps,
+  encodeBlockedKeys,
+  encodeRecords,
+  encodeResults,
+  encodeSteps,
+} from './vote-rows.js';
 import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } from './voter-list-codec.js';
 
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
@@ -137,14 +146,23 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   learn: {
-    question: ({ list, position, isMerge }) => ({ list: voterListFields(list), position, merge: isMerge }),
+    question: ({ list, position, isMerge, fromHash }) => ({
+      list: voterListFields(list),
+      position,
+      merge: isMerge,
+      hash: fromHash,
+    }),
     readQuestion: (fields) => ({
       op: 'learn',
       list: fields.certain('list', readVoterList) ?? NO_LIST,
-      ...present({ position: fields.parsed('position', upTo(Number.MAX_SAFE_INTEGER)) }),
+      ...present({
+        position: fields.parsed('position', upTo(Number.MAX_SAFE_INTEGER)),
+        fromHash: fields.parsed('hash', upTo(Number.MAX_SAFE_INTEGER)),
+      }),
       ...(fields.flag('merge') && { isMerge: true }),
     }),
-    reply: ({ page, waitMs, lacksValues }) => ({
+    reply: ({ page, waitMs, lacksValues, blocked }) => ({
+      blocked: blocked && encodeBlockedKeys(blocked),
       wait: waitMs,
       behind: lacksValues,
       data: page && encodeRecords(page.records),
@@ -155,7 +173,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     readReply: (fields) => {
       const reply = {
         op: 'learn',
-        ...present({ waitMs: readWait(fields) }),
+        ...present({ waitMs: readWait(fields), blocked: fields.parsed('blocked', rowsOf(decodeBlockedKeys)) }),
         ...(fields.flag('behind') && ({ lacksValues: true } as const)),
       } as const;
       if (!fields.has('data')) return reply;

@@ -1,4 +1,5 @@
 import { MAX_LOGICAL, type Version } from '../version.js';
+import type { BlockedKey } from '../voting/blocks.js';
 import { type Decided, MAX_FORMER, type RegisterRecord, type StepResult, type VoteStep } from '../voting/register.js';
 import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
 import { isKey } from './fields.js';
@@ -17,13 +18,15 @@ import {
  * as CBOR items without field names. An optional field is a list of zero or one items.
  *
  *     step = kind, key, ballot, with value, [decided]
- *     result = kind, and for `told` [ballot], [decided], [held], is decided; for `refused` the ballot
+ *     result = kind, and for `told` [ballot], [decided], [held], is decided; for `refused` the ballot; for
+ *              `waiting` the milliseconds
  *     record = key, [ballot], [decided]
  *     decided = version, [former version, …], ttl, expires, until, [value]
+ *     blocked key = hash, milliseconds
  *     ballot, version = ms, logical, origin
  */
 const KINDS: readonly VoteStep['kind'][] = ['look', 'prepare', 'accept'];
-const RESULTS: readonly StepResult['kind'][] = ['told', 'refused', 'accepted', 'full', 'unsaved'];
+const RESULTS: readonly StepResult['kind'][] = ['told', 'refused', 'accepted', 'full', 'unsaved', 'waiting'];
 
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
@@ -65,6 +68,7 @@ export function encodeResults(results: readonly StepResult[]): Uint8Array {
   for (const result of results) {
     out.count(RESULTS.indexOf(result.kind));
     if (result.kind === 'refused') writeVersion(out, result.promised);
+    if (result.kind === 'waiting') out.count(result.waitMs);
     if (result.kind !== 'told') continue;
     writeOptional(out, result.accepted, writeVersion);
     writeOptional(out, result.decided, writeDecided);
@@ -78,6 +82,7 @@ export function decodeResults(bytes: Uint8Array): readonly StepResult[] | undefi
   return rowsIn(bytes, (input) => {
     const kind = RESULTS[input.count(RESULTS.length - 1)] as StepResult['kind'];
     if (kind === 'refused') return { kind, promised: readVersion(input) };
+    if (kind === 'waiting') return { kind, waitMs: input.count(MAX_EXPIRY_MS) };
     if (kind !== 'told') return { kind };
     const accepted = readOptional(input, readVersion);
     const decided = readOptional(input, readDecided);
@@ -115,6 +120,20 @@ export function decodeRecords(bytes: Uint8Array): readonly RegisterRecord[] | un
     const decided = readOptional(input, readDecided);
     return { key, ...(accepted && { accepted }), ...(decided && { decided }) };
   });
+}
+
+export function encodeBlockedKeys(keys: readonly BlockedKey[]): Uint8Array {
+  const out = new CborOutput((2 * keys.length + 1) * HEAD_BYTES);
+  out.list(keys.length);
+  for (const [hash, leftMs] of keys) {
+    out.count(hash);
+    out.count(leftMs);
+  }
+  return out.take();
+}
+
+export function decodeBlockedKeys(bytes: Uint8Array): readonly BlockedKey[] | undefined {
+  return rowsIn(bytes, (input) => [input.count(Number.MAX_SAFE_INTEGER), input.count(MAX_EXPIRY_MS)]);
 }
 
 /** Returns `undefined` unless the input is exactly a list of valid rows. Never throws. */

@@ -68,6 +68,9 @@ export const topology = openObject({
   stalled: z.string().optional().describe('Present while transfers to or from a peer keep timing out.'),
   full: z.boolean().optional().describe('True while the node rejects writes because its storage is full.'),
   unwritable: z.boolean().optional().describe('True while the node cannot save its votes in its data directory.'),
+  blocked: object({ seconds: whole, keys: whole.optional() })
+    .optional()
+    .describe('Present while the node waits for old claims to expire. Without `keys`, every key is blocked.'),
   /** Attached nodes omit this field. */
   voters: object({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
     .optional()

@@ -12,16 +12,17 @@ const MAX_INSTANCES = 64;
 
 /**
  * Serializes a record as `claims.json`. `at` and `until` are wall-clock times, `up` is the machine's uptime, and `time`
- * is the cluster time at `until`, all in milliseconds. Lists and ballots have the same rows as on the wire. Earlier
- * releases ignore the fields after `voters`, and drop them when they write the file.
+ * is the cluster time at `until`, all in milliseconds. `journal` has two times on the clock of `claims.keys`.
+ * Lists and ballots have the same rows as on the wire. Earlier releases ignore the fields after `voters`, and drop them when they write the file.
  */
 export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: Clocks): string {
-  const { leftMs, voters, clusterMs, list, instances, promised } = record;
+  const { leftMs, voters, clusterMs, list, instances, promised, journal } = record;
   const json = {
     ...{ format: FORMAT, at, until: at + Math.round(leftMs), up, voters },
     time: clusterMs,
     list: list && voterListFields(list),
     instances,
+    journal: journal && { all: journal.allMs, until: journal.endMs },
     promised: promised && {
       era: eraRow(promised.after.era),
       number: promised.after.number,
@@ -52,7 +53,13 @@ export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefi
     // If the promise is damaged, the node must not claim to remember it.
     instances: promised === undefined && rest['promised'] !== undefined ? undefined : instances,
     promised,
+    journal: readJournalTimes(rest['journal']),
   };
+}
+
+function readJournalTimes(value: unknown): ClaimsRecord['journal'] {
+  const { all, until } = isJsonObject(value) ? value : {};
+  return isCount(all, MAX_TIMESTAMP_MS) && isCount(until, MAX_TIMESTAMP_MS) ? { allMs: all, endMs: until } : undefined;
 }
 
 function readPromised(value: unknown): Promised | undefined {

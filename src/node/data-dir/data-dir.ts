@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { access, constants, readdir, rename, stat, unlink } from 'node:fs/promises';
+import { access, constants, readdir, readFile, rename, stat, unlink } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
 import type { ClusterFile, ClusterRecord } from '../../gossip/belonging/memory.js';
@@ -23,6 +23,7 @@ import { claimsFileText, MAX_CLAIMS_BYTES, readClaimsFile } from './claims-file.
 import { clusterFileText, MAX_CLUSTER_FILE_BYTES, readClusterFile } from './cluster-file.js';
 import { DataFiles, nameOf, replace, syncDirectory } from './data-files.js';
 import { type DataLock, lockDirectory } from './data-lock.js';
+import { keysFileText, MAX_KEYS_BYTES, readKeysFile } from './keys-file.js';
 
 /** Contains the node id on a single line. */
 const ID_FILE = 'node-id';
@@ -30,11 +31,13 @@ const ID_FILE = 'node-id';
 const MOVE_FILE = 'move.json';
 /** The voter list and the expiry of this node's votes. Absent until the node has heard of a list. */
 const CLAIMS_FILE = 'claims.json';
+/** The hashes of the keys whose votes last long. It belongs to `claims.json`. */
+const KEYS_FILE = 'claims.keys';
 /** The identity and members of the node's cluster. Absent until the node has been in a cluster. */
 const CLUSTER_FILE = 'cluster.json';
 
 /** Matches the temporary files that an interrupted write leaves behind. */
-const UNFINISHED = /^(node-id|move\.json|claims\.json|cluster\.json)\.\d+$/;
+const UNFINISHED = /^(node-id|move\.json|claims\.json|claims\.keys|cluster\.json)\.\d+$/;
 
 const MAX_ID_FILE_BYTES = 4096;
 
@@ -214,10 +217,19 @@ async function openClaims(directory: string, files: DataFiles): Promise<ClaimsFi
     throw cannotStart(`cannot read ${quoted(path)}: ${faultText(file.reason)}`, true);
   }
   const saved = file.kind === 'read' ? readClaimsFile(file.text, clocks()) : undefined;
+  // Without the journal, the record blocks every key.
+  const journal = saved?.journal && (await readJournal(join(directory, KEYS_FILE)));
   return {
     former: isAbsent ? undefined : (saved ?? UNREADABLE),
+    formerKeys: journal === undefined ? undefined : readKeysFile(journal),
+    writeKeys: (write) => files[write.isWhole ? 'write' : 'append'](KEYS_FILE, keysFileText(write)),
     write: (record) => files.write(CLAIMS_FILE, claimsFileText(record, clocks())),
   };
+}
+
+async function readJournal(path: string): Promise<string | undefined> {
+  const { size = 0 } = await stat(path).catch(() => ({ size: undefined }));
+  return size > MAX_KEYS_BYTES ? undefined : readFile(path, 'latin1').catch(() => undefined);
 }
 
 function clocks(): Clocks {

@@ -1,4 +1,4 @@
-import { open, rename, stat, unlink } from 'node:fs/promises';
+import { constants, open, rename, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { unwritable } from '../../omega/ports.js';
 import { writeNew } from '../omega-io/files.js';
@@ -34,6 +34,17 @@ export class DataFiles {
 
   write(name: string, text: string): Promise<string | undefined> {
     return this.#queue(() => replace(this.#directory, name, text));
+  }
+
+  /** Adds to the end of a file, which must exist. A failure may leave a part of the text there. */
+  append(name: string, text: string): Promise<string | undefined> {
+    return this.#queue(async () => {
+      const file = await open(join(this.#directory, name), constants.O_WRONLY | constants.O_APPEND);
+      await file
+        .appendFile(text)
+        .then(() => file.datasync())
+        .finally(() => file.close());
+    });
   }
 
   delete(name: string): Promise<string | undefined> {

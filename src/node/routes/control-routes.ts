@@ -143,11 +143,13 @@ function isVerbose(query: string): boolean {
 /** Returns what this node reports about itself for the assessment. */
 export function problemsOf(core: DataPlane): Problems {
   const stalled = core.gossip.repair.stalls.report;
+  const { blocked } = core.gossip.voters;
   return {
     ...waitingOf(core),
     ...(stalled !== undefined && { stalled }),
     ...(core.store.isFull && { full: true }),
     ...(core.gossip.voters.cannotSave && { unwritable: true }),
+    ...(blocked && { blocked }),
   };
 }
 

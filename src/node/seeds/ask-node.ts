@@ -47,12 +47,13 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
   };
 }
 
-function problemsIn({ waiting, stalled, full, unwritable }: Topology): Problems {
+function problemsIn({ waiting, stalled, full, unwritable, blocked }: Topology): Problems {
   return {
     ...(waiting !== undefined && { waiting }),
     ...(stalled !== undefined && { stalled }),
     ...(full && { full }),
     ...(unwritable && { unwritable }),
+    ...(blocked && { blocked }),
   };
 }
 

@@ -25,6 +25,7 @@ const assessment: z.ZodType<Assessment> = z.object({
   state: z.enum(ASSESSMENT_STATES),
   detail: z.string(),
   advice: z.string().exactOptional(),
+  blocked: z.object({ seconds: z.number(), keys: z.number().optional() }).exactOptional(),
 });
 
 export const overview = z.object({

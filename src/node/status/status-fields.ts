@@ -42,13 +42,18 @@ export const STATUS_FIELDS = {
   /** Sent only on request. Later releases may add states. */
   assessment: field({
     description: 'How well the cluster works. Sent only with `verbose`.',
-    schema: ({ object, text }) =>
+    schema: ({ object, text, whole }) =>
       object({
         state: text.describe(oneOf(ASSESSMENT_STATES)),
         /** What is wrong and what still works. Human-readable. */
         detail: text,
-        /** What to do about dead nodes. Human-readable. */
+        /** What to do about dead nodes and blocked claims. Human-readable. */
         advice: text.optional(),
+        blocked: object({ seconds: whole, keys: whole.optional() })
+          .optional()
+          .describe(
+            'Present while conditional writes wait for old claims to expire. Without `keys`, every key is blocked.',
+          ),
       }),
     value: ({ view }) => view?.assessment,
   }),

@@ -1,3 +1,4 @@
+import { hash as digest } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../../gossip/ports/store.js';
 import { EntryHash } from '../../gossip/replication/repair/key-space.js';
@@ -15,6 +16,11 @@ export function entityTag(entry: Entry): string {
   const { high, low } = hash.take(entry.key).mix(version.ms, version.logical, version.origin);
   const last = isShareable(version) ? (low ^ crc32(entry.bytes)) >>> 0 : low;
   return `"${base36(high)}-${base36(last)}"`;
+}
+
+/** Returns the first 52 bits of the key's SHA-256. Voters save and exchange it instead of the key. */
+export function keyHash(key: string): number {
+  return Number.parseInt(digest('sha256', key).slice(0, 13), 16);
 }
 
 /**

@@ -240,7 +240,7 @@ export class MemoryStore implements Store {
 
   /**
    * The number of stored values, and the bytes that count towards the storage cap. The number includes expired values
-   * that haven't been swept yet. The bytes also include deletions and markers.
+   * that haven't been swept yet. The bytes also include deletions, markers and a voter's registers.
    */
   get held(): { readonly values: number; readonly bytes: number } {
     return { values: this.#values, bytes: this.#use.bytes };
@@ -257,6 +257,16 @@ export class MemoryStore implements Store {
 
   get capacity(): number {
     return this.#use.capacity;
+  }
+
+  countBeside(bytes: number): void {
+    this.#use.addBeside(bytes);
+  }
+
+  hasRoomBeside(bytes: number, isNew: boolean): boolean {
+    const hasRoom = this.#use.hasRoomBeside(bytes, isNew ? NEW_SHARE : 1);
+    if (!hasRoom) this.#use.refuse();
+    return hasRoom;
   }
 
   get inventory(): Inventory {

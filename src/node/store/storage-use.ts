@@ -125,6 +125,21 @@ export class StorageUse {
     this.#entries += 1;
     this.#bytes += footprint(keyBytes, valueBytes);
     this.#heapBytes += HEAP_OVERHEAD_BYTES + keyBytes;
+    this.#warnIfNearlyFull();
+  }
+
+  /** Counts heap that isn't part of an entry. `bytes` may be negative. */
+  addBeside(bytes: number): void {
+    this.#bytes += bytes;
+    this.#heapBytes += bytes;
+    if (bytes > 0) this.#warnIfNearlyFull();
+  }
+
+  hasRoomBeside(bytes: number, share: number): boolean {
+    return this.#bytes + bytes <= this.maxBytes * share && this.#heapBytes + bytes <= this.#maxHeapBytes * share;
+  }
+
+  #warnIfNearlyFull(): void {
     const share = this.#share;
     if (share < RELIEVED) this.#isNearlyFull = false;
     if (share < NEARLY_FULL || this.#isNearlyFull) return;

@@ -1,4 +1,5 @@
 // Deliberate bugs in the voters, which decide conditional writes.
+import { Blocks } from '../../../src/gossip/voting/blocks.js';
 import { ClaimsMemory } from '../../../src/gossip/voting/claims-memory.js';
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import { Polls } from '../../../src/gossip/voting/polls.js';
@@ -70,7 +71,10 @@ export const VOTERS: readonly Mutation[] = [
     name: 'a-restart-of-all-ends-every-claim',
     caughtBy: ONE_HOLDER,
     scenario: 'anything',
-    plant: getter(ClaimsMemory, 'leftMs', () => 0),
+    plant: both(
+      getter(ClaimsMemory, 'leftMs', () => 0),
+      getter(ClaimsMemory, 'formerBlocks', () => Blocks.NONE),
+    ),
   },
   {
     name: 'unknown-voters-are-taken-for-none',

@@ -17,6 +17,7 @@ import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
 import { type Core, createCore } from '../../../src/node/core.js';
 import { clusterFileText, readClusterFile } from '../../../src/node/data-dir/cluster-file.js';
+import { keysFileText, readKeysFile } from '../../../src/node/data-dir/keys-file.js';
 import { SIGNATURE_HEADER } from '../../../src/node/envelope/authentication.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH } from '../../../src/node/envelope/paths.js';
 import { InFlight } from '../../../src/node/http/connections.js';
@@ -57,12 +58,19 @@ export class SimDisk {
 
   #claims: { readonly at: Clocks; readonly record: ClaimsRecord } | undefined;
 
-  /** Simulates `claims.json`. */
+  #keysText = '';
+
+  /** Simulates `claims.json` and `claims.keys`. */
   claims(clock: Clock, upMs: () => number): ClaimsFile {
     const known = this.#claims;
     const clocks = (): Clocks => ({ wallMs: clock.nowMs(), upMs: upMs() });
     return {
       former: known && { ...known.record, leftMs: leftSince(known.record.leftMs, known.at, clocks()) },
+      formerKeys: readKeysFile(this.#keysText),
+      writeKeys: (write) =>
+        this.#write(clock, () => {
+          this.#keysText = (write.isWhole ? '' : this.#keysText) + keysFileText(write);
+        }),
       write: (record) => {
         const claims = { at: clocks(), record: structuredClone(record) };
         return this.#write(clock, () => {
@@ -396,7 +404,10 @@ async function askMachine({ network, machine }: NodeParts, address: HostPort): P
   const storage = store && { storage: { ...store.held, maxBytes: store.maxBytes } };
   const lost = host instanceof SimNode ? host.core.gossip.members.dead().filter(({ verified }) => verified) : [];
   const known = { children, peers: host.peers, dead: lost.map(memberInfo) };
-  const waiting = host instanceof SimNode ? { ...waitingOf(host.core), voters: host.core.gossip.voters.report } : {};
+  const waiting =
+    host instanceof SimNode
+      ? { ...waitingOf(host.core), blocked: host.core.gossip.voters.blocked, voters: host.core.gossip.voters.report }
+      : {};
   return { role: isTransient(host) ? 'transient' : 'substrate', ...known, ...storage, ...waiting };
 }
 

@@ -68,7 +68,8 @@ export function drawPlan(rng: Rng): Plan {
     faultsPerSecond: 0.03 * 20 ** rng.next(),
     longestFaultMs: pick(rng, [3000, 15_000, 45_000, 45_000]) ?? 0,
     stormMs: between(rng, 15_000, 50_000),
-    longestClaimSeconds: chance(rng, 0.02) ? 600 : (pick(rng, [5, 5, 15, 60, 60]) ?? 60),
+    // A data directory saves such long claims key by key. Without one, they make a run much longer.
+    longestClaimSeconds: chance(rng, hasDisks ? 0.25 : 0.02) ? 600 : (pick(rng, [5, 5, 15, 60, 60]) ?? 60),
     oldValueBytes: kinds.includes('grow') || kinds.includes('merge') ? (pick(rng, [0, 20_000]) ?? 0) : 0,
   };
 }

@@ -17,7 +17,12 @@ const VERSION = { ms: 1, logical: 0, origin: 'a' };
 function smallVoter() {
   const time = new VirtualClock();
   const stored = new Map();
-  const store = { capacity: Number.POSITIVE_INFINITY, lastVersion: (key) => stored.get(key) };
+  const store = {
+    capacity: Number.POSITIVE_INFINITY,
+    lastVersion: (key) => stored.get(key),
+    countBeside() {},
+    hasRoomBeside: () => true,
+  };
   const clock = new ClusterClock(time);
   const ports = { clock, metrics: new ReadableMetrics(), rng: new SeededRng(1), store, budgets: LEAST_BUDGETS };
   const registers = new Registers(ports);

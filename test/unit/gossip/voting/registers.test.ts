@@ -1,32 +1,92 @@
 import { expect, test } from 'vitest';
 import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { DELETED } from '../../../../src/gossip/version.js';
 import { Decider } from '../../../../src/gossip/voting/decider.js';
-import { MAX_REGISTERS, Registers } from '../../../../src/gossip/voting/registers.js';
-import { ReadableMetrics, SeededRng } from '../../../support/ports.js';
+import { entryOf } from '../../../../src/gossip/voting/register.js';
+import { Registers } from '../../../../src/gossip/voting/registers.js';
+import { MemoryStore } from '../../../../src/node/store/memory-store.js';
+import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
-test("a new key is rejected immediately if the voters' registers are full", async () => {
-  const store = { capacity: 100, lastVersion: () => undefined };
-  const ports = {
-    clock: new ClusterClock(new VirtualClock()),
-    metrics: new ReadableMetrics(),
-    rng: new SeededRng(1),
-    store,
-  };
+/** A single voter with a real store of `maxBytes`. It stores each decision unless `state.isSpreading` is false. */
+function voterWithStore(maxBytes) {
+  const time = new VirtualClock();
+  const base = { clock: new ClusterClock(time), metrics: new ReadableMetrics(), log: new RecordingLog() };
+  const store = new MemoryStore(base, { maxBytes });
+  const ports = { ...base, rng: new SeededRng(1), store };
   const registers = new Registers(ports);
-  const steps = [];
+  const state = { isSpreading: true };
   const ask = async (step) => {
-    steps.push(step.kind);
     const result = registers.take(step);
     return result.kind === 'full' ? result : { kind: 'majority', told: [result] };
   };
-  const decider = new Decider(ports, { id: 'a', instance: 'a' }, { ask }, 5000, () => undefined);
-  const create = (key) => decider.decide(key, { plan: () => ({ bytes: new Uint8Array(1), ttlSeconds: 1 }) });
-  const ballot = { ms: 1, logical: 0, origin: 'a' };
-  for (let i = 0; i < MAX_REGISTERS; i++) registers.take({ kind: 'prepare', key: `${i}`, ballot });
-  expect([await create('one more'), steps]).toEqual([{ kind: 'full' }, ['prepare']]);
-  expect(await create('7')).toMatchObject({ kind: 'changed' });
-  registers.stop();
+  const spread = (entry) => void (state.isSpreading && store.put(entry));
+  const decider = new Decider(ports, { id: 'a', instance: 'a' }, { ask, list: { longestSeconds: 3600 } }, 5000, spread);
+  const write = (key, ttlSeconds) =>
+    decider.decide(key, { plan: () => ({ bytes: new Uint8Array(1), ttlSeconds }), ttlSeconds });
+  const remove = (key) => decider.decide(key, { plan: () => 'nothing' });
+  return { ...base, time, store, registers, state, decider, write, remove };
+}
+
+test('registers count towards the storage cap by their size, with its warning', async () => {
+  const fill = async (keyLength) => {
+    const { write, remove, store, log } = voterWithStore(1_000_000);
+    const keyAt = (at) => `${at}`.padEnd(keyLength, 'x');
+    let count = 0;
+    while ((await write(keyAt(count), 3600)).kind === 'changed') count++;
+    expect([store.held.bytes / 1_000_000, store.isFull]).toEqual([expect.closeTo(0.95, 1), true]);
+    expect(log.lines.map(({ message }) => message)).toEqual([
+      expect.stringContaining('nearly full'),
+      expect.stringContaining('storage is full'),
+    ]);
+    // A holder can still renew and release.
+    expect([(await write(keyAt(0), 3600)).kind, (await remove(keyAt(1))).kind]).toEqual(['changed', 'changed']);
+    return count;
+  };
+  expect(await fill(10)).toBeGreaterThan(3 * (await fill(1000)));
+});
+
+test('a finished delete keeps only its entry in the store, which still hides the old value', async () => {
+  const { time, write, remove, store, registers, metrics, decider } = voterWithStore(1_000_000);
+  const old = (await write('task', 3600)).entry;
+  await write('held', 3600);
+  await remove('task');
+  time.advance(9000);
+  expect(registers.size).toBe(2);
+  time.advance(6000);
+  expect([registers.get('task'), registers.size]).toEqual([undefined, 1]);
+  expect(store.held.bytes - metrics.value('repram_registers_bytes')).toBe(256 + 4 + 256 + 4 + 1);
+  // A voter that missed the delete passes its old decision on.
+  const decided = { ...old, former: [], untilMs: old.expiresAtMs };
+  registers.learn([{ key: 'task', accepted: old.version, decided }], old.version);
+  expect(await decider.decide('task', { plan: () => 'keep' })).toMatchObject({ kind: 'kept', present: undefined });
+  time.advance(15_000);
+  expect(registers.size).toBe(1);
+});
+
+test('a delete keeps its register if the store lacks it, or if a later ballot has confirmed it', async () => {
+  const { time, clock, write, remove, store, registers, state } = voterWithStore(1_000_000);
+  await write('unstored', 3600);
+  state.isSpreading = false;
+  await remove('unstored');
+  const untilMs = clock.nowMs() + 3_600_000;
+  const version = { ms: clock.clusterMs(), logical: 0, origin: `${DELETED}a` };
+  const decided = { version, former: [], ttlSeconds: 3600, expiresAtMs: untilMs, untilMs };
+  registers.take({ kind: 'accept', key: 'confirmed', ballot: { ...version, ms: version.ms + 5 }, decided });
+  store.put(entryOf('confirmed', decided));
+  time.advance(60_000);
+  expect(registers.size).toBe(2);
+});
+
+test('a voter keeps its own expiry for a write that keeps the expiry, but not for a renewal', () => {
+  const { clock, registers, accept, look } = voter();
+  for (const key of ['kept', 'renewed']) accept(key, ballot(1));
+  const expiresAtMs = clock.nowMs() + 60_000;
+  const later = expiresAtMs + 30;
+  const decided = { version: ballot(2), former: [ballot(1)], ttlSeconds: 60, expiresAtMs: later, untilMs: later };
+  registers.take({ kind: 'accept', key: 'kept', ballot: ballot(2), decided, keepsExpiry: true });
+  registers.take({ kind: 'accept', key: 'renewed', ballot: ballot(2), decided });
+  expect([look('kept').decided.expiresAtMs, look('renewed').decided.expiresAtMs]).toEqual([expiresAtMs, later]);
 });
 
 test('a proposer prepares again if the voter list changes before the accept phase', async () => {
@@ -52,7 +112,7 @@ function voter() {
   const time = new VirtualClock();
   const clock = new ClusterClock(time);
   const [stored, unshared] = [new Map(), []];
-  const store = { capacity: 100, lastVersion: (key) => stored.get(key) };
+  const store = { capacity: 100, lastVersion: (key) => stored.get(key), countBeside() {}, hasRoomBeside: () => true };
   const registers = new Registers({ clock, metrics: new ReadableMetrics(), store });
   registers.onUnshared = (key) => void unshared.push(key);
   const prepare = (key, ballot) => registers.take({ kind: 'prepare', key, ballot });
@@ -106,13 +166,13 @@ test('an accepted value is reported if it has not reached the store after a seco
   expect(unshared).toEqual(['lost']);
 });
 
-test('a key is forgotten a minute after it expires, but its promise still holds', () => {
+test('a key is forgotten 10 s after it expires, but its promise still holds', () => {
   const { time, stored, accept, look, prepare } = voter();
   accept('k', ballot(5));
   stored.set('k', ballot(5));
-  time.advance(119_000);
+  time.advance(69_000);
   expect(look('k').accepted).toEqual(ballot(5));
-  time.advance(31_000);
+  time.advance(6000);
   stored.clear();
   expect([look('k'), prepare('k', ballot(4))]).toEqual([{ kind: 'told' }, { kind: 'refused', promised: ballot(5) }]);
 });

@@ -1,0 +1,127 @@
+/** A key's hash, and the time until which that key is blocked. */
+export type BlockedKey = readonly [hash: number, untilMs: number];
+
+/** Returns a whole number that stands for a key. All nodes use the same function. */
+export type KeyHash = (key: string) => number;
+
+const NEVER_MS = Number.NEGATIVE_INFINITY;
+
+/**
+ * The keys that may have a conditional value that a voter doesn't know, for example because the voters that knew it
+ * have restarted. The voter must not vote on such a key until that value has expired.
+ *
+ * Keys are known only by their hashes, and times are monotonic. Instances never change.
+ */
+export class Blocks {
+  static readonly NONE: Blocks = Blocks.of(NEVER_MS);
+
+  /** Until this time, every key is blocked. */
+  readonly allMs: number;
+  /** From this time on, no key is blocked. */
+  readonly endMs: number;
+  /** The keys that are blocked beyond `allMs`, in ascending order. Bounded by the registers of the earlier voters. */
+  readonly #hashes: Float64Array;
+  readonly #untilMs: Float64Array;
+
+  private constructor(allMs: number, hashes: Float64Array, untilMs: Float64Array) {
+    this.allMs = allMs;
+    this.endMs = untilMs.reduce((latestMs, ms) => Math.max(latestMs, ms), allMs);
+    this.#hashes = hashes;
+    this.#untilMs = untilMs;
+  }
+
+  /** @param keys maps a key's hash to the time until which it is blocked */
+  static of(allMs: number, keys: ReadonlyMap<number, number> = new Map()): Blocks {
+    const untilOf = (hash: number): number => keys.get(hash) ?? allMs;
+    const hashes = Float64Array.from(keys.keys())
+      .filter((hash) => untilOf(hash) > allMs)
+      .sort();
+    return new Blocks(allMs, hashes, hashes.map(untilOf));
+  }
+
+  /** Blocks each key until `count` of `sources` no longer do. */
+  static untilFreeIn(count: number, sources: readonly Blocks[]): Blocks {
+    const pick = (times: number[]): number => times.sort((a, b) => a - b)[count - 1] ?? NEVER_MS;
+    const allMs = pick(sources.map((source) => source.allMs));
+    const cursors = sources.map((source) => ({ source, at: 0 }));
+    const [hashes, untilMs]: [number[], number[]] = [[], []];
+    for (;;) {
+      let hash = Number.POSITIVE_INFINITY;
+      for (const { source, at } of cursors) hash = Math.min(hash, source.#hashes[at] ?? hash);
+      if (hash === Number.POSITIVE_INFINITY) break;
+      const times = cursors.map((cursor) => {
+        const { source, at } = cursor;
+        return source.#hashes[at] === hash ? (source.#untilMs[cursor.at++] as number) : source.allMs;
+      });
+      const ms = pick(times);
+      if (ms <= allMs) continue;
+      hashes.push(hash);
+      untilMs.push(ms);
+    }
+    return new Blocks(allMs, Float64Array.from(hashes), Float64Array.from(untilMs));
+  }
+
+  /** Blocks a key as long as either does. */
+  or(other: Blocks): Blocks {
+    if (other === this || other.endMs <= this.allMs) return this;
+    return this.endMs <= other.allMs ? other : Blocks.untilFreeIn(2, [this, other]);
+  }
+
+  /** Blocks a key as long as both do. */
+  and(other: Blocks): Blocks {
+    if (other === this || this.endMs <= other.allMs) return this;
+    return other.endMs <= this.allMs ? other : Blocks.untilFreeIn(1, [this, other]);
+  }
+
+  /** Returns the time until which the key with this hash is blocked. */
+  untilOf(hash: number): number {
+    const at = this.#firstFrom(hash);
+    return this.#hashes[at] === hash ? (this.#untilMs[at] as number) : this.allMs;
+  }
+
+  /** Returns the number of keys that are blocked after `ms`, and longer than all the others. */
+  countAfter(ms: number): number {
+    return this.endMs <= ms ? 0 : this.#untilMs.reduce((count, untilMs) => count + Number(untilMs > ms), 0);
+  }
+
+  /** Yields the keys that are blocked after `ms`, in ascending order, starting at the hash `from`. */
+  *keysAfter(ms: number, from = 0): Generator<BlockedKey, void, undefined> {
+    for (let at = this.#firstFrom(from); at < this.#hashes.length; at++) {
+      const untilMs = this.#untilMs[at] as number;
+      if (untilMs > ms) yield [this.#hashes[at] as number, untilMs];
+    }
+  }
+
+  #firstFrom(hash: number): number {
+    let [low, high] = [0, this.#hashes.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#hashes[middle] as number) < hash) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** What a node reports while it can't vote on some keys or on any. */
+export interface Blocked {
+  /** Time until the keys are free again. */
+  readonly seconds: number;
+  /** Number of blocked keys. Absent if all keys are blocked. */
+  readonly keys?: number | undefined;
+}
+
+export const BEGIN_ADVICE =
+  'if nobody holds a claim from before, "repram-node begin" ends the wait; otherwise it may grant a lock twice';
+
+/** Says what is blocked, for how long and why. */
+export function blockedText({ seconds, keys }: Blocked): string {
+  if (keys === undefined) return `claims, conditional writes and deletes are blocked for ${waitText(seconds)}`;
+  const named = keys === 1 ? '1 key' : `${keys} keys`;
+  return `claims, conditional writes and deletes of ${named} are blocked for up to ${waitText(seconds)}`;
+}
+
+export function waitText(seconds: number): string {
+  const time = seconds < 120 ? `${seconds} s` : `${Math.ceil(seconds / 60)} min`;
+  return `${time}, until the claims from before the restart or removal of most voters have expired`;
+}

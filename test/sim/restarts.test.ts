@@ -1,0 +1,164 @@
+import { describe, expect, test } from 'vitest';
+import { assess } from '../../src/operations/assessment.js';
+import { SimDisk } from './world/node.js';
+import { Site } from './world/site.js';
+
+const HOUR_S = 3600;
+const IF_ABSENT = { ifNoneMatch: '*' };
+
+async function cluster(size, hasDisks = true) {
+  const site = new Site();
+  const machines = Array.from({ length: size }, (_, index) => index + 1);
+  const disks = machines.map(() => new SimDisk());
+  const nodes = [];
+  const start = (machine) => {
+    nodes[machine - 1] = site.start(`n${machine}`, machine, {
+      seeds: machines,
+      ...(hasDisks && { disk: disks[machine - 1] }),
+    });
+  };
+  for (const machine of machines) start(machine);
+  await site.run(6);
+  const change = (key, condition, ttlSeconds, node = nodes.at(-1)) =>
+    site.result(node.change({ key, condition, value: ttlSeconds && { bytes: Buffer.from(key), ttlSeconds } }));
+  const create = async (key, ttlSeconds = 15) => (await change(key, IF_ABSENT, ttlSeconds))?.kind;
+  /** Returns the seconds until a key that was never used can be created. */
+  const secondsUntilFree = async () => {
+    const startMs = site.world.elapsedMs;
+    for (let count = 0; count < 100 && (await create(`fresh ${startMs} ${count}`)) !== 'written'; count++)
+      await site.run(1);
+    return (site.world.elapsedMs - startMs) / 1000;
+  };
+  return { site, machines, nodes, start, change, create, secondsUntilFree };
+}
+
+/** Leaves a marker and a lock behind. Another marker has been deleted. */
+async function used(size, hasDisks) {
+  const parts = await cluster(size, hasDisks);
+  const { create, change, site } = parts;
+  const kinds = [await create('marker', HOUR_S), await create('deleted', HOUR_S), await create('lock', 60)];
+  expect([...kinds, (await change('deleted', {})).kind]).toEqual(['written', 'written', 'written', 'deleted']);
+  await site.run(1);
+  return parts;
+}
+
+describe.each([1, 2, 3, 5])('a cluster of %i with data directories', (size) => {
+  test.each([0, 0.05, 5])('blocks only live values after graceful stops %s s apart', async (seconds) => {
+    const { site, nodes, machines, start, create, secondsUntilFree } = await used(size);
+    const stops = [];
+    for (const node of nodes) {
+      stops.push(site.world.leave(node));
+      await site.run(seconds);
+    }
+    await site.result(Promise.all(stops));
+    for (const machine of machines) start(machine);
+    expect(await secondsUntilFree()).toBeLessThan(10);
+    expect([await create('deleted'), await create('marker'), await create('lock')]).toEqual([
+      'written',
+      'undecided',
+      'undecided',
+    ]);
+    await site.run(60);
+    expect([await create('marker'), await create('lock')]).toEqual(['undecided', 'written']);
+  });
+
+  test('blocks only the keys with long TTLs from 90 s after a crash, also after more restarts', async () => {
+    const { site, nodes, machines, start, create, secondsUntilFree } = await used(size);
+    for (let crashes = 0; crashes < 2; crashes++) {
+      for (const node of nodes) site.world.kill(node);
+      for (const machine of machines) start(machine);
+      expect(await secondsUntilFree()).toSatisfy((seconds) => seconds < 90 && seconds > (crashes === 0 ? 58 : 14));
+      expect(await create('marker')).toBe('undecided');
+    }
+    for (const machine of size > 1 ? machines : []) {
+      await site.stop(nodes[machine - 1]);
+      start(machine);
+      await site.run(6);
+    }
+    expect([await create('deleted'), await create('marker')]).toEqual(['written', 'undecided']);
+    await site.run(HOUR_S);
+    expect(await create('marker')).toBe('written');
+  });
+});
+
+test('one voter that crashes blocks nothing', async () => {
+  const { site, nodes, start, create } = await used(3);
+  site.world.kill(nodes[0]);
+  start(1);
+  await site.run(5);
+  expect([await create('marker'), await create('deleted')]).toEqual(['unmet', 'written']);
+  expect(nodes.map(({ core }) => core.gossip.voters.blocked)).toEqual([undefined, undefined, undefined]);
+});
+
+test('more blocked keys than fit in one message all reach a new voter', async () => {
+  const { site, nodes, start, create, secondsUntilFree } = await cluster(1);
+  const value = { bytes: Buffer.from('x'), ttlSeconds: HOUR_S };
+  for (let from = 0; from < 17_000; from += 1000) {
+    const keys = Array.from({ length: 1000 }, (_, at) => `marker ${from + at}`);
+    await site.result(Promise.all(keys.map((key) => nodes[0].change({ key, condition: IF_ABSENT, value }))));
+  }
+  await site.stop(nodes[0]);
+  start(1);
+  await secondsUntilFree();
+  const joiner = site.start('n2', 2, { seeds: [1] });
+  await site.run(10);
+  expect([joiner.core.gossip.voters.blocked.keys, await create('marker 16999')]).toEqual([17_000, 'undecided']);
+});
+
+describe('blocked claims are reported', () => {
+  async function reports({ site, nodes, change }) {
+    const [node] = nodes;
+    const { detail, advice } = assess(await site.result(node.core.operations.nodes()), 3);
+    const metrics = ['seconds', 'keys'].map((unit) => node.metrics.value(`repram_claims_blocked_${unit}`));
+    return { detail, advice, metrics, why: (await change('marker', IF_ABSENT, 15)).why, next: await site.next(node) };
+  }
+
+  test('for all keys, until `begin` ends the wait', async () => {
+    const parts = await used(3, false);
+    const { site, nodes, start, create } = parts;
+    for (const machine of [1, 2]) site.world.kill(nodes[machine - 1]);
+    for (const machine of [1, 2]) start(machine);
+    await site.run(15);
+    const blocked = expect.stringContaining('conditional writes and deletes are blocked for 60 min');
+    expect(await reports(parts)).toEqual({
+      detail: blocked,
+      advice: expect.stringContaining('"repram-node begin" ends the wait'),
+      metrics: [expect.closeTo(3590, -2), 0],
+      why: expect.stringMatching(/are blocked for 60 min.*repram-node begin/),
+      next: { ok: false, detail: blocked },
+    });
+    expect(nodes[0].core.gossip.voters.beginNow()).toBe(true);
+    await site.run(2);
+    expect([await create('other'), (await site.next(nodes[0])).ok]).toEqual(['written', true]);
+  });
+
+  test('for single keys, which keep no rolling update waiting', async () => {
+    const parts = await used(3);
+    const { site, nodes, machines, start, create } = parts;
+    for (const node of nodes) site.world.kill(node);
+    for (const machine of machines) start(machine);
+    await site.run(90);
+    expect(await reports(parts)).toMatchObject({
+      detail: expect.stringContaining('deletes of 1 key are blocked for up to 59 min'),
+      metrics: [0, 1],
+      why: expect.stringMatching(/^this key is blocked for 59 min.*repram-node begin/),
+      next: { ok: true },
+    });
+    expect(nodes[0].core.gossip.voters.beginNow()).toBe(true);
+    await site.run(2);
+    expect(await create('marker')).toBe('written');
+  });
+});
+
+test('updates that keep the expiry add no transit time, also to a plain value that outlasts the list', async () => {
+  const { site, nodes, change } = await cluster(5);
+  site.world.network.setBase({ delay: { kind: 'uniform', minMs: 5, maxMs: 15 } });
+  const endMs = site.world.elapsedMs + HOUR_S * 1000;
+  expect(await site.put(nodes[0], 'counter')).toBe(201);
+  for (let count = 0; count < 300; count++)
+    expect((await change('counter', { ifMatch: '*' }, 'keep', nodes[count % 5])).kind).toBe('written');
+  await site.world.run(endMs - 20 - site.world.elapsedMs);
+  expect(site.holders('counter')).toBe('n1 n2 n3 n4 n5');
+  await site.world.run(150);
+  expect([site.holders('counter'), (await change('counter', { ifMatch: '*' }, 'keep')).kind]).toEqual(['', 'unmet']);
+});
