@@ -1,5 +1,6 @@
 import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
 import type { Entry, ExpiredVersion } from '../../gossip/ports/store.js';
+import { textBytes } from '../../gossip/text.js';
 import { BTree } from './btree.js';
 import { NONE, SlotLists } from './slot-lists.js';
 import type { Slots } from './slots.js';
@@ -71,11 +72,11 @@ export class ExpiryIndex {
  */
 export const EXPIRED_MEMORY_MS = 60_000;
 
-/**
- * Maximum number of expired versions to remember. They take 32 MiB with the longest keys, and a tenth of that with
- * typical keys.
- */
+/** Maximum number of expired versions to remember. Each takes about 200 bytes, plus its key and origin. */
 export const MAX_EXPIRED_VERSIONS = 32_768;
+
+/** Maximum bytes of their keys and origins. This limit comes first if a key and its origin average over 192 bytes. */
+export const MAX_EXPIRED_TEXT_BYTES: number = 6 * 1024 * 1024;
 
 /**
  * Remembers the versions of recently expired entries that left no marker. An older write of the same key may still
@@ -85,11 +86,9 @@ export class ExpiredVersions {
   readonly #clock: Clock;
   readonly #memoryMs: number;
   readonly #counters;
-  /**
-   * Keyed by the entry's key, in the order the entries were removed. Above `MAX_EXPIRED_VERSIONS`, the oldest are
-   * dropped.
-   */
+  /** Keyed by the entry's key, in the order the entries were removed. Above either limit, the oldest are dropped. */
   readonly #versions = new Map<string, ExpiredVersion>();
+  #textBytes = 0;
 
   /** @param maxTtlSeconds the longest TTL, which limits how long an outdated write can still arrive */
   constructor(ports: Pick<Ports, 'clock' | 'metrics'>, maxTtlSeconds: number) {
@@ -103,8 +102,9 @@ export class ExpiredVersions {
 
   /** Remembers the version of an expired entry. `key` must not share memory with a longer string: see `ownedText`. */
   add(key: string, { version, expiresAtMs }: Pick<Entry, 'version' | 'expiresAtMs'>): void {
-    this.#versions.delete(key);
+    this.#delete(key);
     this.#versions.set(key, { version, expiresAtMs });
+    this.#textBytes += textBytes(key) + textBytes(version.origin);
     this.#forget();
   }
 
@@ -116,11 +116,19 @@ export class ExpiredVersions {
 
   #forget(): void {
     for (const [key, expired] of this.#versions) {
-      if (!this.#isOver(expired) && this.#versions.size <= MAX_EXPIRED_VERSIONS) return;
-      this.#versions.delete(key);
+      const fits = this.#versions.size <= MAX_EXPIRED_VERSIONS && this.#textBytes <= MAX_EXPIRED_TEXT_BYTES;
+      if (fits && !this.#isOver(expired)) return;
+      this.#delete(key);
       if (this.#clock.nowMs() < expired.expiresAtMs + EXPIRED_MEMORY_MS)
         this.#counters.repram_expired_versions_forgotten_total.inc();
     }
+  }
+
+  #delete(key: string): void {
+    const expired = this.#versions.get(key);
+    if (expired === undefined) return;
+    this.#versions.delete(key);
+    this.#textBytes -= textBytes(key) + textBytes(expired.version.origin);
   }
 
   #isOver({ expiresAtMs }: ExpiredVersion): boolean {

@@ -5,6 +5,7 @@ import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { footprint } from '../../../../src/node/store/storage-use.js';
 import { entry } from '../../../support/entries.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
+import { longestKey } from '../../../support/retained.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
 let clock: VirtualClock;
@@ -70,6 +71,15 @@ describe('reading', () => {
 });
 
 describe('versions', () => {
+  it('limits the bytes of expired versions, and counts each key once', () => {
+    const expire = (key: string) => put({ key, version: at(9), expiresAtMs: clock.nowMs() });
+    for (let i = 0; i < 4000; i++) expire(longestKey(0));
+    expect(metrics.value('repram_expired_versions_forgotten_total') ?? 0).toBe(0);
+    for (let i = 1; i < 4000; i++) expire(longestKey(i));
+    expect(put({ key: longestKey(0), version: at(5) })).toBe('stored');
+    expect(put({ key: longestKey(1000), version: at(5) })).toBe('stale');
+  });
+
   it('remembers a limited number of expired versions, and forgets the oldest first', () => {
     for (let i = 0; i <= MAX_EXPIRED_VERSIONS; i++) {
       expect(put({ key: `k${i}`, version: at(9), expiresAtMs: clock.nowMs() })).toBe('expired');
