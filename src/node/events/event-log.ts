@@ -91,17 +91,24 @@ export interface Replay<Event> {
   readonly events: readonly Event[];
 }
 
-/** Keeps the most recent events of a sequence with consecutive ids, up to a fixed capacity. */
+/** Keeps the most recent events of a sequence with consecutive ids, up to a fixed number and total size. */
 export class RecentEvents<Event extends { readonly id: number }> {
   readonly #capacity: number;
   /** Ring buffer. Event n is at index (n - first id) modulo the capacity. */
-  readonly #ring: Event[] = [];
+  readonly #ring: (Event | undefined)[] = [];
+  /** The size of each event in `#ring`. */
+  readonly #sizes: number[] = [];
+  readonly #maxBytes: number;
   readonly #firstId: number;
+  #bytes = 0;
+  #oldestId: number;
   #lastId: number;
 
   /** @param before the first event's id minus 1 */
-  constructor(before: number, capacity: number) {
+  constructor(before: number, capacity: number, maxBytes: number = Number.POSITIVE_INFINITY) {
     this.#capacity = capacity;
+    this.#maxBytes = maxBytes;
+    this.#oldestId = before + 1;
     this.#lastId = before;
     this.#firstId = before + 1;
   }
@@ -111,23 +118,37 @@ export class RecentEvents<Event extends { readonly id: number }> {
     return this.#lastId;
   }
 
-  /** The event's id must be `lastId + 1`. */
-  add(event: Event): void {
+  /**
+   * The event's id must be `lastId + 1`.
+   *
+   * @param bytes how much the event counts towards `maxBytes`
+   */
+  add(event: Event, bytes = 0): void {
+    if (event.id - this.#oldestId >= this.#capacity) this.#dropOldest();
+    const slot = this.#slot(event.id);
     this.#lastId = event.id;
-    this.#ring[this.#slot(event.id)] = event;
+    this.#ring[slot] = event;
+    this.#sizes[slot] = bytes;
+    this.#bytes += bytes;
+    while (this.#bytes > this.#maxBytes) this.#dropOldest();
   }
 
   /** Returns the retained events after `id`. If `id` hasn't been issued yet, the result reports a gap. */
   after(id: number): Replay<Event> {
-    const oldestId = Math.max(this.#firstId, this.#lastId - this.#capacity + 1);
-    const hasGap = id < oldestId - 1 || id > this.#lastId;
-    const from = hasGap ? oldestId - 1 : id;
+    const hasGap = id < this.#oldestId - 1 || id > this.#lastId;
+    const from = hasGap ? this.#oldestId - 1 : id;
     const events: Event[] = [];
     for (let next = from + 1; next <= this.#lastId; next++) {
       const event = this.#ring[this.#slot(next)];
       if (event !== undefined) events.push(event);
     }
     return { from, hasGap, events };
+  }
+
+  #dropOldest(): void {
+    const slot = this.#slot(this.#oldestId++);
+    this.#ring[slot] = undefined;
+    this.#bytes -= this.#sizes[slot] ?? 0;
   }
 
   #slot(id: number): number {

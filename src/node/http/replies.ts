@@ -145,6 +145,11 @@ export function formatEvent(event: { readonly id: number; readonly kind: string 
   return Buffer.from(`id: ${event.id}\nevent: ${event.kind}\ndata: ${jsonLine(event)}\n\n`);
 }
 
+/** Like `formatEvent`, for an event that is cached. A small buffer would keep 8 KiB of Node's buffer pool alive. */
+export function formatKeptEvent(event: { readonly id: number; readonly kind: string }): Buffer {
+  return Buffer.from(new Uint8Array(formatEvent(event)).buffer);
+}
+
 /** Tells the client how many milliseconds to wait before reconnecting. */
 export function formatRetry(ms: number): Buffer {
   return Buffer.from(`retry: ${ms}\n\n`);

@@ -4,7 +4,15 @@ import { Ticker } from '../../gossip/timers.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import type { Core } from '../core.js';
 import type { GapEvent } from '../events/node-event.js';
-import { formatEvent, formatRetry, isRead, READ_METHODS, replyMethodNotAllowed, replyText } from '../http/replies.js';
+import {
+  formatEvent,
+  formatKeptEvent,
+  formatRetry,
+  isRead,
+  READ_METHODS,
+  replyMethodNotAllowed,
+  replyText,
+} from '../http/replies.js';
 import { countMalformed, flagIn } from '../http/request-target.js';
 import { KeyChanges } from '../store/key-changes.js';
 import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS } from './event-routes.js';
@@ -53,7 +61,7 @@ export class WatchRoutes {
   readonly #notices: Ticker;
   readonly #malformed;
   readonly #changes: KeyChanges;
-  readonly #formatted = new EncodedOnce(formatEvent);
+  readonly #formatted = new EncodedOnce(formatKeptEvent);
   readonly #streams: EventStreams<EventSubscription>;
   /** Pending long polls. Bounded by `MAX_POLLS`. */
   readonly #polls = new Set<Poll>();

@@ -1,16 +1,18 @@
 import { randomInt } from 'node:crypto';
 import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
+import { textBytes } from '../../gossip/text.js';
 import { RecentEvents, type Replay } from '../events/event-log.js';
+import { jsonLine } from '../text.js';
 import { factsOf } from './entry-facts.js';
 import type { EntryFacts, KeyChange } from './key-json.js';
 import type { MemoryStore } from './memory-store.js';
 
-/**
- * Maximum number of changes kept for slow or reconnecting readers. They take about 10 MB, or 45 MB with the longest
- * keys.
- */
+/** Maximum number of changes kept for slow or reconnecting readers. They take about 12 MiB, plus their keys. */
 export const MAX_KEPT_CHANGES = 16_384;
+
+/** Maximum bytes of their keys. This limit comes first if ASCII keys average over 126 bytes. */
+export const MAX_KEPT_KEY_BYTES: number = 4 * 1024 * 1024;
 
 /** How long to keep recording after the last reader leaves, in case it reconnects. In milliseconds. */
 export const LINGER_MS = 60_000;
@@ -82,7 +84,8 @@ export class KeyChanges {
   }
 
   #add(change: KeyChange): void {
-    this.#kept.add(change);
+    // A change that was sent also holds its key as JSON, in which a control character takes six bytes.
+    this.#kept.add(change, textBytes(change.key) + Buffer.byteLength(jsonLine([change.key])));
     this.#onChange();
   }
 }
@@ -92,5 +95,5 @@ export class KeyChanges {
  * gets a gap event instead of unrelated changes.
  */
 function emptyRecord(): RecentEvents<KeyChange> {
-  return new RecentEvents(randomInt(1, RECORDS) * IDS, MAX_KEPT_CHANGES);
+  return new RecentEvents(randomInt(1, RECORDS) * IDS, MAX_KEPT_CHANGES, MAX_KEPT_KEY_BYTES);
 }

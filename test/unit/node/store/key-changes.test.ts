@@ -5,6 +5,7 @@ import { KeyChanges, LINGER_MS, MAX_KEPT_CHANGES } from '../../../../src/node/st
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { entry } from '../../../support/entries.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
+import { longestKey } from '../../../support/retained.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
 function setUp() {
@@ -63,4 +64,18 @@ test('drops the oldest changes above the limit', () => {
   for (let i = 0; i <= MAX_KEPT_CHANGES; i++) write('k');
   const { hasGap, from, events } = changes.after(begin);
   expect([hasGap, from, events.length]).toEqual([true, begin + 1, MAX_KEPT_CHANGES]);
+});
+
+test.each([
+  ['two bytes per character', longestKey(0), 1364],
+  ['control characters', '\u0001'.repeat(1024), 584],
+])('limits the bytes of keys with %s, and regains its capacity afterwards', (_, key, kept) => {
+  const { changes, write } = setUp();
+  const begin = changes.lastId;
+  changes.begin();
+  for (let i = 0; i < 2000; i++) write(key);
+  const { hasGap, from, events } = changes.after(begin);
+  expect([hasGap, from, events.length]).toEqual([true, begin + 2000 - kept, kept]);
+  for (let i = 0; i < MAX_KEPT_CHANGES; i++) write('k'.repeat(100));
+  expect(changes.after(begin + 2000).hasGap).toBe(false);
 });
