@@ -3,11 +3,16 @@ import type { Peers } from '../peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters } from '../ports/ports.js';
 import type { Entry } from '../ports/store.js';
+import { textBytes } from '../text.js';
 import { Ticker } from '../timers.js';
 import { compareVersions, type Version } from '../version.js';
+import { ownedText } from '../wire/fields.js';
 
 /** Maximum number of hints, across all older nodes. */
 export const MAX_HINTS = 65_536;
+
+/** Maximum bytes of their keys and origins. This limit comes first if a key and its origin average over 128 bytes. */
+export const MAX_HINT_TEXT_BYTES: number = 8 * 1024 * 1024;
 
 /** Interval between attempts to resend missed writes. */
 const PERIOD_MS = 1000;
@@ -34,9 +39,10 @@ export class HintedHandoff {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #ticker: Ticker;
-  /** Keyed by member id. Bounded by `MAX_HINTS` in total. */
+  /** Keyed by member id. Bounded by `MAX_HINTS` and `MAX_HINT_TEXT_BYTES` in total. */
   readonly #hints = new Map<string, Hints>();
   #count = 0;
+  #textBytes = 0;
   readonly #counters;
 
   constructor(ports: GossipPorts, peers: Peers) {
@@ -67,20 +73,24 @@ export class HintedHandoff {
 
   /**
    * Records that an older node missed the latest write of a key. Unverified members get hints too, since a node that
-   * has just joined may not be verified yet. They may use only half of `MAX_HINTS`, because many of them may never
+   * has just joined may not be verified yet. They may use only half of each limit, because many of them may never
    * answer.
    */
   add(member: Member, key: string): void {
     const { id, verified } = member;
     const held = this.#ports.store.entry(key);
     if (held === undefined || isGone(this.#peers.members.get(id) ?? member)) return;
-    if (this.#count >= (verified ? MAX_HINTS : MAX_HINTS / 2)) return this.#counters.repram_hints_dropped_total.inc();
+    const share = verified ? 1 : 1 / 2;
+    const bytes = textBytesOf(key, held.version);
+    if (this.#count >= MAX_HINTS * share || this.#textBytes + bytes > MAX_HINT_TEXT_BYTES * share)
+      return this.#counters.repram_hints_dropped_total.inc();
     const hints = this.#hints.get(id) ?? { versions: new Map<string, Version>() };
     this.#hints.set(id, hints);
     this.#remove(hints, key);
-    // Use the store's copy of the key. The message's copy may be a string slice that keeps the whole request in memory.
-    hints.versions.set(held.key, held.version);
+    // The key may be a string slice that keeps the whole request in memory.
+    hints.versions.set(ownedText(key), held.version);
     this.#count++;
+    this.#textBytes += bytes;
     this.#counters.repram_hints_kept_total.inc();
   }
 
@@ -90,8 +100,9 @@ export class HintedHandoff {
 
   /** Drops the hints for a member that is gone or doesn't need them. Also stops any attempt in progress. */
   #forget(memberId: string): void {
-    this.#count -= this.keptFor(memberId);
-    this.#hints.get(memberId)?.versions.clear();
+    const hints = this.#hints.get(memberId);
+    if (hints === undefined) return;
+    for (const key of hints.versions.keys()) this.#remove(hints, key);
     this.#hints.delete(memberId);
   }
 
@@ -160,6 +171,14 @@ export class HintedHandoff {
   }
 
   #remove({ versions }: Hints, key: string): void {
-    if (versions.delete(key)) this.#count--;
+    const version = versions.get(key);
+    if (version === undefined) return;
+    versions.delete(key);
+    this.#count--;
+    this.#textBytes -= textBytesOf(key, version);
   }
+}
+
+function textBytesOf(key: string, { origin }: Version): number {
+  return textBytes(key) + textBytes(origin);
 }

@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../../src/gossip/older/hinted-handoff.js';
 import { entry } from '../../../support/entries.js';
 import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
+import { longestKey, MIB, retainedBytes } from '../../../support/retained.js';
 
 let bench: GossipBench;
 /** Whether the older node refuses writes. */
@@ -98,5 +99,31 @@ describe('hinted handoff to an older node', () => {
     expect(kept()).toBe(MAX_HINTS / 2);
     add(MAX_HINTS, true);
     expect([kept(), metrics.value('repram_hints_dropped_total')]).toEqual([MAX_HINTS, MAX_HINTS]);
+  });
+
+  it('limits the bytes of hints, and frees them when their node is removed', async () => {
+    const { gossip, clock } = bench;
+    const key = longestKey(0);
+    bench.store.put(entry(clock.nowMs(), { key }));
+    const addFor = (id: string) => gossip.older.hints.add({ ...bench.member('a'), id }, key);
+    addFor('old');
+    for (let i = 0; i < 5000; i++) addFor(`other${i}`);
+    addFor('last');
+    expect(kept()).toBeGreaterThan(4000);
+    expect(gossip.older.hints.keptFor('last')).toBe(0);
+    gossip.remove('old');
+    await clock.run(0);
+    addFor('last');
+    expect(gossip.older.hints.keptFor('last')).toBe(1);
+  });
+
+  it('limits the bytes of a hint whose key is a slice of a request', () => {
+    const keyOf = (index: number) => `${index}`.padEnd(20, 'k');
+    for (let i = 0; i < 500; i++) bench.store.put(entry(bench.clock.nowMs(), { key: keyOf(i) }));
+    const bytes = retainedBytes(() => {
+      for (let i = 0; i < 500; i++)
+        bench.gossip.older.hints.add(bench.member('old'), keyOf(i).padEnd(16_384).slice(0, 20));
+    });
+    expect([kept(), bytes < 2 * MIB]).toEqual([500, true]);
   });
 });
