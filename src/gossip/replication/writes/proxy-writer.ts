@@ -2,8 +2,10 @@ import { majorityOf } from '../../membership/majority.js';
 import { countsForQuorum, isGone, type Member } from '../../membership/member.js';
 import type { OlderNodes } from '../../older/older-nodes.js';
 import type { Peers } from '../../peers.js';
+import { budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters, type OnAck, type Timer } from '../../ports/ports.js';
+import { textBytes } from '../../text.js';
 import type { AckMessage, PutMessage } from '../../wire/message.js';
 import { PendingWrite, type WriteContext } from './pending-write.js';
 import { type Applier, bothRemarks, remarkIn, withRemark } from './receiver.js';
@@ -34,7 +36,11 @@ interface Proxied {
   readonly held: AckMessage[];
   /** Counts the ACKs. Absent for a write to another enclave, whose voters this node doesn't know. */
   readonly pending: PendingWrite | undefined;
-  readonly write: OutgoingWrite & { readonly waiter: AckWaiter };
+  readonly waiter: AckWaiter;
+  /** Kept only while more voters may have to be asked, because it holds the value. */
+  write: OutgoingWrite | undefined;
+  /** The size of the key and message id. */
+  readonly textBytes: number;
   readonly timer: Timer;
 }
 
@@ -53,8 +59,12 @@ export class ProxyWriter {
   readonly #older: OlderNodes;
   readonly #context: WriteContext;
   readonly #timeoutMs: number;
-  /** Keyed by message id. Bounded by `MAX_PROXIED_WRITES`; the oldest entry is evicted first. */
+  /** Keyed by message id. Bounded by `MAX_PROXIED_WRITES` and `#maxBytes`; the oldest entry is evicted first. */
   readonly #proxied = new Map<string, Proxied>();
+  /** The budget of a peer's queue. Waiting writes share their values with that queue, and more wouldn't fit in it. */
+  readonly #maxBytes: number;
+  /** The size of the keys, message ids and values in `#proxied`. */
+  #bytes = 0;
   readonly #counters;
 
   constructor(
@@ -73,6 +83,7 @@ export class ProxyWriter {
     this.#spreader = spreader;
     this.#older = older;
     this.#timeoutMs = timeoutMs;
+    this.#maxBytes = budgetsOf(ports).peerQueue;
     this.#counters = counters(ports.metrics, {
       repram_relayed_writes_total: 'Writes forwarded for attached nodes.',
       repram_relayed_writes_displaced_total:
@@ -100,7 +111,7 @@ export class ProxyWriter {
     if (outcome === 'expired' || outcome === 'full') dedup.remove(message.messageId);
     if (outcome === 'expired') return 'dropped';
     this.#counters.repram_relayed_writes_total.inc();
-    const { write } = this.#await(message, enclave, outcome !== 'full', onAck);
+    const write = this.#await(message, enclave, outcome !== 'full', onAck);
     if (isOurs) this.#spreader.begin(write);
     else this.#older.sendToEnclave(enclave, message, write.waiter);
     if (!isOurs || outcome === 'full') return 'passed';
@@ -136,7 +147,7 @@ export class ProxyWriter {
     for (const { pending, write } of this.#proxied.values()) {
       if (!pending?.isWaiting) continue;
       if (pending.isReached) pending.settle(true);
-      else this.#spreader.askVoters(write);
+      else if (write !== undefined) this.#spreader.askVoters(write);
     }
   }
 
@@ -154,17 +165,17 @@ export class ProxyWriter {
    *
    * @param isHeld whether this node has stored the write
    */
-  #await(message: PutMessage, enclave: string, isHeld: boolean, onAck: OnAck): Proxied {
+  #await(
+    message: PutMessage,
+    enclave: string,
+    isHeld: boolean,
+    onAck: OnAck,
+  ): OutgoingWrite & { readonly waiter: AckWaiter } {
     const { messageId, timestampS, key, from: to } = message;
     this.#forget(messageId);
-    const [oldest] = this.#proxied.keys();
-    if (oldest !== undefined && this.#proxied.size >= MAX_PROXIED_WRITES) {
-      this.#counters.repram_relayed_writes_displaced_total.inc();
-      this.#forget(oldest);
-    }
     const isOurs = enclave === this.#peers.self.enclave;
     const pending = isOurs
-      ? new PendingWrite(this.#context, undefined, () => this.#passOn(messageId), isHeld)
+      ? new PendingWrite(this.#context, undefined, () => this.#settled(messageId), isHeld)
       : undefined;
     const waiter: AckWaiter = {
       get isWaiting() {
@@ -178,16 +189,58 @@ export class ProxyWriter {
       },
     };
     const timer = this.#ports.clock.setTimer(this.#timeoutMs, () => this.#forget(messageId));
-    const proxied: Proxied = { enclave, onAck, acked: new Set(), held: [], pending, write: { message, waiter }, timer };
+    const write = { message, waiter };
+    const proxied: Proxied = {
+      enclave,
+      onAck,
+      acked: new Set(),
+      held: [],
+      pending,
+      waiter,
+      write: isOurs ? write : undefined,
+      textBytes: textBytes(key) + textBytes(messageId),
+      timer,
+    };
+    this.#makeRoom(bytesOf(proxied));
     this.#proxied.set(messageId, proxied);
-    return proxied;
+    this.#bytes += bytesOf(proxied);
+    return write;
+  }
+
+  #makeRoom(bytes: number): void {
+    while (this.#proxied.size >= MAX_PROXIED_WRITES || this.#bytes + bytes > this.#maxBytes) {
+      const [oldest] = this.#proxied;
+      if (oldest === undefined) return;
+      const [messageId, { pending }] = oldest;
+      if (!pending?.isReached) this.#counters.repram_relayed_writes_displaced_total.inc();
+      this.#forget(messageId);
+    }
+  }
+
+  /** Releases the value. Later ACKs are still passed on, because the child may need more copies than this node. */
+  #settled(messageId: string): void {
+    const proxied = this.#proxied.get(messageId);
+    if (proxied === undefined) return;
+    this.#bytes -= valueBytesOf(proxied);
+    proxied.write = undefined;
+    this.#passOn(messageId);
   }
 
   #forget(messageId: string): void {
     const proxied = this.#proxied.get(messageId);
+    if (proxied === undefined) return;
     this.#proxied.delete(messageId);
-    proxied?.timer.cancel();
-    proxied?.pending?.settle(false);
-    proxied?.write.waiter.onEnd?.();
+    this.#bytes -= bytesOf(proxied);
+    proxied.timer.cancel();
+    proxied.pending?.settle(false);
+    proxied.waiter.onEnd?.();
   }
+}
+
+function bytesOf(proxied: Proxied): number {
+  return proxied.textBytes + valueBytesOf(proxied);
+}
+
+function valueBytesOf({ write }: Proxied): number {
+  return write?.message.data.byteLength ?? 0;
 }

@@ -1,8 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
 import { MAX_PROXIED_WRITES } from '../../../../../src/gossip/replication/writes/proxy-writer.js';
 import { formatMessageId } from '../../../../../src/gossip/version.js';
 import type { AckMessage, PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
+import { longestKey } from '../../../../support/retained.js';
 import { currentInfoOf, listOf } from '../../../../support/voter-bench.js';
 
 const WRITE_TIMEOUT_MS = 5000;
@@ -174,5 +176,30 @@ describe('ProxyWriter', () => {
     for (let i = 0; i <= MAX_PROXIED_WRITES; i++) write(putOf('child', `m${i}`), 'other');
     expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBe(1);
     expect(bench.metrics.value('repram_relayed_writes_total')).toBe(MAX_PROXIED_WRITES + 1);
+  });
+
+  it('limits the bytes of the values that wait for a quorum', async () => {
+    bench = new GossipBench();
+    await bench.verify(infoOf('a'), infoOf('b'));
+    const data = new Uint8Array(FULL_BUDGETS.peerQueue / 8);
+    for (let i = 0; i < 10; i++) write(putOf('child', `m${i}`, { data }));
+    expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBe(3);
+  });
+
+  it('limits the bytes of keys and message ids', () => {
+    for (let i = 0; i < 12_000; i++) write(putOf('child', longestKey(i).repeat(2), { key: longestKey(i) }), 'other');
+    expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBeGreaterThan(1000);
+  });
+
+  it('gives back the bytes of a value once it has its quorum', async () => {
+    bench = new GossipBench();
+    await bench.verify(infoOf('a'), infoOf('b'));
+    const data = new Uint8Array(FULL_BUDGETS.peerQueue / 8);
+    for (let i = 0; i < 10; i++) {
+      write(putOf('child', `m${i}`, { data }));
+      bench.gossip.older.receiveAck(ackOf('a', `m${i}`));
+    }
+    expect(acks).toHaveLength(10);
+    expect(bench.metrics.value('repram_relayed_writes_displaced_total') ?? 0).toBe(0);
   });
 });
