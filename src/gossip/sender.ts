@@ -6,6 +6,7 @@ import type { GossipPorts } from './ports/gossip-ports.js';
 import { type Counter, counters, countersBy, type Metrics, type Rng } from './ports/ports.js';
 import type { SendOutcome } from './ports/transport.js';
 import { hasStalled, type Stalls } from './replication/stalls.js';
+import { textBytes } from './text.js';
 import { backoffMs } from './timers.js';
 import type { Message } from './wire/message.js';
 
@@ -37,7 +38,7 @@ class RetryBudget {
   readonly #waiting = new Map<string, SendBacklog>();
   readonly #maxBytes: number;
 
-  /** @param maxBytes maximum total size of the waiting values, per member */
+  /** @param maxBytes maximum total size of the waiting writes, per member */
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
   }
@@ -47,7 +48,7 @@ class RetryBudget {
    */
   take(memberId: string, message: Message): boolean {
     const waiting = this.#waiting.get(memberId) ?? { messages: 0, bytes: 0 };
-    const bytes = waiting.bytes + sizeOf(message);
+    const bytes = waiting.bytes + memoryOf(message);
     const fits = waiting.messages === 0 || (waiting.messages < MAX_WAITING_MESSAGES && bytes <= this.#maxBytes);
     if (fits) this.#waiting.set(memberId, { messages: waiting.messages + 1, bytes });
     return fits;
@@ -57,10 +58,17 @@ class RetryBudget {
     const waiting = this.#waiting.get(memberId);
     if (waiting === undefined) return;
     if (waiting.messages === 1) this.#waiting.delete(memberId);
-    else this.#waiting.set(memberId, { messages: waiting.messages - 1, bytes: waiting.bytes - sizeOf(message) });
+    else this.#waiting.set(memberId, { messages: waiting.messages - 1, bytes: waiting.bytes - memoryOf(message) });
   }
 }
 
+/** The size of the keys, message ids and values in a message. */
+function memoryOf(message: Message): number {
+  if (message.type === 'PUTS') return message.puts.reduce((sum, put) => sum + memoryOf(put), 0);
+  return message.type === 'PUT' ? textBytes(message.key) + textBytes(message.messageId) + message.data.byteLength : 0;
+}
+
+/** The size of the values in a message. */
 function sizeOf(message: Message): number {
   if (message.type === 'PUTS') return message.puts.reduce((sum, put) => sum + sizeOf(put), 0);
   return message.type === 'PUT' ? message.data.byteLength : 0;

@@ -1,9 +1,13 @@
 import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
+import { textBytes } from '../../gossip/text.js';
 import { Ticker } from '../../gossip/timers.js';
 import type { MemoryStore } from '../store/memory-store.js';
 
 /** Maximum number of requests that can wait for a value at once. */
 const MAX_WAITS = 10_000;
+
+/** A request counts once for every this many bytes of its key, so all keys together take at most 5 MiB. */
+const KEY_BYTES_PER_WAIT = 512;
 
 /** The share of all waiting requests that may come from one address. */
 const ADDRESS_SHARE = 1 / 4;
@@ -56,6 +60,8 @@ export class Waits {
   readonly #woken = new Set<Wait>();
   #isTurnComing = false;
   #count = 0;
+  /** The sum of `weightOf` over all waiters. `#byAddress` holds the same sum per address. */
+  #weight = 0;
   #most = MAX_WAITS;
   #stopObserving: (() => void) | undefined;
 
@@ -86,7 +92,7 @@ export class Waits {
   refusalOf(address: string): string | undefined {
     const ofAddress = Math.ceil(this.#most * ADDRESS_SHARE);
     const refusal =
-      this.#count >= this.#most
+      this.#weight >= this.#most
         ? `Too many requests are waiting for values: the limit is ${this.#most}`
         : (this.#byAddress.get(address) ?? 0) >= ofAddress
           ? `Too many requests from this address are waiting for values: the limit is ${ofAddress}`
@@ -115,7 +121,8 @@ export class Waits {
     const ofKey = this.#byKey.get(key);
     if (ofKey === undefined) this.#byKey.set(key, new Set([wait]));
     else ofKey.add(wait);
-    this.#byAddress.set(address, (this.#byAddress.get(address) ?? 0) + 1);
+    this.#byAddress.set(address, (this.#byAddress.get(address) ?? 0) + weightOf(key));
+    this.#weight += weightOf(key);
     this.#count++;
     this.#stopObserving ??= this.#store.observe({
       stored: (entry) => this.#wake(entry.key),
@@ -130,9 +137,10 @@ export class Waits {
     if (!ofKey?.delete(wait)) return;
     if (ofKey.size === 0) this.#byKey.delete(key);
     this.#woken.delete(wait);
-    const ofAddress = (this.#byAddress.get(address) ?? 0) - 1;
+    const ofAddress = (this.#byAddress.get(address) ?? 0) - weightOf(key);
     if (ofAddress > 0) this.#byAddress.set(address, ofAddress);
     else this.#byAddress.delete(address);
+    this.#weight -= weightOf(key);
     this.#count--;
     if (this.#count === 0) {
       this.#ticker.stop();
@@ -188,4 +196,8 @@ export class Waits {
     const nowMs = this.#clock.monotonicMs();
     return this.#isCutOff() ? (wait) => nowMs >= wait.cutOffUntilMs : (wait) => nowMs >= wait.untilMs;
   }
+}
+
+function weightOf(key: string): number {
+  return Math.ceil(textBytes(key) / KEY_BYTES_PER_WAIT);
 }

@@ -7,6 +7,7 @@ import type { Sender } from '../../../src/gossip/sender.js';
 import type { Message } from '../../../src/gossip/wire/message.js';
 import { infoOf, putOf, SELF } from '../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../support/ports.js';
+import { longestKey } from '../../support/retained.js';
 import { ScriptedTransport } from '../../support/scripted-transport.js';
 import { VirtualClock } from '../../support/virtual-clock.js';
 
@@ -150,5 +151,24 @@ describe('Sender', () => {
     members.learn(infoOf('a', { address: 'elsewhere.test' }), 'direct');
     await clock.run(100);
     expect([members.get('a')?.reachable, replies]).toEqual([false, [ACK]]);
+  });
+
+  it('limits the bytes of the keys that wait for a retry', async () => {
+    transport.onSend = () => BUSY;
+    const member = members.get('a');
+    const puts = Array.from({ length: 40 }, (_, i) => putOf('self', `m${i}`, { key: longestKey(i) }));
+    const batch: Message = {
+      type: 'PUTS',
+      from: 'self',
+      timestampS: 1,
+      messageId: 'm',
+      puts,
+      sentMs: 1,
+      wantsReply: true,
+    };
+    const sent = Array.from({ length: 1000 }, () => member && sender.send(member, batch, 100));
+    await clock.run(1000);
+    const outcomes = await Promise.all(sent);
+    expect([outcomes[0]?.kind, outcomes.at(-1)?.kind]).toEqual(['busy', 'overflow']);
   });
 });

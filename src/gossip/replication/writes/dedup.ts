@@ -1,5 +1,6 @@
 import { budgetsOf, FULL_BUDGETS } from '../../ports/budgets.js';
 import type { Clock, Ports } from '../../ports/ports.js';
+import { textBytes } from '../../text.js';
 
 /** Minimum time that a message id is remembered (wire v1). */
 export const DEDUP_WINDOW_MS = 60_000;
@@ -49,7 +50,7 @@ export class Dedup {
   add(id: string): boolean {
     if (this.#newer.has(id) || this.#older.has(id)) return false;
     const ageMs = this.#clock.monotonicMs() - this.#begunMs;
-    const bytes = ID_BYTES + id.length;
+    const bytes = ID_BYTES + textBytes(id);
     if (ageMs >= DEDUP_WINDOW_MS || this.#newerBytes + bytes > this.#maxBytes / 2) this.#turn(ageMs);
     this.#newer.add(id);
     this.#newerBytes += bytes;
@@ -58,7 +59,7 @@ export class Dedup {
 
   /** Forgets an id that was just added, so that a retry of the message is accepted. */
   remove(id: string): void {
-    if (this.#newer.delete(id)) this.#newerBytes -= ID_BYTES + id.length;
+    if (this.#newer.delete(id)) this.#newerBytes -= ID_BYTES + textBytes(id);
   }
 
   #turn(ageMs: number): void {

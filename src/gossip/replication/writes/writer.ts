@@ -7,6 +7,7 @@ import { type Budgets, budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters, countersBy, type Log, type Uplink } from '../../ports/ports.js';
 import type { Entry } from '../../ports/store.js';
+import { textBytes } from '../../text.js';
 import { Deadlines, within } from '../../timers.js';
 import { compareVersions, type Version } from '../../version.js';
 import type { ConditionalWriter } from '../../voting/conditional-writer.js';
@@ -168,8 +169,9 @@ export class Writer {
    * @param onDone called once, possibly synchronously
    */
   begin(key: string, bytes: Uint8Array, ttlSeconds: number, onDone: OnWritten): void {
-    const hasRoom = this.#values.take(bytes.byteLength);
-    let takenBytes = hasRoom ? bytes.byteLength : 0;
+    const totalBytes = textBytes(key) + bytes.byteLength;
+    const hasRoom = this.#values.take(totalBytes, bytes.byteLength);
+    let takenBytes = hasRoom ? totalBytes : 0;
     const done: OnWritten = (outcome, entry) => {
       this.#values.release(takenBytes);
       takenBytes = 0;
@@ -320,8 +322,8 @@ interface WritePeers {
 const LARGE_SHARE = 3 / 4;
 
 /**
- * Limits the bytes of the client writes that haven't been answered yet. Such a write keeps its value and an encoded
- * copy in memory, even if the key has been overwritten since.
+ * Limits the bytes of the client writes that haven't been answered yet. Such a write keeps its key, its value and an
+ * encoded copy in memory, even if the key has been overwritten since.
  */
 export class PendingValues {
   readonly #maxBytes: number;
@@ -331,9 +333,13 @@ export class PendingValues {
     this.#maxBytes = budgetsOf(ports).writes;
   }
 
-  /** Returns true if a value of this size fits. The caller must then call `release` once the write is answered. */
-  take(bytes: number): boolean {
-    const fits = this.#bytes + bytes <= this.#maxBytes * (bytes > LARGE_VALUE_BYTES ? LARGE_SHARE : 1);
+  /**
+   * Returns true if a write of this size fits. The caller must then call `release` once the write is answered.
+   *
+   * @param valueBytes the part of `bytes` that is the value
+   */
+  take(bytes: number, valueBytes: number = bytes): boolean {
+    const fits = this.#bytes + bytes <= this.#maxBytes * (valueBytes > LARGE_VALUE_BYTES ? LARGE_SHARE : 1);
     if (fits) this.#bytes += bytes;
     return fits;
   }

@@ -3,6 +3,7 @@ import { Waits } from '../../../../src/node/routes/waits.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { entry } from '../../../support/entries.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
+import { longestKey } from '../../../support/retained.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 
 function setUp(isCutOff = () => false) {
@@ -72,4 +73,16 @@ test('ends waits early while the node is cut off, but only for clients that have
   // A client that found no better node must not spin.
   hold(true);
   expect([await waitingAfter(1900), await waitingAfter(200)]).toEqual([2, 1]);
+});
+
+test('limits the bytes of keys by counting a long key several times', async () => {
+  const { clock, metrics, waits, hold } = setUp();
+  waits.limitConnections(32);
+  const waiting = [hold('192.0.2.1', longestKey(1), 1000)];
+  expect(waits.refusalOf('192.0.2.1')).toContain('from this address');
+  for (const i of [2, 3, 4]) waiting.push(hold(`192.0.2.${i}`, longestKey(i), 1000));
+  expect([waits.refusalOf('192.0.2.5'), metrics.value('repram_waits')]).toEqual([expect.stringContaining('16'), 4]);
+  clock.advance(1100);
+  await Promise.all(waiting);
+  expect(waits.refusalOf('192.0.2.1')).toBeUndefined();
 });

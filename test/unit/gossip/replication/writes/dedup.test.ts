@@ -57,4 +57,9 @@ describe('Dedup', () => {
       expect(dedup.add(`${count - 1}`.padEnd(bytes, 'x'))).toBe(false);
     },
   );
+
+  it('limits the bytes of ids that take two bytes per character', () => {
+    for (let i = 0; i < 15_000; i++) dedup.add(`\u0100${i}`.padEnd(2047, 'x'));
+    expect(kept() * 2 * 2047).toBeLessThanOrEqual(MAX_DEDUP_IDS * 64);
+  });
 });

@@ -7,6 +7,7 @@ import { SEND_TIMEOUT_MS } from '../../../../../src/gossip/sender.js';
 import type { PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { FakeSeeds, meet } from '../../../../support/belonging.js';
 import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
+import { longestKey, MIB } from '../../../../support/retained.js';
 import { settle } from '../../../../support/virtual-clock.js';
 
 describe('Writer', () => {
@@ -106,13 +107,24 @@ describe('Writer', () => {
 
   it('returns overloaded while large values fill the budget, but still takes small ones', async () => {
     searching();
-    const large = new Uint8Array(FULL_BUDGETS.writes / 12);
+    const large = new Uint8Array(FULL_BUDGETS.writes / 12 - 'large'.length);
     const writeLarge = () => bench.gossip.writer.write('large', large, 600);
     for (let i = 0; i < 9; i++) void writeLarge();
     expect(await writeLarge()).toBe('overloaded');
     const small = write();
     await bench.clock.run(1000);
     expect([small.outcome, await writeLarge()]).toEqual(['pending', 'pending']);
+  });
+
+  it('limits the bytes of pending keys too', async () => {
+    searching();
+    const [large, small] = [new Uint8Array(8 * MIB), new Uint8Array(64 * 1024)];
+    for (let i = 0; i < 8; i++) void bench.gossip.writer.write('k', large, 600);
+    // The values leave 1 MiB of the budget.
+    for (let i = 0; i < 31 * 16; i++) void bench.gossip.writer.write('k', small, 600);
+    const writes = Array.from({ length: 600 }, (_, i) => write(longestKey(i)));
+    await settle();
+    expect([writes[0]?.outcome, writes.at(-1)?.outcome]).toEqual([undefined, 'overloaded']);
   });
 
   it('reaches a quorum with an ACK in the response', async () => {
