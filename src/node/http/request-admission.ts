@@ -4,6 +4,7 @@ import { LRUCache } from 'lru-cache';
 import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
 import type { Serving } from '../../gossip/serving.js';
 import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../gossip/timers.js';
+import { ownedText } from '../../gossip/wire/fields.js';
 import { isLoopback } from '../config/checks.js';
 import { DEFAULT_RATE_LIMIT } from '../config/options.js';
 import { digestOf, shownToken } from './admin-access.js';
@@ -109,7 +110,8 @@ export class RateLimiter {
     let bucket = this.#buckets.get(address);
     if (bucket === undefined) {
       bucket = fullBucket(this.#limit, nowMs);
-      this.#buckets.set(address, bucket);
+      // A forwarded address is a slice of its header, which a client can fill with 16 KiB.
+      this.#buckets.set(ownedText(address), bucket);
     }
     if (!takeToken(bucket, this.#limit, nowMs)) return false;
     if (this.#isFree(address)) bucket.tokens++;

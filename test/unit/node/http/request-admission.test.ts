@@ -8,6 +8,7 @@ import {
   RequestAdmission,
 } from '../../../../src/node/http/request-admission.js';
 import { ReadableMetrics } from '../../../support/ports.js';
+import { MIB, retainedBytes } from '../../../support/retained.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 import { fakeRequest } from './exchange.js';
 
@@ -90,6 +91,19 @@ describe('rate limiter', () => {
   test('allows one burst and no more', () => {
     expect(taken(limiter({ perSecond: 10, burst: 20 }), 'a', 100)).toBe(20);
     expect(metrics.value('limited')).toBe(80);
+  });
+
+  test('limits the bytes of an address that came in a long header', () => {
+    const limit = limiter({ perSecond: 1, burst: 1 });
+    const addressOf = (i: number) => {
+      const forwarded = `${'x'.repeat(16_000)}, 198.51.${100 + (i >> 7)}.${100 + (i & 127)}`;
+      return clientAddress(fakeRequest({ 'x-forwarded-for': forwarded }), true);
+    };
+    const bytes = retainedBytes(() => {
+      for (let i = 0; i < 1000; i++) limit.take(addressOf(i));
+    });
+    expect(bytes).toBeLessThan(4 * MIB);
+    expect(limit.take(addressOf(0))).toBe(false);
   });
 
   test('keeps a separate budget per address', () => {
