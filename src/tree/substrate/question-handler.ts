@@ -14,6 +14,9 @@ import type { Children } from './children.js';
 /** Maximum number of requests in flight per child. */
 export const MAX_QUESTIONS_UNDER_WAY = 64;
 
+/** Maximum bytes of all children's requests that wait for their turn. Further requests are answered at once. */
+export const MAX_WAITING_QUESTION_BYTES: number = 4 * 1024 * 1024;
+
 interface QuestionAnswer {
   readonly status: AnswerStatus;
   readonly body: Uint8Array;
@@ -35,6 +38,7 @@ export class QuestionHandler {
   readonly #turns: Turns;
   readonly #answered;
   readonly #counters;
+  #waitingBytes = 0;
 
   constructor(ports: Pick<TreePorts, 'clock' | 'metrics' | 'age'>, self: Self, gossip: Gossip, children: Children) {
     this.#clock = ports.clock;
@@ -61,7 +65,7 @@ export class QuestionHandler {
     }
     const request = this.#requestIn(child, ask);
     if (request === undefined) return this.#reply(child, ask.id, REFUSED);
-    if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request);
+    if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request, ask.body.byteLength);
     else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
     else if (request.op === 'read') void this.#read(child, ask.id, request.key);
     else if (request.op === 'change') void this.#change(child, ask.id, request);
@@ -90,14 +94,21 @@ export class QuestionHandler {
   }
 
   /** A response can take several milliseconds to compute, so each gets its own turn of the event loop. */
-  #answerInTurn(child: ChildSocket, id: number, request: ReplicaRequest): void {
+  #answerInTurn(child: ChildSocket, id: number, request: ReplicaRequest, bytes: number): void {
+    if (this.#waitingBytes + bytes > MAX_WAITING_QUESTION_BYTES) return this.#answer(child, id, request);
     child.questionsUnderWay++;
+    this.#waitingBytes += bytes;
     this.#turns.take(() => {
       child.questionsUnderWay--;
-      const receipt = this.#gossip.replica.receiveOfAttached(request);
-      const isOk = receipt.kind === 'ok';
-      this.#reply(child, id, isOk ? { status: 'ok', body: encodeReplicaAnswer(receipt.answer) } : REFUSED);
+      this.#waitingBytes -= bytes;
+      this.#answer(child, id, request);
     });
+  }
+
+  #answer(child: ChildSocket, id: number, request: ReplicaRequest): void {
+    const receipt = this.#gossip.replica.receiveOfAttached(request);
+    const isOk = receipt.kind === 'ok';
+    this.#reply(child, id, isOk ? { status: 'ok', body: encodeReplicaAnswer(receipt.answer) } : REFUSED);
   }
 
   async #read(child: ChildSocket, id: number, key: string): Promise<void> {

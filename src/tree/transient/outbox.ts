@@ -191,7 +191,7 @@ export class Outbox {
       const addedMs = this.#clock.monotonicMs();
       const write: OutboxWrite = { message, expiresAtMs, addedMs, acked: new Set(), wasSent: false, onRemark, answer };
       this.#writes.set(message.messageId, write);
-      this.#queue.push(message.messageId);
+      this.#enqueue(message.messageId);
       this.#bytes += costOf(message);
       if (hasNoSubstrates) this.#answer(write, 'pending');
     });
@@ -259,6 +259,15 @@ export class Outbox {
   end(): void {
     this.#isOver = true;
     for (const write of this.#writes.values()) this.#answer(write, 'pending');
+  }
+
+  /** Without a parent, nothing empties the queue, so the ids of expired writes would pile up. */
+  #enqueue(id: string): void {
+    if (this.#queue.length >= 2 * MAX_OUTBOX_WRITES) {
+      this.#queue = this.#queue.slice(this.#sent).filter((queued) => this.#writes.has(queued));
+      this.#sent = 0;
+    }
+    this.#queue.push(id);
   }
 
   get #isFull(): boolean {

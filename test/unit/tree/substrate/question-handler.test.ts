@@ -7,6 +7,7 @@ import type { AskKind } from '../../../../src/tree/frame.js';
 import { MAX_QUESTIONS_UNDER_WAY } from '../../../../src/tree/substrate/question-handler.js';
 import { entry } from '../../../support/entries.js';
 import type { FakeLink } from '../../../support/fake-link-substrate.js';
+import { MIB } from '../../../support/retained.js';
 import { SubstrateBench } from '../../../support/substrate-bench.js';
 import { settle } from '../../../support/virtual-clock.js';
 
@@ -50,6 +51,20 @@ describe('a replica request', () => {
       sentMs: 1,
       clusterMs: 1,
     });
+  });
+
+  it('limits the bytes that wait for a turn by being answered at once', () => {
+    bench.cluster.answerOf = () => ({ op: 'give', taken: 1, ...AUTHOR });
+    const link = bench.greet('child');
+    const entries = [entry(ORIGIN.sentMs, { bytes: new Uint8Array(3 * MIB) })];
+    const body = encodeReplicaRequest({ op: 'give', entries, ...ORIGIN, clusterMs: bench.own.clusterMs() });
+    const send = (id: number) => link.receive({ type: 'ask', id, kind: 'replica', body });
+    send(1);
+    send(2);
+    expect(answers(link)).toEqual([[2, 'ok']]);
+    bench.clock.advance(0);
+    send(3);
+    expect(answers(link).map(([id]) => id)).toEqual([2, 1]);
   });
 
   it('is refused if the replica rejects it', () => {

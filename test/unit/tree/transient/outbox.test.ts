@@ -1,9 +1,13 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
 import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import { MAX_WELCOME_MEMBERS } from '../../../../src/tree/frame.js';
-import { MAX_OUTBOX_WRITES, WRITES_PER_SECOND } from '../../../../src/tree/transient/outbox.js';
+import { MAX_OUTBOX_WRITES, Outbox, WRITES_PER_SECOND } from '../../../../src/tree/transient/outbox.js';
+import { putOf } from '../../../support/gossip-bench.js';
+import { ReadableMetrics } from '../../../support/ports.js';
+import { MIB, retainedBytes } from '../../../support/retained.js';
 import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
-import { settle } from '../../../support/virtual-clock.js';
+import { settle, VirtualClock } from '../../../support/virtual-clock.js';
 
 describe('Outbox', () => {
   let bench: TransientBench;
@@ -352,4 +356,19 @@ describe('Outbox', () => {
     await settle();
     expect([written.outcome, outbox()]).toEqual(['pending', 0]);
   });
+});
+
+it('limits the bytes of expired writes while there is no parent', () => {
+  const clock = new ClusterClock(new VirtualClock());
+  const outbox = new Outbox({ clock, metrics: new ReadableMetrics() }, { replication: 3, writeTimeoutMs: 1000 });
+  outbox.replicas = 0;
+  void outbox.add(putOf('child', 'live'), clock.nowMs() + 1000);
+  const bytes = retainedBytes(() => {
+    for (let i = 0; i < 6.5 * MAX_OUTBOX_WRITES; i++) {
+      void outbox.add(putOf('child', `${i}`.padEnd(100, 'x')), clock.nowMs());
+      outbox.sweep();
+    }
+  });
+  expect(bytes).toBeLessThan(6 * MIB);
+  expect([outbox.next()?.messageId, outbox.next()]).toEqual(['live', undefined]);
 });
