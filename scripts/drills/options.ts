@@ -365,7 +365,9 @@ Drills, with their options and defaults
   tasks [--nodes ${DEFAULTS.tasks.nodes}] [--keys ${DEFAULTS.tasks.keys}]
       Ten workers process --keys tasks, claiming each with a conditional write. Every two seconds a node is killed
       and restarted, or paused and resumed. One node is cut off repeatedly, and workers are killed too.
-      Targets: no task is done twice, left undone, or held by two workers at once.
+      Targets: no task is marked as done twice, left undone, or held by two workers at once; fencing numbers
+      increase; quorum reads see every mark; a task finishes at least every 10 s; no node crashes. The work itself
+      may be repeated after a claim expires.
   claims [--nodes ${DEFAULTS.claims.nodes}] [--runs ${DEFAULTS.claims.runs}]
       Release a claim, then kill its next holder.
       Targets: a waiting client gets the claim within 20 ms of a release at p50, and within 1 s of the end of a

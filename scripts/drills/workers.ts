@@ -58,23 +58,31 @@ export class Beliefs {
   readonly tooLate = new Set<string>();
   /** Violations: a task was granted while another worker held it, or its fencing number didn't increase. */
   readonly faults: string[] = [];
+  /** The tasks whose mark a quorum read missed, although the mark was confirmed before the read began. */
+  readonly missed: number[] = [];
+  /** When each mark was confirmed, by `performance.now()`. */
+  readonly markedMs: number[] = [];
   /** The latest grant of each task. */
   readonly #grants = new Map<number, Grant>();
+  /** The latest known fencing number of each task. It may be from an earlier grant, if a response was lost. */
+  readonly #fences = new Map<number, number>();
 
   granted(task: number, own: Own): Grant {
     const before = this.#grants.get(task);
     const grant = { ...own, isReleased: false };
     this.#grants.set(task, grant);
     if (before !== undefined && !before.isReleased && isHeld(before)) this.faults.push(`task ${task} has two holders`);
-    if (before?.fence !== undefined && own.fence !== undefined && own.fence <= before.fence) {
-      this.faults.push(`task ${task}: fencing number ${own.fence} after ${before.fence}`);
-    }
+    if (own.fence === undefined) return grant;
+    const fence = this.#fences.get(task) ?? 0;
+    if (own.fence <= fence) this.faults.push(`task ${task}: fencing number ${own.fence} after ${fence}`);
+    this.#fences.set(task, own.fence);
     return grant;
   }
 
   finished(task: number, attempt: string, isMarked: boolean): void {
-    if (isMarked) this.done.set(task, [...(this.done.get(task) ?? []), attempt]);
-    else this.tooLate.add(attempt);
+    if (!isMarked) return void this.tooLate.add(attempt);
+    this.done.set(task, [...(this.done.get(task) ?? []), attempt]);
+    this.markedMs.push(performance.now());
   }
 }
 
@@ -85,8 +93,8 @@ function isHeld({ askedMs }: Own): boolean {
 
 /**
  * Processes open tasks one at a time, without knowing about other workers. It claims a task, works on it, marks it as
- * done, and releases the claim. The mark is written only if none exists, so a task is done only once even if a claim
- * expires.
+ * done, and releases the claim. The mark is written only if none exists, so a task is marked only once. If a claim
+ * expires, the work itself may be repeated.
  */
 export class Worker {
   /** Aborts the worker's requests and stops it. */
@@ -141,7 +149,9 @@ export class Worker {
     // If the response came late, the claim may already have expired.
     if (own === undefined || !isHeld(own)) return;
     const grant = this.#beliefs.granted(task, own);
+    const wasMarked = this.#beliefs.done.has(task);
     if ((await this.#read(MARK + task)) === undefined) {
+      if (wasMarked) this.#beliefs.missed.push(task);
       const isStalled = Math.random() * STALL_EVERY < 1;
       await delay(isStalled ? STALL_MS : Math.random() * MOST_WORK_MS, undefined, { signal: this.#killed.signal });
       const mark = await this.#create(MARK + task, attempt, MARK_S);
