@@ -12,6 +12,7 @@ import { mtu, slowLine } from './drills/lines.js';
 import { moveCrashes, moveLoad } from './drills/moves.js';
 import { OMEGA_ISOLATION_DRILLS } from './drills/omega-isolation.js';
 import { omegaStart } from './drills/omega-start.js';
+import { queue } from './drills/queue.js';
 import { REATTACH_DRILLS } from './drills/reattach.js';
 import { reattachMany } from './drills/reattach-many.js';
 import { restart } from './drills/restart.js';
@@ -45,6 +46,7 @@ const ALL: readonly Drill[] = [
   moveLoad,
   soak,
   tasks,
+  queue,
   claims,
   history,
   upgrade,

@@ -129,6 +129,7 @@ const DEFAULTS = {
   'move-load': { runs: '1', keys: '100000', rate: '500' },
   soak: { minutes: '20' },
   tasks: { nodes: '5', keys: '10000' },
+  queue: { keys: '1000000', rate: '1700' },
   claims: { nodes: '3', runs: '20' },
   history: { nodes: '3', seconds: '60', seed: 'random' },
   upgrade: { nodes: '3', seed: 'random' },
@@ -368,6 +369,15 @@ Drills, with their options and defaults
       Targets: no task is marked as done twice, left undone, or held by two workers at once; fencing numbers
       increase; quorum reads see every mark; a task finishes at least every 10 s; no node crashes. The work itself
       may be repeated after a claim expires.
+  queue [--keys ${DEFAULTS.queue.keys}] [--rate ${DEFAULTS.queue.rate}]
+      Three nodes with data directories and 512 MiB each run a queue of --keys tasks, at up to --rate per second.
+      A producer puts each task, and a worker wins it with a conditional delete. Halfway through, all nodes restart
+      one by one. Another client takes and releases a lock throughout. Needs prlimit (package util-linux).
+      Tasks have a TTL of 5 minutes, because a deleted task counts towards the storage cap until its TTL ends. With
+      an hour, a million wouldn't fit. For the same reason, a --rate far above the default fills the nodes.
+      Targets: no task is lost, left or won twice; no 507; a lock is granted at least every 5 s; no node crashes;
+      resident memory stays under the limit; each task counts 256 bytes plus its key until its TTL ends, and at
+      most 1 KiB more until 15 s after its delete.
   claims [--nodes ${DEFAULTS.claims.nodes}] [--runs ${DEFAULTS.claims.runs}]
       Release a claim, then kill its next holder.
       Targets: a waiting client gets the claim within 20 ms of a release at p50, and within 1 s of the end of a
