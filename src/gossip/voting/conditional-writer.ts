@@ -4,6 +4,7 @@ import { countersBy, type Metrics, type Uplink } from '../ports/ports.js';
 import type { Entry, Store } from '../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import { PendingValues } from '../replication/writes/writer.js';
+import { textBytes } from '../text.js';
 import { compareVersions, isDeletion, type Version } from '../version.js';
 import { BEGIN_ADVICE, blockedText, waitText } from './blocks.js';
 import {
@@ -131,10 +132,12 @@ export class ConditionalWriter {
 
   /** Applies a write or delete if its condition holds. */
   async make(change: ConditionalChange): Promise<ChangeOutcome> {
-    const bytes = change.value?.bytes.byteLength ?? 0;
+    const { key, condition, value } = change;
+    const valueBytes = value?.bytes.byteLength ?? 0;
+    const bytes = textBytes(key) + textBytes(condition.ifMatch ?? '') + textBytes(condition.ifNoneMatch ?? '') + valueBytes;
     // Voters keep a value until it reaches their store, even after its write has been answered or has timed out.
-    const isBehind = bytes > LARGE_VALUE_BYTES && this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
-    if (isBehind || this.#pending >= MAX_PENDING_CHANGES || !this.#values.take(bytes)) {
+    const isBehind = valueBytes > LARGE_VALUE_BYTES && this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
+    if (isBehind || this.#pending >= MAX_PENDING_CHANGES || !this.#values.take(bytes, valueBytes)) {
       this.#outcomes.overloaded.inc();
       return { kind: 'overloaded' };
     }
