@@ -83,6 +83,11 @@ MAX_KEY_BYTES = 1024
 MAX_VALUE_BYTES = 10 * 1024 * 1024
 MAX_TTL = 2**31 - 1
 
+# As a TTL, keeps the expiry of the value that is replaced.
+_KEEP: Literal["keep"] = "keep"
+# The TTL of a write: seconds, `_KEEP`, or `None` for the node's default.
+_AskedTtl = Union[int, Literal["keep"], None]
+
 
 # --- Errors
 
@@ -265,12 +270,19 @@ def _seconds(name: str, duration: object, least: float = 0.001) -> float:
     )
 
 
-def _lifetime(ttl: Optional[Duration]) -> Optional[int]:
+def _lifetime(ttl: Optional[Duration], name: str = "ttl") -> Optional[int]:
     """Converts a TTL to whole seconds."""
-    seconds = None if ttl is None else round(_seconds("ttl", ttl), 3)
+    if ttl == _KEEP:
+        raise BadUsage(f"option '{name}' must be a duration here; only the 'ttl' of replace and update can be 'keep'")
+    seconds = None if ttl is None else round(_seconds(name, ttl), 3)
     if seconds is None or seconds == int(seconds):
         return None if seconds is None else min(int(seconds), MAX_TTL)
-    raise BadUsage(f"option 'ttl' must be a whole number of seconds; got {ttl!r}")
+    raise BadUsage(f"option '{name}' must be a whole number of seconds; got {ttl!r}")
+
+
+def _lifetime_or_keep(ttl: Optional[Duration]) -> _AskedTtl:
+    """Like `_lifetime`, for a write that replaces a value and can therefore keep its expiry."""
+    return _KEEP if ttl == _KEEP else _lifetime(ttl)
 
 
 def _end_after(name: str, duration: Optional[Duration]) -> float:
@@ -501,13 +513,15 @@ class Decided:
 
     key: str
     ttl: int
-    """The TTL that the node applied, in seconds."""
+    """The TTL that the node applied, in seconds. If the write kept the expiry, see `expires_in`."""
     adjusted: Optional[str]
     """'cut' if the node made the TTL shorter than requested."""
     version: str
     """Changes with every write."""
     fence: int
     """Fencing number. Increases with every conditional write to the key."""
+    expires_in: int = 0
+    """The remaining TTL in seconds, rounded down."""
 
 
 @dataclass(frozen=True)
@@ -1264,6 +1278,10 @@ class _Watch:
         self._since = -inf if existing else _now()
         # The version and expiry time of each key seen so far. Limited by the number of keys under the prefix.
         self._known: Dict[str, Tuple[Optional[str], float]] = {}
+        # The versions in the first listing. Each is removed when the watch sees its key again.
+        self._listed: Dict[str, str] = {}
+        # False while all changes have come from one unbroken stream.
+        self._has_compared = False
         # The node that sent the last reported event, and that event's id.
         self._last: Optional[Tuple[str, int]] = None
         # Whether we may have missed changes that a new connection won't replay.
@@ -1338,8 +1356,8 @@ class _Watch:
 
     def _note_existing(self, url: str) -> None:
         """
-        Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. It notes no versions,
-        because the listing may include writes that the stream has yet to report.
+        Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. Their versions don't count
+        as reported, because the listing may include writes that the stream has yet to report.
         """
         # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
         urls = list(dict.fromkeys((url, *self._nodes.urls)))
@@ -1350,6 +1368,7 @@ class _Watch:
                 if isinstance(item, str):
                     return
                 self._known[item["key"]] = (None, _now() + item["remaining_ttl"])
+                self._listed[item["key"]] = item["etag"]
         except ClientError:
             # The stream works without the listing.
             self._limits.check()
@@ -1390,6 +1409,7 @@ class _Watch:
 
     def _catch_up(self, url: str) -> Iterator[Change]:
         """Lists the node's keys and reports how they differ from `_known`."""
+        self._has_compared = True
         listed = set()
         for item in _list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
             listed.add(item["key"])
@@ -1417,7 +1437,10 @@ class _Watch:
         known, _ = self._known.get(key, (None, 0))
         self._known[key] = (version, _now() + expires_in)
         is_recent = _now() - (ttl - expires_in) > self._since - _ROUNDING
-        if is_recent if known is None else known != version:
+        # A write that keeps the expiry looks as old as the value that it replaced.
+        listed = self._listed.pop(key, None)
+        is_rewritten = listed is not None and (listed != version or not self._has_compared)
+        if (is_recent or is_rewritten) if known is None else known != version:
             yield Change("written", key, event["size"], ttl, expires_in, version)
 
 
@@ -1688,9 +1711,9 @@ class Repram:
     def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
         """
         Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
-        existing value.
+        existing value. With `ttl="keep"`, the new value expires when the old one would have.
         """
-        return self._write(key, _body_of(value), _lifetime(ttl), {"If-Match": _tag_of(etag)})
+        return self._write(key, _body_of(value), _lifetime_or_keep(ttl), {"If-Match": _tag_of(etag)})
 
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """
@@ -1948,19 +1971,27 @@ class Repram:
         return None if answer.status == 404 else answer.entry(key)
 
     def _write(
-        self, key: str, body: bytes, ttl: Optional[int], condition: Mapping[str, str], limits: Optional[_Limits] = None
+        self, key: str, body: bytes, ttl: _AskedTtl, condition: Mapping[str, str], limits: Optional[_Limits] = None
     ) -> Optional[Decided]:
         path = _path_of(key) + ("" if ttl is None else f"?ttl={ttl}")
         stored = self._encrypted(key, body)
-        answer = self._change(_Call("PUT", path, limits or self._open, condition, stored, changes=key))
+        try:
+            answer = self._change(_Call("PUT", path, limits or self._open, condition, stored, changes=key))
+        except Refused as error:
+            if ttl == _KEEP and error.status == 400 and error.words.startswith("Invalid ttl"):
+                hint = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'"
+                error.args = (f"{error} ({hint})",)
+            raise
         if answer.status == 412:
             return None
         if "X-Fencing-Number" not in answer.headers:
             raise Refused(
                 f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
             )
-        given = answer.whole("X-Original-TTL", ttl or 0)
-        return Decided(key, given, self._adjusted(key, ttl, given), answer.version, answer.whole("X-Fencing-Number"))
+        asked = ttl if isinstance(ttl, int) else None
+        given, fence = answer.whole("X-Original-TTL", asked or 0), answer.whole("X-Fencing-Number")
+        adjusted = self._adjusted(key, asked, given)
+        return Decided(key, given, adjusted, answer.version, fence, answer.whole("X-Remaining-TTL"))
 
     def _delete(self, key: str, version: str, limits: Optional[_Limits] = None) -> bool:
         call = _Call("DELETE", _path_of(key), limits or self._open, {"If-Match": version}, changes=key)

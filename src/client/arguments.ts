@@ -1,3 +1,4 @@
+import { KEEP_TTL } from '../gossip/voting/outcomes.js';
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../gossip/wire/limits.js';
 import { BadUsage, TooLarge } from './errors.js';
 import { BEARER_TOKEN, parseDuration, withoutSecrets } from './http-api.js';
@@ -26,10 +27,20 @@ function notADuration(name: string, duration: unknown): never {
 }
 
 /** Converts a TTL to whole seconds, the only form older nodes accept. Throws `BadUsage` if it is invalid. */
-export function lifetime(ttl: unknown): number {
-  const seconds = milliseconds('ttl', ttl) / 1000;
+export function lifetime(ttl: unknown, name = 'ttl'): number {
+  if (ttl === KEEP_TTL)
+    throw new BadUsage(`option '${name}' must be a duration here; only the 'ttl' of replace and update can be 'keep'`);
+  const seconds = milliseconds(name, ttl) / 1000;
   if (Number.isInteger(seconds)) return Math.min(seconds, MAX_WIRE_TTL_S);
-  throw new BadUsage(`option 'ttl' must be a whole number of seconds; got ${shown(ttl)}`);
+  throw new BadUsage(`option '${name}' must be a whole number of seconds; got ${shown(ttl)}`);
+}
+
+/** The TTL of a write: seconds, `keep`, or `undefined` for the node's default. */
+export type AskedTtl = number | typeof KEEP_TTL | undefined;
+
+/** Like `lifetime`, for a write that replaces a value and can therefore keep its expiry. */
+export function lifetimeOrKeep(ttl: unknown): AskedTtl {
+  return ttl === undefined || ttl === KEEP_TTL ? ttl : lifetime(ttl);
 }
 
 /** A valid `If-Match` value: `*`, or a list of quoted ETags. */

@@ -1,9 +1,11 @@
 import {
+  type AskedTtl,
   bodyOf,
   checkOptions,
   checkPrefix,
   dataPath,
   lifetime,
+  lifetimeOrKeep,
   type RequestBody,
   tagOf,
   waitingMs,
@@ -106,9 +108,9 @@ export class Client implements Repram {
   }
 
   /** Warns about a changed TTL, because few programs look at the result of a write. */
-  #checkTtl(key: string, asked: number | undefined, given: number): void {
+  #checkTtl(key: string, asked: AskedTtl, given: number): void {
     const warn = this.#warn;
-    if (warn === undefined || asked === undefined || asked === given) return;
+    if (warn === undefined || typeof asked !== 'number' || asked === given) return;
     this.#warn = undefined;
     const limit = given > asked ? '--min-ttl' : '--max-ttl';
     warn(`the node stored ${JSON.stringify(key)} for ${given} s instead of ${asked} s because of its ${limit}`);
@@ -143,21 +145,23 @@ export class Client implements Repram {
 
   async create(key: string, value: unknown, options: PutOptions = {}): Promise<Decided | undefined> {
     checkOptions('create', options, ['ttl', 'signal']);
-    return this.#change(key, value, options, IF_ABSENT);
+    const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
+    return this.#change(key, value, asked, IF_ABSENT, options.signal);
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
     checkOptions('replace', options, ['ttl', 'etag', 'signal']);
-    return this.#change(key, value, options, tagOf(options?.etag));
+    const condition = tagOf(options?.etag);
+    return this.#change(key, value, lifetimeOrKeep(options.ttl), condition, options.signal);
   }
 
   async #change(
     key: string,
     value: unknown,
-    { ttl, signal }: PutOptions,
+    asked: AskedTtl,
     condition: string,
+    signal: AbortSignal | undefined,
   ): Promise<Decided | undefined> {
-    const asked = ttl === undefined ? undefined : lifetime(ttl);
     const written = await this.#decide(key, await this.#bodyOf(key, value), asked, condition, signal);
     if (written !== undefined) this.#checkTtl(key, asked, written.ttl);
     return written;
@@ -166,7 +170,7 @@ export class Client implements Repram {
   async #decide(
     key: string,
     body: RequestBody,
-    ttl: number | undefined,
+    ttl: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
   ): Promise<Decided | undefined> {

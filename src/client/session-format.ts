@@ -37,8 +37,21 @@ export const CALL = {
  * optional condition. A condition is `IF_ABSENT` or an `If-Match` value. The answer's body is the fencing number in
  * decimal for `CHANGE`, and empty for `DELETE`. A 412 answer describes the current value, with size 0. Earlier releases
  * return 400 for both operations.
+ *
+ * `CHANGE_KEEPING_EXPIRY` is a `CHANGE` with `ttl=keep`. It needs an `If-Match` value and ignores `ttl`. It is a separate
+ * operation so that earlier releases return 400. They would take a special `ttl` for a number of seconds.
  */
-export const OPERATIONS = { TOKEN: 0, GET: 1, HEAD: 2, PUT: 3, WAIT: 4, WATCH: 5, CHANGE: 6, DELETE: 7 } as const;
+export const OPERATIONS = {
+  TOKEN: 0,
+  GET: 1,
+  HEAD: 2,
+  PUT: 3,
+  WAIT: 4,
+  WATCH: 5,
+  CHANGE: 6,
+  DELETE: 7,
+  CHANGE_KEEPING_EXPIRY: 8,
+} as const;
 
 /**
  * `FAILOVER` says that the client has other nodes to go to. From that call on, a node that is cut off from its cluster

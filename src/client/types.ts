@@ -72,6 +72,8 @@ export type Tag = string | { readonly version: string };
 export interface ReplaceOptions extends PutOptions {
   /** The version to replace. `'*'` matches any existing value. */
   readonly etag: Tag;
+  /** How long until the value expires. `'keep'` keeps the expiry of the value that is replaced. */
+  readonly ttl?: Duration | undefined;
 }
 
 export interface DeleteOptions extends CallOptions {
@@ -123,10 +125,12 @@ export interface Written {
 /** The result of a successful conditional write. */
 export interface Decided {
   readonly key: string;
-  /** The TTL that the node applied, in seconds. */
+  /** The TTL that the node applied, in seconds. If the write kept the expiry, see `expiresIn`. */
   readonly ttl: number;
   /** Set if the node made the TTL shorter than requested. */
   readonly adjusted?: 'cut';
+  /** The remaining TTL in seconds, rounded down. */
+  readonly expiresIn: number;
   /** Changes with every write. */
   readonly version: string;
   /** Fencing number. Increases with every conditional write to the key. */

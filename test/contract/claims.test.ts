@@ -26,7 +26,7 @@ const aborted = (signal: AbortSignal): Promise<unknown> =>
 describe('conditional writes', () => {
   test('create writes only if the key is absent; replace and delete only if the version matches', async () => {
     const first = await repram.create('k', { n: 1 }, { ttl: 10 });
-    expect(first).toEqual({ key: 'k', ttl: 10, version: '"1001"', fence: 1001 });
+    expect(first).toEqual({ key: 'k', ttl: 10, expiresIn: 10, version: '"1001"', fence: 1001 });
     expect(await repram.create('k', 'other')).toBeUndefined();
     const second = await repram.replace('k', 'two', { etag: first ?? '' });
     expect(second?.fence).toBeGreaterThan(first?.fence ?? 0);

@@ -96,6 +96,7 @@ Examples:
   tar c notes | repram-node put notes -
   repram-node put leader "$HOSTNAME" --if-absent --ttl 1m
   repram-node put plan 'second draft' --if-match "$(repram-node get plan --json | jq -r .etag)"
+  repram-node put plan 'same expiry' --if-match '*' --ttl keep
 
 Prints "stored" once a quorum has the value. Prints "pending" and still exits with 0 if the node stored
 the value but a quorum didn't confirm it in time. Warns on stderr if the node raised or lowered the TTL.

@@ -129,8 +129,8 @@ export async function runExists(io: CliIo, key: string, flags: ExistsFlags): Pro
 
 export interface PutFlags extends ClientFlags {
   readonly file?: string;
-  /** In seconds. */
-  readonly ttl?: number;
+  /** In seconds, or `keep` for the expiry of the value that is replaced. */
+  readonly ttl?: number | 'keep';
   readonly ifAbsent?: true;
   readonly ifMatch?: string;
 }
@@ -160,7 +160,10 @@ async function* asSource(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
 
 /** `put`: writes a value and prints whether a quorum stored it. Warns on stderr if the node changed the TTL. */
 export async function runPut(io: CliIo, key: string, value: string | undefined, flags: PutFlags): Promise<number> {
-  if (flags.ifAbsent || flags.ifMatch !== undefined) return putIf(io, key, value, flags);
+  const { ttl: asked, ifMatch } = flags;
+  if (asked === 'keep' && ifMatch === undefined)
+    throw new RepramError('BAD_USAGE', '--ttl keep needs --if-match; other writes take a duration such as 10m');
+  if (asked === 'keep' || flags.ifAbsent || ifMatch !== undefined) return putIf(io, key, value, flags);
   let ttl: number | undefined;
   const clients = clientsOf(io, flags, undefined, (answer) => {
     ttl = headerSeconds(answer, 'x-original-ttl') ?? ttl;
@@ -170,13 +173,13 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
   const stored = (await cipher?.encrypt(key, new Uint8Array(bytes))) ?? bytes;
   const put = async (client: ApiClient) => ({
     url: client.url,
-    outcome: await client.put(key, stored, { ttlSeconds: flags.ttl }),
+    outcome: await client.put(key, stored, { ttlSeconds: asked }),
   });
   const { url, outcome } = await askMajority(clients, put, askInTurn);
   if (outcome === 'pending') {
     await say(io, `${url} stored the value, but timed out waiting for a quorum to confirm it (202)`);
   }
-  await sayLifetime(io, flags.ttl, ttl);
+  await sayLifetime(io, asked, ttl);
   const result = { key, size: bytes.length, outcome, ...(ttl !== undefined && { ttl }) };
   await io.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : `${outcome}\n`);
   return EXIT.ok;
@@ -198,7 +201,7 @@ async function putIf(io: CliIo, key: string, value: string | undefined, flags: P
     : client.replace(key, bytes, { ttl, etag }));
   if (written === undefined) throw unmet(key, etag);
   const { version, fence } = written;
-  await sayLifetime(io, ttl, written.ttl);
+  if (ttl !== 'keep') await sayLifetime(io, ttl, written.ttl);
   const result = { key, size: bytes.length, outcome: 'stored', ttl: written.ttl, etag: version, fence };
   await io.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : 'stored\n');
   return EXIT.ok;

@@ -25,6 +25,10 @@ function seconds(text: string): number {
   return value;
 }
 
+function secondsOrKeep(text: string): number | 'keep' {
+  return text === 'keep' ? text : seconds(text);
+}
+
 /** Parses how long to wait for something. Unlike a request timeout, it may be 0. */
 function waitingMs(text: string): number {
   const ms = parseDuration(text);
@@ -76,7 +80,7 @@ function addPut(program: Command, io: CliIo, finish: Finish): void {
   const put = program.command('put').description('Write a value').argument('<key>', 'Key to write');
   put.argument('[value]', 'Value to write; reads stdin if omitted or -');
   put.addOption(new CliOption('-f, --file <file>', 'Read the value from a file').completedWith('file'));
-  put.option('-t, --ttl <duration>', "Time to live, within the node's limits (default: 1h)", seconds);
+  put.option('-t, --ttl <duration>', 'Time to live, or keep with --if-match (default: 1h)', secondsOrKeep);
   put.addOption(new Option('--if-absent', "Write only if the key doesn't exist").conflicts('ifMatch'));
   put.option('--if-match <tag>', 'Write only if the current ETag matches (see get --meta)');
   put.action(async (key: string, value: string | undefined, flags: PutFlags) =>

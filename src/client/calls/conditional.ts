@@ -1,4 +1,5 @@
-import type { RequestBody } from '../arguments.js';
+import { KEEP_TTL } from '../../gossip/voting/outcomes.js';
+import type { AskedTtl, RequestBody } from '../arguments.js';
 import type { NodeRequest, Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { OutcomeUnknown, Refused } from '../errors.js';
@@ -12,13 +13,16 @@ export const AGAIN_MS = 200;
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
 
+/** How earlier releases reject `ttl=keep`. This release never does, because the client sends it with `If-Match`. */
+const KEEP_UNKNOWN = 'returned 400: Invalid ttl';
+const KEEP_HINT = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'";
+
 export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal'> {
   readonly method: 'PUT' | 'DELETE';
   readonly key: string;
   /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
   readonly condition: string;
-  /** The TTL in seconds. */
-  readonly ttl?: number | undefined;
+  readonly ttl?: AskedTtl;
   readonly body?: RequestBody;
 }
 
@@ -43,6 +47,8 @@ export async function change(nodes: Nodes, { method, key, path, ...given }: Chan
   try {
     return await nodes.ask(call);
   } catch (error) {
+    if (ttl === KEEP_TTL && error instanceof Refused && error.message.includes(KEEP_UNKNOWN))
+      throw new Refused(`${error.message} (${KEEP_HINT})`, error.status);
     if (!(error instanceof OutcomeUnknown && ONE_TAG.test(condition))) throw error;
     const there = {
       method: 'HEAD',
@@ -84,14 +90,14 @@ function headersOf(condition: string): Readonly<Record<string, string>> {
 }
 
 /** Builds the result of a conditional write. Returns `undefined` if the condition failed. */
-export function decided(key: string, asked: number | undefined, answer: ClientAnswer): Decided | undefined {
+export function decided(key: string, asked: AskedTtl, answer: ClientAnswer): Decided | undefined {
   const { status, facts } = answer;
   if (status === 412) return undefined;
   // Nodes that predate conditional writes ignore the condition and always write.
   if (facts.fence === undefined) {
     throw new Refused(`the node does not support conditional writes and wrote '${key}' unconditionally`, status);
   }
-  const ttl = facts.ttl ?? asked ?? 0;
-  const isCut = asked !== undefined && ttl < asked;
-  return { key, ttl, ...(isCut && { adjusted: 'cut' }), version: facts.version, fence: facts.fence };
+  const seconds = typeof asked === 'number' ? asked : 0;
+  const { ttl = seconds, expiresIn, version, fence } = facts;
+  return { key, ttl, ...(ttl < seconds && { adjusted: 'cut' }), expiresIn, version, fence };
 }

@@ -1,4 +1,4 @@
-import type { RequestBody } from '../arguments.js';
+import type { AskedTtl, RequestBody } from '../arguments.js';
 import { type ClientAnswer, factsIn } from '../entry.js';
 import {
   BadUsage,
@@ -41,8 +41,7 @@ export interface NodeRequest {
 
 interface ValueCall {
   readonly key: string;
-  /** The TTL in seconds. */
-  readonly ttl?: number | undefined;
+  readonly ttl?: AskedTtl;
   readonly isQuorum?: boolean;
   /** The version the caller already has. */
   readonly known?: string | undefined;

@@ -1,4 +1,5 @@
 import { type Question, Questions } from '../../gossip/questions.js';
+import { KEEP_TTL } from '../../gossip/voting/outcomes.js';
 import { isArrayBuffer, type RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
 import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
@@ -333,7 +334,10 @@ function toldOf({ method, value, body = '' }: NodeRequest, canFailOver: boolean)
   if (value === undefined) return undefined;
   const { key, ttl = 0, isQuorum = false, known = '', waitS, condition } = value;
   if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
-  if (condition !== undefined) return changeOf({ key, ttl, canFailOver }, condition, body);
+  if (ttl === KEEP_TTL)
+    return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver }, condition ?? '', body);
+  if (condition !== undefined)
+    return changeOf({ operation: OPERATIONS.CHANGE, key, ttl, canFailOver }, condition, body);
   if (waitS !== undefined) return { operation: OPERATIONS.WAIT, key, canFailOver, ttl: waitS, body: known };
   const told = method === 'PUT' ? shortBody(body) : known;
   return told === undefined
@@ -341,19 +345,15 @@ function toldOf({ method, value, body = '' }: NodeRequest, canFailOver: boolean)
     : { operation: OPERATIONS[method], key, ttl, isQuorum, canFailOver, body: told };
 }
 
-function changeOf(
-  call: Omit<SessionCall, 'operation'>,
-  condition: string,
-  value: RequestBody,
-): SessionCall | undefined {
+function changeOf(call: SessionCall, condition: string, value: RequestBody): SessionCall | undefined {
   const head = `${condition}\n`;
   const short = shortBody(value);
   if (short === undefined || head.length + short.length > MAX_BODY_BYTES) return undefined;
-  if (typeof short === 'string') return { operation: OPERATIONS.CHANGE, ...call, body: head + short };
+  if (typeof short === 'string') return { ...call, body: head + short };
   const body = new Uint8Array(head.length + short.length);
   new TextEncoder().encodeInto(head, body);
   body.set(short, head.length);
-  return { operation: OPERATIONS.CHANGE, ...call, body };
+  return { ...call, body };
 }
 
 function shortBody(body: RequestBody): SessionCall['body'] | undefined {

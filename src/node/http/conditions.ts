@@ -76,6 +76,9 @@ export function ifMatching(text: string): Parsed<Condition> {
   return tags.ok ? accept({ ifMatch: tags.value }) : tags;
 }
 
+/** Ends the error for a write that wants to keep the expiry, but doesn't say which value it replaces. */
+export const KEEP_NEEDS_MATCH = 'only a write with If-Match can keep the expiry; add If-Match, or pass a duration';
+
 /** Whether a read may return the value with this tag. Like a write, it needs a strong match. */
 export function isMatched(ifMatch: string | undefined, tag: string): Parsed<boolean> {
   const tags = ifMatch === undefined ? accept('*') : tagsOf('If-Match', ifMatch);

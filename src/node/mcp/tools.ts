@@ -107,10 +107,14 @@ function expiryOf(ttl: number, asked: number): Readonly<Record<string, unknown>>
 }
 
 /** Builds the result of a conditional write. `reason` is used if nothing was written. */
-function outcomeOf(written: Decided | undefined, askedTtl: number, reason: string): ToolAnswer {
+function outcomeOf(written: Decided | undefined, askedTtl: number | 'keep', reason: string): ToolAnswer {
   if (written === undefined) return { stored: false, reason };
-  const { key, ttl, version } = written;
-  return { stored: true, key, ...expiryOf(ttl, askedTtl), version };
+  const { key, ttl, expiresIn, version } = written;
+  const expiry =
+    askedTtl === 'keep'
+      ? { expires_at: expiresAt(expiresIn), remaining_ttl_seconds: expiresIn }
+      : expiryOf(ttl, askedTtl);
+  return { stored: true, key, ...expiry, version };
 }
 
 const CHANGED = 'the value has changed or no longer exists: read it again';
@@ -152,8 +156,13 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
         .describe(
           'Store the note only if the current value has this version, as returned by repram_retrieve. Leave empty for no condition.',
         ),
+      keep_ttl: z
+        .boolean()
+        .default(false)
+        .describe('With only_if_version: keep the expiry of the current value. ttl_seconds is then ignored.'),
     },
-    async ({ data, ttl_seconds, key: given, only_if_absent, only_if_version: etag }, { notes, signal }) => {
+    async ({ data, ttl_seconds, key: given, only_if_absent, only_if_version: etag, keep_ttl }, { notes, signal }) => {
+      if (keep_ttl && etag === undefined) throw new Error('keep_ttl requires only_if_version');
       if (given === undefined && etag !== undefined) throw new Error('only_if_version requires key');
       const key = given ?? randomUUID();
       // The string "0" is not a placeholder, but is converted to 0.
@@ -163,7 +172,10 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
         throw new Error('only_if_absent and only_if_version cannot be used together');
       if (only_if_absent)
         return outcomeOf(await notes.create(key, data, options), asked, 'the key already has a value');
-      if (etag !== undefined) return outcomeOf(await notes.replace(key, data, { ...options, etag }), asked, CHANGED);
+      if (etag !== undefined) {
+        const ttl = keep_ttl ? 'keep' : asked;
+        return outcomeOf(await notes.replace(key, data, { ttl, signal, etag }), ttl, CHANGED);
+      }
       const { ttl, quorum } = await notes.put(key, data, options);
       return { key, ...expiryOf(ttl, asked), ...(!quorum && NO_QUORUM) };
     },

@@ -81,7 +81,7 @@ const READ_ANSWERS = {
 
 /** Responses shared by conditional writes and deletes. */
 const CHANGE_ANSWERS = {
-  400: text('Invalid key, TTL or condition.'),
+  400: text('Invalid key, TTL or condition, or `ttl=keep` without `If-Match`.'),
   412: text('The condition failed and nothing was changed. The headers describe the current value.', ...VALUE_HEADERS),
   501: text('`If-Unmodified-Since` is not supported. Use `If-Match`.'),
   504: text('The outcome is unknown. Read the key with `consistency=quorum` to check.'),
@@ -91,7 +91,8 @@ const written = (description: string): ApiResponse => text(description, ...VALUE
 
 function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): ApiOperation {
   const clamped = `The node clamps it to between ${inWords(min)} and ${inWords(max)}. For conditional writes the minimum is one second.`;
-  const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped}`;
+  const keep = 'With `If-Match`, `keep` keeps the expiry of the value that is replaced.';
+  const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped} ${keep}`;
   return {
     operationId: 'putValue',
     summary: 'Store a value',

@@ -4,7 +4,7 @@ import { DATA_PREFIX, parseDuration } from '../../client/http-api.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
-import type { ChangeOutcome, Condition } from '../../gossip/voting/outcomes.js';
+import { type ChangeOutcome, type Condition, KEEP_TTL } from '../../gossip/voting/outcomes.js';
 import { isKey } from '../../gossip/wire/fields.js';
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
 import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
@@ -15,6 +15,7 @@ import {
   answerToChange,
   conditionOf,
   isMatched,
+  KEEP_NEEDS_MATCH,
   refusalOfChange,
   unmetText,
   WRITE_ANSWERS,
@@ -71,6 +72,11 @@ const KEY_IN_QUERY = ['X-REPRAM-Key', 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 
+/** How long a write lasts, in seconds, and its condition. Only a conditional write can keep the expiry. */
+type WriteTerms =
+  | { readonly ttl: number; readonly condition: undefined }
+  | { readonly ttl: number | typeof KEEP_TTL; readonly condition: Condition };
+
 type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving' | 'tree'>;
 
 /**
@@ -119,19 +125,13 @@ export class DataRoutes {
    * Writes a value. The store takes ownership of `bytes`. `onAnswer` is called when the outcome is known, which may be
    * synchronously.
    */
-  write(
-    key: string,
-    bytes: Uint8Array,
-    ttlSeconds: number,
-    condition: Condition | undefined,
-    onAnswer: (answer: HttpReply) => void,
-  ): void {
+  write(key: string, bytes: Uint8Array, { ttl, condition }: WriteTerms, onAnswer: (answer: HttpReply) => void): void {
     const { conditional, writer } = this.#core.gossip;
     if (condition !== undefined) {
-      void conditional.write(key, bytes, ttlSeconds, condition).then((outcome) => onAnswer(this.#answerTo(outcome)));
+      void conditional.write(key, bytes, ttl, condition).then((outcome) => onAnswer(this.#answerTo(outcome)));
       return;
     }
-    writer.begin(key, bytes, ttlSeconds, (outcome, entry) => {
+    writer.begin(key, bytes, ttl, (outcome, entry) => {
       const [status, body] = WRITE_ANSWERS[outcome];
       const more =
         status < 300 && entry !== undefined ? this.#headersOf(entry, entityTag(entry)) : status === 503 ? RETRY : [];
@@ -167,9 +167,9 @@ export class DataRoutes {
         reply(req, res, status, body, headers);
       });
     }
-    const ttl = ttlOf(target.query, String(req.headers['x-ttl'] ?? ''));
-    if (!ttl.ok) return this.#refuse(req, res, ttl.detail ?? 'Invalid ttl');
-    return this.writes.during(() => this.#write(req, res, key, ttl.value, condition.value));
+    const terms = termsOf(target.query, String(req.headers['x-ttl'] ?? ''), condition.value);
+    if (!terms.ok) return this.#refuse(req, res, terms.detail ?? 'Invalid ttl');
+    return this.writes.during(() => this.#write(req, res, key, terms.value));
   }
 
   #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
@@ -274,19 +274,13 @@ export class DataRoutes {
     else this.#writer.endWithValue(res, entry.bytes, isStored);
   }
 
-  async #write(
-    req: IncomingMessage,
-    res: ServerResponse,
-    key: string,
-    ttlSeconds: number,
-    condition: Condition | undefined,
-  ): Promise<void> {
+  async #write(req: IncomingMessage, res: ServerResponse, key: string, terms: WriteTerms): Promise<void> {
     const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
     if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
     // The node may have been removed while the body was arriving. It is then already handing its data over.
     if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
     const answer = await new Promise<HttpReply>((resolve) => {
-      this.write(key, body.bytes, ttlSeconds, condition, resolve);
+      this.write(key, body.bytes, terms, resolve);
     });
     // A write may have waited for its quorum until the node found that it is cut off.
     markCutOff(res, this.#core.tree.isCutOff);
@@ -334,12 +328,16 @@ export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason
 }
 
 /** Reads the TTL from `?ttl=`, falling back to the `X-TTL` header and then the default. Doesn't clamp it. */
-function ttlOf(query: string, field: string): Parsed<number> {
+function termsOf(query: string, field: string, condition: Condition | undefined): Parsed<WriteTerms> {
   const inQuery = query === '' ? '' : (parameterIn(new URLSearchParams(query), 'ttl') ?? '');
   const [name, text] = inQuery === '' ? ['X-TTL', field] : ['ttl', inQuery];
-  if (text === '') return accept(DEFAULT_TTL_SECONDS);
-  const seconds = parseLifetime(text);
-  return seconds === undefined ? refuse(`Invalid ${name} ${quoted(text)}: expected ${LIFETIME_FORM}`) : accept(seconds);
+  const canKeep = condition?.ifMatch !== undefined;
+  if (text === KEEP_TTL) {
+    return canKeep ? accept({ ttl: text, condition }) : refuse(`Invalid ${name} ${quoted(text)}: ${KEEP_NEEDS_MATCH}`);
+  }
+  const ttl = text === '' ? DEFAULT_TTL_SECONDS : parseLifetime(text);
+  if (ttl !== undefined) return accept({ ttl, condition });
+  return refuse(`Invalid ${name} ${quoted(text)}: expected ${LIFETIME_FORM}${canKeep ? `, or ${KEEP_TTL}` : ''}`);
 }
 
 /**
@@ -415,11 +413,11 @@ export class PlainRoutes implements PlainHandler {
     onAnswer: OnAnswer,
   ): boolean {
     const { admission, data } = this.#parts;
-    const ttl = ttlOf(query, field);
-    if (!ttl.ok || !admission.admitsPlain(socket)) return false;
+    const terms = termsOf(query, field, condition);
+    if (!terms.ok || !admission.admitsPlain(socket)) return false;
     data.writes.begin();
     try {
-      data.write(key, body, ttl.value, condition, (answer) => {
+      data.write(key, body, terms.value, (answer) => {
         data.writes.end();
         onAnswer(this.#marked(answer));
       });

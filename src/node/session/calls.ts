@@ -3,10 +3,15 @@ import { faultOf } from '../../gossip/error.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import type { Entry } from '../../gossip/ports/store.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
-import { type ChangeOutcome, type Condition, IF_ABSENT as NOTHING_THERE } from '../../gossip/voting/outcomes.js';
+import {
+  type ChangeOutcome,
+  type Condition,
+  KEEP_TTL,
+  IF_ABSENT as NOTHING_THERE,
+} from '../../gossip/voting/outcomes.js';
 import { MAX_KEY_BYTES } from '../../gossip/wire/limits.js';
 import type { Core } from '../core.js';
-import { answerToChange, ifMatching, WRITE_ANSWERS } from '../http/conditions.js';
+import { answerToChange, ifMatching, KEEP_NEEDS_MATCH, WRITE_ANSWERS } from '../http/conditions.js';
 import type { InFlight } from '../http/connections.js';
 import { REMOVED, REMOVED_FOR_S } from '../http/replies.js';
 import type { RequestAdmission } from '../http/request-admission.js';
@@ -164,11 +169,12 @@ export class SessionCalls {
   async #answerToChange(call: DecodedCall, { condition, value }: SessionChange): Promise<CallAnswer> {
     const { conditional } = this.#parts.core.gossip;
     const key = call.key as string;
+    const ttl = call.operation === OPERATIONS.CHANGE_KEEPING_EXPIRY ? KEEP_TTL : call.ttlSeconds || DEFAULT_TTL_SECONDS;
     try {
       const outcome =
         value === undefined
           ? await conditional.delete(key, condition)
-          : await conditional.write(key, value, call.ttlSeconds || DEFAULT_TTL_SECONDS, condition);
+          : await conditional.write(key, value, ttl, condition);
       return changeAnswer(call, outcome);
     } catch (error) {
       return this.#failed(call, error);
@@ -241,13 +247,13 @@ export class SessionCalls {
 }
 
 /** Operations handled by `#change`. `WRITES` lists all operations that need write access. */
-const CHANGES: ReadonlySet<number> = new Set([OPERATIONS.CHANGE, OPERATIONS.DELETE]);
+const CHANGES: ReadonlySet<number> = new Set([OPERATIONS.CHANGE, OPERATIONS.CHANGE_KEEPING_EXPIRY, OPERATIONS.DELETE]);
 const WRITES: ReadonlySet<number> = new Set([OPERATIONS.PUT, ...CHANGES]);
 
 type OnGone = (end: () => void) => void;
 
 function refusalOfForm({ operation, key }: DecodedCall): string | undefined {
-  if (operation > OPERATIONS.DELETE) return 'Unknown operation';
+  if (operation > OPERATIONS.CHANGE_KEEPING_EXPIRY) return 'Unknown operation';
   if (operation === OPERATIONS.WATCH || key !== undefined) return undefined;
   return `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`;
 }
@@ -267,6 +273,8 @@ function changeIn({ operation, body }: DecodedCall): Parsed<SessionChange> {
   const value = operation === OPERATIONS.DELETE ? undefined : Buffer.from(body.subarray(end + 1));
   const text = body.toString('latin1', 0, end);
   if (text === '' && value === undefined) return accept({ condition: {} });
+  if (text === IF_ABSENT && operation === OPERATIONS.CHANGE_KEEPING_EXPIRY)
+    return refused(`Invalid condition: ${KEEP_NEEDS_MATCH}`);
   const condition = text === IF_ABSENT ? accept(NOTHING_THERE) : ifMatching(text);
   return condition.ok ? accept({ condition: condition.value, value }) : condition;
 }

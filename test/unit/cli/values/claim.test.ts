@@ -207,6 +207,16 @@ describe('conditional writes', () => {
     expect(both).toMatchObject({ code: 2 });
   });
 
+  test('put --ttl keep needs --if-match, and reports no changed TTL', async () => {
+    const replace = vi.fn(async () => written);
+    const client = { replace } as unknown as Partial<Repram>;
+    const put = (...flags: string[]) => run({ client }, 'put', 'k', 'v', '--ttl', 'keep', ...flags);
+    expect(await put('--if-match', '"1"')).toMatchObject({ code: 0, stdout: 'stored\n', stderr: '' });
+    expect(replace).toHaveBeenCalledWith('k', Buffer.from('v'), { ttl: 'keep', etag: '"1"' });
+    for (const refused of [await put(), await put('--if-absent')])
+      expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('needs --if-match'), calls: [] });
+  });
+
   test('rm deletes a value, and fails if the key is missing', async () => {
     const remove = vi.fn(async (key: string) => key === 'k');
     const client = { delete: remove } as unknown as Partial<Repram>;
