@@ -23,6 +23,7 @@ import copy
 import errno
 import heapq
 import http.client
+import inspect
 import io
 import ipaddress
 import json
@@ -46,6 +47,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 from fnmatch import fnmatchcase
+from functools import partial
 from itertools import islice
 from math import ceil, inf
 from typing import (
@@ -55,6 +57,7 @@ from typing import (
     Callable,
     Dict,
     Generator,
+    Generic,
     Iterable,
     Iterator,
     List,
@@ -73,7 +76,7 @@ from typing import (
 __all__ = [
     "AsyncClaim", "AsyncRepram", "BadUsage", "Busy", "Change", "Claim", "ClaimLost", "ClientError", "Damaged",
     "Decided", "Duration", "Entry", "Full", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Refused",
-    "Repram", "SecretNeeded", "Tag", "TooLarge", "Written", "WrongSecret", "connect", "connect_async",
+    "Repram", "SecretNeeded", "Tag", "TooLarge", "Updated", "Written", "WrongSecret", "connect", "connect_async",
 ]  # fmt: skip
 
 Duration = Union[str, int, float, timedelta]
@@ -161,7 +164,7 @@ class Full(Refused):
 
 
 class Busy(Refused):
-    """The nodes are overloaded, or this client is being rate limited."""
+    """The nodes are overloaded, this client is being rate limited, or `update` ran out of time."""
 
 
 class _TimeUp(Exception):
@@ -522,6 +525,14 @@ class Decided:
     """Fencing number. Increases with every conditional write to the key."""
     expires_in: int = 0
     """The remaining TTL in seconds, rounded down."""
+
+
+@dataclass(frozen=True)
+class Updated(Decided):
+    """The result of an `update` that wrote a value."""
+
+    value: Any = field(default=None, repr=False)
+    """What the function returned for the write that succeeded."""
 
 
 @dataclass(frozen=True)
@@ -1652,6 +1663,87 @@ class Claim:
             self.check()
 
 
+# --- Updates
+
+# After a lost race, a call waits a random time of up to twice as long as its attempt took. The range doubles with each
+# loss, up to this many attempts or seconds. Measuring in attempts suits both fast and slow networks.
+_MAX_BACKOFF_ATTEMPTS = 32
+_MAX_BACKOFF = 1
+
+_Updater = Callable[[Optional[Entry]], object]
+
+
+class _UpdateQueue(Generic[_T]):
+    """
+    Makes one client's updates of a key take turns. If they raced, only one could win each round, and n calls would need
+    n * n requests.
+    """
+
+    def __init__(self, lock: _T):
+        self.lock = lock
+        # When a call last succeeded.
+        self.moved = -inf
+
+
+class _Update:
+    """The steps of one `update` call. The blocking client and the asyncio client each run them in a loop."""
+
+    def __init__(
+        self, key: str, fn: _Updater, ttl: Optional[Duration], initial_ttl: Optional[Duration], timeout: float
+    ):
+        _path_of(key)
+        if not callable(fn):
+            raise BadUsage(
+                "the second argument of update must be a function that takes the entry and returns the new value"
+            )
+        self._key = key
+        self._ttl = _lifetime_or_keep(ttl) or _KEEP
+        self._initial_ttl = _lifetime(initial_ttl, "initial_ttl") or (None if self._ttl == _KEEP else self._ttl)
+        self._timeout = timeout
+        self._spread = 1
+        # The seconds that the requests of the last attempt took.
+        self._took = 0.0
+        self.end = _now() + timeout
+
+    def check_wait(self, moved: float) -> None:
+        """The timeout restarts whenever the queue moves, so a burst of calls doesn't fail just because it is long."""
+        self.end = max(self.end, moved + self._timeout)
+        if _now() >= self.end:
+            raise self.timed_out("this client's earlier updates of the key did not finish")
+
+    def read(self, client: Repram) -> Optional[Entry]:
+        began = _now()
+        try:
+            stored = client._read_stored(self._key, True, client._open.before(self.end))
+        except _Ended:
+            client._open.check()
+            raise NotReachable("no node responded in time") from None
+        self._took = _now() - began
+        return None if stored is None else client._decrypted(stored)
+
+    def write(self, client: Repram, entry: Optional[Entry], value: object) -> Optional[Updated]:
+        """Returns `None` if another client wrote first. Ignores the deadline, which would leave the outcome unknown."""
+        began = _now()
+        if entry is None:
+            written = client._write(self._key, _body_of(value), self._initial_ttl, {"If-None-Match": "*"})
+        else:
+            body = entry.value if value is entry else _body_of(value)
+            written = client._write(self._key, body, self._ttl, {"If-Match": entry.version})
+        self._took += _now() - began
+        return None if written is None else Updated(**vars(written), value=value)
+
+    def backoff(self) -> float:
+        """Returns how many seconds to wait after a lost race. Raises if another attempt wouldn't fit."""
+        self._spread = min(2 * self._spread, _MAX_BACKOFF_ATTEMPTS)
+        seconds = random.random() * min(self._spread * self._took, _MAX_BACKOFF)
+        if _now() + seconds + 2 * self._took >= self.end:
+            raise self.timed_out("other clients kept changing it")
+        return seconds
+
+    def timed_out(self, why: str) -> Busy:
+        return Busy(f"did not update {self._key!r} within the {self._timeout:g} s timeout: {why}", 409)
+
+
 # --- The client
 
 
@@ -1672,6 +1764,8 @@ class Repram:
         # One queue for each key that threads are waiting to claim. Also keyed by process id, because a forked child
         # would wait forever behind its parent's threads.
         self._queues: MutableMapping[Tuple[int, str], _Queue] = weakref.WeakValueDictionary()
+        # The same for the keys that threads are updating.
+        self._updates: MutableMapping[Tuple[int, str], _UpdateQueue[threading.Lock]] = weakref.WeakValueDictionary()
         # Taken by the first warning about a TTL, and never released.
         self._ttl_warning = threading.Lock()
 
@@ -1714,6 +1808,38 @@ class Repram:
         existing value. With `ttl="keep"`, the new value expires when the old one would have.
         """
         return self._write(key, _body_of(value), _lifetime_or_keep(ttl), {"If-Match": _tag_of(etag)})
+
+    def update(
+        self, key: str, fn: _Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
+    ) -> Optional[Updated]:
+        """
+        Reads the key, passes its entry (or `None`) to `fn`, and writes the result unless another client wrote first. In
+        that case it starts over, so `fn` may run several times. If `fn` returns the entry itself, the same value is
+        written again. If it returns `None`, the call writes nothing and returns `None`.
+
+        The value keeps its expiry unless you pass `ttl`. `initial_ttl` applies if the call creates the key. It defaults
+        to `ttl`, or else to one hour.
+
+        A call takes effect at most once. It raises `Busy` if it wrote nothing within the client's timeout, and
+        `OutcomeUnknown` like `replace`.
+        """
+        update = _Update(key, fn, ttl, initial_ttl, self._nodes.timeout)
+        queue = self._updates.setdefault((os.getpid(), key), _UpdateQueue(threading.Lock()))
+        while not queue.lock.acquire(timeout=_TICK):
+            self._open.check()
+            update.check_wait(queue.moved)
+        try:
+            update.check_wait(queue.moved)
+            while True:
+                entry = update.read(self)
+                value = fn(entry)
+                updated = None if value is None else update.write(self, entry, value)
+                if value is None or updated is not None:
+                    queue.moved = _now()
+                    return updated
+                self._open.pause(update.backoff())
+        finally:
+            queue.lock.release()
 
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """
@@ -2158,6 +2284,10 @@ class AsyncRepram:
         self._stops: Set[threading.Event] = set()
         # One entry for each event loop that has reads or writes running.
         self._slots: MutableMapping[asyncio.AbstractEventLoop, asyncio.Semaphore] = weakref.WeakValueDictionary()
+        # One queue for each key that an event loop is updating.
+        self._updates: MutableMapping[Tuple[asyncio.AbstractEventLoop, str], _UpdateQueue[asyncio.Lock]] = (
+            weakref.WeakValueDictionary()
+        )
 
     async def __aenter__(self) -> AsyncRepram:
         return self
@@ -2200,6 +2330,24 @@ class AsyncRepram:
 
     async def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
         return await self._call(lambda client: client.replace(key, value, etag=etag, ttl=ttl))
+
+    async def update(
+        self, key: str, fn: _Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
+    ) -> Optional[Updated]:
+        """`fn` runs in the event loop, and may be a coroutine function."""
+        update = _Update(key, fn, ttl, initial_ttl, self._client._nodes.timeout)
+        queue = self._updates.setdefault((asyncio.get_running_loop(), key), _UpdateQueue(asyncio.Lock()))
+        # A waiting call needs no timer, because the calls ahead of it time out first.
+        async with queue.lock:
+            update.check_wait(queue.moved)
+            while True:
+                entry = await self._call(update.read)
+                value = await _result_of(fn(entry), update)
+                updated = None if value is None else await self._call(partial(update.write, entry=entry, value=value))
+                if value is None or updated is not None:
+                    queue.moved = _now()
+                    return updated
+                await asyncio.sleep(update.backoff())
 
     async def delete(self, key: str, *, etag: Tag = "*") -> bool:
         return await self._call(lambda client: client.delete(key, etag=etag))
@@ -2276,6 +2424,20 @@ class AsyncRepram:
             await asyncio.wrap_future(_start(claim.release, daemon=False))
             raise
         await asyncio.wrap_future(_start(lambda: claim.__exit__(None), daemon=False))
+
+
+async def _result_of(returned: object, update: _Update) -> object:
+    """Awaits what an update's function returned. Stops at the deadline, so that it can't block the queue forever."""
+    if not inspect.isawaitable(returned):
+        return returned
+    task = asyncio.ensure_future(returned)
+    try:
+        done, _ = await asyncio.wait([task], timeout=max(0, update.end - _now()))
+    finally:
+        task.cancel()
+    if not done:
+        raise update.timed_out("its function did not finish")
+    return task.result()
 
 
 def _release_later(taking: Future[Optional[Claim]]) -> None:

@@ -15,6 +15,7 @@ import { change, decided } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, listing, listKeys } from './calls/keys.js';
 import { Turns } from './calls/turns.js';
+import { type UpdateCalls, Updates } from './calls/update.js';
 import { waitFor } from './calls/wait.js';
 import { watch } from './calls/watch.js';
 import type { Cipher } from './cipher.js';
@@ -36,6 +37,9 @@ import type {
   ReadOptions,
   ReplaceOptions,
   Repram,
+  Updated,
+  UpdateOptions,
+  Updater,
   WaitOptions,
   WatchOptions,
   Written,
@@ -46,11 +50,13 @@ const PRESENCE_TTL_S = 300;
 
 /**
  * Implements the public `Repram` interface. It validates arguments and turns each method into calls to `Nodes`, which
- * handles transport and failover. Claims, conditional writes, `keep`, `wait` and `watch` have their own modules.
+ * handles transport and failover. Claims, conditional writes, `update`, `keep`, `wait` and `watch` have their own
+ * modules.
  */
 export class Client implements Repram {
   readonly #nodes: Nodes;
   readonly #turns: Turns;
+  readonly #updates: Updates;
   /** Set if the client has a secret. Values only pass through `#bodyOf` and `#entryOf`, which use it. */
   readonly #cipher: Cipher | undefined;
   /** Cleared after the first warning. */
@@ -61,6 +67,7 @@ export class Client implements Repram {
     this.#warn = warn;
     this.#nodes = nodes;
     this.#turns = new Turns(nodes);
+    this.#updates = new Updates(this.#updateCalls, nodes.timeoutMs);
   }
 
   async #bodyOf(key: string, value: unknown): Promise<RequestBody> {
@@ -155,6 +162,17 @@ export class Client implements Repram {
     return this.#change(key, value, lifetimeOrKeep(options.ttl), condition, options.signal);
   }
 
+  async update<T>(key: string, fn: Updater<T>, options: UpdateOptions = {}): Promise<Updated<T> | undefined> {
+    checkOptions('update', options, ['ttl', 'initialTtl', 'signal']);
+    return this.#updates.run(key, fn, options);
+  }
+
+  readonly #updateCalls: UpdateCalls = {
+    read: async (key, signal, timeoutMs) =>
+      this.#entryOf(key, await this.#read('GET', 'update', key, { quorum: true, signal }, timeoutMs)),
+    write: (...write) => this.#change(...write),
+  };
+
   async #change(
     key: string,
     value: unknown,
@@ -232,11 +250,17 @@ export class Client implements Repram {
     return this.#entryOf(key, await this.#read('GET', name, key, options));
   }
 
-  #read(method: 'GET' | 'HEAD', name: string, key: string, options: ReadOptions = {}): Promise<ClientAnswer> {
+  #read(
+    method: 'GET' | 'HEAD',
+    name: string,
+    key: string,
+    options: ReadOptions = {},
+    timeoutMs?: number,
+  ): Promise<ClientAnswer> {
     checkOptions(name, options, ['quorum', 'signal']);
     const { quorum: isQuorum = false, signal } = options;
     const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
-    return this.#nodes.ask({ method, path, value: { key, isQuorum }, signal });
+    return this.#nodes.ask({ method, path, value: { key, isQuorum }, signal, timeoutMs });
   }
 
   wait(key: string, options?: WaitOptions & { readonly for?: undefined }): Promise<Entry>;

@@ -83,7 +83,7 @@ export class Full extends Refused {
   override readonly name = 'Full';
 }
 
-/** The nodes are overloaded, or this client is being rate limited. */
+/** The nodes are overloaded, this client is being rate limited, or `update` ran out of time. */
 export class Busy extends Refused {
   override readonly name = 'Busy';
   /** How long to wait before retrying, in milliseconds. `Infinity` if the node did not say. */

@@ -76,6 +76,19 @@ export interface ReplaceOptions extends PutOptions {
   readonly ttl?: Duration | undefined;
 }
 
+export interface UpdateOptions extends CallOptions {
+  /** A new TTL, which starts with this write. By default the value keeps its expiry. */
+  readonly ttl?: Duration | undefined;
+  /** The TTL if the call creates the key. Defaults to `ttl`, or else to one hour. */
+  readonly initialTtl?: Duration | undefined;
+}
+
+/**
+ * Gets the current entry, or `undefined` if the key doesn't exist. Returns the new value, the entry itself to write the
+ * same value again, or `undefined` to write nothing.
+ */
+export type Updater<T> = (entry: Entry | undefined) => T | undefined | PromiseLike<T | undefined>;
+
 export interface DeleteOptions extends CallOptions {
   /** Deletes the value only if it has this version. */
   readonly etag?: Tag;
@@ -135,6 +148,12 @@ export interface Decided {
   readonly version: string;
   /** Fencing number. Increases with every conditional write to the key. */
   readonly fence: number;
+}
+
+/** The result of an `update` that wrote a value. */
+export interface Updated<T> extends Decided {
+  /** What the function returned for the write that succeeded. */
+  readonly value: T;
 }
 
 /** Exclusive ownership of a key, which lasts until it is released or lost. */
@@ -216,6 +235,15 @@ export interface Repram {
   create(key: string, value: unknown, options?: PutOptions): Promise<Decided | undefined>;
   /** Writes a value only if the current version matches `etag`. Returns `undefined` if it doesn't. */
   replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined>;
+  /**
+   * Reads the key, passes its entry to `fn`, and writes the result unless another client wrote first. In that case it
+   * starts over, so `fn` may run several times. The value keeps its expiry unless you pass `ttl`. Returns `undefined` if
+   * `fn` does.
+   *
+   * A call takes effect at most once. It throws `Busy` if it wrote nothing within the client's timeout, and
+   * `OutcomeUnknown` like `replace`.
+   */
+  update<T>(key: string, fn: Updater<T>, options?: UpdateOptions): Promise<Updated<T> | undefined>;
   /**
    * Deletes a value, optionally only if its version matches `etag`. Returns true if this call deleted it. If several
    * clients delete the same value, only one gets true.

@@ -31,6 +31,13 @@ test('the handover and presence examples work with the built client', async () =
   expect(await node.client.exists('handover/report')).toBe(true);
 });
 
+test('copies of the rate limiter share one limit and one window', async () => {
+  const outputs = await Promise.all([1, 2, 3].map(() => outputOf(process.execPath, 'examples/rate-limit.mjs')));
+  const count = (word: string) => outputs.join('').split(word).length - 1;
+  expect([count('allowed'), count('rejected')]).toEqual([5, 19]);
+  expect((await node.client.getInfo('requests/ada'))?.expiresIn).toBeLessThan(60);
+});
+
 /** The tasks that the workers reported as done. */
 const doneIn = (outputs: readonly string[]): string[] =>
   [...outputs.join('').matchAll(/^done (.*)$/gm)].map(([, task = '']) => task);

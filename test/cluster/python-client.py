@@ -709,6 +709,100 @@ class Async(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(run_program(program), "None False\n")
 
 
+def increment(entry):
+    return entry.json() + 1 if entry else 1
+
+
+def expiry_of(entry):
+    return entry.created_at.timestamp() + entry.ttl
+
+
+class Updates(unittest.IsolatedAsyncioTestCase):
+    def client(self, url=URLS[0], **options):
+        client = connect(url, **options)
+        self.addCleanup(client.close)
+        return client
+
+    def test_replace_keeps_the_expiry(self):
+        client = self.client()
+        client.create("kept", 1, ttl=500)
+        first = client.get_entry("kept", quorum=True)
+        with mock.patch("logging.Logger.warning") as warning:
+            self.assertIsNone(client.replace("kept", 2, etag=first, ttl="keep").adjusted)
+        warning.assert_not_called()
+        self.assertAlmostEqual(expiry_of(client.get_entry("kept", quorum=True)), expiry_of(first), delta=0.5)
+        for write in (client.put, client.create):
+            with self.assertRaisesRegex(repram.BadUsage, "replace and update"):
+                write("kept", 3, ttl="keep")
+
+    def test_says_that_an_earlier_release_cannot_keep_the_expiry(self):
+        earlier = stand_in(lambda method, _: (400, {}, "Invalid ttl") if method == "PUT" else (200, {}, ""))
+        with served(earlier) as url, self.assertRaisesRegex(repram.Refused, "upgrade the node"):
+            self.client(url).replace("k", 1, etag="*", ttl="keep")
+
+    def test_creates_changes_extends_or_writes_nothing(self):
+        client = self.client()
+        self.assertIsNone(client.update("updated", lambda entry: entry, ttl=900))
+        self.assertEqual(client.update("updated", increment, initial_ttl=500).ttl, 500)
+        second = client.update("updated", increment, initial_ttl=900)
+        self.assertEqual((second.value, second.expires_in < 500), (2, True))
+        self.assertEqual(client.update("updated", lambda entry: entry, ttl=900).ttl, 900)
+        self.assertEqual(client.get("updated", quorum=True), "2")
+        self.assertEqual(client.update("updated", lambda _: 0).value, 0)
+
+    def test_threads_of_several_clients_lose_no_update(self):
+        clients = [self.client(url) for url in URLS]
+        with ThreadPoolExecutor(9) as pool:
+            counts = pool.map(lambda i: clients[i % 3].update("threads", increment).value, range(30))
+            self.assertEqual(sorted(counts), list(range(1, 31)))
+
+    def test_threads_of_one_client_take_turns(self):
+        client, fn = self.client(), mock.Mock(side_effect=increment)
+        with ThreadPoolExecutor(10) as pool:
+            list(pool.map(lambda _: client.update("turns", fn), range(20)))
+        self.assertEqual(fn.call_count, 20)
+
+    def test_does_not_retry_an_unknown_outcome(self):
+        self.client().create("unknown", 1)
+        with served(way_to_node(loses=lambda method: method == "PUT")) as url:
+            with self.assertRaises(repram.OutcomeUnknown):
+                self.client(url).update("unknown", increment)
+        self.assertEqual(self.client().get("unknown", quorum=True), "2")
+
+    def test_times_out_behind_a_call_that_does_not_finish(self):
+        with served(stand_in(lambda *_: (404, {}, ""))) as url:
+            client = self.client(url, timeout=2)
+            with self.assertRaisesRegex(repram.Busy, "did not finish"):
+                client.update("k", lambda _: client.update("k", increment))
+
+    def test_watch_reports_a_write_that_kept_the_expiry_of_an_old_value(self):
+        old = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
+        events = [{"id": 1, "kind": "hello"}, {**old, "id": 2, "kind": "written", "etag": '"2"'}]
+        page, stream = json.dumps({"keys": [old]}), "".join(f"data: {json.dumps(event)}\n\n" for event in events)
+        with served(stand_in(lambda _, path: (200, {}, page if path.startswith("/v1/keys") else stream))) as url:
+            self.assertEqual(next(self.client(url).watch(timeout=10)).version, '"2"')
+
+    async def test_tasks_take_turns_and_may_be_cancelled(self):
+        client, calls, started = connect_async(URLS[0]), [], asyncio.Event()
+        self.addAsyncCleanup(client.close)
+
+        async def hang(_):
+            started.set()
+            await asyncio.Event().wait()
+
+        async def count(entry):
+            calls.append(entry)
+            return increment(entry)
+
+        first = asyncio.ensure_future(client.update("tasks", hang))
+        rest = asyncio.gather(*(client.update("tasks", count) for _ in range(40)))
+        await started.wait()
+        first.cancel()
+        self.assertEqual([updated.value for updated in await rest], list(range(1, 41)))
+        self.assertEqual(len(calls), 40)
+        self.assertEqual((await client.update("tasks", increment)).value, 41)
+
+
 class Claims(unittest.TestCase):
     def setUp(self):
         self.repram = connect(URLS)
@@ -867,6 +961,13 @@ class Encryption(unittest.TestCase):
                 with self.assertRaises(repram.NotReadable) as caught:
                     repram._Cipher([vector["secret"]]).decrypt(vector["key"], bytes.fromhex(vector["stored"]))
                 self.assertIs(type(caught.exception), getattr(repram, vector["error"]))
+
+    def test_update_decrypts_and_encrypts(self):
+        client = self.client(SECRET)
+        for fn in (increment, increment, lambda entry: entry):
+            client.update("secret-counter", fn)
+        entry = client.get_entry("secret-counter", quorum=True)
+        self.assertEqual((entry.json(), entry.encrypted), (2, True))
 
     def test_encrypts_every_write_with_a_fresh_nonce(self):
         client, plain, key, nonces = self.client(SECRET), self.client(False), "secret/" + ODD, set()

@@ -44,7 +44,7 @@ async function runTests(name: string, nodes: readonly TestedNode[], env: NodeJS.
 
 test.concurrent('the Python client reads, writes, waits, watches and claims', async ({ skip }) => {
   skip(!hasPython, 'Python is not installed');
-  const names = ['Values', 'Claims', 'Renewals', 'Async', 'Forks', 'Proxies', 'RateLimits', 'Secrets'];
+  const names = ['Values', 'Updates', 'Claims', 'Renewals', 'Async', 'Forks', 'Proxies', 'RateLimits', 'Secrets'];
   await Promise.all(names.map((name) => runTests(name, cluster.nodes)));
 });
 

@@ -1,6 +1,13 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { type ConnectOptions, connect, OutcomeUnknown, type Repram } from '../../src/client/index.js';
+import {
+  type ConnectOptions,
+  connect,
+  createSecret,
+  type Entry,
+  OutcomeUnknown,
+  type Repram,
+} from '../../src/client/index.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { callsBySession, connectBySession } from './support/session-calls.js';
 import { startTestNode } from './support/test-node.js';
@@ -83,4 +90,19 @@ test('conditional writes return the same results over a session as over HTTP', a
   const before = await callsBySession(node.port);
   expect(await story(repram, 'b')).toEqual(byRequests);
   expect(await callsBySession(node.port)).toBeGreaterThan(before + 5);
+});
+
+test('update creates a key, keeps or extends its expiry, or writes nothing, also with encryption', async () => {
+  const [node] = nodes as [RunningNode];
+  const repram = node.encryptedClient(createSecret());
+  const increment = async (entry?: Entry) => (entry?.json<number>() ?? 0) + 1;
+  expect(await repram.update('count', (entry) => entry, { ttl: 900 })).toBeUndefined();
+  expect(await repram.update('count', increment, { initialTtl: 500, ttl: 900 })).toMatchObject({ value: 1, ttl: 500 });
+  const second = await repram.update('count', increment, { initialTtl: 900 });
+  expect(second).toMatchObject({ key: 'count', value: 2, fence: expect.any(Number) });
+  expect(second?.expiresIn).toBeLessThan(500);
+  expect(await repram.update('count', (entry) => entry, { ttl: 900 })).toMatchObject({ ttl: 900 });
+  const entry = await repram.getEntry('count', { quorum: true });
+  expect([entry?.json(), entry?.encrypted]).toEqual([2, true]);
+  expect(await node.client.update('other count', increment, { ttl: 700 })).toMatchObject({ value: 1, ttl: 700 });
 });
