@@ -2,10 +2,11 @@ import { dataPath, jsonOf, lifetime, waitingMs } from '../arguments.js';
 import type { Nodes } from '../connection/nodes.js';
 import { ClaimLost, OutcomeUnknown } from '../errors.js';
 import { randomHex } from '../secrets.js';
-import { later, laterOn, onAbort, pause, type Stopwatch, stopwatch, within } from '../time.js';
+import { later, laterOn, onAbort, pause, within } from '../time.js';
 import type { Claim, ClaimOptions, Decided, Entry, Repram } from '../types.js';
 import { AGAIN_MS } from './conditional.js';
 import { ATTEMPTS, RENEWALS } from './keep.js';
+import { Lease } from './lease.js';
 import { knownOf, type Turn, type Turns } from './turns.js';
 
 /**
@@ -109,13 +110,13 @@ async function take(claimant: Claimant): Promise<Turn<Claim>> {
 /** Makes one attempt to write the claim. Returns `OutcomeUnknown` instead of throwing it. */
 async function write(claimant: Claimant, own: Entry | undefined): Promise<HeldName | OutcomeUnknown | undefined> {
   const { repram, key, ttl, text } = claimant;
-  const age = stopwatch();
+  const lease = new Lease();
   try {
     const written = await (own === undefined
       ? repram.create(key, text, { ttl })
       : repram.replace(key, text, { ttl, etag: own }));
-    const isInTime = written !== undefined && age() < written.ttl * 1000;
-    return isInTime ? new HeldName(claimant, written, age) : undefined;
+    const isInTime = written !== undefined && lease.age() < written.ttl * 1000;
+    return isInTime ? new HeldName(claimant, written, lease) : undefined;
   } catch (error) {
     if (error instanceof OutcomeUnknown) return error;
     throw error;
@@ -133,19 +134,20 @@ class HeldName implements Claim {
   readonly #lost = new AbortController();
   readonly #over = new AbortController();
   #version = '';
-  /** Started when the last successful write was sent. The TTL on the nodes cannot have started earlier. */
-  #age: Stopwatch = () => 0;
+  /** The lease of the last successful write. */
+  #lease: Lease;
   #ttlMs = 0;
   #cancelEnd = () => {};
   #cancelRenewal = () => {};
   #renewal: Promise<void> = Promise.resolve();
   #release: Promise<void> | undefined;
 
-  constructor(claimant: Claimant, written: Decided, age: Stopwatch) {
+  constructor(claimant: Claimant, written: Decided, lease: Lease) {
     this.key = claimant.key;
     this.fence = written.fence;
     this.#claimant = claimant;
-    this.#hold(written, age);
+    this.#lease = lease;
+    this.#hold(written, lease);
   }
 
   get signal(): AbortSignal {
@@ -159,7 +161,12 @@ class HeldName implements Claim {
   }
 
   get #leftMs(): number {
-    return this.#ttlMs - this.#age();
+    return this.#lease.leftMs(this.#ttlMs);
+  }
+
+  /** Whether the wall clock has jumped past the end of the claim. One renewal then decides whether we still hold it. */
+  get #isInDoubt(): boolean {
+    return this.#lease.age() >= this.#ttlMs;
   }
 
   /** Interval between renewals. */
@@ -168,13 +175,17 @@ class HeldName implements Claim {
   }
 
   /** Reschedules expiry and renewal after every write, since each node may grant a different TTL. */
-  #hold(written: Decided, age: Stopwatch): void {
+  #hold(written: Decided, lease: Lease): void {
     this.#version = written.version;
-    this.#age = age;
+    this.#lease = lease;
     this.#ttlMs = written.ttl * 1000;
     this.#cancelEnd();
     if (this.#over.signal.aborted) return;
-    this.#cancelEnd = laterOn(age, this.#ttlMs, () => this.#expire());
+    this.#cancelEnd = laterOn(
+      () => this.#ttlMs - this.#leftMs,
+      this.#ttlMs,
+      () => this.#expire(),
+    );
     this.#renewAt(this.#periodMs);
   }
 
@@ -197,9 +208,9 @@ class HeldName implements Claim {
   /** @param ageMs counted from the last successful write */
   #renewAt(ageMs: number): void {
     if (this.#over.signal.aborted) return;
-    this.#cancelRenewal = laterOn(this.#age, ageMs, () => {
+    this.#cancelRenewal = laterOn(this.#lease.age, ageMs, () => {
       if (this.#leftMs <= 0) return this.#expire();
-      this.#renewal = this.#renew().catch(() => this.#renewAt(this.#age() + this.#periodMs / ATTEMPTS));
+      this.#renewal = this.#renew().catch(() => this.#renewAt(this.#lease.age() + this.#periodMs / ATTEMPTS));
     });
   }
 
@@ -209,7 +220,7 @@ class HeldName implements Claim {
     const [url = ''] = nodes.urls;
     const ms = nodes.canFailOver ? Math.max(this.#leftMs * REQUEST_SHARE, this.#periodMs / ATTEMPTS) : this.#periodMs;
     try {
-      return await within(ms, signal, request);
+      return await within(this.#isInDoubt ? this.#leftMs : ms, signal, request);
     } catch (error) {
       if (!signal?.aborted) nodes.avoid(url);
       throw error;
@@ -219,16 +230,17 @@ class HeldName implements Claim {
   /** Rejects if the renewal should be retried. */
   async #renew(): Promise<void> {
     const { repram, key, text, ttl } = this.#claimant;
-    const age = stopwatch();
+    const lease = new Lease();
     const written = await this.#ask(this.#over.signal, (signal) =>
       repram.replace(key, text, { ttl, etag: this.#version, signal }),
     ).catch(() => undefined);
     if (written === undefined) {
+      if (this.#isInDoubt) return this.#expire();
       // An earlier attempt may have changed the version even though its response was lost.
       if (!(await this.#isThere())) return this.#lose('it was overwritten or deleted');
       throw new Error('not renewed yet');
     }
-    this.#hold(written, age);
+    this.#hold(written, lease);
   }
 
   /** Checks with a quorum read that we still hold the claim, and updates the stored version. */

@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { Change } from '../../../src/client/types.js';
 import { answerWith, asked, type FetchCall, hang, unreached, useScriptedFetch } from './scripted-fetch.js';
@@ -100,6 +100,15 @@ test('keep renews three times per TTL until stopped, and retries sooner after a 
   await vi.advanceTimersByTimeAsync(60_000);
   expect(asked.map(({ ms }) => ms)).toEqual([0, 10_000, 10_000, 12_500, 22_500]);
   expect(count).toBe(4);
+});
+
+test('keep renews at once and carries on if the clock is set forward', async () => {
+  answerWith(() => found('"1"', 'OK', 30, 201));
+  using _presence = await connect('a').keep('k', 'v', { ttl: 30 });
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 60_000);
+  onTestFinished(() => now.mockRestore());
+  await vi.advanceTimersByTimeAsync(11_000);
+  expect(asked.map(({ ms }) => ms)).toEqual([0, 250, 10_250]);
 });
 
 /** An event stream that either breaks after three seconds or stays open. */
