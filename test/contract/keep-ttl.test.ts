@@ -84,9 +84,9 @@ test("the client's other writes reject 'keep'", async () => {
   }
 });
 
-test('repram_store keeps the expiry with keep_ttl', async () => {
+test('repram_store keeps the expiry with keep_expiry', async () => {
   const expected = await create('note');
-  const args = { key: 'note', data: 'new', only_if_version: '*', keep_ttl: true, ttl_seconds: 3600 };
+  const args = { key: 'note', data: 'new', only_if_version: '*', keep_expiry: true, ttl_seconds: 3600 };
   const result = await TOOLS['repram_store']?.run(args, { notes: node.client, signal: new AbortController().signal });
   expect(result).toMatchObject({ stored: true, remaining_ttl_seconds: expect.closeTo(480, -2) });
   expect(result).not.toHaveProperty('ttl_warning');

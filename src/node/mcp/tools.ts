@@ -156,13 +156,16 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
         .describe(
           'Store the note only if the current value has this version, as returned by repram_retrieve. Leave empty for no condition.',
         ),
-      keep_ttl: z
+      keep_expiry: z
         .boolean()
         .default(false)
         .describe('With only_if_version: keep the expiry of the current value. ttl_seconds is then ignored.'),
     },
-    async ({ data, ttl_seconds, key: given, only_if_absent, only_if_version: etag, keep_ttl }, { notes, signal }) => {
-      if (keep_ttl && etag === undefined) throw new Error('keep_ttl requires only_if_version');
+    async (
+      { data, ttl_seconds, key: given, only_if_absent, only_if_version: etag, keep_expiry },
+      { notes, signal },
+    ) => {
+      if (keep_expiry && etag === undefined) throw new Error('keep_expiry requires only_if_version');
       if (given === undefined && etag !== undefined) throw new Error('only_if_version requires key');
       const key = given ?? randomUUID();
       // The string "0" is not a placeholder, but is converted to 0.
@@ -173,7 +176,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       if (only_if_absent)
         return outcomeOf(await notes.create(key, data, options), asked, 'the key already has a value');
       if (etag !== undefined) {
-        const ttl = keep_ttl ? 'keep' : asked;
+        const ttl = keep_expiry ? 'keep' : asked;
         return outcomeOf(await notes.replace(key, data, { ttl, signal, etag }), ttl, CHANGED);
       }
       const { ttl, quorum } = await notes.put(key, data, options);

@@ -44,7 +44,7 @@ describe('placeholders', () => {
   }
 
   test.each([
-    ['repram_store', { key: 'k', data: 'x' }, ['ttl_seconds', 'only_if_absent', 'only_if_version', 'keep_ttl']],
+    ['repram_store', { key: 'k', data: 'x' }, ['ttl_seconds', 'only_if_absent', 'only_if_version', 'keep_expiry']],
     ['repram_store', { key: 'k', data: 'x', only_if_absent: true }, ['only_if_version']],
     ['repram_retrieve', { key: 'a/1' }, ['offset']],
     ['repram_list_keys', {}, ['prefix', 'cursor']],
