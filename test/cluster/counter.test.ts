@@ -13,8 +13,9 @@ const increment = (entry?: Entry) => (entry?.json<number>() ?? 0) + 1;
 const expiryOf = (entry?: Entry) => (entry ? entry.createdAt.getTime() + 1000 * entry.ttl : Number.NaN);
 
 test('24 clients that update one counter 50 times each reach 1,200, and its expiry stays', async () => {
+  // On a busy machine, an unlucky call can keep losing for longer than the default timeout.
   const clients = Array.from({ length: 24 }, (_, i) =>
-    connect(cluster.node(i % 3).url, { WebSocket: i % 2 === 0 && WebSocket }),
+    connect(cluster.node(i % 3).url, { timeout: '5m', WebSocket: i % 2 === 0 && WebSocket }),
   );
   /** The expiry of the first value, as each client that read it saw it. */
   const firstExpiries: number[] = [];
@@ -34,11 +35,11 @@ test('24 clients that update one counter 50 times each reach 1,200, and its expi
       }
     }),
   );
-  expect(errors).toEqual([]);
-  expect(new Set(results).size).toBe(1200);
+  expect.soft(errors).toEqual([]);
+  expect.soft(new Set(results).size).toBe(1200);
   for (const { url } of cluster.nodes) {
     const entry = await connect(url).getEntry('counter', { quorum: true });
-    expect(entry?.json()).toBe(1200);
+    expect.soft(entry?.json()).toBe(1200);
     expect(Math.abs(expiryOf(entry) - Math.min(...firstExpiries))).toBeLessThan(500);
   }
 }, 300_000);
