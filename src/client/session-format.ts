@@ -38,8 +38,8 @@ export const CALL = {
  * decimal for `CHANGE`, and empty for `DELETE`. A 412 answer describes the current value, with size 0. Earlier releases
  * return 400 for both operations.
  *
- * `CHANGE_KEEPING_EXPIRY` is a `CHANGE` with `ttl=keep`. It needs an `If-Match` value and ignores `ttl`. It is a separate
- * operation so that earlier releases return 400. They would take a special `ttl` for a number of seconds.
+ * `CHANGE_KEEPING_EXPIRY` is a `CHANGE` with `ttl=keep`. It needs an `If-Match` value and ignores `ttl`. It is a
+ * separate operation so that earlier releases return 400. They would take a special `ttl` for a number of seconds.
  */
 export const OPERATIONS = {
   TOKEN: 0,

@@ -237,8 +237,8 @@ export interface Repram {
   replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined>;
   /**
    * Reads the key, passes its entry to `fn`, and writes the result unless another client wrote first. In that case it
-   * starts over, so `fn` may run several times. The value keeps its expiry unless you pass `ttl`. Returns `undefined` if
-   * `fn` does.
+   * starts over, so `fn` may run several times. The value keeps its expiry unless you pass `ttl`. Returns `undefined`
+   * if `fn` does.
    *
    * A call takes effect at most once. It throws `Busy` if it wrote nothing within the client's timeout, and
    * `OutcomeUnknown` like `replace`.
