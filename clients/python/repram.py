@@ -23,6 +23,7 @@ import copy
 import errno
 import heapq
 import http.client
+import inspect
 import io
 import ipaddress
 import json
@@ -46,6 +47,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 from fnmatch import fnmatchcase
+from functools import partial
 from itertools import islice
 from math import ceil, inf
 from typing import (
@@ -55,6 +57,7 @@ from typing import (
     Callable,
     Dict,
     Generator,
+    Generic,
     Iterable,
     Iterator,
     List,
@@ -73,7 +76,7 @@ from typing import (
 __all__ = [
     "AsyncClaim", "AsyncRepram", "BadUsage", "Busy", "Change", "Claim", "ClaimLost", "ClientError", "Damaged",
     "Decided", "Duration", "Entry", "Full", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Refused",
-    "Repram", "SecretNeeded", "Tag", "TooLarge", "Written", "WrongSecret", "connect", "connect_async",
+    "Repram", "SecretNeeded", "Tag", "TooLarge", "Updated", "Written", "WrongSecret", "connect", "connect_async",
 ]  # fmt: skip
 
 Duration = Union[str, int, float, timedelta]
@@ -82,6 +85,11 @@ _T = TypeVar("_T")
 MAX_KEY_BYTES = 1024
 MAX_VALUE_BYTES = 10 * 1024 * 1024
 MAX_TTL = 2**31 - 1
+
+# As a TTL, keeps the expiry of the value that is replaced.
+_KEEP: Literal["keep"] = "keep"
+# The TTL of a write: seconds, `_KEEP`, or `None` for the node's default.
+_AskedTtl = Union[int, Literal["keep"], None]
 
 
 # --- Errors
@@ -156,7 +164,7 @@ class Full(Refused):
 
 
 class Busy(Refused):
-    """The nodes are overloaded, or this client is being rate limited."""
+    """The nodes are overloaded, this client is being rate limited, or `update` ran out of time."""
 
 
 class _TimeUp(Exception):
@@ -265,12 +273,19 @@ def _seconds(name: str, duration: object, least: float = 0.001) -> float:
     )
 
 
-def _lifetime(ttl: Optional[Duration]) -> Optional[int]:
+def _lifetime(ttl: Optional[Duration], name: str = "ttl") -> Optional[int]:
     """Converts a TTL to whole seconds."""
-    seconds = None if ttl is None else round(_seconds("ttl", ttl), 3)
+    if ttl == _KEEP:
+        raise BadUsage(f"option '{name}' must be a duration here; only the 'ttl' of replace and update can be 'keep'")
+    seconds = None if ttl is None else round(_seconds(name, ttl), 3)
     if seconds is None or seconds == int(seconds):
         return None if seconds is None else min(int(seconds), MAX_TTL)
-    raise BadUsage(f"option 'ttl' must be a whole number of seconds; got {ttl!r}")
+    raise BadUsage(f"option '{name}' must be a whole number of seconds; got {ttl!r}")
+
+
+def _lifetime_or_keep(ttl: Optional[Duration]) -> _AskedTtl:
+    """Like `_lifetime`, for a write that replaces a value and can therefore keep its expiry."""
+    return _KEEP if ttl == _KEEP else _lifetime(ttl)
 
 
 def _end_after(name: str, duration: Optional[Duration]) -> float:
@@ -501,13 +516,23 @@ class Decided:
 
     key: str
     ttl: int
-    """The TTL that the node applied, in seconds."""
+    """The TTL that the node applied, in seconds. If the write kept the expiry, see `expires_in`."""
     adjusted: Optional[str]
     """'cut' if the node made the TTL shorter than requested."""
     version: str
     """Changes with every write."""
     fence: int
     """Fencing number. Increases with every conditional write to the key."""
+    expires_in: int = 0
+    """The remaining TTL in seconds, rounded down."""
+
+
+@dataclass(frozen=True)
+class Updated(Decided):
+    """The result of an `update` that wrote a value."""
+
+    value: Any = field(default=None, repr=False)
+    """What the function returned for the write that succeeded."""
 
 
 @dataclass(frozen=True)
@@ -1264,6 +1289,10 @@ class _Watch:
         self._since = -inf if existing else _now()
         # The version and expiry time of each key seen so far. Limited by the number of keys under the prefix.
         self._known: Dict[str, Tuple[Optional[str], float]] = {}
+        # The versions in the first listing. Each is removed when the watch sees its key again.
+        self._listed: Dict[str, str] = {}
+        # False while all changes have come from one unbroken stream.
+        self._has_compared = False
         # The node that sent the last reported event, and that event's id.
         self._last: Optional[Tuple[str, int]] = None
         # Whether we may have missed changes that a new connection won't replay.
@@ -1338,8 +1367,8 @@ class _Watch:
 
     def _note_existing(self, url: str) -> None:
         """
-        Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. It notes no versions,
-        because the listing may include writes that the stream has yet to report.
+        Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. Their versions don't count
+        as reported, because the listing may include writes that the stream has yet to report.
         """
         # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
         urls = list(dict.fromkeys((url, *self._nodes.urls)))
@@ -1350,6 +1379,7 @@ class _Watch:
                 if isinstance(item, str):
                     return
                 self._known[item["key"]] = (None, _now() + item["remaining_ttl"])
+                self._listed[item["key"]] = item["etag"]
         except ClientError:
             # The stream works without the listing.
             self._limits.check()
@@ -1390,6 +1420,7 @@ class _Watch:
 
     def _catch_up(self, url: str) -> Iterator[Change]:
         """Lists the node's keys and reports how they differ from `_known`."""
+        self._has_compared = True
         listed = set()
         for item in _list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
             listed.add(item["key"])
@@ -1417,7 +1448,10 @@ class _Watch:
         known, _ = self._known.get(key, (None, 0))
         self._known[key] = (version, _now() + expires_in)
         is_recent = _now() - (ttl - expires_in) > self._since - _ROUNDING
-        if is_recent if known is None else known != version:
+        # A write that keeps the expiry looks as old as the value that it replaced.
+        listed = self._listed.pop(key, None)
+        is_rewritten = listed is not None and (listed != version or not self._has_compared)
+        if (is_recent or is_rewritten) if known is None else known != version:
             yield Change("written", key, event["size"], ttl, expires_in, version)
 
 
@@ -1629,6 +1663,87 @@ class Claim:
             self.check()
 
 
+# --- Updates
+
+# After a lost race, a call waits a random time of up to twice as long as its attempt took. The range doubles with each
+# loss, up to this many attempts or seconds. Measuring in attempts suits both fast and slow networks.
+_MAX_BACKOFF_ATTEMPTS = 32
+_MAX_BACKOFF = 1
+
+_Updater = Callable[[Optional[Entry]], object]
+
+
+class _UpdateQueue(Generic[_T]):
+    """
+    Makes one client's updates of a key take turns. If they raced, only one could win each round, and n calls would need
+    n * n requests.
+    """
+
+    def __init__(self, lock: _T):
+        self.lock = lock
+        # When a call last succeeded.
+        self.moved = -inf
+
+
+class _Update:
+    """The steps of one `update` call. The blocking client and the asyncio client each run them in a loop."""
+
+    def __init__(
+        self, key: str, fn: _Updater, ttl: Optional[Duration], initial_ttl: Optional[Duration], timeout: float
+    ):
+        _path_of(key)
+        if not callable(fn):
+            raise BadUsage(
+                "the second argument of update must be a function that takes the entry and returns the new value"
+            )
+        self._key = key
+        self._ttl = _lifetime_or_keep(ttl) or _KEEP
+        self._initial_ttl = _lifetime(initial_ttl, "initial_ttl") or (None if self._ttl == _KEEP else self._ttl)
+        self._timeout = timeout
+        self._spread = 1
+        # The seconds that the requests of the last attempt took.
+        self._took = 0.0
+        self.end = _now() + timeout
+
+    def check_wait(self, moved: float) -> None:
+        """The timeout restarts whenever the queue moves, so a burst of calls doesn't fail just because it is long."""
+        self.end = max(self.end, moved + self._timeout)
+        if _now() >= self.end:
+            raise self.timed_out("this client's earlier updates of the key did not finish")
+
+    def read(self, client: Repram) -> Optional[Entry]:
+        began = _now()
+        try:
+            stored = client._read_stored(self._key, True, client._open.before(self.end))
+        except _Ended:
+            client._open.check()
+            raise NotReachable("no node responded in time") from None
+        self._took = _now() - began
+        return None if stored is None else client._decrypted(stored)
+
+    def write(self, client: Repram, entry: Optional[Entry], value: object) -> Optional[Updated]:
+        """Returns `None` if another client wrote first. Ignores the deadline, which would leave the outcome unknown."""
+        began = _now()
+        if entry is None:
+            written = client._write(self._key, _body_of(value), self._initial_ttl, {"If-None-Match": "*"})
+        else:
+            body = entry.value if value is entry else _body_of(value)
+            written = client._write(self._key, body, self._ttl, {"If-Match": entry.version})
+        self._took += _now() - began
+        return None if written is None else Updated(**vars(written), value=value)
+
+    def backoff(self) -> float:
+        """Returns how many seconds to wait after a lost race. Raises if another attempt wouldn't fit."""
+        self._spread = min(2 * self._spread, _MAX_BACKOFF_ATTEMPTS)
+        seconds = random.random() * min(self._spread * self._took, _MAX_BACKOFF)
+        if _now() + seconds + 2 * self._took >= self.end:
+            raise self.timed_out("other clients kept changing it")
+        return seconds
+
+    def timed_out(self, why: str) -> Busy:
+        return Busy(f"did not update {self._key!r} within the {self._timeout:g} s timeout: {why}", 409)
+
+
 # --- The client
 
 
@@ -1649,6 +1764,8 @@ class Repram:
         # One queue for each key that threads are waiting to claim. Also keyed by process id, because a forked child
         # would wait forever behind its parent's threads.
         self._queues: MutableMapping[Tuple[int, str], _Queue] = weakref.WeakValueDictionary()
+        # The same for the keys that threads are updating.
+        self._updates: MutableMapping[Tuple[int, str], _UpdateQueue[threading.Lock]] = weakref.WeakValueDictionary()
         # Taken by the first warning about a TTL, and never released.
         self._ttl_warning = threading.Lock()
 
@@ -1688,9 +1805,41 @@ class Repram:
     def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
         """
         Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
-        existing value.
+        existing value. With `ttl="keep"`, the new value expires when the old one would have.
         """
-        return self._write(key, _body_of(value), _lifetime(ttl), {"If-Match": _tag_of(etag)})
+        return self._write(key, _body_of(value), _lifetime_or_keep(ttl), {"If-Match": _tag_of(etag)})
+
+    def update(
+        self, key: str, fn: _Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
+    ) -> Optional[Updated]:
+        """
+        Reads the key, passes its entry (or `None`) to `fn`, and writes the result unless another client wrote first. In
+        that case it starts over, so `fn` may run several times. If `fn` returns the entry itself, the same value is
+        written again. If it returns `None`, the call writes nothing and returns `None`.
+
+        The value keeps its expiry unless you pass `ttl`. `initial_ttl` applies if the call creates the key. It defaults
+        to `ttl`, or else to one hour.
+
+        A call takes effect at most once. It raises `Busy` if it wrote nothing within the client's timeout, and
+        `OutcomeUnknown` like `replace`.
+        """
+        update = _Update(key, fn, ttl, initial_ttl, self._nodes.timeout)
+        queue = self._updates.setdefault((os.getpid(), key), _UpdateQueue(threading.Lock()))
+        while not queue.lock.acquire(timeout=_TICK):
+            self._open.check()
+            update.check_wait(queue.moved)
+        try:
+            update.check_wait(queue.moved)
+            while True:
+                entry = update.read(self)
+                value = fn(entry)
+                updated = None if value is None else update.write(self, entry, value)
+                if value is None or updated is not None:
+                    queue.moved = _now()
+                    return updated
+                self._open.pause(update.backoff())
+        finally:
+            queue.lock.release()
 
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """
@@ -1948,19 +2097,27 @@ class Repram:
         return None if answer.status == 404 else answer.entry(key)
 
     def _write(
-        self, key: str, body: bytes, ttl: Optional[int], condition: Mapping[str, str], limits: Optional[_Limits] = None
+        self, key: str, body: bytes, ttl: _AskedTtl, condition: Mapping[str, str], limits: Optional[_Limits] = None
     ) -> Optional[Decided]:
         path = _path_of(key) + ("" if ttl is None else f"?ttl={ttl}")
         stored = self._encrypted(key, body)
-        answer = self._change(_Call("PUT", path, limits or self._open, condition, stored, changes=key))
+        try:
+            answer = self._change(_Call("PUT", path, limits or self._open, condition, stored, changes=key))
+        except Refused as error:
+            if ttl == _KEEP and error.status == 400 and error.words.startswith("Invalid ttl"):
+                hint = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'"
+                error.args = (f"{error} ({hint})",)
+            raise
         if answer.status == 412:
             return None
         if "X-Fencing-Number" not in answer.headers:
             raise Refused(
                 f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
             )
-        given = answer.whole("X-Original-TTL", ttl or 0)
-        return Decided(key, given, self._adjusted(key, ttl, given), answer.version, answer.whole("X-Fencing-Number"))
+        asked = ttl if isinstance(ttl, int) else None
+        given, fence = answer.whole("X-Original-TTL", asked or 0), answer.whole("X-Fencing-Number")
+        adjusted = self._adjusted(key, asked, given)
+        return Decided(key, given, adjusted, answer.version, fence, answer.whole("X-Remaining-TTL"))
 
     def _delete(self, key: str, version: str, limits: Optional[_Limits] = None) -> bool:
         call = _Call("DELETE", _path_of(key), limits or self._open, {"If-Match": version}, changes=key)
@@ -2127,6 +2284,10 @@ class AsyncRepram:
         self._stops: Set[threading.Event] = set()
         # One entry for each event loop that has reads or writes running.
         self._slots: MutableMapping[asyncio.AbstractEventLoop, asyncio.Semaphore] = weakref.WeakValueDictionary()
+        # One queue for each key that an event loop is updating.
+        self._updates: MutableMapping[Tuple[asyncio.AbstractEventLoop, str], _UpdateQueue[asyncio.Lock]] = (
+            weakref.WeakValueDictionary()
+        )
 
     async def __aenter__(self) -> AsyncRepram:
         return self
@@ -2169,6 +2330,24 @@ class AsyncRepram:
 
     async def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
         return await self._call(lambda client: client.replace(key, value, etag=etag, ttl=ttl))
+
+    async def update(
+        self, key: str, fn: _Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
+    ) -> Optional[Updated]:
+        """`fn` runs in the event loop, and may be a coroutine function."""
+        update = _Update(key, fn, ttl, initial_ttl, self._client._nodes.timeout)
+        queue = self._updates.setdefault((asyncio.get_running_loop(), key), _UpdateQueue(asyncio.Lock()))
+        # A waiting call needs no timer, because the calls ahead of it time out first.
+        async with queue.lock:
+            update.check_wait(queue.moved)
+            while True:
+                entry = await self._call(update.read)
+                value = await _result_of(fn(entry), update)
+                updated = None if value is None else await self._call(partial(update.write, entry=entry, value=value))
+                if value is None or updated is not None:
+                    queue.moved = _now()
+                    return updated
+                await asyncio.sleep(update.backoff())
 
     async def delete(self, key: str, *, etag: Tag = "*") -> bool:
         return await self._call(lambda client: client.delete(key, etag=etag))
@@ -2245,6 +2424,20 @@ class AsyncRepram:
             await asyncio.wrap_future(_start(claim.release, daemon=False))
             raise
         await asyncio.wrap_future(_start(lambda: claim.__exit__(None), daemon=False))
+
+
+async def _result_of(returned: object, update: _Update) -> object:
+    """Awaits what an update's function returned. Stops at the deadline, so that it can't block the queue forever."""
+    if not inspect.isawaitable(returned):
+        return returned
+    task = asyncio.ensure_future(returned)
+    try:
+        done, _ = await asyncio.wait([task], timeout=max(0, update.end - _now()))
+    finally:
+        task.cancel()
+    if not done:
+        raise update.timed_out("its function did not finish")
+    return task.result()
 
 
 def _release_later(taking: Future[Optional[Claim]]) -> None:

@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { Change } from '../../../src/client/types.js';
 import { answerWith, asked, type FetchCall, hang, unreached, useScriptedFetch } from './scripted-fetch.js';
@@ -100,6 +100,15 @@ test('keep renews three times per TTL until stopped, and retries sooner after a 
   await vi.advanceTimersByTimeAsync(60_000);
   expect(asked.map(({ ms }) => ms)).toEqual([0, 10_000, 10_000, 12_500, 22_500]);
   expect(count).toBe(4);
+});
+
+test('keep renews at once and carries on if the clock is set forward', async () => {
+  answerWith(() => found('"1"', 'OK', 30, 201));
+  using _presence = await connect('a').keep('k', 'v', { ttl: 30 });
+  const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 60_000);
+  onTestFinished(() => now.mockRestore());
+  await vi.advanceTimersByTimeAsync(11_000);
+  expect(asked.map(({ ms }) => ms)).toEqual([0, 250, 10_250]);
 });
 
 /** An event stream that either breaks after three seconds or stays open. */
@@ -375,4 +384,25 @@ test("calls reject with the signal's reason on abort", async () => {
   abort.abort('enough');
   await Promise.all(ends);
   expect(vi.getTimerCount()).toBe(0);
+});
+
+test('watch reports writes that kept the expiry of an old value, in the stream and after a failover', async () => {
+  const [seen, abort] = [[] as string[], new AbortController()];
+  const done = collect(connect(['a', 'b']).watch('', abort), seen);
+  const old = (key: string, etag: string) => value(key, etag, 50);
+  const kept = (id: number, key: string) => ({ id, kind: 'written', ...old(key, '"2"') });
+  answerWith((call) => {
+    const isFirst = call.host === 'a:8080';
+    if (isFirst && call.ms > 0) return unreached();
+    if (call.path.startsWith('/v1/watch'))
+      return isFirst
+        ? stream(call, [hello(1), kept(2, 'early'), kept(3, 'late')], 'breaks')
+        : stream(call, [hello(1)], 'stays');
+    const tag = isFirst ? '"1"' : '"2"';
+    return Response.json({ keys: [old('early', '"2"'), old('late', tag), old('missed', tag), old('same', '"1"')] });
+  });
+  await vi.advanceTimersByTimeAsync(10_000);
+  abort.abort();
+  await done;
+  expect(seen).toEqual(['written early', 'written late', 'written missed']);
 });
