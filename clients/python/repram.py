@@ -1289,10 +1289,6 @@ class _Watch:
         self._since = -inf if existing else _now()
         # The version and expiry time of each key seen so far. Limited by the number of keys under the prefix.
         self._known: Dict[str, Tuple[Optional[str], float]] = {}
-        # The versions in the first listing. Each is removed when the watch sees its key again.
-        self._listed: Dict[str, str] = {}
-        # False while all changes have come from one unbroken stream.
-        self._has_compared = False
         # The node that sent the last reported event, and that event's id.
         self._last: Optional[Tuple[str, int]] = None
         # Whether we may have missed changes that a new connection won't replay.
@@ -1367,8 +1363,8 @@ class _Watch:
 
     def _note_existing(self, url: str) -> None:
         """
-        Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. Their versions don't count
-        as reported, because the listing may include writes that the stream has yet to report.
+        Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. It notes no versions,
+        because the listing may include writes that the stream has yet to report.
         """
         # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
         urls = list(dict.fromkeys((url, *self._nodes.urls)))
@@ -1379,7 +1375,6 @@ class _Watch:
                 if isinstance(item, str):
                     return
                 self._known[item["key"]] = (None, _now() + item["remaining_ttl"])
-                self._listed[item["key"]] = item["etag"]
         except ClientError:
             # The stream works without the listing.
             self._limits.check()
@@ -1420,7 +1415,6 @@ class _Watch:
 
     def _catch_up(self, url: str) -> Iterator[Change]:
         """Lists the node's keys and reports how they differ from `_known`."""
-        self._has_compared = True
         listed = set()
         for item in _list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
             listed.add(item["key"])
@@ -1448,10 +1442,7 @@ class _Watch:
         known, _ = self._known.get(key, (None, 0))
         self._known[key] = (version, _now() + expires_in)
         is_recent = _now() - (ttl - expires_in) > self._since - _ROUNDING
-        # A write that keeps the expiry looks as old as the value that it replaced.
-        listed = self._listed.pop(key, None)
-        is_rewritten = listed is not None and (listed != version or not self._has_compared)
-        if (is_recent or is_rewritten) if known is None else known != version:
+        if is_recent if known is None else known != version:
             yield Change("written", key, event["size"], ttl, expires_in, version)
 
 

@@ -138,7 +138,7 @@ export interface Written {
 /** The result of a successful conditional write. */
 export interface Decided {
   readonly key: string;
-  /** The TTL that the node applied, in seconds. If the write kept the expiry, see `expiresIn`. */
+  /** The TTL that the node applied, in seconds. If the write kept the expiry, this is the time that was left. */
   readonly ttl: number;
   /** Set if the node made the TTL shorter than requested. */
   readonly adjusted?: 'cut';

@@ -775,13 +775,6 @@ class Updates(unittest.IsolatedAsyncioTestCase):
             with self.assertRaisesRegex(repram.Busy, "did not finish"):
                 client.update("k", lambda _: client.update("k", increment))
 
-    def test_watch_reports_a_write_that_kept_the_expiry_of_an_old_value(self):
-        old = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
-        events = [{"id": 1, "kind": "hello"}, {**old, "id": 2, "kind": "written", "etag": '"2"'}]
-        page, stream = json.dumps({"keys": [old]}), "".join(f"data: {json.dumps(event)}\n\n" for event in events)
-        with served(stand_in(lambda _, path: (200, {}, page if path.startswith("/v1/keys") else stream))) as url:
-            self.assertEqual(next(self.client(url).watch(timeout=10)).version, '"2"')
-
     async def test_tasks_take_turns_and_may_be_cancelled(self):
         client, calls, started = connect_async(URLS[0]), [], asyncio.Event()
         self.addAsyncCleanup(client.close)

@@ -60,6 +60,7 @@ describe('a session', () => {
       [{ operation: GET, key: '' }, 400, /^Invalid key/],
       [{ operation: PUT, key: 'k'.repeat(1025), body: 'x' }, 400, /^Invalid key/],
       [{ operation: 9, key: 'k' }, 400, 'Unknown operation'],
+      [{ operation: GET, key: 'k', body: 'x'.repeat(4097) }, 400, 'Invalid body'],
       [{ operation: PUT, key: 'k', body: 'x'.repeat(MAX_BODY_BYTES + 1) }, BY_HTTP, ''],
     ];
     ws.send(encodeCalls(refused.map(([call], id) => [id, call])));
@@ -67,7 +68,7 @@ describe('a session', () => {
     const half = encodeCalls([[9, { operation: GET, key: 'ü' }]]);
     half[half.length - 1] = 0x20;
     ws.send(half);
-    await waitUntil(() => answers.size === 5);
+    await waitUntil(() => answers.size === refused.length + 1);
     const words = (id: number) => new TextDecoder().decode(answers.get(id)?.body);
     for (const [id, [, status, text]] of refused.entries()) {
       expect(answers.get(id)?.status).toBe(status);

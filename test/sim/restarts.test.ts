@@ -157,8 +157,27 @@ test('updates that keep the expiry add no transit time, also to a plain value th
   expect(await site.put(nodes[0], 'counter')).toBe(201);
   for (let count = 0; count < 300; count++)
     expect((await change('counter', { ifMatch: '*' }, 'keep', nodes[count % 5])).kind).toBe('written');
+  await site.run(100);
+  const { entry } = await change('counter', { ifMatch: '*' }, 'keep');
+  // Watchers take a value's age from its TTL.
+  expect(entry.ttlSeconds).toBeCloseTo((endMs - site.world.elapsedMs) / 1000, -0.5);
   await site.world.run(endMs - 20 - site.world.elapsedMs);
   expect(site.holders('counter')).toBe('n1 n2 n3 n4 n5');
   await site.world.run(150);
   expect([site.holders('counter'), (await change('counter', { ifMatch: '*' }, 'keep')).kind]).toEqual(['', 'unmet']);
+});
+
+test('contended updates on a network with slow moments always learn their outcome', async () => {
+  const { site, nodes, create } = await cluster(3, false);
+  await create('counter', 60);
+  site.world.network.setBase({ delay: { kind: 'long-tail', medianMs: 4, sigma: 1.2 } });
+  const update = async (node) => {
+    const kinds = [];
+    const value = { bytes: Buffer.from('x'), ttlSeconds: 60 };
+    while (kinds.length < 300)
+      kinds.push((await node.change({ key: 'counter', condition: { ifMatch: '*' }, value })).kind);
+    return kinds;
+  };
+  const kinds = await site.result(Promise.all(nodes.map(update)));
+  expect(kinds.flat().filter((kind) => kind === 'unknown')).toEqual([]);
 });

@@ -24,14 +24,6 @@ const MAX_FIRST_KEYS = 10_000;
 /** Timeout for the quorum read that confirms a deletion. */
 const CONFIRM_MS = 5000;
 
-interface KnownKey {
-  /** The version that the watch has reported or skipped. */
-  readonly version?: string;
-  /** The version in the first listing, until the watch sees the key again. */
-  readonly listed?: string;
-  readonly endMs: number;
-}
-
 /**
  * Starts a watch that `return()` and `throw()` end at once. A plain generator would queue them behind a pending
  * `next()`, and stay connected until the next change.
@@ -78,7 +70,7 @@ class Watch {
    * The keys that were reported or that predate the watch, least recently seen first. Bounded by the number of keys
    * under the prefix.
    */
-  readonly #known = new Map<string, KnownKey>();
+  readonly #known = new Map<string, { readonly version?: string; readonly endMs: number }>();
   /** The earliest time to retry each node. Has at most one entry per configured node. */
   readonly #readyMs = new Map<string, number>();
   /** The nodes whose last response at the start told us to retry. Has at most one entry per configured node. */
@@ -88,8 +80,6 @@ class Watch {
   /** Whether we may have missed changes that a new connection won't replay. */
   #isBehind: boolean;
   #hasAnswer = false;
-  /** False while all changes have come from one unbroken stream. */
-  #hasCompared = false;
 
   constructor(nodes: Nodes, prefix: string, existing: boolean, signal: AbortSignal) {
     this.#nodes = nodes;
@@ -193,8 +183,8 @@ class Watch {
   }
 
   /**
-   * Notes the keys that predate the watch, so that `#catchUp` can tell if one is gone. Their versions don't count as
-   * reported, because the listing may include writes that the stream has yet to report.
+   * Notes the keys that predate the watch, so that `#catchUp` can tell if one is gone. It notes no versions, because
+   * the listing may include writes that the stream has yet to report.
    */
   async #noteExisting(url: string): Promise<void> {
     // If the node stalls now, the failover that follows needs this listing, so any node may provide it.
@@ -202,7 +192,7 @@ class Watch {
     try {
       for await (const item of listKeys(this.#nodes, { prefix: this.#prefix, signal: this.#signal, urls }, true)) {
         if (typeof item === 'string') return;
-        this.#known.set(item.key, { listed: item.etag, endMs: performance.now() + item.remaining_ttl * 1000 });
+        this.#known.set(item.key, { endMs: performance.now() + item.remaining_ttl * 1000 });
         if (this.#known.size >= MAX_FIRST_KEYS) return;
       }
     } catch (error) {
@@ -214,7 +204,6 @@ class Watch {
   /** Lists the node's keys and reports how they differ from `#known`. */
   async *#catchUp(url: string, hasQuorumReads: boolean): AsyncGenerator<Change, void, undefined> {
     const query = { prefix: this.#prefix, signal: this.#signal, urls: [url] };
-    this.#hasCompared = true;
     const listed = new Set<string>();
     const looks = new Set([...this.#known.keys()].slice(0, LOOKS_A_ROUND));
     for await (const item of listKeys(this.#nodes, query, true)) {
@@ -276,14 +265,12 @@ class Watch {
   *#written(info: KeyInfo | undefined): Generator<Change, void, undefined> {
     if (info === undefined) return;
     const { key, version, ttl, expiresIn } = info;
-    const { version: known, listed } = this.#known.get(key) ?? {};
+    const known = this.#known.get(key)?.version;
     const nowMs = performance.now();
     this.#known.delete(key);
     this.#known.set(key, { version, endMs: nowMs + expiresIn * 1000 });
     const isRecent = nowMs - (ttl - expiresIn) * 1000 > this.#sinceMs - ROUNDING_MS;
-    // A write that keeps the expiry looks as old as the value that it replaced.
-    const isRewritten = listed !== undefined && (listed !== version || !this.#hasCompared);
-    if (known === undefined ? isRecent || isRewritten : known !== version) yield { kind: 'written', ...info };
+    if (known === undefined ? isRecent : known !== version) yield { kind: 'written', ...info };
   }
 
   #gone(kind: 'expired' | 'deleted', key: string): Change {

@@ -134,7 +134,8 @@ export class ConditionalWriter {
   async make(change: ConditionalChange): Promise<ChangeOutcome> {
     const { key, condition, value } = change;
     const valueBytes = value?.bytes.byteLength ?? 0;
-    const bytes = textBytes(key) + textBytes(condition.ifMatch ?? '') + textBytes(condition.ifNoneMatch ?? '') + valueBytes;
+    const bytes =
+      textBytes(key) + textBytes(condition.ifMatch ?? '') + textBytes(condition.ifNoneMatch ?? '') + valueBytes;
     // Voters keep a value until it reaches their store, even after its write has been answered or has timed out.
     const isBehind = valueBytes > LARGE_VALUE_BYTES && this.#registers.unsharedBytes() > this.#maxUnsharedBytes;
     if (isBehind || this.#pending >= MAX_PENDING_CHANGES || !this.#values.take(bytes, valueBytes)) {

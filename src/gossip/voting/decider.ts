@@ -138,15 +138,23 @@ export class Decider {
     const deadlineMs = this.#ports.clock.monotonicMs() + this.#timeoutMs;
     let mayHaveLost = isLikelyKept;
     for (let attempts = 0; ; attempts++) {
-      const kept = mayHaveLost && !attempt.isOpen ? await this.keepWithoutVote(key, proposal) : undefined;
-      const verdict = kept ?? (await attempt.run());
+      const verdict =
+        (mayHaveLost ? await this.#afterLoss(key, proposal, attempt) : undefined) ?? (await attempt.run());
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
       mayHaveLost = verdict === 'refused';
       if (this.#ports.clock.monotonicMs() >= deadlineMs) return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
       if (verdict === 'at-once') continue;
       const sizeMs = Math.floor(attempt.valueBytes / PAUSE_BYTES_PER_MS);
-      await this.#ports.clock.sleep(backoffMs(this.#ports.rng, attempts, PAUSE) + sizeMs);
+      // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
+      const isUrgent = mayHaveLost && attempt.isOpen;
+      await this.#ports.clock.sleep(backoffMs(this.#ports.rng, isUrgent ? 0 : attempts, PAUSE) + sizeMs);
     }
+  }
+
+  /** Tries to end a proposal that was refused, without competing for the key again. */
+  async #afterLoss(key: string, proposal: Proposal, attempt: ProposalState): Promise<ProposalResult | undefined> {
+    const changed = attempt.isOpen ? await attempt.lookForOwn() : undefined;
+    return changed ?? (attempt.isOpen ? undefined : this.keepWithoutVote(key, proposal));
   }
 
   #told({ finished }: ProposalState, verdict: ProposalResult): ProposalResult | Promise<ProposalResult> {
@@ -208,7 +216,7 @@ class ProposalState {
   readonly #key: string;
   readonly #proposal: Proposal;
   /** The values that this proposal has asked the voters to accept. At most one per attempt. */
-  readonly #asked: AcceptRequest[] = [];
+  #asked: AcceptRequest[] = [];
   /** The next ballot must be higher than this. */
   #above: ClockReading | undefined;
   #needsValue = false;
@@ -246,6 +254,22 @@ class ProposalState {
     const plan = this.#isFull ? 'keep' : this.#proposal.plan(present);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, knowledge, present);
     return this.#change(ballot, newest, present, plan);
+  }
+
+  /**
+   * Looks at the last decision. Returns the result if an earlier attempt has succeeded. If a later value was decided
+   * instead, no earlier attempt can succeed anymore, and the proposal is no longer open.
+   */
+  async lookForOwn(): Promise<ProposalResult | undefined> {
+    const outcome = await this.#polls.ask({ kind: 'look', key: this.#key, ballot: LOWEST });
+    if (outcome.kind !== 'majority') return undefined;
+    const { decided, isAgreed } = knowledgeOf(outcome.told);
+    if (decided === undefined || !isAgreed) return undefined;
+    const earlier = this.#fateOfEarlier(decided);
+    if (typeof earlier === 'object') return changed(this.#key, earlier);
+    const isOutranked = ({ decided: own }: AcceptRequest): boolean => compareVersions(decided.version, own.version) > 0;
+    if (earlier === undefined && this.#asked.every(isOutranked)) this.#asked = [];
+    return undefined;
   }
 
   /**
@@ -352,9 +376,8 @@ class ProposalState {
     }
     const decided = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
     const keepsExpiry = plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL;
-    const seconds = Math.min(decided.ttlSeconds, Math.ceil((decided.expiresAtMs - this.#ports.clock.nowMs()) / 1000));
-    if (keepsExpiry && seconds > (this.#polls.list?.longestSeconds ?? 0))
-      return this.isOpen ? { kind: 'unknown' } : { kind: 'too-long', seconds };
+    if (keepsExpiry && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0))
+      return this.isOpen ? { kind: 'unknown' } : { kind: 'too-long', seconds: decided.ttlSeconds };
     const asked = { decided, former: present, askedMs: this.#ports.clock.monotonicMs() };
     this.#asked.push(asked);
     const votes = await this.#accept(ballot, decided, keepsExpiry);
@@ -364,10 +387,13 @@ class ProposalState {
   }
 
   #value({ ms, logical }: Ballot, newest: Decided | undefined, { bytes, ttlSeconds: ttl }: NewValue): Decided {
-    const ttlSeconds = ttl === KEEP_TTL ? (newest?.ttlSeconds ?? 1) : ttl;
-    const keptMs = ttl === KEEP_TTL ? newest?.expiresAtMs : undefined;
+    const nowMs = this.#ports.clock.nowMs();
+    const kept = ttl === KEEP_TTL ? newest : undefined;
+    // A kept TTL counts from now, because watchers and older nodes take a value's age from it.
+    const leftSeconds = Math.min(kept?.ttlSeconds ?? 1, Math.ceil(((kept?.expiresAtMs ?? nowMs) - nowMs) / 1000));
+    const ttlSeconds = ttl === KEEP_TTL ? Math.max(1, leftSeconds) : ttl;
     // Add 1 ms because the current millisecond may be almost over, and the value must not expire early.
-    const expiresAtMs = keptMs ?? this.#ports.clock.nowMs() + 1 + ttlSeconds * 1000;
+    const expiresAtMs = kept?.expiresAtMs ?? nowMs + 1 + ttlSeconds * 1000;
     const version = { ms, logical, origin: this.#self.id };
     const untilMs = Math.max(expiresAtMs, newest?.untilMs ?? 0);
     return { version, former: formerOf(newest), ttlSeconds, expiresAtMs, untilMs, bytes };

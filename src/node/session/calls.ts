@@ -26,6 +26,9 @@ import type { CallAnswer, DecodedCall } from './frames.js';
 import type { Rights, Session } from './session-server.js';
 
 const MAX_TOKEN_BYTES = 4096;
+/** A read's body is an ETag or a prefix, and stays in memory while the read waits. */
+const MAX_READ_BODY_BYTES = 4096;
+const NO_BODY = Buffer.alloc(0);
 
 /** The body of a watch call: an optional event id, a newline and a prefix. */
 const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
@@ -66,9 +69,9 @@ export class SessionCalls {
       if (refusal !== undefined) session.answer(refusal);
       else if (call.operation === OPERATIONS.PUT) this.#write(session, call);
       else if (CHANGES.has(call.operation)) this.#change(session, call);
-      else if (call.operation === OPERATIONS.WAIT) this.#wait(session, call);
-      else if (call.operation === OPERATIONS.WATCH) this.#watch(session, call);
-      else if (call.isQuorum) this.#readFromQuorum(session, call);
+      else if (call.operation === OPERATIONS.WAIT) this.#wait(session, detached(call));
+      else if (call.operation === OPERATIONS.WATCH) this.#watch(session, detached(call));
+      else if (call.isQuorum) this.#readFromQuorum(session, detached(call));
       else session.answer(readAnswer(call, this.#parts.core.store.get(call.key as string)));
     } catch (error) {
       session.answer(this.#failed(call, error));
@@ -160,7 +163,7 @@ export class SessionCalls {
     }
     session.begin();
     writes.begin();
-    void this.#answerToChange(call, change.value).then((answer) => {
+    void this.#answerToChange({ ...call, body: NO_BODY }, change.value).then((answer) => {
       session.end(answer);
       writes.end();
     });
@@ -252,8 +255,15 @@ const WRITES: ReadonlySet<number> = new Set([OPERATIONS.PUT, ...CHANGES]);
 
 type OnGone = (end: () => void) => void;
 
-function refusalOfForm({ operation, key }: DecodedCall): string | undefined {
+/** Copies the body of a call that may take long. A slice would keep its whole message in memory. */
+function detached(call: DecodedCall): DecodedCall {
+  return { ...call, body: call.body.length === 0 ? NO_BODY : Buffer.from(call.body) };
+}
+
+function refusalOfForm({ operation, key, body }: DecodedCall): string | undefined {
   if (operation > OPERATIONS.CHANGE_KEEPING_EXPIRY) return 'Unknown operation';
+  if (!WRITES.has(operation) && body.length > MAX_READ_BODY_BYTES)
+    return `Invalid body: the ETag or prefix of a read may have ${MAX_READ_BODY_BYTES} bytes`;
   if (operation === OPERATIONS.WATCH || key !== undefined) return undefined;
   return `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`;
 }
