@@ -143,12 +143,14 @@ export class Decider {
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
       mayHaveLost = verdict === 'refused';
       if (this.#ports.clock.monotonicMs() >= deadlineMs) return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
-      if (verdict === 'at-once') continue;
-      const sizeMs = Math.floor(attempt.valueBytes / PAUSE_BYTES_PER_MS);
-      // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
-      const isUrgent = mayHaveLost && attempt.isOpen;
-      await this.#ports.clock.sleep(backoffMs(this.#ports.rng, isUrgent ? 0 : attempts, PAUSE) + sizeMs);
+      if (verdict !== 'at-once') await this.#pause(attempt, attempts, mayHaveLost);
     }
+  }
+
+  #pause({ valueBytes, isOpen }: ProposalState, attempts: number, isRefused: boolean): Promise<void> {
+    // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
+    const pauseMs = backoffMs(this.#ports.rng, isRefused && isOpen ? 0 : attempts, PAUSE);
+    return this.#ports.clock.sleep(pauseMs + Math.floor(valueBytes / PAUSE_BYTES_PER_MS));
   }
 
   /** Tries to end a proposal that was refused, without competing for the key again. */
