@@ -202,8 +202,6 @@ type Again = PollOutcome['kind'] | 'at-once';
 interface AcceptRequest {
   readonly decided: Decided;
   readonly former: Present;
-  /** Monotonic time of the request. */
-  readonly askedMs: number;
 }
 
 /** The state of one proposal across all its attempts. */
@@ -293,8 +291,8 @@ class ProposalState {
   #fateOfEarlier(decided: Decided | undefined): AcceptRequest | 'unknown' | undefined {
     const [first] = this.#asked;
     if (first === undefined) return undefined;
-    // After a pause, the voters may have forgotten the key's history.
-    const isForgotten = this.#ports.clock.monotonicMs() - first.askedMs >= REMEMBERED_MS;
+    // After a pause or a jump of cluster time, the voters may have forgotten the key's history.
+    const isForgotten = this.#ports.clock.sinceMs(first.decided.version.ms) >= REMEMBERED_MS;
     if (decided === undefined) return isForgotten ? 'unknown' : undefined;
     const { version, former } = decided;
     const own = this.#asked.find((each) => [version, ...former].some((known) => isSame(known, each.decided.version)));
@@ -380,7 +378,7 @@ class ProposalState {
     const keepsExpiry = plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL;
     if (keepsExpiry && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0))
       return this.isOpen ? { kind: 'unknown' } : { kind: 'too-long', seconds: decided.ttlSeconds };
-    const asked = { decided, former: present, askedMs: this.#ports.clock.monotonicMs() };
+    const asked = { decided, former: present };
     this.#asked.push(asked);
     const votes = await this.#accept(ballot, decided, keepsExpiry);
     if (votes.kind === 'majority') return changed(this.#key, asked);

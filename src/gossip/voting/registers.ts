@@ -61,8 +61,8 @@ interface Register {
   /** Monotonic time of the last step. */
   steppedMs: number;
   untilMs: number;
-  /** Whether the accepted value has yet to appear in the store. */
-  isUnshared: boolean;
+  /** Set while the accepted value has yet to appear in the store: the monotonic time of the accept or the last report. */
+  unsharedMs: number | undefined;
   /** What the register counts towards the storage cap. */
   bytes: number;
 }
@@ -189,6 +189,8 @@ export class Registers {
       const node = this.#registers.get(key) ?? this.#add(key, accepted ?? LOWEST);
       if (accepted === undefined || compareVersions(accepted, node.value.accepted ?? LOWEST) <= 0) continue;
       this.#set(node, accepted, decided);
+      // Otherwise voters could pass a finished key back and forth for as long as the list keeps changing.
+      node.value.steppedMs -= this.#clock.sinceMs(accepted.ms);
     }
   }
 
@@ -255,7 +257,7 @@ export class Registers {
       decided: undefined,
       steppedMs: this.#clock.monotonicMs(),
       untilMs: this.#clock.nowMs(),
-      isUnshared: false,
+      unsharedMs: undefined,
       bytes: 0,
     });
     this.#count(node.value);
@@ -276,8 +278,8 @@ export class Registers {
     this.#changes.pushNode(node);
     register.steppedMs = this.#clock.monotonicMs();
     register.untilMs = Math.max(register.untilMs, decided?.untilMs ?? 0);
-    if (!register.isUnshared) this.#unshared.push(register);
-    register.isUnshared = true;
+    if (register.unsharedMs === undefined) this.#unshared.push(register);
+    register.unsharedMs = register.steppedMs;
     this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
     if (sizeOf(decided) <= LARGE_VALUE_BYTES) return;
     this.#dropShared();
@@ -347,16 +349,16 @@ export class Registers {
     const unshared = this.#unshared;
     this.#unshared = [];
     for (const register of unshared) {
-      const { key, decided, steppedMs } = register;
+      const { key, decided, unsharedMs = monotonicMs } = register;
       const isOver = (decided?.untilMs ?? 0) <= this.#clock.nowMs();
-      register.isUnshared = !this.#isShared(register) && !isOver;
-      if (!register.isUnshared) {
+      if (isOver || this.#isShared(register)) {
+        register.unsharedMs = undefined;
         this.#dropValue(register);
         continue;
       }
       this.#unshared.push(register);
-      if (monotonicMs - steppedMs < SHARED_MS) continue;
-      register.steppedMs = monotonicMs;
+      if (monotonicMs - unsharedMs < SHARED_MS) continue;
+      register.unsharedMs = monotonicMs;
       this.onUnshared?.(key, sizeOf(decided));
     }
     if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);

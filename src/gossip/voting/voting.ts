@@ -14,6 +14,9 @@ import { Registers } from './registers.js';
 import { VoterKeeper } from './voter-keeper.js';
 import { Voters } from './voters.js';
 
+/** The memory that a running recall takes besides its value. */
+const RECALL_BYTES = 8192;
+
 export interface VotingOptions extends ConditionalOptions {
   readonly timeoutMs: number;
   readonly claimsFile: ClaimsFile | undefined;
@@ -63,8 +66,11 @@ export class Voting {
     this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
     const recalls = new PendingValues(ports);
     // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
-    this.registers.onUnshared = (key, bytes) => {
-      if (recalls.take(bytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
+    this.registers.onUnshared = (key, valueBytes) => {
+      // A new voter learns the decisions before it copies their values, so those are no sign of a dead proposer.
+      if (this.voters.isLearning) return;
+      const bytes = RECALL_BYTES + valueBytes;
+      if (recalls.take(bytes, valueBytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
     };
   }
 }

@@ -60,7 +60,8 @@ test('a finished delete keeps only its entry in the store, which still hides the
   const decided = { ...old, former: [], untilMs: old.expiresAtMs };
   registers.learn([{ key: 'task', accepted: old.version, decided }], old.version);
   expect(await decider.decide('task', { plan: () => 'keep' })).toMatchObject({ kind: 'kept', present: undefined });
-  time.advance(15_000);
+  // The decision is old, so it goes with the next sweep.
+  time.advance(5000);
   expect(registers.size).toBe(1);
 });
 
