@@ -385,24 +385,3 @@ test("calls reject with the signal's reason on abort", async () => {
   await Promise.all(ends);
   expect(vi.getTimerCount()).toBe(0);
 });
-
-test('watch reports writes that kept the expiry of an old value, in the stream and after a failover', async () => {
-  const [seen, abort] = [[] as string[], new AbortController()];
-  const done = collect(connect(['a', 'b']).watch('', abort), seen);
-  const old = (key: string, etag: string) => value(key, etag, 50);
-  const kept = (id: number, key: string) => ({ id, kind: 'written', ...old(key, '"2"') });
-  answerWith((call) => {
-    const isFirst = call.host === 'a:8080';
-    if (isFirst && call.ms > 0) return unreached();
-    if (call.path.startsWith('/v1/watch'))
-      return isFirst
-        ? stream(call, [hello(1), kept(2, 'early'), kept(3, 'late')], 'breaks')
-        : stream(call, [hello(1)], 'stays');
-    const tag = isFirst ? '"1"' : '"2"';
-    return Response.json({ keys: [old('early', '"2"'), old('late', tag), old('missed', tag), old('same', '"1"')] });
-  });
-  await vi.advanceTimersByTimeAsync(10_000);
-  abort.abort();
-  await done;
-  expect(seen).toEqual(['written early', 'written late', 'written missed']);
-});

@@ -136,12 +136,53 @@ describe('a claim', () => {
     onTestFinished(() => now.mockRestore());
   }
 
-  test('is lost at once if the machine slept for longer than its TTL', async () => {
-    const polled = (await claimOn(['a'])).claim;
-    const { signal } = (await claimOn(['a'])).claim;
-    moveWallClock(16_000);
-    expect(polled.signal.aborted).toBe(true);
+  test('survives if the clock is set forward by more than its TTL', async () => {
+    const { claim } = await claimOn(['a']);
+    asked.length = 0;
+    moveWallClock(20_000);
+    expect(claim.signal.aborted).toBe(false);
     await vi.advanceTimersByTimeAsync(250);
+    expect(requests()).toEqual(['a PUT /v1/data/k?ttl=15']);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(claim.signal.aborted).toBe(false);
+  });
+
+  test('is renewed again if the clock is set forward during a renewal', async () => {
+    const { claim } = await claimOn(['a']);
+    answerWith((call) => new Promise((resolve) => setTimeout(() => resolve(well(call)), 300)));
+    asked.length = 0;
+    await vi.advanceTimersByTimeAsync(5100);
+    moveWallClock(20_000);
+    await vi.advanceTimersByTimeAsync(2000);
+    expect([requests().length, claim.signal.aborted]).toEqual([2, false]);
+  });
+
+  test('is released although the clock was just set forward', async () => {
+    const { claim } = await claimOn(['a']);
+    moveWallClock(20_000);
+    await claim.release();
+    expect(requests()).toContain('a DELETE /v1/data/k');
+  });
+
+  test.each<readonly [string, Script, number]>([
+    ['is rejected', () => new Response(null, { status: 412 }), 250],
+    ['reaches no node', unreached, 250],
+    ['gets no answer', hang, 1250],
+  ])('is lost after a sleep longer than its TTL if the renewal %s', async (_, script, ms) => {
+    const { signal } = (await claimOn(['a'])).claim;
+    answerWith(script);
+    moveWallClock(16_000);
+    await vi.advanceTimersByTimeAsync(ms);
+    expect(signal.reason).toMatchObject({ message: "lost the claim on 'k': it was not renewed in time" });
+  });
+
+  test('gets no extra time at its end because of an earlier, shorter sleep', async () => {
+    const { signal } = (await claimOn(['a'])).claim;
+    answerWith(unreached);
+    const startMs = Date.now() + 10_000 - performance.now();
+    const now = vi.spyOn(Date, 'now').mockImplementation(() => startMs + performance.now());
+    onTestFinished(() => now.mockRestore());
+    await vi.advanceTimersByTimeAsync(5001);
     expect(signal.aborted).toBe(true);
   });
 

@@ -59,7 +59,10 @@ test('a finished delete keeps only its entry in the store, which still hides the
   // A voter that missed the delete passes its old decision on.
   const decided = { ...old, former: [], untilMs: old.expiresAtMs };
   registers.learn([{ key: 'task', accepted: old.version, decided }], old.version);
-  expect(await decider.decide('task', { plan: () => 'keep' })).toMatchObject({ kind: 'kept', present: undefined });
+  expect(await decider.keepWithoutVote('task', { plan: () => 'keep' })).toMatchObject({
+    kind: 'kept',
+    present: undefined,
+  });
   // The decision is old, so it goes with the next sweep.
   time.advance(5000);
   expect(registers.size).toBe(1);
