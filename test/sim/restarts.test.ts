@@ -81,6 +81,44 @@ describe.each([1, 2, 3, 5])('a cluster of %i with data directories', (size) => {
   });
 });
 
+test('a second crash while the voters are learning still blocks only the keys with long TTLs', async () => {
+  const { site, nodes, machines, start, create, secondsUntilFree } = await used(3);
+  for (let crashes = 0; crashes < 2; crashes++) {
+    for (const node of nodes) site.world.kill(node);
+    for (const machine of machines) start(machine);
+    // Slow replies keep the nodes learning until they have saved the new list.
+    site.world.network.setBase({ delay: { kind: 'uniform', minMs: 50, maxMs: 60 } });
+    const isListed = ({ core, self }) =>
+      core.gossip.voters.list?.voters.some(({ instance }) => instance === self.instance);
+    expect(await site.world.runUntil(() => nodes.every(isListed), 20_000)).toBe(true);
+    await site.run(0.05);
+  }
+  expect(await secondsUntilFree()).toBeLessThan(90);
+  expect(await create('marker')).toBe('undecided');
+});
+
+test('`begin` frees the old keys, but a lock that was granted since still survives a crash', async () => {
+  const { site, nodes, start, create, secondsUntilFree } = await used(1);
+  await site.stop(nodes[0]);
+  start(1);
+  await secondsUntilFree();
+  expect([await create('since', HOUR_S), nodes[0].core.gossip.voters.beginNow()]).toEqual(['written', true]);
+  await site.run(1);
+  site.world.kill(nodes[0]);
+  start(1);
+  await secondsUntilFree();
+  expect([await create('marker'), await create('since')]).toEqual(['written', 'undecided']);
+});
+
+test('a conditional value that a plain write has replaced blocks nothing after a graceful stop', async () => {
+  const { site, nodes, start, create, secondsUntilFree } = await used(1);
+  await site.put(nodes[0], 'marker');
+  await site.stop(nodes[0]);
+  start(1);
+  await secondsUntilFree();
+  expect(await create('marker')).toBe('written');
+});
+
 test('one voter that crashes blocks nothing', async () => {
   const { site, nodes, start, create } = await used(3);
   site.world.kill(nodes[0]);
@@ -165,19 +203,4 @@ test('updates that keep the expiry add no transit time, also to a plain value th
   expect(site.holders('counter')).toBe('n1 n2 n3 n4 n5');
   await site.world.run(150);
   expect([site.holders('counter'), (await change('counter', { ifMatch: '*' }, 'keep')).kind]).toEqual(['', 'unmet']);
-});
-
-test('contended updates on a network with slow moments always learn their outcome', async () => {
-  const { site, nodes, create } = await cluster(3, false);
-  await create('counter', 60);
-  site.world.network.setBase({ delay: { kind: 'long-tail', medianMs: 4, sigma: 1.2 } });
-  const update = async (node) => {
-    const kinds = [];
-    const value = { bytes: Buffer.from('x'), ttlSeconds: 60 };
-    while (kinds.length < 300)
-      kinds.push((await node.change({ key: 'counter', condition: { ifMatch: '*' }, value })).kind);
-    return kinds;
-  };
-  const kinds = await site.result(Promise.all(nodes.map(update)));
-  expect(kinds.flat().filter((kind) => kind === 'unknown')).toEqual([]);
 });

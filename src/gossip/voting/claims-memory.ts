@@ -41,9 +41,9 @@ export interface ClaimsRecord {
   readonly promised?: Promised | undefined;
   /**
    * Set if the journal names the keys that matter after `allMs`. The journal has its own clock, which never jumps and
-   * reads `endMs` when `leftMs` runs out.
+   * reads `endMs` when `leftMs` runs out. `serial` is the number of the journal's last finished write.
    */
-  readonly journal?: { readonly allMs: number; readonly endMs: number } | undefined;
+  readonly journal?: { readonly allMs: number; readonly endMs: number; readonly serial: number } | undefined;
 }
 
 /** A key and the decision that this node has voted for or is about to. */
@@ -75,7 +75,7 @@ export interface ClaimsFile {
   /** Resolves with an error message if the write failed. Never rejects. */
   write(record: ClaimsRecord): Promise<string | undefined>;
   /** Like `write`, for the journal. The times are on the journal's clock, and 0 frees a key. */
-  writeKeys(write: JournalWrite): Promise<string | undefined>;
+  writeKeys(write: JournalWrite, serial: number): Promise<string | undefined>;
 }
 
 /** The saved expiry time is padded by this much, so that the record needn't be rewritten after every vote. */
@@ -143,6 +143,8 @@ export class ClaimsMemory {
   /** When those votes have expired that the journal doesn't name. */
   readonly #all = new Horizon();
   readonly #keys = new SavedKeys();
+  /** The number of the journal's last finished write. */
+  #serial: number;
   /** Offset of the wall clock from monotonic time when the record was last written. */
   #leadMs = 0;
   /** The same offset for cluster time. */
@@ -180,6 +182,7 @@ export class ClaimsMemory {
     const { clusterMs = 0, leftMs = 0, journal } = file?.former ?? {};
     const endMs = clock.monotonicMs() + leftMs;
     this.#journalLeadMs = (journal?.endMs ?? leftMs) - endMs;
+    this.#serial = journal?.serial ?? 0;
     const ownOf = (ms: number): number => Math.min(endMs, ms - this.#journalLeadMs);
     const keys = file?.formerKeys && new Map([...file.formerKeys].map(([hash, ms]) => [hash, ownOf(ms)]));
     this.#formerBlocks = journal && keys ? Blocks.of(ownOf(journal.allMs), keys) : Blocks.of(endMs);
@@ -240,12 +243,12 @@ export class ClaimsMemory {
     this.#retries.stop();
   }
 
-  /** Called when an operator declares that no claims are still held. */
+  /** Called when an operator declares that no earlier claims are still held. This process's own votes still count. */
   forget(): void {
     this.#former = undefined;
     this.#formerBlocks = Blocks.NONE;
     this.#unknown = [];
-    this.#reset(new Map());
+    this.#changes++;
   }
 
   /**
@@ -274,17 +277,12 @@ export class ClaimsMemory {
       const hash = this.#hashOf(key);
       keys.set(hash, Math.max(keys.get(hash) ?? nowMs, nowMs + leftMs + ROUNDING_MS));
     }
-    this.#reset(keys);
-    await this.#save();
-  }
-
-  #reset(keys: Map<number, number>): void {
     // Cluster time must pass this moment before the next process votes, or a fencing number could repeat.
-    const nowMs = this.#clock.monotonicMs() + ROUNDING_MS;
-    this.#all.reset(nowMs);
+    this.#all.reset(nowMs + ROUNDING_MS);
     this.#end.reset([...keys.values()].reduce((latestMs, ms) => Math.max(latestMs, ms), nowMs));
     this.#keys.reset(keys);
     this.#resetAt = ++this.#changes;
+    await this.#save();
   }
 
   /** Saves a promise. Resolves with true once it is on disk, or at once if there is no data directory. */
@@ -399,7 +397,9 @@ export class ClaimsMemory {
   async #writeKeys(file: ClaimsFile): Promise<string | undefined> {
     if (!this.#keys.hasChanges) return undefined;
     const { keys, isWhole } = this.#keys.begin(this.#clock.monotonicMs());
-    const fault = await file.writeKeys({ isWhole, keys: keys.map(([hash, ms]) => [hash, this.#journalAt(ms)]) });
+    const entries = keys.map(([hash, ms]) => [hash, this.#journalAt(ms)] as const);
+    const fault = await file.writeKeys({ isWhole, keys: entries }, this.#serial + 1);
+    if (fault === undefined) this.#serial++;
     this.#keys.finish(fault === undefined);
     return fault;
   }
@@ -418,7 +418,7 @@ export class ClaimsMemory {
     const lastMs = Math.max(allMs, ownEndMs, ...this.#unknown.map((blocks) => blocks.endMs));
     return (nowMs) => {
       const leftMs = Math.max(0, Math.ceil(lastMs - nowMs));
-      const journal = { allMs: this.#journalAt(allMs), endMs: this.#journalAt(nowMs + leftMs) };
+      const journal = { allMs: this.#journalAt(allMs), endMs: this.#journalAt(nowMs + leftMs), serial: this.#serial };
       return { leftMs, voters, clusterMs: this.#clock.clusterMs() + leftMs, list, instances, promised, journal };
     };
   }

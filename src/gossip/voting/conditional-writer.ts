@@ -65,7 +65,7 @@ interface Turn {
 export class ConditionalWriter {
   readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #options: ConditionalOptions;
-  readonly #voters: Pick<Voters, 'list' | 'blocked' | 'waitsLikeAll'>;
+  readonly #voters: Pick<Voters, 'list' | 'blocked' | 'waitMs' | 'waitMsOf'>;
   readonly #keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly #decider: Decider;
   readonly #outcomes;
@@ -89,7 +89,7 @@ export class ConditionalWriter {
       readonly budgets?: Budgets | undefined;
     },
     options: ConditionalOptions,
-    voters: Pick<Voters, 'list' | 'blocked' | 'waitsLikeAll'>,
+    voters: Pick<Voters, 'list' | 'blocked' | 'waitMs' | 'waitMsOf'>,
     keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
     decider: Decider,
     registers: Pick<Registers, 'unsharedBytes'>,
@@ -260,7 +260,7 @@ export class ConditionalWriter {
       case 'undecided':
         return undecided('no majority of the voters is answering');
       case 'waiting':
-        return undecided(this.#waitingText(key, Math.ceil(verdict.waitMs / 1000)));
+        return undecided(this.#waitingText(key, verdict));
       case 'too-long':
         return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
@@ -270,8 +270,11 @@ export class ConditionalWriter {
     }
   }
 
-  #waitingText(key: string, seconds: number): string {
-    const isAll = this.#voters.waitsLikeAll(key);
+  #waitingText(key: string, { waitMs, isOneKey }: Extract<ProposalResult, { readonly kind: 'waiting' }>): string {
+    // While all keys are blocked, the other voters report only that wait.
+    const ownMs = this.#voters.waitMsOf(key);
+    const seconds = Math.ceil(Math.max(waitMs, ownMs) / 1000);
+    const isAll = !isOneKey && ownMs <= this.#voters.waitMs;
     return `${isAll ? blockedText({ seconds }) : `this key is blocked for ${waitText(seconds)}`}; ${BEGIN_ADVICE}`;
   }
 

@@ -80,7 +80,7 @@ export type ProposalResult =
       readonly version: Version | undefined;
       readonly lineage: readonly Version[];
     }
-  | { readonly kind: 'waiting'; readonly waitMs: number }
+  | Extract<PollOutcome, { readonly kind: 'waiting' }>
   | { readonly kind: 'too-long'; readonly seconds: number }
   | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
 

@@ -171,7 +171,9 @@ export class Knowledge {
     const nowMs = this.#ports.clock.monotonicMs();
     const [before] = this.#terms;
     const isSameProcess = (before === this.#current) === isVoter;
-    const stays = before !== undefined && isSameProcess && list.former.length > 0 && follows(before.list, list);
+    const isNext = before !== undefined && list.former.length > 0 && follows(before.list, list);
+    const stays = isNext && isSameProcess;
+    const keepsNodes = isNext && keptUnder(byNode(before.list), byNode(list)) === 'all';
     const kept = stays ? keptUnder(before.list, list) : 'nothing';
     const isWhole = stays && before.hasValues && before.blocks.endMs <= nowMs;
     const known = kept === 'all' ? before : undefined;
@@ -181,6 +183,7 @@ export class Knowledge {
       hasValues: known?.hasValues ?? false,
       isLearning: isVoter && !(kept === 'all' && isWhole),
       keepsVoting: kept === 'votes' && isWhole,
+      ownBlocks: keepsNodes ? savedBlocksOf(before) : undefined,
     };
   }
 
@@ -294,8 +297,18 @@ export class Knowledge {
   #save(): void {
     const { list } = this.#peers.voters;
     const [last] = this.#terms;
-    const own = last !== undefined && last.list === list ? [last.blocks] : [];
+    const own = last !== undefined && last.list === list ? [savedBlocksOf(last)] : [];
     const isWhole = last !== undefined && last === this.#current && !this.isLearning;
     if (list !== undefined) this.#memory.knows(list, [...own, this.#rivalBlocks], isWhole);
   }
+}
+
+/** Returns what a process must block if it takes over this term after a restart. */
+function savedBlocksOf({ blocks, ownBlocks, isLearning }: Term): Blocks {
+  return isLearning && ownBlocks !== undefined ? ownBlocks : blocks;
+}
+
+/** Names the voters by their nodes, so that a restarted process counts as the same voter. */
+function byNode(list: VoterList): VoterList {
+  return { ...list, voters: list.voters.map((voter) => ({ ...voter, instance: voter.id })) };
 }

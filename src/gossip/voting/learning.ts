@@ -30,6 +30,11 @@ export interface Term extends Known {
   isLearning: boolean;
   /** Whether this node knows enough to vote while it is learning. */
   readonly keepsVoting: boolean;
+  /**
+   * What this node's earlier votes block. Set if the list has so few new nodes that any half of it has a node from
+   * every earlier majority. A node that crashes while it is learning then needs to answer only for these.
+   */
+  readonly ownBlocks?: Blocks | undefined;
 }
 
 /** The progress with one voter of the previous list. */

@@ -28,13 +28,14 @@ type PollAnswer = Extract<StepResult, { readonly kind: 'told' }>;
  * - `full`: the voters have no room for the value.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
+ *   `isOneKey` is set if they vote on other keys.
  * - `silent`: too few voters answered.
  * - `none`: there is no usable voter list yet.
  */
 export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly PollAnswer[] }
   | { readonly kind: 'refused'; readonly promised: Ballot }
-  | { readonly kind: 'waiting'; readonly waitMs: number }
+  | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true }
   | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
 
 /** The part of `Voters` that polls use. */
@@ -90,6 +91,7 @@ class Poll {
   /** Set during a `prepare`, until the lead answers or `LATE_MS` has passed. */
   #waitsForLead: boolean;
   #waitMs = 0;
+  #keyWaitMs = 0;
   #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
 
@@ -139,7 +141,7 @@ class Poll {
     if (this.isOver) return;
     this.#pending.splice(this.#pending.indexOf(seat), 1);
     if (result === undefined) this.#waitMs = Math.max(this.#waitMs, seat.waitMs);
-    if (result?.kind === 'waiting') this.#waitMs = Math.max(this.#waitMs, result.waitMs);
+    if (result?.kind === 'waiting') this.#keyWaitMs = Math.max(this.#keyWaitMs, result.waitMs);
     if (result?.kind === 'told' || result?.kind === 'accepted') this.#taken++;
     if (result?.kind === 'told') this.#told.push(result);
     if (result?.kind === 'full') this.#isFull = true;
@@ -155,6 +157,7 @@ class Poll {
   get #failure(): PollOutcome {
     if (this.#able < this.#needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined) return { kind: 'refused', promised: this.#promised };
+    if (this.#keyWaitMs > this.#waitMs) return { kind: 'waiting', waitMs: this.#keyWaitMs, isOneKey: true };
     if (this.#waitMs > 0) return { kind: 'waiting', waitMs: this.#waitMs };
     return { kind: this.#isFull ? 'full' : 'silent' };
   }

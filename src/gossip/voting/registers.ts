@@ -119,9 +119,12 @@ export class Registers {
     return this.#registers.get(key)?.value;
   }
 
-  /** Yields the registers, apart from those whose key the store knows to be deleted. */
-  *all(): Generator<RegisterRecord, void, undefined> {
-    for (const register of this.#changes) if (!this.#isSettled(register)) yield register;
+  /** Yields the registers whose decision hasn't been replaced by a later write or delete in the store. */
+  *current(): Generator<RegisterRecord, void, undefined> {
+    for (const register of this.#changes) {
+      const known = this.#store.lastVersion(register.key);
+      if (known === undefined || compareVersions(known, register.decided?.version ?? LOWEST) <= 0) yield register;
+    }
   }
 
   get size(): number {

@@ -148,10 +148,9 @@ export class Voters implements VotersView, ElectorView {
     return this.#peers.voters.isMixed && this.isLost ? { seconds: list.longestSeconds } : this.knowledge.blocked;
   }
 
-  /** Whether all keys are blocked, and this one no longer than the others. */
-  waitsLikeAll(key: string): boolean {
-    const { waitMs } = this;
-    return waitMs > 0 && this.knowledge.waitMsOf(key) <= waitMs;
+  /** Like `waitMs`, for one key. */
+  waitMsOf(key: string): number {
+    return this.isLearning ? 0 : this.knowledge.waitMsOf(key);
   }
 
   /** Whether this node's answer counts for a quorum read. */
@@ -247,7 +246,7 @@ export class Voters implements VotersView, ElectorView {
 
   /** Saves exactly which keys may still be held, so that the others are free at once after a restart. Never rejects. */
   saveForRestart(): Promise<void> {
-    return this.#memory.keepOnly(this.#registers.all());
+    return this.#memory.keepOnly(this.#registers.current());
   }
 
   vote(step: VoteStep): StepResult | undefined | Promise<StepResult | undefined> {

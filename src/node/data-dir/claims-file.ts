@@ -22,7 +22,7 @@ export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: C
     time: clusterMs,
     list: list && voterListFields(list),
     instances,
-    journal: journal && { all: journal.allMs, until: journal.endMs },
+    journal: journal && { all: journal.allMs, until: journal.endMs, serial: journal.serial },
     promised: promised && {
       era: eraRow(promised.after.era),
       number: promised.after.number,
@@ -58,8 +58,9 @@ export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefi
 }
 
 function readJournalTimes(value: unknown): ClaimsRecord['journal'] {
-  const { all, until } = isJsonObject(value) ? value : {};
-  return isCount(all, MAX_TIMESTAMP_MS) && isCount(until, MAX_TIMESTAMP_MS) ? { allMs: all, endMs: until } : undefined;
+  const { all, until, serial } = isJsonObject(value) ? value : {};
+  if (!isCount(all, MAX_TIMESTAMP_MS) || !isCount(until, MAX_TIMESTAMP_MS)) return undefined;
+  return isCount(serial, Number.MAX_SAFE_INTEGER) ? { allMs: all, endMs: until, serial } : undefined;
 }
 
 function readPromised(value: unknown): Promised | undefined {

@@ -218,18 +218,20 @@ async function openClaims(directory: string, files: DataFiles): Promise<ClaimsFi
   }
   const saved = file.kind === 'read' ? readClaimsFile(file.text, clocks()) : undefined;
   // Without the journal, the record blocks every key.
-  const journal = saved?.journal && (await readJournal(join(directory, KEYS_FILE)));
+  const formerKeys =
+    saved?.journal && readKeysFile(await readJournal(join(directory, KEYS_FILE)), saved.journal.serial);
   return {
     former: isAbsent ? undefined : (saved ?? UNREADABLE),
-    formerKeys: journal === undefined ? undefined : readKeysFile(journal),
-    writeKeys: (write) => files[write.isWhole ? 'write' : 'append'](KEYS_FILE, keysFileText(write)),
+    formerKeys,
+    writeKeys: (write, serial) => files[write.isWhole ? 'write' : 'append'](KEYS_FILE, keysFileText(write, serial)),
     write: (record) => files.write(CLAIMS_FILE, claimsFileText(record, clocks())),
   };
 }
 
-async function readJournal(path: string): Promise<string | undefined> {
+/** Returns an empty text if the file can't be read. */
+async function readJournal(path: string): Promise<string> {
   const { size = 0 } = await stat(path).catch(() => ({ size: undefined }));
-  return size > MAX_KEYS_BYTES ? undefined : readFile(path, 'latin1').catch(() => undefined);
+  return size > MAX_KEYS_BYTES ? '' : readFile(path, 'latin1').catch(() => '');
 }
 
 function clocks(): Clocks {

@@ -66,10 +66,10 @@ export class SimDisk {
     const clocks = (): Clocks => ({ wallMs: clock.nowMs(), upMs: upMs() });
     return {
       former: known && { ...known.record, leftMs: leftSince(known.record.leftMs, known.at, clocks()) },
-      formerKeys: readKeysFile(this.#keysText),
-      writeKeys: (write) =>
+      formerKeys: readKeysFile(this.#keysText, known?.record.journal?.serial ?? 0),
+      writeKeys: (write, serial) =>
         this.#write(clock, () => {
-          this.#keysText = (write.isWhole ? '' : this.#keysText) + keysFileText(write);
+          this.#keysText = (write.isWhole ? '' : this.#keysText) + keysFileText(write, serial);
         }),
       write: (record) => {
         const claims = { at: clocks(), record: structuredClone(record) };

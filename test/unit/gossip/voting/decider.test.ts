@@ -146,6 +146,25 @@ test("a write whose answers were lost is found among a later value's predecessor
   expect(steps.at(-1).decided.version.origin).toBe('b');
 });
 
+/** Refuses the first accept and every later prepare. A look finds `next(version of the refused write)`. */
+const refusing = (next) =>
+  deciding(({ kind }, steps) => {
+    if (steps.length === 1) return majority();
+    const own = steps[1].decided.version;
+    return kind === 'look' ? majority(holding(next(own))) : { kind: 'refused', promised: own };
+  });
+
+test('a refused write learns from a look that it has won, although others keep the key busy', async () => {
+  const { decide, kinds } = refusing((own) => written(own.ms + 1, { former: [own] }));
+  expect([(await decide(WRITE)).kind, kinds()]).toEqual(['changed', ['prepare', 'accept', 'look']]);
+});
+
+test('a refused write learns from a look that it has lost for good', async () => {
+  const { decide } = refusing((own) => written(own.ms + 1));
+  const create = { plan: (present) => (present ? 'keep' : WRITE.plan()) };
+  expect(await decide(create)).toMatchObject({ kind: 'kept' });
+});
+
 test('a write whose answers were lost is unknown if too many values have followed it', async () => {
   const former = ({ ms }) => Array.from({ length: MAX_FORMER }, (_, at) => written(ms + MAX_FORMER - at).version);
   const { decide } = losingAnswers((own) => written(own.ms + 100, { former: former(own) }));
