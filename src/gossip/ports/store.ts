@@ -127,6 +127,8 @@ export interface Inventory {
   leaves(branches: readonly number[]): Uint8Array;
   /** Returns a leaf's live entries and markers, in no particular order. */
   entries(leaf: number): readonly Entry[];
+  /** Counts what `entries` would return, or only the live values among them. Far faster than reading them. */
+  count(leaf: number, what?: 'entries' | 'values'): number;
   /**
    * Iterates over a leaf's entries after `key`, in UTF-16 code unit order. Keys are never empty, so `''` yields all
    * entries. The cost depends on the number of entries read, not on the leaf's size. Don't write while iterating.

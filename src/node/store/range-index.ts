@@ -150,6 +150,16 @@ export class RangeIndex implements Inventory {
     return entries;
   }
 
+  count(leaf: number, what: 'entries' | 'values' = 'entries'): number {
+    const [slots, nowMs] = [this.#slots, this.#clock.nowMs()];
+    let count = 0;
+    for (let slot = this.#heads[leaf] ?? NONE; slot !== NONE; slot = this.#lists.after(slot)) {
+      if (what === 'values' ? slots.isValue(slot) && slots.expiresAtMs(slot) > nowMs : slots.endMs(slot) > nowMs)
+        count++;
+    }
+    return count;
+  }
+
   *after(leaf: number, cursor: string): Generator<Entry, void, undefined> {
     const nowMs = this.#clock.nowMs();
     for (const [key, slot] of this.#order.from(leaf, cursor) ?? this.#sorted(leaf)) {

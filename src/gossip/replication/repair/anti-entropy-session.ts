@@ -137,7 +137,7 @@ export class AntiEntropySession {
     let unshared = this.#refused + this.#selection.leftOut;
     for (const branch of this.#branches) {
       for (let leaf = 0; leaf < LEAVES_PER_BRANCH; leaf++)
-        unshared += inventory.entries(branch * LEAVES_PER_BRANCH + leaf).length;
+        unshared += inventory.count(branch * LEAVES_PER_BRANCH + leaf);
     }
     return unshared;
   }
@@ -363,7 +363,7 @@ export class AntiEntropySession {
   /** Splits the leaves into batches of about `KEYS_AT_A_TIME` local keys. */
   #inPortions(leaves: readonly number[]): Generator<readonly number[], void, undefined> {
     const { inventory } = this.#store;
-    return batches(leaves, (leaf) => inventory.entries(leaf).length, KEYS_AT_A_TIME);
+    return batches(leaves, (leaf) => inventory.count(leaf), KEYS_AT_A_TIME);
   }
 }
 

@@ -6,7 +6,6 @@ import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Ports } from '../../ports/ports.js';
 import type { Entry } from '../../ports/store.js';
 import { SEND_TIMEOUT_MS } from '../../sender.js';
-import { isLive } from '../../voting/register.js';
 import { quorumSize } from '../quorum.js';
 import type { ReplicaClient } from '../replica-client.js';
 import { AntiEntropySession, SETTLING_MS } from './anti-entropy-session.js';
@@ -104,13 +103,13 @@ export class HandOver {
     this.#client = client;
     this.#hints = hints;
     this.#replication = replication;
-    this.#held = this.#countHeld(() => true);
-    this.#values = this.#countValues();
+    this.#held = this.#count('entries');
+    this.#values = this.#count('values');
   }
 
   /** Number of values with no known copy on a remaining node. */
   get unshared(): number {
-    if (!this.#isSettled) return this.#countValues();
+    if (!this.#isSettled) return this.#count('values');
     const underWay = [...this.#recipients.values()].map(({ session }) => session?.unshared ?? this.#held);
     return Math.min(this.#values, this.#leastLacked(), ...underWay);
   }
@@ -146,8 +145,8 @@ export class HandOver {
     for (const recipient of this.#recipients.values()) {
       Object.assign(recipient, { isFull: false, lacked: Number.POSITIVE_INFINITY, session: undefined });
     }
-    this.#held = this.#countHeld(() => true);
-    this.#values = this.#countValues();
+    this.#held = this.#count('entries');
+    this.#values = this.#count('values');
     const flushed = this.#hints.flush().then((missed) => {
       this.#missed = missed;
     });
@@ -291,15 +290,11 @@ export class HandOver {
     return Math.min(this.#held, this.#missed, ...this.#staying().map((member) => this.#lackedBy(member)));
   }
 
-  #countValues(): number {
-    const nowMs = this.#ports.clock.nowMs();
-    return this.#countHeld((entry) => isLive(entry, nowMs));
-  }
-
-  #countHeld(isCounted: (entry: Entry) => boolean): number {
-    let held = 0;
-    for (const entry of this.#entries()) if (isCounted(entry)) held++;
-    return held;
+  #count(what: 'entries' | 'values'): number {
+    const { inventory } = this.#local.store;
+    let count = 0;
+    for (let leaf = 0; leaf < LEAVES; leaf++) count += inventory.count(leaf, what);
+    return count;
   }
 
   *#entries(): Generator<Entry, void, undefined> {
