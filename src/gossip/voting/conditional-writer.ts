@@ -166,15 +166,21 @@ export class ConditionalWriter {
   async recall(key: string): Promise<Recalled | 'undecided' | undefined> {
     const voters = await this.#keeper.search();
     if (voters !== 'found') return voters === 'none' ? undefined : 'undecided';
-    const seen = await this.#decider.look(key);
+    const seen = await this.#decider.look(key, true);
     const isAbsent = seen && !(seen.newest && isLive(seen.newest, this.#ports.clock.nowMs()));
     const isDecided = seen !== undefined && isDecision(seen);
     if (isAbsent) return { version: seen.newest?.version, isDecided };
     const held = this.#ports.store.get(key);
     if (held && seen?.newest && compareVersions(held.version, seen.newest.version) >= 0)
       return { version: held.version, entry: held, isDecided };
+    return this.#recallByVote(key, seen !== undefined && !isDecided);
+  }
+
+  /** @param isPlain true if the key's newest state is known to be a plain write, which the replicas can supply too */
+  async #recallByVote(key: string, isPlain: boolean): Promise<Recalled | 'undecided' | undefined> {
     const verdict = await this.#inTurn(key, RECALL);
-    if (verdict.kind !== 'kept') return verdict.kind === 'waiting' ? undefined : 'undecided';
+    if (verdict.kind === 'waiting' && (isPlain || !verdict.isMinority)) return undefined;
+    if (verdict.kind !== 'kept') return 'undecided';
     const { version, present, lineage } = verdict;
     const isLast = version !== undefined && lineage[0] !== undefined && compareVersions(version, lineage[0]) === 0;
     return { version, entry: present, isDecided: isLast || (version !== undefined && isDeletion(version)) };
@@ -186,7 +192,8 @@ export class ConditionalWriter {
     const voters = await this.#keeper.search();
     if (voters !== 'found') return voters === 'none' ? [] : undefined;
     const verdict = await (this.#conclusions.get(key) ?? this.#conclude(key));
-    if (verdict.kind === 'waiting') return [];
+    // If only a minority waits, the others may have decided something that this node can't see.
+    if (verdict.kind === 'waiting' && !verdict.isMinority) return [];
     return verdict.kind === 'kept' ? verdict.lineage : undefined;
   }
 

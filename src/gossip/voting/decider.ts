@@ -182,10 +182,12 @@ export class Decider {
   /**
    * Reads the key's state in one round trip, without changing anything. Returns `undefined` if only a full vote can
    * tell.
+   *
+   * @param isRead true for a quorum read, which must also work while voters wait for old claims to expire
    */
-  async look(key: string): Promise<Omit<Knowledge, 'isAgreed'> | undefined> {
+  async look(key: string, isRead = false): Promise<Omit<Knowledge, 'isAgreed'> | undefined> {
     const { clock } = this.#ports;
-    const outcome = await this.#polls.ask({ kind: 'look', key, ballot: LOWEST });
+    const outcome = await this.#polls.ask({ kind: 'look', key, ballot: LOWEST }, isRead);
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed, newest } = knowledgeOf(outcome.told);
     const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, clock.nowMs());

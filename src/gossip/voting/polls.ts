@@ -28,14 +28,14 @@ type PollAnswer = Extract<StepResult, { readonly kind: 'told' }>;
  * - `full`: the voters have no room for the value.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
- *   `isOneKey` is set if they vote on other keys.
+ *   `isOneKey` is set if they vote on other keys. `isMinority` is set if the other voters could decide without them.
  * - `silent`: too few voters answered.
  * - `none`: there is no usable voter list yet.
  */
 export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly PollAnswer[] }
   | { readonly kind: 'refused'; readonly promised: Ballot }
-  | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true }
+  | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
   | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
 
 /** The part of `Voters` that polls use. */
@@ -92,10 +92,14 @@ class Poll {
   #waitsForLead: boolean;
   #waitMs = 0;
   #keyWaitMs = 0;
+  /** Number of voters that are waiting. */
+  #waiting = 0;
+  readonly #countsWaiting: boolean;
   #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
 
-  constructor(step: VoteStep, seats: readonly Seat[], settle: (outcome: PollOutcome) => void) {
+  constructor(step: VoteStep, seats: readonly Seat[], countsWaiting: boolean, settle: (outcome: PollOutcome) => void) {
+    this.#countsWaiting = countsWaiting;
     this.step = step;
     this.#seats = seats;
     this.#needed = majorityOf(seats.length);
@@ -140,8 +144,7 @@ class Poll {
   add(seat: Seat, result: StepResult | undefined): void {
     if (this.isOver) return;
     this.#pending.splice(this.#pending.indexOf(seat), 1);
-    if (result === undefined) this.#waitMs = Math.max(this.#waitMs, seat.waitMs);
-    if (result?.kind === 'waiting') this.#keyWaitMs = Math.max(this.#keyWaitMs, result.waitMs);
+    if (result?.kind === 'waiting' || (result === undefined && seat.waitMs > 0)) this.#addWaiting(seat, result?.waitMs);
     if (result?.kind === 'told' || result?.kind === 'accepted') this.#taken++;
     if (result?.kind === 'told') this.#told.push(result);
     if (result?.kind === 'full') this.#isFull = true;
@@ -154,12 +157,26 @@ class Poll {
     this.advance();
   }
 
+  /** @param keyWaitMs set if the voter waits only for this key */
+  #addWaiting(seat: Seat, keyWaitMs: number | undefined): void {
+    this.#waiting++;
+    if (keyWaitMs === undefined) this.#waitMs = Math.max(this.#waitMs, seat.waitMs);
+    else this.#keyWaitMs = Math.max(this.#keyWaitMs, keyWaitMs);
+    if (!this.#countsWaiting) return;
+    this.#taken++;
+    this.#told.push({ kind: 'told' });
+  }
+
   get #failure(): PollOutcome {
     if (this.#able < this.#needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined) return { kind: 'refused', promised: this.#promised };
-    if (this.#keyWaitMs > this.#waitMs) return { kind: 'waiting', waitMs: this.#keyWaitMs, isOneKey: true };
-    if (this.#waitMs > 0) return { kind: 'waiting', waitMs: this.#waitMs };
-    return { kind: this.#isFull ? 'full' : 'silent' };
+    if (this.#waiting === 0) return { kind: this.#isFull ? 'full' : 'silent' };
+    return {
+      kind: 'waiting',
+      waitMs: Math.max(this.#waitMs, this.#keyWaitMs),
+      ...(this.#keyWaitMs > this.#waitMs && { isOneKey: true }),
+      ...(this.#seats.length - this.#waiting >= this.#needed && { isMinority: true }),
+    };
   }
 
   #end(outcome: PollOutcome): void {
@@ -198,12 +215,17 @@ export class Polls {
     return this.#voters.list;
   }
 
-  /** Asks only a majority of the voters, unless one of them is slow to answer. Never rejects. */
-  ask(step: VoteStep): Promise<PollOutcome> {
+  /**
+   * Asks only a majority of the voters, unless one of them is slow to answer. Never rejects.
+   *
+   * @param countsWaiting whether a voter that waits for old claims counts as one that knows nothing about the key. It
+   * has accepted nothing under this list, so that is enough for a read, but not to decide anything
+   */
+  ask(step: VoteStep, countsWaiting = false): Promise<PollOutcome> {
     const { list, mayUseList } = this.#voters;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     return new Promise((resolve) => {
-      const poll = new Poll(step, askingOrder(this.#seatsOf(list)), (outcome) => {
+      const poll = new Poll(step, askingOrder(this.#seatsOf(list)), countsWaiting, (outcome) => {
         if (deadline !== undefined) this.#late.delete(deadline);
         resolve(outcome);
       });

@@ -153,6 +153,7 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
   { scenario: 'anything', seed: 337, protects: 'two rival voter lists whose voters have all restarted' },
   { scenario: 'anything', seed: 2732, protects: 'voters that wait for the same unreachable member under two lists' },
+  { scenario: 'anything', seed: 306, protects: 'a plain write through the only voter that waits for old claims' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */

@@ -170,6 +170,18 @@ test('a poll reports the longest wait if too many voters are waiting for old cla
   expect((await poll()).outcome).toEqual({ kind: 'waiting', waitMs: 9000 });
 });
 
+test('a poll says if the waiting voters are too few to keep the others from deciding', async () => {
+  const { poll } = polling({ b: () => ({ waitMs: 9000 }), c: () => undefined });
+  expect((await poll()).outcome).toEqual({ kind: 'waiting', waitMs: 9000, isMinority: true });
+});
+
+test('a read counts a waiting voter as one that knows nothing about the key', async () => {
+  const { time, polls } = polling({ b: () => ({ waitMs: 9000 }), c: () => undefined });
+  const outcome = polls.ask({ kind: 'look', key: 'k', ballot: ballot(0) }, true);
+  await time.run(10);
+  expect(await outcome).toMatchObject({ kind: 'majority', told: { length: 2 } });
+});
+
 test('a poll succeeds without a voter that is waiting for old claims to expire', async () => {
   const { poll } = polling({ b: () => ({ waitMs: 9000 }) });
   expect((await poll()).outcome).toEqual({ kind: 'majority', told: [TOLD, TOLD] });
