@@ -105,7 +105,7 @@ export interface Store {
   readonly capacity: number;
   /** Counts heap that is used outside the store towards the storage cap. A negative number gives it back. */
   countBeside(bytes: number): void;
-  /** Whether `countBeside` would stay within the cap. If not, the store counts a rejected write. See `put` for `isNew`. */
+  /** Whether `countBeside` would stay within the cap. If not, a rejected write is counted. `put` explains `isNew`. */
   hasRoomBeside(bytes: number, isNew: boolean): boolean;
   readonly inventory: Inventory;
 }

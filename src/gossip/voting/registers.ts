@@ -61,7 +61,7 @@ interface Register {
   /** Monotonic time of the last step. */
   steppedMs: number;
   untilMs: number;
-  /** Set while the accepted value has yet to appear in the store: the monotonic time of the accept or the last report. */
+  /** Set while the accepted value isn't in the store: the monotonic time of the accept or of the last report. */
   unsharedMs: number | undefined;
   /** What the register counts towards the storage cap. */
   bytes: number;
@@ -238,7 +238,7 @@ export class Registers {
     return { kind: 'accepted' };
   }
 
-  /** @param isNewValue true if the register is for a new value. The last part of the storage is reserved for the rest */
+  /** @param isNewValue true if the register is for a new value, which may not use the last part of the storage */
   #hasRoomFor({ key }: VoteStep, isNewValue: boolean): boolean {
     return this.#store.hasRoomBeside(bytesOf(key, undefined), isNewValue);
   }

@@ -13,7 +13,8 @@ const MAX_INSTANCES = 64;
 /**
  * Serializes a record as `claims.json`. `at` and `until` are wall-clock times, `up` is the machine's uptime, and `time`
  * is the cluster time at `until`, all in milliseconds. `journal` has two times on the clock of `claims.keys`.
- * Lists and ballots have the same rows as on the wire. Earlier releases ignore the fields after `voters`, and drop them when they write the file.
+ * Lists and ballots have the same rows as on the wire. Earlier releases ignore the fields after `voters`, and drop
+ * them when they write the file.
  */
 export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: Clocks): string {
   const { leftMs, voters, clusterMs, list, instances, promised, journal } = record;
