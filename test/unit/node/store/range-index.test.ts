@@ -91,6 +91,19 @@ describe('leaf digests', () => {
 });
 
 describe('the entries of a leaf', () => {
+  it('are counted with markers, or as live values only', () => {
+    const [first = '', second = ''] = keysOfOneLeaf(2);
+    const counts = () => ['entries', 'values'].map((what) => store.inventory.count(leafOf(first), what));
+    put(first, { ttlSeconds: 10 });
+    put(second, { ttlSeconds: 20 });
+    put(second, { ttlSeconds: 5 });
+    expect(counts()).toEqual([2, 2]);
+    clock.advance(5000);
+    expect(counts()).toEqual([2, 1]);
+    clock.advance(5000);
+    expect(counts()).toEqual([1, 0]);
+  });
+
   it('stay correct through writes, overwrites and expiry', () => {
     const keys = keysOfOneLeaf(4);
     const leaf = leafOf('k/0');
