@@ -187,9 +187,11 @@ export class Decider {
    */
   async look(key: string, isRead = false): Promise<Omit<Knowledge, 'isAgreed'> | undefined> {
     const { clock } = this.#ports;
+    const askedMs = clock.nowMs();
     const outcome = await this.#polls.ask({ kind: 'look', key, ballot: LOWEST }, isRead);
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed, newest } = knowledgeOf(outcome.told);
+    if (expiresBetween(newest, askedMs, clock.nowMs())) return undefined;
     const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, clock.nowMs());
     return newest !== decided || (isAgreed && !hasEnded) ? { decided, newest } : undefined;
   }
@@ -223,6 +225,8 @@ class ProposalState {
   #above: ClockReading | undefined;
   #needsValue = false;
   #isFull = false;
+  /** The value that expired during an earlier attempt. */
+  #expired: Version | undefined;
 
   constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
     this.#ports = ports;
@@ -240,19 +244,28 @@ class ProposalState {
   async run(): Promise<ProposalResult | Again> {
     const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
     const ballot = this.#ports.clock.version(origin, this.#above);
-    const { list } = this.#polls;
+    const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
     const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot)));
     if ((promises.kind === 'full' || promises.kind === 'unsaved') && !this.isOpen) return { kind: promises.kind };
     if (promises.kind === 'waiting' && !this.isOpen) return promises;
     if (promises.kind !== 'majority') return promises.kind;
     // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';
-    const knowledge = knowledgeOf(promises.told);
+    return this.#propose(ballot, knowledgeOf(promises.told), askedMs);
+  }
+
+  /** @param askedMs when the voters were asked for their promises */
+  async #propose(ballot: Ballot, knowledge: Knowledge, askedMs: number): Promise<ProposalResult | Again> {
     const { decided, newest } = knowledge;
     const earlier = this.#fateOfEarlier(decided);
     if (earlier === 'unknown') return { kind: 'unknown' };
     if (earlier !== undefined) return (await this.#finish(ballot, decided)) ?? changed(this.#key, earlier);
-    const present = presentOf(this.#key, newest, this.#ports.clock.nowMs());
+    const nowMs = this.#ports.clock.nowMs();
+    if (expiresBetween(newest, askedMs, nowMs) && !isSame(newest.version, this.#expired)) {
+      this.#expired = newest.version;
+      return 'at-once';
+    }
+    const present = presentOf(this.#key, newest, nowMs);
     const plan = this.#isFull ? 'keep' : this.#proposal.plan(present);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, knowledge, present);
     return this.#change(ballot, newest, present, plan);
@@ -429,6 +442,14 @@ class ProposalState {
 
 function presentOf(key: string, newest: Decided | undefined, nowMs: number): Present {
   return newest && isLive(newest, nowMs) ? entryOf(key, newest) : undefined;
+}
+
+/**
+ * If a value expires while the voters answer, the key may never have been empty. A plain write may have replaced the
+ * value after the first answers, so the voters must be asked again.
+ */
+function expiresBetween(newest: Decided | undefined, askedMs: number, nowMs: number): newest is Decided {
+  return newest !== undefined && isLive(newest, askedMs) && !isLive(newest, nowMs);
 }
 
 function changed(key: string, { decided, former }: AcceptRequest): ProposalResult {

@@ -327,7 +327,8 @@ export class Registers {
     const entry = this.#store.entry(key);
     if (entry === undefined) {
       const nowMs = this.#clock.nowMs();
-      return { version, former: [], ttlSeconds: 1, expiresAtMs: nowMs, untilMs: nowMs };
+      const expiresAtMs = Math.min(nowMs, this.#store.expired(key)?.expiresAtMs ?? nowMs);
+      return { version, former: [], ttlSeconds: 1, expiresAtMs, untilMs: nowMs };
     }
     const { ttlSeconds, expiresAtMs, bytes } = entry;
     // Writes from older nodes can share a version, so their bytes are needed to tell them apart.

@@ -22,7 +22,7 @@ function deciding(answer) {
   const [steps, announced] = [[], []];
   const ask = async (step) => {
     steps.push(step);
-    return answer(step, steps) ?? majority();
+    return (await answer(step, steps)) ?? majority();
   };
   const ports = { clock, rng: new SeededRng(1) };
   const decider = new Decider(ports, { id: 'a', instance: 'a' }, { ask }, 1000, (entry) => void announced.push(entry));
@@ -31,7 +31,7 @@ function deciding(answer) {
     await time.run(2000);
     return verdict;
   };
-  return { decider, decide, steps, announced, kinds: () => steps.map(({ kind }) => kind) };
+  return { decider, decide, time, steps, announced, kinds: () => steps.map(({ kind }) => kind) };
 }
 
 const NOW_MS = new VirtualClock().nowMs();
@@ -63,6 +63,22 @@ test('a later plain write replaces the decided value', async () => {
   const held = written(NOW_MS - 1000);
   const { decide } = deciding(() => majority(holding(OLD), { ...holding(OLD), held }));
   expect((await decide(KEEP)).version).toEqual(held.version);
+});
+
+test.each([
+  ['a vote', false],
+  ['a look', true],
+])('a value that expires during %s is not taken for absent if a plain write replaced it in time', async (_, isLook) => {
+  const ending = written(NOW_MS - 5000, { expiresAtMs: NOW_MS + 100 });
+  const plain = written(NOW_MS + 50);
+  const { decider, time } = deciding(async (_step, steps) => {
+    if (steps.length > 1) return majority({ held: plain });
+    await new Promise((resolve) => time.setTimer(200, resolve));
+    return majority({ held: ending });
+  });
+  const verdict = decider.decide('k', KEEP, isLook);
+  await time.run(2000);
+  expect((await verdict).present?.version).toEqual(plain.version);
 });
 
 test('a new version has a later millisecond than the last, even if this clock is behind', async () => {
