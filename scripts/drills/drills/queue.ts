@@ -67,6 +67,7 @@ async function runQueue(
   const { lost, twice, unfinished } = tasks;
   const faults = [
     ...monitor.exits,
+    ...monitor.excesses,
     ...lock.faults,
     ...lost.map((key) => `${key} vanished before a worker deleted it`),
     ...twice.map((key) => `two workers deleted ${key}`),

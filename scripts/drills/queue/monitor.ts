@@ -15,6 +15,7 @@ const LAG_MS = 10_000;
 /** A client fails over after a 507, so only the nodes can count them all. */
 const FULL_SERIES = /^repram_(?:conditional_)?writes_total\{outcome="full"\} (\S+)$/gm;
 const STORE_BYTES = /^repram_store_bytes (\S+)$/m;
+const REGISTERS_BYTES = /^repram_registers_bytes (\S+)$/m;
 
 /** Restarts the nodes of the queue drill, and compares their memory and keys with the tasks so far. */
 export class NodeMonitor {
@@ -23,6 +24,8 @@ export class NodeMonitor {
   /** By how much each sample of `storedKiB` was above or below the expected range. */
   readonly excessKiB: number[] = [];
   readonly shortfallKiB: number[] = [];
+  /** Describes each sample that was above the range. */
+  readonly excesses: string[] = [];
   /** Describes each process that crashed, or failed to stop cleanly. */
   readonly exits: string[] = [];
   /** The deleted tasks that a node still listed. */
@@ -86,6 +89,8 @@ export class NodeMonitor {
     const { least, most } = this.#expectedBytes(askedMs, performance.now());
     this.storedKiB.push(bytes / 1024);
     this.excessKiB.push(Math.max(0, bytes - most) / 1024);
+    const registers = `${REGISTERS_BYTES.exec(text)?.[1]} of them in registers`;
+    if (bytes > most) this.excesses.push(`${node.id} counted ${bytes} bytes instead of at most ${most}, ${registers}`);
     if (isReady) this.shortfallKiB.push(Math.max(0, least - bytes) / 1024);
   }
 
