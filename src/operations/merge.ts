@@ -7,13 +7,13 @@ import { within } from '../gossip/timers.js';
 const MERGE_TIMEOUT_MS = 8000;
 
 export type MergeAnswer =
-  | { readonly kind: 'merged' | 'same-cluster' }
+  | { readonly kind: 'merged' | 'same-cluster'; readonly hasOneList: boolean }
   | { readonly kind: 'cannot-merge' | 'refused' | 'no-answer'; readonly detail: string };
 
 interface MergeParts {
   readonly clock: Clock;
   readonly self: Self;
-  readonly gossip: Pick<Gossip, 'joiner' | 'belonging' | 'serving' | 'members'>;
+  readonly gossip: Pick<Gossip, 'joiner' | 'belonging' | 'serving' | 'members' | 'voters'>;
 }
 
 /**
@@ -26,13 +26,18 @@ export async function mergeWith({ clock, self, gossip }: MergeParts, address: Ho
     return { kind: 'cannot-merge', detail: 'This node is not a cluster member; send the request to another node' };
   }
   const [identity, peers] = [self.identity.id, members.live().length];
-  const timeout = new AbortController();
-  const joining = joiner.join([address], { isOrdered: true, signal: timeout.signal });
-  const isJoined = await within(clock, joining, MERGE_TIMEOUT_MS);
-  timeout.abort();
-  // Clusters running earlier releases have no identity, so only the member count shows the merge.
-  if (isJoined)
-    return { kind: self.identity.id !== identity || members.live().length > peers ? 'merged' : 'same-cluster' };
+  const endMs = clock.monotonicMs() + MERGE_TIMEOUT_MS;
+  const inTime = async (run: (signal: AbortSignal) => Promise<boolean>): Promise<boolean> => {
+    const timeout = new AbortController();
+    const isDone = await within(clock, run(timeout.signal), Math.max(0, endMs - clock.monotonicMs()));
+    timeout.abort();
+    return isDone === true;
+  };
+  if (await inTime((signal) => joiner.join([address], { isOrdered: true, signal }))) {
+    // Clusters running earlier releases have no identity, so only the member count shows the merge.
+    const kind = self.identity.id !== identity || members.live().length > peers ? 'merged' : 'same-cluster';
+    return { kind, hasOneList: await inTime((signal) => gossip.voters.unite(signal)) };
+  }
   const name = formatHostPort(address);
   const finding = belonging.book.findingOf(address);
   switch (finding?.state) {

@@ -235,8 +235,8 @@ describe('responses match the description for', () => {
     await merge(scripted, 504);
     expect(await clusterOf(left)).toBe(ours);
 
-    expect(json(await merge(right, 200))).toEqual({ status: 'merged', cluster_id: theirs });
-    expect(json(await merge(right, 200))).toEqual({ status: 'same_cluster', cluster_id: theirs });
+    expect(json(await merge(right, 200))).toEqual({ status: 'merged', cluster_id: theirs, complete: true });
+    expect(json(await merge(right, 200))).toEqual({ status: 'same_cluster', cluster_id: theirs, complete: true });
   });
 
   test('every outcome of removals, joins, groups, tasks and migrations', async () => {

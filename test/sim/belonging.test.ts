@@ -298,7 +298,7 @@ describe('an address that is reused by another cluster', () => {
     await site.startAll('b', [12], () => ({ seeds: [11] }));
     const [torn] = await site.startAll('n', [8], () => ({ seeds: [1, 12] }));
     expect(checks(torn)).toContain('[-] peers: 0 live; its seeds belong to different clusters');
-    expect(await merge(torn, 12)).toEqual({ kind: 'merged' });
+    expect(await merge(torn, 12)).toEqual({ kind: 'merged', hasOneList: true });
     await site.run(10);
     expect([site.clusters, isReady(torn)]).toEqual([['a1 a2 a3', 'b1 b12 n8'], true]);
   });
@@ -328,7 +328,7 @@ describe('a manual merge', () => {
     await site.put(a1, 'of a');
     await site.put(b4, 'of b');
     site.cut([3]);
-    expect(await merge(a1, 5)).toEqual({ kind: 'merged' });
+    expect(await merge(a1, 5)).toMatchObject({ kind: 'merged' });
     await site.run(8);
     expect([site.holders('of a'), site.holders('of b')]).toEqual(['a1 a2 a3 b4 b5 b6', 'a1 a2 b4 b5 b6']);
     expect([a1, b4].map(({ core }) => core.gossip.repair.isMerging)).toEqual([true, true]);
@@ -342,7 +342,36 @@ describe('a manual merge', () => {
       all,
       id,
     ]);
-    expect(await merge(a1, 4)).toEqual({ kind: 'same-cluster' });
+    expect(await merge(a1, 4)).toEqual({ kind: 'same-cluster', hasOneList: true });
+  });
+
+  test.each([1, 2, 3, 4, 5, 6])('answers only when no node would grant a held lock (slow machine %i)', async (slow) => {
+    const a = await site.startAll('a', ALL, () => ({ seeds: ALL }));
+    const b = await site.startAll('b', [4, 5, 6], () => ({ seeds: [4] }));
+    const create = (node, key) =>
+      site.result(node.core.gossip.conditional.write(key, Buffer.from(node.id), 60, { ifNoneMatch: '*' }));
+    for (const key of ALL) {
+      await create(a[0], `a${key}`);
+      await create(b[0], `b${key}`);
+    }
+    const { network } = site.world;
+    network.setMachine(network.machineAt(at(slow)), { delay: { kind: 'uniform', minMs: 50, maxMs: 150 } });
+    expect(await merge(a[0], 5)).toEqual({ kind: 'merged', hasOneList: true });
+    const kinds = [];
+    for (const key of ALL)
+      kinds.push((await create(b[key - 1], `a${key}`)).kind, (await create(a[key - 1], `b${key}`)).kind);
+    expect(kinds).toEqual(Array(6).fill('unmet'));
+  });
+
+  test('says so if a member has not confirmed the merge in time', async () => {
+    const [a1, a2] = await site.startAll('a', ALL, () => ({ seeds: ALL }));
+    await site.startAll('b', [4, 5, 6], () => ({ seeds: [4] }));
+    const { network } = site.world;
+    network.setLink(network.machineAt(at(1)), network.machineAt(at(2)), { loss: 1 });
+    expect(await merge(a1, 5)).toEqual({ kind: 'merged', hasOneList: false });
+    network.setLink(network.machineAt(at(1)), network.machineAt(at(2)), undefined);
+    expect(await merge(a1, 5)).toEqual({ kind: 'same-cluster', hasOneList: true });
+    expect(a2.self.identity).toEqual(a1.self.identity);
   });
 
   test.each([

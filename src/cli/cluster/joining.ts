@@ -96,10 +96,9 @@ export async function runMerge(io: CliIo, address: string, flags: ChangeFlags): 
   if (!(await isConfirmed(io, flags, question))) return EXIT.failure;
   const answer = await client.merge(address);
   const cluster = printable(answer.cluster_id);
-  return tell(
-    io,
-    flags,
-    answer,
-    answer.status === 'merged' ? `merged into cluster ${cluster}` : `both nodes are already in cluster ${cluster}`,
-  );
+  const text =
+    answer.status === 'merged' ? `merged into cluster ${cluster}` : `both nodes are already in cluster ${cluster}`;
+  if (answer.complete !== false) return tell(io, flags, answer, text);
+  await tell(io, flags, answer, `${text}, but some nodes may still grant claims on their own; run the command again`);
+  return EXIT.failure;
 }

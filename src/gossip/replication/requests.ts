@@ -177,6 +177,8 @@ interface Replies {
     readonly list?: VoterList;
     readonly gone: readonly string[];
     readonly isLeaving?: true;
+    /** The responder has given up another list, and has yet to tell the voters about it. */
+    readonly hasRival?: true;
     readonly waitMs?: number;
   };
   /** The highest promised ballot and any previously accepted proposal, or the responder's current voter list. */

@@ -207,6 +207,10 @@ export class ClaimsMemory {
     return this.#instances.includes(instance);
   }
 
+  get hasFormerList(): boolean {
+    return this.#file?.former?.list !== undefined;
+  }
+
   /** True only if this node has certainly never voted before. */
   get isNew(): boolean {
     return this.#file !== undefined && this.#file.former === undefined;

@@ -82,14 +82,14 @@ export class Knowledge {
     return this.hasValues && this.#blocks.allMs <= this.#ports.clock.monotonicMs();
   }
 
-  /** How long this voter must still wait for claims that it couldn't learn to expire. 0 while it is still learning. */
+  /** How long this voter must still wait for claims that it couldn't learn to expire. 0 until it has the values. */
   get waitMs(): number {
-    return this.#current === undefined || this.isLearning ? 0 : this.#leftUntil(this.#blocks.allMs);
+    return this.hasValues ? this.#leftUntil(this.#blocks.allMs) : 0;
   }
 
   /** Like `waitMs`, but includes the wait for single keys. */
   get longestWaitMs(): number {
-    return this.#current === undefined || this.isLearning ? 0 : this.#leftUntil(this.#blocks.endMs);
+    return this.hasValues ? this.#leftUntil(this.#blocks.endMs) : 0;
   }
 
   /** How long this voter must still wait before it votes on the key. */

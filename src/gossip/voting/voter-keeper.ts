@@ -209,6 +209,27 @@ export class VoterKeeper {
     return isSure ? 'none' : 'unknown';
   }
 
+  /** False from the moment this node gives up a list until the new voters know that they must learn from it. */
+  get mayUseList(): boolean {
+    return this.#voters.mayUseList;
+  }
+
+  /**
+   * After a merge, waits until every running member of the enclave has the same list, and its voters know about the
+   * other cluster's. No write can then miss the other cluster's values. Returns false if `signal` aborts first.
+   */
+  async unite(signal: AbortSignal): Promise<boolean> {
+    const agrees = (outcome: ReplicaOutcome<'voters'>): boolean =>
+      outcome.kind === 'ok' ? outcome.answer.list === undefined && !outcome.answer.hasRival : isAnswer(outcome);
+    while (!signal.aborted) {
+      const { list } = this;
+      const members = this.#peers.members.enclavePeers().filter((member) => supports(member, 'replicaRequests'));
+      if ((await this.#askAt(members)).every(agrees) && this.list === list && this.mayUseList) return true;
+      await this.#ports.clock.sleep(AGAIN_MS, signal);
+    }
+    return false;
+  }
+
   /** Raises the list's TTL limit to allow `ttlSeconds`. Resolves with whether the list then allows it. */
   async allow(ttlSeconds: number): Promise<boolean> {
     const { clock, rng } = this.#ports;

@@ -261,6 +261,9 @@ export class Voters implements VotersView, ElectorView {
 
   /** Adopts a decided list, if it supersedes the current one. */
   heard(list: VoterList): void {
+    // The saved list may be later. It applies as soon as this node knows that it is in the same cluster as before.
+    if (this.#memory.hasFormerList && this.#peers.identity.id === '') return;
+    this.#restore();
     const before = this.list;
     if (before !== undefined && !this.#supersedes(list, before)) return;
     this.#peers.voters.set(list);
@@ -368,6 +371,7 @@ export class Voters implements VotersView, ElectorView {
       gone: this.gone,
       ...(!isKnown && { list: known }),
       ...(this.isLeaving && { isLeaving: true }),
+      ...(!this.mayUseList && { hasRival: true }),
       ...this.#wait,
     };
   }
@@ -445,11 +449,12 @@ export class Voters implements VotersView, ElectorView {
 
   /**
    * Normally the later list wins. But lists that have no node in common may come from two clusters, and one of them may
-   * have no majority here. That list must not take over.
+   * have no majority here. That list must not take over. If it names this node, this node has already given it up.
    */
   #supersedes(list: VoterList, own: VoterList): boolean {
     const isLater = compareLists(list, own) > 0;
-    if (haveNodeInCommon(list, own) || compareEras(list.era, own.era) === 0) return isLater;
+    const namesSelf = list.voters.some(({ id }) => id === this.#peers.self.id);
+    if (namesSelf || haveNodeInCommon(list, own) || compareEras(list.era, own.era) === 0) return isLater;
     const [strength, ownStrength] = [this.#strengthOf(list), this.#strengthOf(own)];
     if (strength > ownStrength || (strength === ownStrength && strength > 0 && isLater)) return true;
     // This node may simply not have met those voters yet.

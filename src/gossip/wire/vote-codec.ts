@@ -100,11 +100,12 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         waitMs: readWait(fields),
       }),
     }),
-    reply: ({ isReady, list, gone, isLeaving, waitMs }) => ({
+    reply: ({ isReady, list, gone, isLeaving, hasRival, waitMs }) => ({
       ready: isReady,
       list: list && voterListFields(list),
       gone: gone.length > 0 ? gone : undefined,
       leaving: isLeaving,
+      merging: hasRival,
       wait: waitMs,
     }),
     readReply: (fields) => ({
@@ -112,6 +113,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       isReady: fields.flag('ready'),
       gone: readGone(fields),
       ...(fields.flag('leaving') && { isLeaving: true }),
+      ...(fields.flag('merging') && { hasRival: true }),
       ...present({ list: fields.parsed('list', readVoterList), waitMs: readWait(fields) }),
     }),
   },

@@ -90,8 +90,11 @@ export const next = object({
 /** Response of `GET /v1/cluster/next`: whether it is safe to stop another node, and why. */
 export interface Next extends Infer<typeof next> {}
 
-export const merged = object(texts('status', 'cluster_id'));
-/** Response of `POST /v1/cluster/merge`: `merged` or `same_cluster`, and the identity of the resulting cluster. */
+export const merged = object({ ...texts('status', 'cluster_id'), complete: z.boolean().optional() });
+/**
+ * Response of `POST /v1/cluster/merge`: `merged` or `same_cluster`, and the identity of the resulting cluster.
+ * `complete` is false if some nodes may still grant claims on their own.
+ */
 export interface Merged extends Infer<typeof merged> {}
 
 export const begun = object(texts('status'));

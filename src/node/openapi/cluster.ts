@@ -103,7 +103,10 @@ export const CLUSTER_PATHS: Paths = {
       summary: 'Merge this cluster into another one',
       parameters: [{ ...optional('query', 'with', 'The `host:port` of a node in the other cluster.'), required: true }],
       responses: {
-        200: json('`merged`, or `same_cluster` if both nodes were already in the same cluster.', 'Merged'),
+        200: json(
+          '`merged`, or `same_cluster` if both nodes were already in the same cluster. If `complete` is false, some nodes may still grant claims on their own, so repeat the request.',
+          'Merged',
+        ),
         400: text('`with` is not a valid `host:port`.'),
         409: text('The other node rejected this one, or this node is not a member.'),
         504: text('No node responded at that address.'),

@@ -62,6 +62,6 @@ export class RolloutRoutes {
     const answer = await mergeWith(this.#core, address);
     if ('detail' in answer) return replyText(req, res, MERGE_STATUS[answer.kind], answer.detail);
     const status = answer.kind === 'merged' ? 'merged' : 'same_cluster';
-    replyJson(req, res, 200, { status, cluster_id: this.#core.self.identity.id });
+    replyJson(req, res, 200, { status, cluster_id: this.#core.self.identity.id, complete: answer.hasOneList });
   }
 }

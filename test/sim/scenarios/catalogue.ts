@@ -154,6 +154,9 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'anything', seed: 337, protects: 'two rival voter lists whose voters have all restarted' },
   { scenario: 'anything', seed: 2732, protects: 'voters that wait for the same unreachable member under two lists' },
   { scenario: 'anything', seed: 306, protects: 'a plain write through the only voter that waits for old claims' },
+  { scenario: 'anything', seed: 1000, protects: 'quorum reads while a waiting voter is still learning' },
+  { scenario: 'anything', seed: 1258, protects: 'the saved list of a node that restarts with changed seeds' },
+  { scenario: 'anything', seed: 2375, protects: 'a node that returns with the list from before a merge' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */

@@ -129,8 +129,8 @@ export class Recovery {
   }
 
   /**
-   * The docs name two things that a majority of the list needs besides. A node that knows no list needs most of its
-   * seeds to start. And a write needs a second copy as long as a dead replica counts, even if the list has one voter.
+   * The docs name two things that a majority of the list needs besides. A node that remembers no list needs most of
+   * its seeds to start. And a write needs a second copy as long as a dead replica counts, even if the list has one voter.
    */
   #repairNeeded(node: SimNode): void {
     const { members, healthy, world } = this.#fleet;
@@ -139,10 +139,11 @@ export class Recovery {
     const isSeed = ({ address }: Server): boolean => node.config.peers.some(({ host }) => host === address.host);
     const isReplica = ({ id }: Server): boolean => node.core.gossip.members.get(id)?.verified === true;
     const isAlone = list?.voters.length === 1 && node.peers.length === 0;
-    const needed = list === undefined ? members.filter(isSeed) : members.filter((each) => isAlone && isReplica(each));
+    const isNew = list === undefined || (node.self.seeking === true && this.#fleet.server(node.id).disk === undefined);
+    const needed = isNew ? members.filter(isSeed) : members.filter((each) => isAlone && isReplica(each));
     const broken = needed.find((server) => !healthy.has(server));
     if (broken === undefined) return;
-    world.count(list === undefined ? 'seeds repaired for a node without a list' : 'second replicas repaired', 1);
+    world.count(isNew ? 'seeds repaired for a node without a list' : 'second replicas repaired', 1);
     this.#declareHealthy([broken]);
   }
 

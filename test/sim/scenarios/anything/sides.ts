@@ -45,12 +45,20 @@ export class Sides {
   /** The list that was current when that side started. */
   #overruled: KnownList | undefined;
   #isWatching = false;
+  /** Set while both clusters have the same list, but its voters may not know about the list that lost. */
+  #isMerging = false;
 
   constructor(fleet: Fleet, lists: Lists) {
     this.#fleet = fleet;
     this.#lists = lists;
     lists.onAdopted.push((node, list, isNewEra) => this.#adopted(node, list, isNewEra));
     lists.onReview.push(() => this.#review());
+    fleet.world.observe({
+      stepped: (ran) => {
+        for (const node of fleet.world.transients) if (ran.has(node.process)) this.#followParent(node);
+        if (this.#isMerging) this.#reviewMerge();
+      },
+    });
   }
 
   /** Call this once the clusters have formed. Lists that started earlier belong to the first side. */
@@ -139,20 +147,28 @@ export class Sides {
     const { world, members } = this.#fleet;
     for (const node of nodesOf(members)) if (this.#lists.of(node) === undefined) this.#reviewStarting(node);
     for (const node of world.transients) this.#followParent(node);
+    this.#isMerging = false;
     this.#reviewForgotten();
     this.#forces = this.#forces.filter((force) => this.#isPending(force));
     const { agreed } = this.#lists;
     if (agreed === undefined) return;
     const isIn = (home: number): boolean =>
       members.some((each) => each.home === home && this.#lists.lastAt(each.id)?.era === agreed.era);
-    if (isIn(0) && isIn(1) && this.mergedMs === Number.POSITIVE_INFINITY) {
-      this.mergedMs = world.elapsedMs;
-      this.#fleet.log('    the merge is complete');
-    }
+    this.#isMerging = isIn(0) && isIn(1) && this.mergedMs === Number.POSITIVE_INFINITY;
+    if (this.#isMerging) this.#reviewMerge();
     if (this.#forced === undefined || agreed === this.#overruled) return;
     if (this.#fleet.largestGroup(this.#lists.caughtUp(agreed)) < agreed.voters.length) return;
     this.#forced = undefined;
     for (const node of nodesOf(members)) this.#move(node, this.#ofEra.get(agreed.era) ?? this.#first);
+  }
+
+  /** This is the moment for which the `merge` command waits. */
+  #reviewMerge(): void {
+    const { world, members } = this.#fleet;
+    if (!nodesOf(members).every(({ core }) => core.gossip.voters.mayUseList)) return;
+    this.#isMerging = false;
+    this.mergedMs = world.elapsedMs;
+    this.#fleet.log('    the merge is complete');
   }
 
   #reviewForgotten(): void {

@@ -388,6 +388,11 @@ describe('merge', () => {
     expect([ran.code, ran.stderr]).toEqual([0, `repram-node: ${text}\n`]);
   });
 
+  test('fails if some nodes have not confirmed the merge', async () => {
+    const ran = await run(answering(jsonAnswer({ ...MERGED, complete: false })), 'merge', 'b1:8080', '--yes');
+    expect([ran.code, ran.stderr]).toEqual([1, expect.stringMatching(/merged into cluster c2, but .* again\n$/)]);
+  });
+
   test("--json prints the node's response", async () => {
     const ran = await run(answering(), 'merge', 'b1:8080', '--yes', '--json');
     expect(JSON.parse(ran.stdout)).toEqual(MERGED);
