@@ -1064,6 +1064,9 @@ class _Nodes:
                 break
             # Split the remaining time so that one slow node can't use all of it.
             share = (end - asked) / (len(queue) + 1) + call.waits
+            # If the retry of a conditional call timed out, a clear rejection would turn into an unknown outcome.
+            if call.changes and isinstance(faults.get(url), Busy) and share < _HANGS / 2:
+                continue
             patience = (_HANGS if queue else _LAST_HANGS) + call.waits
             try:
                 answer = self._ask_one(url, call, asked + share, patience)

@@ -328,6 +328,17 @@ class Values(unittest.TestCase):
         ):
             connect(url, timeout=0.5).get("a")
 
+    def test_does_not_retry_a_rejected_conditional_write_when_too_little_time_is_left(self):
+        methods = []
+
+        def respond(method, _path):
+            methods.append(method)
+            return (503, {"Retry-After": "1"}, "this key is blocked") if method == "PUT" else (200, {}, "{}")
+
+        with served(stand_in(respond)) as url, self.assertRaisesRegex(repram.Busy, "this key is blocked"):
+            connect(url, timeout=1.45).create("a", "x")
+        self.assertEqual(methods.count("PUT"), 1)
+
     def test_reports_a_server_that_is_not_a_node(self):
         class Page(Silent):
             def do_GET(self):
@@ -725,15 +736,15 @@ class Updates(unittest.IsolatedAsyncioTestCase):
 
     def test_replace_keeps_the_expiry(self):
         client = self.client()
-        client.create("kept", 1, ttl=500)
-        first = client.get_entry("kept", quorum=True)
+        client.create("same-expiry", 1, ttl=500)
+        first = client.get_entry("same-expiry", quorum=True)
         with mock.patch("logging.Logger.warning") as warning:
-            self.assertIsNone(client.replace("kept", 2, etag=first, ttl="keep").adjusted)
+            self.assertIsNone(client.replace("same-expiry", 2, etag=first, ttl="keep").adjusted)
         warning.assert_not_called()
-        self.assertAlmostEqual(expiry_of(client.get_entry("kept", quorum=True)), expiry_of(first), delta=0.5)
+        self.assertAlmostEqual(expiry_of(client.get_entry("same-expiry", quorum=True)), expiry_of(first), delta=0.5)
         for write in (client.put, client.create):
             with self.assertRaisesRegex(repram.BadUsage, "replace and update"):
-                write("kept", 3, ttl="keep")
+                write("same-expiry", 3, ttl="keep")
 
     def test_says_that_an_earlier_release_cannot_keep_the_expiry(self):
         earlier = stand_in(lambda method, _: (400, {}, "Invalid ttl") if method == "PUT" else (200, {}, ""))
@@ -763,11 +774,11 @@ class Updates(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(fn.call_count, 20)
 
     def test_does_not_retry_an_unknown_outcome(self):
-        self.client().create("unknown", 1)
+        self.client().create("uncertain", 1)
         with served(way_to_node(loses=lambda method: method == "PUT")) as url:
             with self.assertRaises(repram.OutcomeUnknown):
-                self.client(url).update("unknown", increment)
-        self.assertEqual(self.client().get("unknown", quorum=True), "2")
+                self.client(url).update("uncertain", increment)
+        self.assertEqual(self.client().get("uncertain", quorum=True), "2")
 
     def test_times_out_behind_a_call_that_does_not_finish(self):
         with served(stand_in(lambda *_: (404, {}, ""))) as url:

@@ -216,6 +216,7 @@ export class Nodes {
       if (askedMs >= endMs && faults.size > 0) break;
       // Split the remaining time so that one slow node can't use all of it.
       const shareMs = (endMs - askedMs) / (queue.length + 1);
+      if (isTooLate(call, faults.get(url), shareMs)) continue;
       const hangsMs = (queue.length > 0 ? HANGS_MS : LAST_HANGS_MS) + waitsMs;
       const ask = call.value?.condition === undefined ? this.#askOne : this.#askOnce;
       const outcome = await ask.call(this, url, call, shareMs + waitsMs, hangsMs);
@@ -392,6 +393,11 @@ function askAgain(queue: Queue, url: string, fault: Error, isFirst: boolean): vo
   // Retry once after a timeout: the node may have stalled only briefly, and all the others may be down.
   if (fault.cause instanceof TimeUp && queue.length > 0 && isFirst) queue.push({ url, atMs: nowMs });
   queue.sort((a, b) => a.atMs - b.atMs);
+}
+
+/** If the retry of a conditional call timed out, a clear rejection would turn into an unknown outcome. */
+function isTooLate({ value }: NodeRequest, former: Error | undefined, leftMs: number): boolean {
+  return value?.condition !== undefined && former instanceof Busy && leftMs < HANGS_MS / 2;
 }
 
 /** Picks the more useful error. A node's `Busy` response explains more than a later timeout. */

@@ -91,6 +91,16 @@ test('waits for Retry-After before retrying a busy node', async () => {
   await expect(repram.get('k')).rejects.toBeInstanceOf(Busy);
 });
 
+test('does not retry a rejected conditional write when too little time is left for the answer', async () => {
+  const blocked = () => new Response('this key is blocked', { status: 503, headers: { 'retry-after': '1' } });
+  answerWith((call) => (asked.length === 1 ? found('ok') : call.ms < 2000 ? blocked() : hang(call)));
+  const told = expect.objectContaining({ name: 'Busy', message: expect.stringContaining('this key is blocked') });
+  const create = expect(connect('a', { timeout: '2.1s' }).create('k', 'v')).rejects.toEqual(told);
+  await vi.advanceTimersByTimeAsync(2100);
+  await create;
+  expect(asked.map(({ ms }) => ms)).toEqual([0, 0, 1000]);
+});
+
 test('throws Busy if the retry of a busy node hangs or comes too late', async () => {
   const busy = () => new Response('Slow down', { status: 503, headers: { 'retry-after': '1' } });
   const repram = connect('a', { timeout: '1.5s' });
