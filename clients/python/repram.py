@@ -1827,6 +1827,8 @@ class Repram:
             while True:
                 entry = update.read(self)
                 value = fn(entry)
+                if value is not None and _now() >= update.end:
+                    raise update.timed_out("its function did not finish")
                 updated = None if value is None else update.write(self, entry, value)
                 if value is None or updated is not None:
                     queue.moved = _now()

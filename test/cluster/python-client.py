@@ -780,6 +780,11 @@ class Updates(unittest.IsolatedAsyncioTestCase):
                 self.client(url).update("uncertain", increment)
         self.assertEqual(self.client().get("uncertain", quorum=True), "2")
 
+    def test_writes_nothing_if_the_function_outlasts_the_timeout(self):
+        with served(stand_in(lambda method, _: (404 if method == "GET" else 500, {}, ""))) as url:
+            with self.assertRaisesRegex(repram.Busy, "its function did not finish"):
+                self.client(url, timeout=1).update("slow", lambda _: time.sleep(1) or 1)
+
     def test_times_out_behind_a_call_that_does_not_finish(self):
         with served(stand_in(lambda *_: (404, {}, ""))) as url:
             client = self.client(url, timeout=2)
