@@ -363,6 +363,17 @@ describe('a manual merge', () => {
     expect(kinds).toEqual(Array(6).fill('unmet'));
   });
 
+  test('is incomplete as long as most voters of one side are cut off', async () => {
+    await site.startAll('b', [4, 5, 6], () => ({ seeds: [4] }));
+    const [a1] = await site.startAll('a', ALL, () => ({ seeds: ALL }));
+    site.cut([2, 3]);
+    await site.run(20);
+    expect(await merge(a1, 5)).toEqual({ kind: 'merged', hasOneList: false });
+    site.heal();
+    await site.run(25);
+    expect(await merge(a1, 5)).toEqual({ kind: 'same-cluster', hasOneList: true });
+  });
+
   test('says so if a member has not confirmed the merge in time', async () => {
     const [a1, a2] = await site.startAll('a', ALL, () => ({ seeds: ALL }));
     await site.startAll('b', [4, 5, 6], () => ({ seeds: [4] }));

@@ -99,6 +99,7 @@ export async function runMerge(io: CliIo, address: string, flags: ChangeFlags): 
   const text =
     answer.status === 'merged' ? `merged into cluster ${cluster}` : `both nodes are already in cluster ${cluster}`;
   if (answer.complete !== false) return tell(io, flags, answer, text);
-  await tell(io, flags, answer, `${text}, but some nodes may still grant claims on their own; run the command again`);
+  const advice = 'check "repram-node status" for missing nodes, then run the command again';
+  await tell(io, flags, answer, `${text}, but some nodes may still grant claims on their own; ${advice}`);
   return EXIT.failure;
 }

@@ -177,7 +177,7 @@ interface Replies {
     readonly list?: VoterList;
     readonly gone: readonly string[];
     readonly isLeaving?: true;
-    /** The responder has given up another list, and has yet to tell the voters about it. */
+    /** The responder has given up another list that may still decide, or has yet to tell the voters about it. */
     readonly hasRival?: true;
     readonly waitMs?: number;
   };

@@ -16,7 +16,7 @@ import type { ReplicaClient } from '../replication/replica-client.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from './blocks.js';
 import { VOTE_TIMEOUT_MS } from './polls.js';
 import { VoterChoice } from './voter-choice.js';
-import { FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type VoterList } from './voter-list.js';
+import { compareLists, FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type VoterList } from './voter-list.js';
 import { isAlive } from './voter-table.js';
 import type { Voters } from './voters.js';
 
@@ -219,12 +219,11 @@ export class VoterKeeper {
    * other cluster's. No write can then miss the other cluster's values. Returns false if `signal` aborts first.
    */
   async unite(signal: AbortSignal): Promise<boolean> {
-    const agrees = (outcome: ReplicaOutcome<'voters'>): boolean =>
-      outcome.kind === 'ok' ? outcome.answer.list === undefined && !outcome.answer.hasRival : isAnswer(outcome);
     while (!signal.aborted) {
       const { list } = this;
       const members = this.#peers.members.enclavePeers().filter((member) => supports(member, 'replicaRequests'));
-      if ((await this.#askAt(members)).every(agrees) && this.list === list && this.mayUseList) return true;
+      const haveAgreed = (await this.#askAt(members)).every((outcome) => agreesWith(list, outcome));
+      if (haveAgreed && this.list === list && !this.#voters.hasRival) return true;
       await this.#ports.clock.sleep(AGAIN_MS, signal);
     }
     return false;
@@ -523,6 +522,13 @@ export class VoterKeeper {
   #askAt(members: readonly Member[]): Promise<readonly ReplicaOutcome<'voters'>[]> {
     return Promise.all(members.map((member) => this.#choice.exchange(member, VOTE_TIMEOUT_MS)));
   }
+}
+
+/** Earlier releases return their list even if it is the same. */
+function agreesWith(own: VoterList | undefined, outcome: ReplicaOutcome<'voters'>): boolean {
+  if (outcome.kind !== 'ok') return isAnswer(outcome);
+  const { list, hasRival } = outcome.answer;
+  return !hasRival && (list === undefined || (own !== undefined && compareLists(list, own) === 0));
 }
 
 function oldestOf(members: readonly Member[], count: number): readonly Member[] {

@@ -27,7 +27,7 @@ import {
   type VoterList,
   voterOf,
 } from './voter-list.js';
-import { isUp } from './voter-table.js';
+import { type Counted, isUp } from './voter-table.js';
 
 /** Delay before telling the voters about a rival list again. */
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;
@@ -70,6 +70,8 @@ export class Voters implements VotersView, ElectorView {
   readonly #waits = new Map<string, number>();
   /** Number of lists that this node has given up, and that the current voters haven't been told about yet. */
   #rivals = 0;
+  /** The voters of the list that this node gave up last. */
+  #rivalVoters: readonly Voter[] = [];
 
   constructor(
     ports: GossipPorts,
@@ -121,6 +123,12 @@ export class Voters implements VotersView, ElectorView {
    */
   get mayUseList(): boolean {
     return this.#rivals === 0;
+  }
+
+  /** Like `!mayUseList`, but also true if most voters of the old list are missing. They may still use that list. */
+  get hasRival(): boolean {
+    const isMissing = (node: Counted): boolean => typeof node === 'object' && !isLive(node) && !isGone(node);
+    return !this.mayUseList || holdsForMajority(this.#peers.voters.nodesOf(this.#rivalVoters), isMissing);
   }
 
   /** Whether this node has found its cluster. Until then, it proposes no list. */
@@ -371,7 +379,7 @@ export class Voters implements VotersView, ElectorView {
       gone: this.gone,
       ...(!isKnown && { list: known }),
       ...(this.isLeaving && { isLeaving: true }),
-      ...(!this.mayUseList && { hasRival: true }),
+      ...(this.hasRival && { hasRival: true }),
       ...this.#wait,
     };
   }
@@ -477,6 +485,7 @@ export class Voters implements VotersView, ElectorView {
    */
   async #handOver(before: VoterList): Promise<void> {
     this.#rivals++;
+    this.#rivalVoters = before.voters;
     for (let attempts = 0; !this.#isStopped; attempts++) {
       const voters = this.#runningIn(before);
       if (voters.length === 0 || (await this.#tellOfRival({ ...before, voters, former: [] }))) break;
