@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { PlainHandler } from '../../src/node/http/fast-lane.js';
-import { HttpServer } from '../../src/node/http/http-server.js';
+import { HttpServer, type RequestHandler } from '../../src/node/http/http-server.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { requestBytes, requestText } from './hostile/input.js';
 import { type RawAnswer, RawConnection, statusOf } from './support/raw-connection.js';
@@ -142,7 +142,7 @@ describe('a connection', () => {
       failed: () => ({ ...OK, status: 500 }),
       unread: () => undefined,
     };
-    const request = (_: unknown, res: { end(text: string): void }): void => res.end('node:http');
+    const request: RequestHandler = (req, res) => void req.resume().on('end', () => res.end('node:http'));
     const port = await server.listen(0, '127.0.0.1', () => {
       return { request, expectation: request, unknownExpectation: request, plain };
     });
@@ -157,15 +157,38 @@ describe('a connection', () => {
   const textOf = async (connection: RawConnection): Promise<string> =>
     ((await connection.answer()) as RawAnswer).body.toString();
 
-  test('stays in the fast lane until the first non-plain request, then stays with node:http', async () => {
-    const { send } = await serve();
-    const connection = await send('GET');
+  const GET = requestText('GET', '/');
+  const sendPieces = async (connection: RawConnection, pieces: readonly string[]): Promise<void> => {
+    for (const piece of pieces) {
+      connection.send(piece);
+      await nextTurn();
+      await nextTurn();
+    }
+  };
+
+  test.each([
+    ['an unknown header', [requestText('GET', '/', ['X-Odd: 1'])]],
+    ['long headers', [requestText('GET', '/', [`X-Odd: ${'x'.repeat(3000)}`])]],
+    ['headers in two pieces', [GET.slice(0, 9), GET.slice(9)]],
+    ['a body that comes later', [requestText('PUT', '/', ['Content-Length: 4']), 'ab', 'cd']],
+    ['a chunked body', [requestText('PUT', '/', ['Transfer-Encoding: chunked']), '1\r\na\r\n0\r\n\r\n']],
+  ])('returns to the fast lane after a request with %s', async (_, pieces) => {
+    const connection = await (await serve()).send('GET');
     const texts = [await textOf(connection)];
-    for (const fields of [[], ['X-Odd: 1'], []]) {
-      connection.send(requestText('GET', '/', fields));
+    for (const each of [pieces, [GET], pieces, [GET]]) {
+      await sendPieces(connection, each);
       texts.push(await textOf(connection));
     }
-    expect(texts).toEqual(['lane', 'lane', 'node:http', 'node:http']);
+    expect(texts).toEqual(['lane', 'node:http', 'lane', 'node:http', 'lane']);
+  });
+
+  test.each([
+    ['a body', requestText('PUT', '/', [`Content-Length: ${GET.length}`]), 1],
+    ['the headers of a pipelined request', `${requestText('GET', '/', ['X-Odd: 1'])}GET / HTTP/1.1\r\nX-Odd: `, 2],
+  ])('does not take the rest of %s for a request', async (_, first, answers) => {
+    const { port } = await serve();
+    const text = await converse(port, [first, GET]);
+    expect(text.match(/node:http|lane/g)).toEqual(Array(answers).fill('node:http'));
   });
 
   test('answers a request pipelined behind a pending write in order, in the fast lane or in node:http', async () => {

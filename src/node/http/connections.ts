@@ -10,7 +10,7 @@ const MAX_WAITING = 100;
 export interface Connection {
   /** Number of requests received but not yet fully answered. */
   unanswered: number;
-  /** The latest request parsed by node:http, or `undefined` once it is answered. */
+  /** The latest request parsed by node:http, or `undefined` once it is complete and answered. */
   lastRequest: IncomingMessage | undefined;
   /**
    * Callbacks that start the queued pipelined requests. Bounded by `MAX_WAITING`, plus the requests in one 64 KiB
@@ -21,6 +21,8 @@ export interface Connection {
   waiting: (() => void) | undefined;
   /** True if the connection has switched to another protocol, or is about to. */
   isUpgraded: boolean;
+  /** Called when node:http stops parsing the connection, because of an upgrade or a CONNECT request. */
+  onReleased: (() => void) | undefined;
   /**
    * Called when a response finishes. All requests on a connection share this one closure, to avoid an allocation per
    * request.
@@ -59,6 +61,7 @@ export class Connections {
       next: [],
       waiting: undefined,
       isUpgraded: false,
+      onReleased: undefined,
       onAnswered: () => this.#answered(socket, connection),
     };
     this.#open.set(socket, connection);
@@ -97,6 +100,10 @@ export class Connections {
     else connection.waiting ??= callback;
   }
 
+  release(socket: Socket): void {
+    this.#open.get(socket)?.onReleased?.();
+  }
+
   /** Marks a connection as upgraded. The handler of the new protocol is responsible for closing it. */
   upgrade(socket: Socket): void {
     const connection = this.#open.get(socket);
@@ -132,7 +139,7 @@ export class Connections {
 
   #answered(socket: Socket, connection: Connection): void {
     connection.unanswered--;
-    if (connection.unanswered === 0) connection.lastRequest = undefined;
+    if (connection.unanswered === 0 && connection.lastRequest?.complete) connection.lastRequest = undefined;
     if (!socket.destroyed) this.#beginNext(socket, connection);
     if (isAnswered(connection)) connection.waiting?.();
     if (this.#closing && connection.unanswered === 0) socket.destroySoon();

@@ -1,33 +1,9 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Condition } from '../../gossip/voting/outcomes.js';
-import { ownedText } from '../../gossip/wire/fields.js';
-import { conditionOf } from './conditions.js';
 import type { Connection } from './connections.js';
+import { HttpDetour } from './http-detour.js';
+import { type PlainRequest, PlainRequests } from './plain-requests.js';
 import { BASE_HEADERS, type HttpReply, linesOf } from './replies.js';
-import { isHostField } from './request-target.js';
-
-/**
- * A request that all HTTP/1.1 parsers interpret the same way. The bytes after the headers are the body, and no header
- * changes the state of the connection.
- */
-export interface PlainRequest {
-  readonly method: string;
-  /** The request target, in origin form. */
-  readonly url: string;
-  readonly headBytes: number;
-  readonly fields: PlainFields;
-}
-
-export interface PlainFields {
-  readonly contentLength: number;
-  /** The `X-TTL` header, or an empty string if it is absent. */
-  readonly ttl: string;
-  /** Parsed from `If-Match` and `If-None-Match`. */
-  readonly condition: Condition | undefined;
-  /** True if the request's condition is valid and all of its headers are in `USUAL`. */
-  readonly isUsual: boolean;
-}
 
 export type OnAnswer = (answer: HttpReply) => void;
 
@@ -46,7 +22,7 @@ export interface PlainHandler {
 
 /** The parts of the HTTP server that the fast lane uses. */
 export interface LaneServer {
-  /** Hands a connection over to node:http permanently. */
+  /** Makes node:http serve a connection. Called at most once for each. */
   toHttp(socket: Socket): void;
   /** Called if a new connection sends nothing for `firstRequestMs`. */
   silent(socket: Socket): void;
@@ -59,9 +35,7 @@ export interface LaneServer {
  * Serves simple requests without node:http, which costs as much per request as the rest of the node combined. This
  * almost doubles read throughput.
  *
- * Every connection starts here. If a request is unsupported or doesn't arrive in one chunk, the connection moves to
- * node:http permanently, along with the bytes of that request. This way only one parser handles each byte. Two parsers
- * that disagree about request boundaries would allow request smuggling (RFC 9112 section 11.2).
+ * Every connection starts here. If a request is unsupported or doesn't arrive in one chunk, it takes an `HttpDetour`.
  */
 export class FastLane {
   readonly #handler: PlainHandler;
@@ -136,6 +110,10 @@ class Lane {
   #isWaiting = false;
   /** True if the client half-closed the connection while a request was waiting. */
   #hasEnded = false;
+  /** Created for the first request that needs node:http. */
+  #http: HttpDetour | undefined;
+  /** Set from such a request until the lane takes the next. */
+  #detour: HttpDetour | undefined;
 
   constructor(
     handler: PlainHandler,
@@ -156,6 +134,7 @@ class Lane {
   begin(): void {
     this.#socket.setTimeout(this.#server.firstRequestMs);
     this.#socket.on('data', this.#onData).on('end', this.#onEnd).on('timeout', this.#onTimeout).on('error', ignore);
+    this.#connection.onReleased = () => this.#end();
   }
 
   #end(): void {
@@ -164,6 +143,8 @@ class Lane {
   }
 
   readonly #onData = (chunk: Buffer): void => {
+    if (this.#detour?.isOver === false) return this.#detour.pass('data', chunk);
+    this.#detour = undefined;
     if (!this.#isWaiting && (this.#hasTurn || !this.#entrance.isCrowded)) return this.#take(chunk);
     this.#giveBack(chunk);
     if (!this.#isWaiting) this.#entrance.wait(this.#onTurn);
@@ -181,13 +162,15 @@ class Lane {
     if (!this.#socket.writable) return;
     const request = this.#requests.read(chunk);
     if (request !== undefined && this.#answers(request, chunk)) return;
-    this.#end();
-    this.#giveBack(chunk);
-    this.#server.toHttp(this.#socket);
+    this.#hasAnswered = true;
+    this.#http ??= new HttpDetour(this.#socket, this.#connection, () => this.#server.toHttp(this.#socket));
+    this.#detour = this.#http;
+    // The socket is paused if this chunk had to wait for its turn.
     this.#socket.resume();
+    this.#detour.begin(chunk, request && request.headBytes + request.fields.contentLength);
   }
 
-  /** Pushes the chunk back for the next reader. It is emitted again when the socket resumes, before any `end` event. */
+  /** Pushes the chunk back. It is emitted again when the socket resumes, before any `end` event. */
   #giveBack(chunk: Buffer): void {
     this.#socket.pause();
     this.#socket.unshift(chunk);
@@ -195,11 +178,13 @@ class Lane {
 
   /** The `end` event can fire while a request is still waiting for its response. */
   readonly #onEnd = (): void => {
-    if (this.#isWaiting) this.#hasEnded = true;
+    if (this.#detour !== undefined) this.#detour.pass('end');
+    else if (this.#isWaiting) this.#hasEnded = true;
     else this.#socket.end();
   };
 
   readonly #onTimeout = (): void => {
+    if (this.#detour !== undefined) return this.#detour.pass('timeout');
     if (this.#isWaiting) return;
     if (this.#hasAnswered) return void this.#socket.destroy();
     this.#end();
@@ -307,85 +292,4 @@ function dateText(): string {
     date = new Date(second * 1000).toUTCString();
   }
   return date;
-}
-
-/** Requests with longer headers are left to node:http. */
-const MAX_HEAD_BYTES = 2048;
-
-/** Maximum number of cached header blocks. A full cache takes 1 MiB. */
-const MAX_KNOWN = 512;
-
-const REQUEST_LINE = /^(GET|HEAD|PUT|POST|OPTIONS) (\/[\w.~%!$&'()*+,;=:@/?-]*) HTTP\/1\.1$/;
-const FIELD = /^([\w.-]+): ?([!-~][ -~]*)$/;
-
-/** Headers that the fast lane either handles or can safely ignore. */
-const USUAL: ReadonlySet<string> = new Set([
-  ...['accept', 'accept-encoding', 'accept-language', 'cache-control', 'connection', 'content-length', 'content-type'],
-  ...['host', 'if-match', 'if-none-match', 'pragma', 'sec-fetch-mode', 'user-agent', 'x-ttl'],
-]);
-
-/** Headers that change the body's framing or the state of the connection. */
-const UNCLEAR: ReadonlySet<string> = new Set(['expect', 'proxy-connection', 'transfer-encoding', 'upgrade']);
-
-const HEAD_END = '\r\n\r\n';
-
-/**
- * Parses the request line and headers of plain requests. Clients repeat the same headers, so parsed header blocks are
- * cached.
- */
-class PlainRequests {
-  /** Parsed header blocks, keyed by their raw text. Bounded by `MAX_KNOWN`. */
-  readonly #known = new Map<string, PlainFields>();
-
-  /**
-   * Parses the request at the start of `chunk`. Returns `undefined` if it is not plain or its headers are incomplete.
-   */
-  read(chunk: Buffer): PlainRequest | undefined {
-    const text = chunk.toString('latin1', 0, MAX_HEAD_BYTES);
-    const lineEnd = text.indexOf('\r\n');
-    const end = text.indexOf(HEAD_END, lineEnd + 1);
-    if (lineEnd < 0 || end < 0) return undefined;
-    const line = REQUEST_LINE.exec(text.slice(0, lineEnd));
-    const fields = line === null ? undefined : this.#fieldsOf(text.slice(lineEnd + '\r\n'.length, end));
-    if (line === null || fields === undefined) return undefined;
-    return { method: line[1] as string, url: line[2] as string, headBytes: end + HEAD_END.length, fields };
-  }
-
-  #fieldsOf(text: string): PlainFields | undefined {
-    const known = this.#known.get(text);
-    if (known !== undefined) return known;
-    // Copy the text. A substring would keep the whole request in memory, including the start of a value that may have
-    // expired.
-    const owned = ownedText(text);
-    const fields = readFields(owned);
-    if (fields === undefined) return undefined;
-    if (this.#known.size >= MAX_KNOWN) this.#known.clear();
-    this.#known.set(owned, fields);
-    return fields;
-  }
-}
-
-function readFields(text: string): PlainFields | undefined {
-  const fields = linesIn(text);
-  if (fields === undefined) return undefined;
-  const length = fields.get('content-length') ?? '0';
-  if (!isHostField(fields.get('host') ?? '') || !/^(0|[1-9]\d{0,8})$/.test(length)) return undefined;
-  if ((fields.get('connection') ?? 'keep-alive').toLowerCase() !== 'keep-alive') return undefined;
-  const condition = conditionOf({ 'if-match': fields.get('if-match'), 'if-none-match': fields.get('if-none-match') });
-  const isUsual = condition.ok && [...fields.keys()].every((name) => USUAL.has(name));
-  const ttl = fields.get('x-ttl') ?? '';
-  return { contentLength: Number(length), ttl, condition: condition.ok ? condition.value : undefined, isUsual };
-}
-
-/** Returns the headers by lowercase name, or `undefined` if any is malformed, duplicated or in `UNCLEAR`. */
-function linesIn(text: string): ReadonlyMap<string, string> | undefined {
-  const fields = new Map<string, string>();
-  for (const line of text.split('\r\n')) {
-    const [, name, value] = FIELD.exec(line) ?? [];
-    if (name === undefined || value === undefined || value.endsWith(' ')) return undefined;
-    const known = name.toLowerCase();
-    if (fields.has(known) || UNCLEAR.has(known)) return undefined;
-    fields.set(known, value);
-  }
-  return fields;
 }

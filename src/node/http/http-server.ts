@@ -100,8 +100,8 @@ export interface RequestHandlers {
 }
 
 /**
- * Owns the node's only listening socket. Each connection passes through TLS (if enabled), then the fast lane, and then
- * node:http if the fast lane can't serve it. Anything that isn't HTTP gets a 4xx response and is disconnected.
+ * Owns the node's only listening socket. Each connection passes through TLS (if enabled), then the fast lane, which
+ * passes unusual requests on to node:http. Anything that isn't HTTP gets a 4xx response and is disconnected.
  */
 export class HttpServer {
   readonly #door: Door;
@@ -128,6 +128,7 @@ export class HttpServer {
       this.#fault(error.code, socket as Socket),
     );
     this.#http.on('connect', (_req, socket: Duplex) => {
+      this.#connections.release(socket as Socket);
       socket.resume();
       this.#refuse(socket as Socket, NO_TUNNELS);
     });
@@ -248,6 +249,7 @@ export class HttpServer {
    */
   #onUpgrade(req: IncomingMessage, socket: Socket, head: Buffer): void {
     socket.on('error', () => socket.destroy());
+    this.#connections.release(socket);
     const { upgrade } = this.#handlers;
     if (upgrade === undefined) return this.#refuseUpgrade(socket, NOT_FOUND);
     this.#connections.afterAnswers(socket, () => {

@@ -1,9 +1,11 @@
+import { timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { HEALTH_PATH } from '../../client/http-api.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../envelope/paths.js';
 import { type AccessRefusal, shownToken, unauthorized } from '../http/admin-access.js';
-import type { ClientTokens } from '../http/client-tokens.js';
+import type { ClientTokens, TokenHolder } from '../http/client-tokens.js';
 import { onceClosed } from '../http/connections.js';
 import { isRead, replyText } from '../http/replies.js';
 import { MCP_PATH } from '../routes/mcp-routes.js';
@@ -27,8 +29,13 @@ export class ClientAccess {
   readonly #tokens: ClientTokens;
   readonly #openPaths: ReadonlySet<string>;
   #revision = 0;
-  /** Open responses and the token each was authorized with. Bounded by the number of connections. */
-  readonly #answers = new Map<ServerResponse, string>();
+  /**
+   * Open responses, or their connections in the fast lane, and the token each was authorized with. Bounded by the number
+   * of connections.
+   */
+  readonly #answers = new Map<ServerResponse | Socket, string>();
+  /** The last valid token of each connection, so that it isn't hashed again. Cleared when the tokens change. */
+  #proven = new WeakMap<Socket, { readonly token: Uint8Array; readonly holder: TokenHolder }>();
 
   constructor(tokens: ClientTokens, config: Pick<NodeConfig, 'protectMetrics'>) {
     this.#tokens = tokens;
@@ -36,9 +43,9 @@ export class ClientAccess {
     tokens.onChange = () => this.#endWithdrawn();
   }
 
-  /** True if clients must send a token. */
-  get isAsked(): boolean {
-    return this.#tokens.areNeeded;
+  /** Whether `admit` would allow this read or write of a value. */
+  allows(socket: Socket, token: string | undefined, isRead: boolean): boolean {
+    return this.refusalOf(token, isRead, undefined, socket) === undefined;
   }
 
   /** Returns true if the request is allowed. Otherwise sends the error response and returns false. */
@@ -46,10 +53,14 @@ export class ClientAccess {
     if (!this.#tokens.areNeeded || this.#openPaths.has(path)) return true;
     const token = shownToken(req);
     // Any MCP request needs read access. The MCP server checks write access for each tool call.
-    const refusal = this.refusalOf(token, isRead(req) || path === MCP_PATH, path);
-    if (refusal !== undefined) replyText(req, res, refusal.status, refusal.text, refusal.headers);
-    else if (token !== undefined) this.#follow(res, token);
-    return refusal === undefined;
+    const refusal = this.refusalOf(token, isRead(req) || path === MCP_PATH, path, req.socket);
+    if (refusal !== undefined) {
+      replyText(req, res, refusal.status, refusal.text, refusal.headers);
+      return false;
+    }
+    this.follow(res, token);
+    onceClosed(res, () => this.unfollow(res));
+    return true;
   }
 
   /** Changes whenever the set of valid tokens changes. */
@@ -58,10 +69,10 @@ export class ClientAccess {
   }
 
   /** Returns why `token` may not make this read or write, or `undefined` if it may. */
-  refusalOf(token: string | undefined, isRead: boolean, path?: string): AccessRefusal | undefined {
+  refusalOf(token: string | undefined, isRead: boolean, path?: string, socket?: Socket): AccessRefusal | undefined {
     if (!this.#tokens.areNeeded) return undefined;
     if (token === undefined) return unauthorized('Client token required: send it as Authorization: Bearer TOKEN');
-    const holder = this.#tokens.holderOf(token);
+    const holder = socket === undefined ? this.#tokens.holderOf(token) : this.#holderAt(socket, token);
     if (holder === undefined) return forbidden('Invalid or revoked client token');
     if (holder.may === 'ask' && path !== TOPOLOGY_PATH)
       return forbidden(`A node’s token is only valid for ${TOPOLOGY_PATH}`);
@@ -69,14 +80,30 @@ export class ClientAccess {
     return forbidden(`The client token of ${quoted(holder.name)} is read-only`);
   }
 
-  #follow(res: ServerResponse, token: string): void {
-    this.#answers.set(res, token);
-    onceClosed(res, () => this.#answers.delete(res));
+  /** Destroys `answer` if the token is revoked before `unfollow` is called. */
+  follow(answer: ServerResponse | Socket, token: string | undefined): void {
+    if (this.#tokens.areNeeded && token !== undefined) this.#answers.set(answer, token);
+  }
+
+  unfollow(answer: ServerResponse | Socket): void {
+    this.#answers.delete(answer);
+  }
+
+  /** A proxy sends the tokens of many clients over one connection, so this comparison must take constant time too. */
+  #holderAt(socket: Socket, token: string): TokenHolder | undefined {
+    const bytes = Buffer.from(token, 'latin1');
+    const proven = this.#proven.get(socket);
+    if (proven?.token.length === bytes.length && timingSafeEqual(proven.token, bytes)) return proven.holder;
+    const holder = this.#tokens.holderOf(token);
+    // Copy the bytes, or each connection would keep a whole buffer pool in memory.
+    if (holder !== undefined) this.#proven.set(socket, { token: new Uint8Array(bytes), holder });
+    return holder;
   }
 
   /** Closes responses whose token was revoked. A stream would otherwise stay open forever. */
   #endWithdrawn(): void {
     this.#revision++;
+    this.#proven = new WeakMap();
     for (const [res, token] of this.#answers) if (this.#tokens.holderOf(token) === undefined) res.destroy();
   }
 }

@@ -21,7 +21,8 @@ import {
   WRITE_ANSWERS,
 } from '../http/conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from '../http/connections.js';
-import type { OnAnswer, PlainFields, PlainHandler, PlainRequest } from '../http/fast-lane.js';
+import type { OnAnswer, PlainHandler } from '../http/fast-lane.js';
+import type { PlainRequest } from '../http/plain-requests.js';
 import {
   BASE_HEADERS,
   CUT_OFF,
@@ -370,7 +371,7 @@ export class PlainRoutes implements PlainHandler {
     const { method, url, fields } = request;
     if (!fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
     const { core, access } = this.#parts;
-    if (access.isAsked || core.serving.refusal !== undefined) return false;
+    if (core.serving.refusal !== undefined || !access.allows(socket, request.token, method === 'GET')) return false;
     const target = parseTarget(url);
     if (target === undefined) return false;
     const path = target.path.slice(DATA_PREFIX.length);
@@ -378,7 +379,7 @@ export class PlainRoutes implements PlainHandler {
     // `percentDecode`.
     const key = method === 'GET' && !path.includes('%') ? path : percentDecode(path);
     if (!isKey(key)) return false;
-    if (method === 'PUT') return this.#write(key, target.query, fields, body, socket, onAnswer);
+    if (method === 'PUT') return this.#write(key, target.query, request, body, socket, onAnswer);
     const isRead = method === 'GET' && target.query === '' && body.length === 0 && fields.condition === undefined;
     return isRead && this.#read(key, socket, onAnswer);
   }
@@ -407,22 +408,27 @@ export class PlainRoutes implements PlainHandler {
   #write(
     key: string,
     query: string,
-    { ttl: field, condition }: PlainFields,
+    { fields, token }: PlainRequest,
     body: Buffer,
     socket: Socket,
     onAnswer: OnAnswer,
   ): boolean {
-    const { admission, data } = this.#parts;
-    const terms = termsOf(query, field, condition);
+    const { access, admission, data } = this.#parts;
+    const terms = termsOf(query, fields.ttl, fields.condition);
     if (!terms.ok || !admission.admitsPlain(socket)) return false;
     data.writes.begin();
+    access.follow(socket, token);
+    const end = (): void => {
+      data.writes.end();
+      access.unfollow(socket);
+    };
     try {
       data.write(key, body, terms.value, (answer) => {
-        data.writes.end();
+        end();
         onAnswer(this.#marked(answer));
       });
     } catch (error) {
-      data.writes.end();
+      end();
       throw error;
     }
     return true;
