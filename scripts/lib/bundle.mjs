@@ -69,11 +69,13 @@ export async function bundleCli() {
 }
 
 /**
- * The files to keep in dist/client: the portable client module, its types, and the modules it shares with the library.
+ * The files to keep in dist/client: the portable client module, its types, its entry point for Node.js, and the modules
+ * it shares with the library.
  */
 const CLIENT_FILES = [
   'index.js',
   'index.d.ts',
+  'node.js',
   'types.d.ts',
   'errors.d.ts',
   'secrets.d.ts',
@@ -96,6 +98,9 @@ export async function bundleClient() {
   const { output } = await bundle.generate({ format: 'esm', comments: false });
   await bundle.write({ file: join(CJS, 'client', 'index.js'), format: 'cjs', comments: false });
   await bundle.close();
+  const forNode = await rolldown({ input: join(folder, 'node.js'), platform: 'node', external: ['./index.js'] });
+  await forNode.write({ file: join(CJS, 'client', 'node.js'), format: 'cjs', comments: false });
+  await forNode.close();
   const [{ code, imports }] = output;
   if (output.length > 1 || imports.length > 0)
     throw new Error(`the client bundle must have no imports, but imports ${imports.join(', ')}`);

@@ -18,6 +18,7 @@ import { Turns } from './calls/turns.js';
 import { type UpdateCalls, Updates } from './calls/update.js';
 import { waitFor } from './calls/wait.js';
 import { watch } from './calls/watch.js';
+import { WriteOrder } from './calls/write-order.js';
 import type { Cipher } from './cipher.js';
 import type { NodeRequest, Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
@@ -56,6 +57,7 @@ const PRESENCE_TTL_S = 300;
 export class Client implements Repram {
   readonly #nodes: Nodes;
   readonly #turns: Turns;
+  readonly #order: WriteOrder;
   readonly #updates: Updates;
   /** Set if the client has a secret. Values only pass through `#bodyOf` and `#entryOf`, which use it. */
   readonly #cipher: Cipher | undefined;
@@ -67,7 +69,8 @@ export class Client implements Repram {
     this.#warn = warn;
     this.#nodes = nodes;
     this.#turns = new Turns(nodes);
-    this.#updates = new Updates(this.#updateCalls, nodes.timeoutMs);
+    this.#order = new WriteOrder(nodes.timeoutMs);
+    this.#updates = new Updates(this.#updateCalls, this.#order);
   }
 
   async #bodyOf(key: string, value: unknown): Promise<RequestBody> {
@@ -78,6 +81,19 @@ export class Client implements Repram {
     return this.#cipher.encrypt(key, body);
   }
 
+  /** Encodes the value at once, because the caller may change it, and writes it when earlier writes have ended. */
+  #inOrder<T>(
+    key: string,
+    value: unknown,
+    signal: AbortSignal | undefined,
+    write: (body: RequestBody) => Promise<T>,
+  ): Promise<T> {
+    const body = this.#bodyOf(key, value);
+    // The caller gets the error when it is this call's turn.
+    body.catch(ignore);
+    return this.#order.run('write', key, signal, () => body.then(write));
+  }
+
   async #entryOf(key: string, answer: ClientAnswer | undefined): Promise<Entry | undefined> {
     if (answer === undefined || answer.status === 404) return undefined;
     return new ReadEntry(key, answer, this.#cipher && (await this.#cipher.decrypt(key, answer.bytes)));
@@ -86,7 +102,8 @@ export class Client implements Repram {
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<Written> {
     checkOptions('put', options, ['ttl', 'signal']);
     const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
-    const written = await this.#write(key, await this.#bodyOf(key, value), asked, { signal: options.signal });
+    const { signal } = options;
+    const written = await this.#inOrder(key, value, signal, (body) => this.#write(key, body, asked, { signal }));
     this.#checkTtl(key, asked, written.ttl);
     return written;
   }
@@ -153,13 +170,14 @@ export class Client implements Repram {
   async create(key: string, value: unknown, options: PutOptions = {}): Promise<Decided | undefined> {
     checkOptions('create', options, ['ttl', 'signal']);
     const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
-    return this.#change(key, value, asked, IF_ABSENT, options.signal);
+    const { signal } = options;
+    return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, IF_ABSENT, signal));
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
     checkOptions('replace', options, ['ttl', 'etag', 'signal']);
-    const condition = tagOf(options?.etag);
-    return this.#change(key, value, lifetimeOrKeep(options.ttl), condition, options.signal);
+    const [condition, asked, { signal }] = [tagOf(options?.etag), lifetimeOrKeep(options.ttl), options];
+    return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, condition, signal));
   }
 
   async update<T>(key: string, fn: Updater<T>, options: UpdateOptions = {}): Promise<Updated<T> | undefined> {
@@ -170,17 +188,17 @@ export class Client implements Repram {
   readonly #updateCalls: UpdateCalls = {
     read: async (key, signal, timeoutMs) =>
       this.#entryOf(key, await this.#read('GET', 'update', key, { quorum: true, signal }, timeoutMs)),
-    write: (...write) => this.#change(...write),
+    write: async (key, value, ...terms) => this.#change(key, await this.#bodyOf(key, value), ...terms),
   };
 
   async #change(
     key: string,
-    value: unknown,
+    body: RequestBody,
     asked: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
   ): Promise<Decided | undefined> {
-    const written = await this.#decide(key, await this.#bodyOf(key, value), asked, condition, signal);
+    const written = await this.#decide(key, body, asked, condition, signal);
     if (written !== undefined) this.#checkTtl(key, asked, written.ttl);
     return written;
   }
@@ -201,8 +219,8 @@ export class Client implements Repram {
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
-    const { status } = await change(this.#nodes, { method: 'DELETE', key, path: dataPath(key), condition, signal });
-    return status === 200;
+    const call = { method: 'DELETE', key, path: dataPath(key), condition, signal } as const;
+    return (await this.#order.run('delete', key, signal, () => change(this.#nodes, call))).status === 200;
   }
 
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
@@ -307,3 +325,5 @@ export class Client implements Repram {
     return watch(this.#nodes, prefix, options.existing === true, options.signal);
   }
 }
+
+function ignore(): void {}

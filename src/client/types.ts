@@ -24,8 +24,8 @@ export interface ConnectOptions {
   /** A custom `fetch`, for example to trust a private CA. */
   readonly fetch?: typeof fetch | undefined;
   /**
-   * The WebSocket class used to multiplex calls. Defaults to the built-in class, unless you pass a custom `fetch`.
-   * Node.js 20 has no built-in WebSocket, but the `ws` package works. Pass `false` to send every call with `fetch`.
+   * The WebSocket class used to multiplex calls. Defaults to the built-in class, or to `ws` on Node.js 20, unless
+   * you pass a custom `fetch`. Pass `false` to send every call with `fetch`.
    */
   readonly WebSocket?: WebSocketClass | false | undefined;
   /**

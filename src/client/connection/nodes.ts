@@ -17,6 +17,7 @@ import {
 import { CUT_OFF_HEADER, HEALTH_PATH, MAX_MOVES, mayMove, parseNodeUrl, READY_PATH } from '../http-api.js';
 import { KeyPaths } from '../key-paths.js';
 import { OPERATIONS } from '../session-format.js';
+import { Slots } from '../slots.js';
 import { pause, TimeUp, within } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { MajoritySearch } from './majority.js';
@@ -82,6 +83,9 @@ const LAST_HANGS_MS = 10_000;
  */
 const SURE_MS = 5000;
 
+/** Maximum number of HTTP requests to one node at once, apart from long polls and streams. Each needs a socket. */
+const MAX_REQUESTS = 64;
+
 /** Timeout for opening a stream if there are other nodes to try. It allows time to set up a new connection. */
 const OPENING_MS = 2000;
 
@@ -99,6 +103,7 @@ export class Nodes {
   readonly #pulse: Pulse;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(url));
   readonly #keyPaths = new KeyPaths();
+  readonly #sockets = new Slots(MAX_REQUESTS);
   /** Base URLs, starting with the node that last responded. */
   #urls: readonly string[];
 
@@ -252,12 +257,8 @@ export class Nodes {
 
   /** Returns errors instead of throwing them. Throws only if the caller aborted. */
   async #askOne(url: string, call: NodeRequest, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
-    const startMs = performance.now();
-    const request = () => this.#askByHttp(url, call, startMs, ms, hangsMs);
     try {
-      return (
-        (await this.#askSession(url, call, ms)) ?? (await request().catch((error) => this.#again(url, error, request)))
-      );
+      return await this.#send({ url, call, startMs: performance.now(), ms, hangsMs }, ms);
     } catch (error) {
       call.signal?.throwIfAborted();
       return unreachable(url, error);
@@ -279,9 +280,7 @@ export class Nodes {
     }
     let fault: unknown;
     try {
-      const answer =
-        (await this.#askSession(url, call, Math.max(1, startMs + ms - performance.now()))) ??
-        (await this.#askByHttp(url, call, startMs, ms, hangsMs));
+      const answer = await this.#send({ url, call, startMs, ms, hangsMs });
       if (!(answer instanceof Error && mayHaveHappened(answer))) return answer;
       fault = answer;
     } catch (error) {
@@ -294,12 +293,28 @@ export class Nodes {
     throw new OutcomeUnknown(message, { cause: fault });
   }
 
-  /**
-   * Retries once, because a keep-alive connection goes stale when its node restarts and we only find out by using it.
-   */
-  #again<T>(url: string, error: unknown, request: () => Promise<T>): Promise<T> {
-    if (error instanceof TimeUp || !this.#pulse.hasHeard(url)) throw error;
-    return request();
+  /** Uses the node's session if one is open, and otherwise one of a limited number of sockets. */
+  async #send(attempt: Attempt, leftMs = leftOf(attempt)): Promise<ClientAnswer | Error> {
+    const { url, call } = attempt;
+    const hadSession = this.#sessions?.isOpenTo(url) === true;
+    const answer = await this.#askSession(url, call, leftMs);
+    if (answer !== undefined) return answer;
+    if (call.waitsMs !== undefined) return this.#askByHttp(attempt);
+    if (this.#sockets.take(url) === undefined) {
+      try {
+        await this.#watching(attempt, (signal) => this.#sockets.wait(url, signal));
+      } catch (error) {
+        call.signal?.throwIfAborted();
+        // Nothing was sent, so even a conditional write may go to another node.
+        return unreachable(url, error);
+      }
+    }
+    try {
+      if (hadSession || !this.#sessions?.isOpenTo(url)) return await this.#askByHttp(attempt);
+    } finally {
+      this.#sockets.release(url);
+    }
+    return this.#send(attempt);
   }
 
   /** Returns `undefined` if the call should use HTTP instead, including when the session closed before the response. */
@@ -312,52 +327,51 @@ export class Nodes {
       : refusalOf(url, answer.status, answer.body, 1000 * answer.ttl || Number.POSITIVE_INFINITY);
   }
 
-  /** @param startMs when the timeout `ms` started; earlier attempts may have used part of it */
-  async #askByHttp(
-    url: string,
-    call: NodeRequest,
-    startMs: number,
-    ms: number,
-    hangsMs: number,
-  ): Promise<ClientAnswer | Error> {
+  async #askByHttp(attempt: Attempt): Promise<ClientAnswer | Error> {
     const sessions = this.#sessions;
-    if (sessions === undefined) return this.#request(url, call, startMs, ms, hangsMs);
-    sessions.requests++;
+    if (sessions !== undefined) sessions.requests++;
     try {
-      return await this.#request(url, call, startMs, ms, hangsMs);
+      return await this.#request(attempt);
+    } catch (error) {
+      // Retry once, because a keep-alive connection goes stale when its node restarts and we only find out by using it.
+      const mayRepeat = attempt.call.value?.condition === undefined && !(error instanceof TimeUp);
+      if (!mayRepeat || !this.#pulse.hasHeard(attempt.url)) throw error;
+      return await this.#request(attempt);
     } finally {
-      sessions.requests--;
+      if (sessions !== undefined) sessions.requests--;
     }
   }
 
-  #request(
-    url: string,
-    call: NodeRequest,
-    startMs: number,
-    ms: number,
-    hangsMs: number,
-  ): Promise<ClientAnswer | Error> {
-    const { method, path, body, signal } = call;
+  #request(attempt: Attempt): Promise<ClientAnswer | Error> {
+    const { url, call } = attempt;
+    const { method, path, body } = call;
     const headers = method === 'HEAD' ? { ...call.headers, ...UNCOMPRESSED } : (call.headers ?? {});
-    const ask = async (limited: AbortSignal, giveUp: (reason: Error) => void): Promise<ClientAnswer | Error> => {
+    return this.#watching(attempt, async (signal) => {
+      // `fetch` can resend a blob after a redirect, but not raw bytes. It rejects jsdom's `Blob`, so `Response` creates
+      // the blob.
+      const content = body === undefined || typeof body === 'string' ? body : await new Response(body).blob();
+      const reply = await this.#keyPaths.send<HttpReply>(url, path, {
+        send: (sent) => this.#read(url, sent, { method, headers, body: content ?? null, signal }),
+        get: (sent) => this.#read(url, sent, { signal }),
+        hasHeader: ({ response }, name) => response.headers.has(name),
+      });
+      return reply === undefined ? unsendableKey(url) : answerIn(url, call, reply);
+    });
+  }
+
+  /** Runs `task` with a signal that aborts if the caller does, the time is up, or the node hangs. */
+  #watching<T>({ url, call, startMs, ms, hangsMs }: Attempt, task: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const watched = async (limited: AbortSignal, giveUp: (reason: Error) => void): Promise<T> => {
       const endWatch = this.#pulse.watch(url, hangsMs, () =>
         giveUp(new TimeUp(`the node has been unresponsive for ${hangsMs / 1000} s`)),
       );
       try {
-        // `fetch` can resend a blob after a redirect, but not raw bytes. It rejects jsdom's `Blob`, so `Response`
-        // creates the blob.
-        const content = body === undefined || typeof body === 'string' ? body : await new Response(body).blob();
-        const reply = await this.#keyPaths.send<HttpReply>(url, path, {
-          send: (sent) => this.#read(url, sent, { method, headers, body: content ?? null, signal: limited }),
-          get: (sent) => this.#read(url, sent, { signal: limited }),
-          hasHeader: ({ response }, name) => response.headers.has(name),
-        });
-        return reply === undefined ? unsendableKey(url) : answerIn(url, call, reply);
+        return await task(limited);
       } finally {
         endWatch();
       }
     };
-    return within(ms, signal, ask, startMs);
+    return within(ms, call.signal, watched, startMs);
   }
 
   async #read(url: string, path: string, init: RequestInit): Promise<HttpReply> {
@@ -366,6 +380,20 @@ export class Nodes {
     this.#pulse.heard(url);
     return { status: response.status, body, response };
   }
+}
+
+/** One try of a call on one node. */
+interface Attempt {
+  readonly url: string;
+  readonly call: NodeRequest;
+  /** When the timeout `ms` started. */
+  readonly startMs: number;
+  readonly ms: number;
+  readonly hangsMs: number;
+}
+
+function leftOf({ startMs, ms }: Attempt): number {
+  return Math.max(1, startMs + ms - performance.now());
 }
 
 interface HttpReply {

@@ -219,6 +219,10 @@ export class Sessions {
     this.#watch = watch;
   }
 
+  isOpenTo(url: string): boolean {
+    return this.#lines.get(url)?.session?.isOpen === true;
+  }
+
   /**
    * Sends a call over a session. Returns `undefined` if the call should use HTTP instead. Rejects like `Session.ask`.
    * Also rejects if the session closes after a conditional write was sent, since the write may have been applied.

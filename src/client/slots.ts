@@ -1,0 +1,72 @@
+import { canShareWork } from './connection/platform.js';
+import { onAbort } from './time.js';
+
+interface Waiter {
+  /** Cleared if the caller has given up. */
+  start: (() => void) | undefined;
+  next: Waiter | undefined;
+}
+
+/** The calls that hold or want the slots of one name. */
+export interface Line {
+  taken: number;
+  first: Waiter | undefined;
+  last: Waiter | undefined;
+  /** When a call in this line last succeeded, on the monotonic clock. Callers may use it for their timeouts. */
+  movedMs: number;
+}
+
+/** Limits how many calls with the same name run at once. The others wait, and start in the order in which they came. */
+export class Slots {
+  readonly #size: number;
+  /** Has an entry for each name with a running call. */
+  readonly #lines = new Map<string, Line>();
+
+  constructor(size: number) {
+    this.#size = canShareWork() ? size : Number.POSITIVE_INFINITY;
+  }
+
+  /** Takes a slot if one is free. The caller must `release` it. */
+  take(name: string): Line | undefined {
+    let line = this.#lines.get(name);
+    if (line === undefined) {
+      line = { taken: 0, first: undefined, last: undefined, movedMs: Number.NEGATIVE_INFINITY };
+      this.#lines.set(name, line);
+    }
+    if (line.taken >= this.#size) return undefined;
+    line.taken++;
+    return line;
+  }
+
+  /** Like `take`, but waits for a slot. Rejects with the abort reason as soon as `signal` aborts. */
+  wait(name: string, signal: AbortSignal | undefined): Promise<Line> {
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    const free = this.take(name);
+    if (free !== undefined) return Promise.resolve(free);
+    const line = this.#lines.get(name) as Line;
+    return new Promise((resolve, reject) => {
+      const start = (): void => {
+        forget();
+        resolve(line);
+      };
+      const waiter: Waiter = { start, next: undefined };
+      const forget = onAbort(signal, () => {
+        waiter.start = undefined;
+        reject(signal?.reason);
+      });
+      if (line.last === undefined) line.first = waiter;
+      else line.last.next = waiter;
+      line.last = waiter;
+    });
+  }
+
+  release(name: string): void {
+    const line = this.#lines.get(name) as Line;
+    let waiter = line.first;
+    while (waiter !== undefined && waiter.start === undefined) waiter = waiter.next;
+    line.first = waiter?.next;
+    if (line.first === undefined) line.last = undefined;
+    if (waiter !== undefined) waiter.start?.();
+    else if (--line.taken === 0) this.#lines.delete(name);
+  }
+}
