@@ -1,25 +1,12 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { firstToPass } from '../client/connection/majority.js';
 import { type NodeUrl, parseDuration, parseNodeUrl, SECRET_VARIABLE } from '../client/http-api.js';
 import { containsSecret, secretsFrom } from '../client/secrets.js';
-import type { ConnectOptions, Repram } from '../client/types.js';
 import { RepramError } from '../gossip/error.js';
-import { ApiClient } from '../node/api-client/api-client.js';
-import {
-  createAgent,
-  createHttpRequest,
-  createHttpStreams,
-  fetchOver,
-  type HttpAnswer,
-  type HttpRequest,
-} from '../node/api-client/http.js';
-import { OPTIONS } from '../node/config/options.js';
-import { CA_FILE_VARIABLE, URL_VARIABLE, variableText } from '../node/config/sources.js';
 import { bearerToken } from '../node/config/tokens.js';
-import { itemsOf, VARIABLE_PREFIX, variableOf } from '../node/config/value-types.js';
-import { printable, quoted, readTextFile, reasonOf } from '../node/text.js';
-import { certificatesIn } from '../node/tls/pem.js';
-import { EXIT, isTransient } from './errors.js';
+import { itemsOf, VARIABLE_PREFIX } from '../node/config/value-types.js';
+import { CA_FILE_VARIABLE, URL_VARIABLE, variableText } from '../node/config/variables.js';
+import { printable, quoted } from '../node/text.js';
+import { EXIT } from './errors.js';
 import { CliOption } from './help/help.js';
 import { type CliIo, renderTable, say } from './io.js';
 
@@ -103,37 +90,18 @@ export async function print(
   return EXIT.ok;
 }
 
-/**
- * Applies the configured CA file and `NODE_USE_ENV_PROXY` to every connection of `io`. Node.js itself applies that
- * variable only to its built-in `fetch`, which few commands use.
- */
-export function trusting(io: ClientIo, { caFile }: Pick<ClientFlags, 'caFile'>): ClientIo {
-  const path = caFile ?? variableText(io.env, CA_FILE_VARIABLE);
-  const proxyEnv = io.env['NODE_USE_ENV_PROXY'] === '1' ? io.env : undefined;
-  if (!path && proxyEnv === undefined) return io;
-  const ca = path
-    ? readCa(`${caFile === undefined ? CA_FILE_VARIABLE : '--ca-file'} ${quoted(path)}`, path)
-    : undefined;
-  const fetch = fetchOver(() => createAgent({ ca, proxyEnv }));
-  return {
-    env: io.env,
-    pause: io.pause,
-    request: createHttpRequest({ ca, proxyEnv }),
-    openStream: createHttpStreams({ ca, proxyEnv }),
-    connect: (nodes, options) => io.connect(nodes, { ...options, fetch }),
-  };
+/** The CA file and proxy variables that apply to a command's connections. Returns `undefined` if there are none. */
+export function trustOf({ env }: ClientIo, { caFile }: Pick<ClientFlags, 'caFile'>): TrustSettings | undefined {
+  const path = caFile ?? variableText(env, CA_FILE_VARIABLE);
+  const proxyEnv = env['NODE_USE_ENV_PROXY'] === '1' ? env : undefined;
+  const ca = path ? { path, name: caFile === undefined ? CA_FILE_VARIABLE : '--ca-file' } : undefined;
+  return ca === undefined && proxyEnv === undefined ? undefined : { ca, proxyEnv };
 }
 
-function readCa(place: string, path: string): string {
-  let text: string;
-  try {
-    text = readTextFile(path);
-  } catch (error) {
-    throw new RepramError('BAD_USAGE', `cannot read ${place}: ${reasonOf(error)}`);
-  }
-  const certificates = certificatesIn(text, path);
-  if (certificates.ok) return certificates.value.join('');
-  throw new RepramError('BAD_USAGE', `${place} contains ${certificates.detail}`);
+export interface TrustSettings {
+  /** `name` is the flag or variable that gave the path. */
+  readonly ca: { readonly path: string; readonly name: string } | undefined;
+  readonly proxyEnv: ClientIo['env'] | undefined;
 }
 
 /** Parses the comma-separated node URLs in `--url` or `REPRAM_URL`. */
@@ -150,7 +118,7 @@ export function givenNodes({ env }: ClientIo, { url }: Pick<ClientFlags, 'url'>)
   return [nodeAt(first), ...others.map(nodeAt)];
 }
 
-const TOKEN_VARIABLE: string = variableOf(OPTIONS.clientToken);
+const TOKEN_VARIABLE = 'REPRAM_CLIENT_TOKEN';
 
 /** Returns the client token from the environment, if it is set. */
 export function clientTokenOf({ env }: Pick<ClientIo, 'env'>): string | undefined {
@@ -176,104 +144,4 @@ export function secretsOf({ env }: Pick<ClientIo, 'env'>): readonly string[] | f
     'BAD_USAGE',
     `${printable(stray)} contains a secret for values; did you mean ${SECRET_VARIABLE}?`,
   );
-}
-
-/** The primary node, followed by its fallbacks. Requests that change the cluster go to the primary only. */
-export type NodeClients = readonly [ApiClient, ...ApiClient[]];
-
-/**
- * Creates a client for each node in `--url` or `REPRAM_URL`.
- *
- * @param onAnswer receives every raw response, for details that `ApiClient` doesn't expose
- */
-export function clientsOf(
-  given: ClientIo,
-  flags: ClientFlags,
-  adminToken?: string,
-  onAnswer: (answer: HttpAnswer) => void = () => undefined,
-): NodeClients {
-  const io = trusting(given, flags);
-  const request: HttpRequest = async (call) => {
-    const answer = await io.request(call);
-    onAnswer(answer);
-    return answer;
-  };
-  const [first, ...others] = givenNodes(io, flags);
-  const options = { timeoutMs: flags.timeout, adminToken, token: clientTokenOf(io) };
-  const at = ({ origin, prefix }: NodeUrl): ApiClient =>
-    new ApiClient({ request, openStream: io.openStream, pause: io.pause }, { url: origin + prefix, ...options });
-  return [at(first), ...others.map(at)];
-}
-
-/** Creates a client for the first configured node. */
-export function clientOf(io: ClientIo, flags: ClientFlags): ApiClient {
-  return clientsOf(io, flags)[0];
-}
-
-/** Creates one client that fails over between all configured nodes. */
-export async function clusterClient(
-  given: ClientIo,
-  flags: Pick<ClientFlags, 'url' | 'timeout' | 'caFile'>,
-  secret: ConnectOptions['secret'] = secretsOf(given),
-): Promise<Repram> {
-  const io = trusting(given, flags);
-  const urls = givenNodes(io, flags).map(({ origin, prefix }) => origin + prefix);
-  return io.connect(urls, { timeout: flags.timeout / 1000, token: clientTokenOf(io), secret });
-}
-
-/** How long to wait for a node before also trying the next one, in milliseconds. */
-const ALONE_MS = 1000;
-
-/**
- * Returns the first response from any node. Tries the next node when one fails or is slow. Requests may overlap, so use
- * this for reads only.
- */
-export function askAny<T>(
-  clients: NodeClients,
-  question: (client: ApiClient) => Promise<T>,
-  { isPatient = false }: { readonly isPatient?: boolean } = {},
-): Promise<T> {
-  const left = [...clients];
-  let underWay = 0;
-  return new Promise((resolve, reject) => {
-    const askNext = (): void => {
-      const client = left.shift();
-      if (client === undefined) return;
-      underWay++;
-      const timer = isPatient ? undefined : setTimeout(askNext, ALONE_MS);
-      const failed = (error: unknown): void => {
-        underWay--;
-        if (!isTransient(error) || (left.length === 0 && underWay === 0)) reject(error);
-        else askNext();
-      };
-      void question(client)
-        .finally(() => clearTimeout(timer))
-        .then(resolve, failed);
-    };
-    askNext();
-  });
-}
-
-/** Like `askAny`, but tries the next node only after a failure. Use this for requests with side effects. */
-export function askInTurn<T>(clients: NodeClients, order: (client: ApiClient) => Promise<T>): Promise<T> {
-  return askAny(clients, order, { isPatient: true });
-}
-
-/** How long to look for a node that can reach a majority, in milliseconds. */
-const SEARCH_MS = 2000;
-
-/**
- * Asks a node through `ask`. If that node is cut off from its cluster, repeats the request on a node that can reach a
- * majority. Returns the first answer if no node does better.
- */
-export async function askMajority<T>(
-  clients: NodeClients,
-  question: (client: ApiClient) => Promise<T>,
-  ask: typeof askInTurn = askAny,
-): Promise<T> {
-  const { asked, answer } = await ask(clients, async (client) => ({ asked: client, answer: await question(client) }));
-  if (!asked.isCutOff) return answer;
-  const others = clients.filter((client) => client !== asked);
-  const found = await firstToPass(others, (client) => client.isWithMajority(SEARCH_MS));
-  return found === undefined ? answer : question(found).catch(() => answer);
 }

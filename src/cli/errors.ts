@@ -116,11 +116,16 @@ export function messageOf(error: unknown): string {
 /** Converts an error from the client library to a `RepramError`. */
 function translated(error: unknown): unknown {
   if (!(error instanceof ClientError)) return error;
-  // A proxy's 4xx counts as no answer. Otherwise its 404 would exit like a missing key.
-  const isRefusal = error instanceof Refused && (error.isFromNode || error.status === 429 || error.status >= 500);
+  // A proxy's 4xx and an unreadable 200 count as no answer. Otherwise they would exit like a missing key.
+  const isRefusal =
+    error instanceof Refused &&
+    ((error.isFromNode && error.status !== 200) || error.status === 429 || error.status >= 500);
   const status = error instanceof OutcomeUnknown ? UNKNOWN : isRefusal ? error.status : undefined;
   const meta = status === undefined ? {} : { status };
-  return new RepramError(error instanceof BadUsage ? 'BAD_USAGE' : 'REQUEST_FAILED', error.message, { meta });
+  return new RepramError(error instanceof BadUsage ? 'BAD_USAGE' : 'REQUEST_FAILED', error.message, {
+    meta,
+    cause: error.cause,
+  });
 }
 
 /** Prints an error and returns its exit code. Doesn't wait for the output to be flushed. */

@@ -1,3 +1,5 @@
+import type { Client } from '../client/client.js';
+import type { Exchange } from '../client/connection/exchange.js';
 import type { ConnectOptions, Repram } from '../client/types.js';
 import { RepramError } from '../gossip/error.js';
 import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../node/api-client/http.js';
@@ -54,7 +56,7 @@ export interface CliIo {
   readonly request: HttpRequest;
   readonly openStream: OpenHttpStream;
   /** Creates a client that fails over between `nodes`. */
-  readonly connect: (nodes: readonly string[], options: ConnectOptions) => Promise<Repram>;
+  readonly connect: (nodes: readonly string[], options: ConnectOptions, exchange: Exchange) => Promise<Client>;
   readonly startNode: (config: NodeConfig) => Promise<StoppableNode>;
   /** Rejects if `startNode` would reject the configuration. Doesn't start a node. */
   readonly checkStart: (config: NodeConfig) => Promise<void>;

@@ -4,7 +4,7 @@ import { formatHostPort, type HostPort } from '../gossip/address.js';
 import { RepramError } from '../gossip/error.js';
 import type { RootListStatus } from '../node/api-client/answers.js';
 import { collectPublicKeys, publicKeyList } from '../node/config/omega-types.js';
-import { variableText } from '../node/config/sources.js';
+import { variableText } from '../node/config/variables.js';
 import { DnsServer, LIST_PATH, ListServer, SEGMENT_BYTES, segmentsOf, Zone } from '../node/omega-io/dns-publisher.js';
 import { cachePaths, makeDirectory, systemFiles, writeNew } from '../node/omega-io/files.js';
 import { ed25519, isoTime, Signer, type SigningOptions, signNow } from '../node/omega-io/signing.js';
@@ -27,7 +27,8 @@ import {
   SKEW_MS,
 } from '../omega/root-list.js';
 import { linesOf, MAX_DOCUMENT_BYTES, pointerName } from '../omega/sources.js';
-import { type ClientFlags, clientOf, print } from './client-options.js';
+import { clientOf } from './api-clients.js';
+import { type ClientFlags, print } from './client-options.js';
 import { EXIT } from './errors.js';
 import { type CliIo, endSoon, readInput, say } from './io.js';
 import { firstSignal } from './process-io.js';

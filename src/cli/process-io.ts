@@ -4,7 +4,7 @@ import type { Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isatty } from 'node:tty';
 import { createHttpRequest, createHttpStreams } from '../node/api-client/http.js';
-import { standardError } from '../node/runtime/log.js';
+import { standardError } from '../node/runtime/standard-error.js';
 import { type CliIo, type CliOutput, endOnSignal, type Input } from './io.js';
 
 /** Resolves on the first signal. A second signal exits the process. */
@@ -130,8 +130,12 @@ export function processIo(): CliIo {
     request: createHttpRequest(),
     openStream: createHttpStreams(),
     // Commands and MCP tools report a changed TTL themselves, so the client's warning would only repeat it.
-    connect: async (nodes, options) =>
-      (await import('../client/index.js')).connect(nodes, { onWarning: () => undefined, ...options }),
+    connect: async (nodes, options, exchange) =>
+      (await import('../client/create-client.js')).createClient(
+        nodes,
+        { onWarning: () => undefined, ...options },
+        exchange,
+      ),
     startNode: async (config) => (await import('../node/node.js')).startNode(config),
     checkStart: async (config) => (await import('../node/inputs.js')).checkStart(config),
     onSignal: (signal, handler) => {

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { parseNodeUrl } from '../client/http-api.js';
 import { RepramError } from '../gossip/error.js';
-import { variableText } from '../node/config/sources.js';
+import { variableText } from '../node/config/variables.js';
 import { ownUrl } from '../node/own-url.js';
 import { platformCode } from '../node/runtime/platform-code.js';
 import { quoted, readTextFile, reasonOf } from '../node/text.js';

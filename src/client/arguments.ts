@@ -80,7 +80,7 @@ export function checkPrefix(method: string, prefix: unknown): void {
   );
 }
 
-/** `fetch` treats `.` and `..` as relative paths, even if percent-encoded, and would request a different URL. */
+/** `fetch` treats `.` and `..` as relative paths, even if percent-encoded. Only current nodes take them in the query. */
 export function isSendable(key: string): boolean {
   return key !== '.' && key !== '..';
 }
@@ -88,7 +88,7 @@ export function isSendable(key: string): boolean {
 /** Returns the URL path for a key. Throws `BadUsage` if the key cannot be sent. */
 export function dataPath(key: unknown): string {
   if (typeof key !== 'string' || key === '') throw new BadUsage(`key must be a non-empty string; got ${shown(key)}`);
-  if (!isSendable(key)) throw new BadUsage(`cannot use the key '${key}': fetch treats it as a relative path`);
+  if (!isSendable(key)) return `/v1/data/${key.replaceAll('.', '%2E')}`;
   // A UTF-16 code unit needs at most three bytes in UTF-8.
   if (3 * key.length > MAX_KEY_BYTES && new TextEncoder().encode(key).length > MAX_KEY_BYTES)
     throw new BadUsage(`key must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);

@@ -13,7 +13,7 @@ import {
 import { type ClaimCalls, claim } from './calls/claims.js';
 import { change, decided } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
-import { askInfo, headInfo, listing, listKeys } from './calls/keys.js';
+import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
 import { Turns } from './calls/turns.js';
 import { type UpdateCalls, Updates } from './calls/update.js';
 import { waitFor } from './calls/wait.js';
@@ -71,6 +71,15 @@ export class Client implements Repram {
     this.#turns = new Turns(nodes);
     this.#order = new WriteOrder(nodes.timeoutMs);
     this.#updates = new Updates(this.#updateCalls, this.#order);
+  }
+
+  /** The node that answered last. Like `keyPage`, this is only for the commands. */
+  get url(): string {
+    return this.#nodes.urls[0] ?? '';
+  }
+
+  keyPage(prefix: string, after: string | undefined, limit: number): Promise<KeyListPage> {
+    return keyPage(this.#nodes, { prefix, after, signal: undefined }, limit);
   }
 
   async #bodyOf(key: string, value: unknown): Promise<RequestBody> {

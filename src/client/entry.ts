@@ -27,7 +27,7 @@ export interface Facts {
 }
 
 /** Reads value metadata from the headers. Older nodes send no ETag, so the write time serves as the version. */
-export function factsIn(headers: Headers): Facts {
+export function factsIn(headers: Pick<Headers, 'get'>): Facts {
   const created = headers.get('x-created-at');
   return {
     size: wholeIn(headers, 'x-value-size') ?? wholeIn(headers, 'content-length') ?? 0,
@@ -39,7 +39,7 @@ export function factsIn(headers: Headers): Facts {
   };
 }
 
-function wholeIn(headers: Headers, name: string): number | undefined {
+function wholeIn(headers: Pick<Headers, 'get'>, name: string): number | undefined {
   return whole(headers.get(name) ?? '');
 }
 

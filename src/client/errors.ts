@@ -103,12 +103,16 @@ export function stillBusy({ message, status, retryAfterMs, isFromNode }: Busy, t
   return Object.assign(new Busy(words, status, retryAfterMs), { isFromNode });
 }
 
-export function isFromNode({ headers }: Response): boolean {
+export function isFromNode({ headers }: { readonly headers: Pick<Headers, 'has'> }): boolean {
   return headers.has(NODE_HEADER);
 }
 
 /** Converts an unexpected response to an error. */
-export function refusal(url: string, response: Response, body: Uint8Array): ClientError {
+export function refusal(
+  url: string,
+  response: Pick<Response, 'status' | 'redirected' | 'url'> & { readonly headers: Pick<Headers, 'get' | 'has'> },
+  body: Uint8Array,
+): ClientError {
   const { status, headers, redirected } = response;
   const againMs = retryAfterMs(status, headers.get('retry-after'));
   if (isFromNode(response)) return refusalOf(url, status, body, againMs);

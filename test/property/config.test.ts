@@ -3,7 +3,7 @@ import { describe, expect } from 'vitest';
 import { parseDuration } from '../../src/client/http-api.js';
 import { OPTIONS, SETTING_NAMES } from '../../src/node/config/options.js';
 import { resolveConfig } from '../../src/node/config/resolve.js';
-import { similarNames } from '../../src/node/config/sources.js';
+import { similarNames } from '../../src/node/config/similar-names.js';
 import { flagOf, formatDuration, variableOf } from '../../src/node/config/value-types.js';
 import { printable } from '../../src/node/text.js';
 

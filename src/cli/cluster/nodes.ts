@@ -1,7 +1,8 @@
 import { RepramError } from '../../gossip/error.js';
 import type { ClusterNode } from '../../node/api-client/answers.js';
 import { counted, printable, quoted } from '../../node/text.js';
-import { askAny, type ClientFlags, MAX_TIMEOUT_MS, type NodeClients, print } from '../client-options.js';
+import { askAny, type NodeClients } from '../api-clients.js';
+import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { type ChangeFlags, type FollowOptions, follow, followDrain, report } from './following.js';

@@ -5,7 +5,8 @@ import { OPTIONS } from '../../node/config/options.js';
 import { resolveConfig } from '../../node/config/resolve.js';
 import { variableOf } from '../../node/config/value-types.js';
 import { printable, readTextFile } from '../../node/text.js';
-import { addClientOptions, type ClientFlags, clientsOf, type NodeClients } from '../client-options.js';
+import { clientsOf, type NodeClients } from '../api-clients.js';
+import { addClientOptions, type ClientFlags } from '../client-options.js';
 import { EXIT, messageOf, statusOf } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 

@@ -3,7 +3,8 @@ import { DEFAULT_ENCLAVE } from '../../gossip/wire/message.js';
 import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
 import type { EventMember } from '../../node/events/event-json.js';
 import { sizeText } from '../../operations/migration/progress.js';
-import { type ClientFlags, clientOf, print } from '../client-options.js';
+import { clientOf } from '../api-clients.js';
+import { type ClientFlags, print } from '../client-options.js';
 import type { CliIo } from '../io.js';
 
 type StatusRow = readonly string[];

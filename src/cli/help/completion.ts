@@ -1,6 +1,6 @@
 import type { Command, Option } from 'commander';
 import { printable } from '../../node/text.js';
-import { askAny, clientsOf } from '../client-options.js';
+import { askAny, clientsOf } from '../api-clients.js';
 import { EXIT } from '../errors.js';
 import type { CliIo } from '../io.js';
 import { CliOption, nodeOptionsOf } from './help.js';

@@ -1,15 +1,15 @@
 import { serveStdio } from '@modelcontextprotocol/server/stdio';
-import type { ConnectOptions, Repram } from '../../client/types.js';
-import { RepramError } from '../../gossip/error.js';
 import { createAgent, fetchOver } from '../../node/api-client/http.js';
 import { hasRootListSource, hasSeeds } from '../../node/config/checks.js';
 import { type ConfigResult, resolveConfig } from '../../node/config/resolve.js';
-import { type ConfigInput, URL_VARIABLE, variableText } from '../../node/config/sources.js';
+import type { ConfigInput } from '../../node/config/sources.js';
 import type { OptionValues } from '../../node/config/value-types.js';
+import { URL_VARIABLE, variableText } from '../../node/config/variables.js';
 import { createMcpServer, type NotesAccess } from '../../node/mcp/server.js';
 import { ownUrl } from '../../node/own-url.js';
-import { readTextFile, reasonOf } from '../../node/text.js';
-import { clientTokenOf, secretsOf, trusting } from '../client-options.js';
+import { readTextFile } from '../../node/text.js';
+import { secretsOf } from '../client-options.js';
+import { clusterClient } from '../cluster-client.js';
 import { EXIT, reportError } from '../errors.js';
 import { type CliIo, endSoon } from '../io.js';
 import { firstSignal } from '../process-io.js';
@@ -38,12 +38,16 @@ export async function runMcp(io: CliIo, flags: StartFlags, nodeFlags: ConfigInpu
   return endSoon(io, await run(io, flags, nodeFlags).catch((error) => reportError(io, error)));
 }
 
+/** Timeout for each call to the nodes in `REPRAM_URL`. */
+const TIMEOUT_MS = 30_000;
+
 async function run(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']): Promise<number> {
   const urls = variableText(io.env, URL_VARIABLE);
   const secret = secretsOf(io);
   const isEncrypted = secret !== false;
   if (urls) {
-    await Promise.race([firstSignal(io), serve(io, { notes: await notesAt(io, urls, secret), isEncrypted })]);
+    const notes = await clusterClient(io, { timeout: TIMEOUT_MS }, { secret, isLasting: true });
+    await Promise.race([firstSignal(io), serve(io, { notes, isEncrypted })]);
     return EXIT.ok;
   }
   const config = configOf({ flags: nodeFlags, env: io.env, readFile: readTextFile });
@@ -54,16 +58,6 @@ async function run(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']
       isEncrypted,
     }),
   );
-}
-
-async function notesAt(io: CliIo, urls: string, secret: ConnectOptions['secret']): Promise<Repram> {
-  const token = clientTokenOf(io);
-  const trusted = trusting(io, {});
-  try {
-    return await trusted.connect(urls.split(','), { token, secret });
-  } catch (error) {
-    throw new RepramError('BAD_USAGE', `${URL_VARIABLE}: ${reasonOf(error)}`);
-  }
 }
 
 /**

@@ -1,19 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { DATA_PREFIX, NODE_HEADER, retryAfterMs } from '../../client/http-api.js';
+import { Refused } from '../../client/errors.js';
+import type { Repram } from '../../client/types.js';
 import { normaliseHost } from '../../gossip/address.js';
-import { authorization, headerText } from '../../node/api-client/exchange.js';
-import type { HttpAnswer, HttpCall } from '../../node/api-client/http.js';
 import { isLoopback } from '../../node/config/checks.js';
-import {
-  type ClientFlags,
-  type ClientIo,
-  clientsOf,
-  clientTokenOf,
-  givenNodes,
-  print,
-  trusting,
-} from '../client-options.js';
+import { clientsOf } from '../api-clients.js';
+import { type ClientFlags, givenNodes, print } from '../client-options.js';
 import { isConfirmed } from '../cluster/operator-options.js';
+import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 
@@ -34,11 +27,12 @@ interface PhaseResults {
   readonly per_second: number;
   readonly p50_ms: number;
   readonly p99_ms: number;
-  /** Number of responses by HTTP status. Status 0 counts requests that got no response. */
+  /** Number of results by HTTP status. Status 0 counts calls that got no response. */
   readonly answers: Readonly<Record<string, number>>;
 }
 
-const TOO_MANY = 429;
+/** A node that gets this share of its rate limit has probably enforced it. The client retries such calls silently. */
+const LIMITED_SHARE = 0.8;
 
 /** Returns a percentile of `sorted`, rounded to two decimals. `share` is between 0 and 1. */
 function percentile(sorted: readonly number[], share: number): number {
@@ -46,43 +40,32 @@ function percentile(sorted: readonly number[], share: number): number {
 }
 
 /**
- * Sends one request per key, `flags.parallel` at a time, until the time limit. Rate-limited requests are retried. The
- * keys of successful requests are appended to `done`.
+ * Makes one call per key, `flags.parallel` at a time, until the time limit. The keys of successful calls are appended
+ * to `done`.
+ *
+ * @param call resolves with the HTTP status that stands for its result
  */
 async function load(
-  io: ClientIo,
   flags: BenchFlags,
   keys: readonly string[],
-  requestOf: (key: string, index: number) => HttpCall,
+  call: (key: string, index: number) => Promise<number>,
   done: string[] = [],
 ): Promise<PhaseResults> {
   const startMs = performance.now();
-  const endMs = startMs + flags.for;
   const answers: Record<string, number> = {};
   const timesMs: number[] = [];
   const queue = keys.entries();
-  const ask = async (key: string, call: HttpCall): Promise<void> => {
-    while (performance.now() < endMs) {
-      const beganMs = performance.now();
-      const answer: Pick<HttpAnswer, 'status' | 'headers'> = await io
-        .request(call)
-        .catch(() => ({ status: 0, headers: {} }));
-      answers[answer.status] = (answers[answer.status] ?? 0) + 1;
-      if (answer.status >= 200 && answer.status < 300 && headerText(answer, NODE_HEADER) !== undefined) {
-        timesMs.push(performance.now() - beganMs);
-        done.push(key);
-      }
-      if (answer.status !== TOO_MANY) return;
-      const restMs = Math.min(
-        retryAfterMs(answer.status, headerText(answer, 'retry-after')) || 1000,
-        endMs - performance.now(),
-      );
-      await io.pause(Math.max(0, restMs), new AbortController().signal);
-    }
-  };
   // All workers share one iterator, so each key is sent once.
   const work = async (): Promise<void> => {
-    for (const [index, key] of queue) await ask(key, requestOf(key, index));
+    for (const [index, key] of queue) {
+      const beganMs = performance.now();
+      if (beganMs >= startMs + flags.for) return;
+      const status = await call(key, index).catch((error: unknown) => (error instanceof Refused ? error.status : 0));
+      answers[status] = (answers[status] ?? 0) + 1;
+      if (status < 200 || status >= 300) continue;
+      timesMs.push(performance.now() - beganMs);
+      done.push(key);
+    }
   };
   await Promise.all(Array.from({ length: flags.parallel }, work));
   const seconds = (performance.now() - startMs) / 1000;
@@ -109,7 +92,6 @@ function limitText(limit: unknown): string {
 
 /** `bench`: announces the planned load, writes and reads values, and prints throughput and latency. */
 export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
-  const calls = trusting(io, flags);
   const nodes = givenNodes(io, flags);
   const urls = nodes.map(({ origin, prefix }) => origin + prefix);
   const prefix = `bench/${randomBytes(4).toString('hex')}/`;
@@ -131,20 +113,21 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   }
 
   const body = randomBytes(flags.size);
-  const headers = authorization(clientTokenOf(io));
-  const requestOf = (key: string, index: number, query = ''): Omit<HttpCall, 'method'> => {
-    const node = nodes[index % nodes.length] ?? nodes[0];
-    const path = `${node.prefix}${DATA_PREFIX}${key}${query}`;
-    return { origin: node.origin, path, headers, timeoutMs: flags.timeout, maxBytes: flags.size + 1024 };
-  };
+  const settings = { secret: false, isLasting: true } as const;
+  const clients = await Promise.all(urls.map((url) => clusterClient(io, { ...flags, url }, settings)));
+  const at = (index: number): Repram => clients[index % clients.length] as Repram;
+  const put = async (key: string, index: number) => ((await at(index).put(key, body, { ttl: 1 })).quorum ? 201 : 202);
+  // With several nodes, shift the index so that reads tend to go to a different node than the write did.
+  const get = async (key: string, index: number) => ((await at(index + 1).getBytes(key)) === undefined ? 404 : 200);
   const keys = Array.from({ length: flags.count }, (_, index) => prefix + index);
   const written: string[] = [];
-  const put = (key: string, index: number): HttpCall => ({ method: 'PUT', body, ...requestOf(key, index, '?ttl=1') });
-  const writes = await load(calls, flags, keys, put, written);
-  // With several nodes, shift the index so that reads tend to go to a different node than the write did.
-  const reads = await load(calls, flags, written, (key, index) => ({ method: 'GET', ...requestOf(key, index + 1) }));
+  const writes = await load(flags, keys, put, written);
+  const reads = await load(flags, written, get);
 
-  if (TOO_MANY in writes.answers || TOO_MANY in reads.answers) {
+  const perNode = Math.max(writes.per_second, reads.per_second) / urls.length;
+  const isReached = (limit: unknown): boolean =>
+    typeof limit === 'number' && flags.count > limit * urls.length && perNode >= LIMITED_SHARE * limit;
+  if (Object.values(limits).some(isReached)) {
     await say(io, 'requests were rate limited (429), so the results show the limit and not the speed of the nodes');
   }
   const header = ['', 'PER SECOND', 'P50 MS', 'P99 MS', 'ANSWERS'];

@@ -7,7 +7,8 @@ import { RepramError } from '../../gossip/error.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
 import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../../node/runtime/process-tree.js';
 import { printable, quoted, reasonOf } from '../../node/text.js';
-import { type ClientFlags, clusterClient } from '../client-options.js';
+import type { ClientFlags } from '../client-options.js';
+import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
@@ -54,7 +55,7 @@ export async function runClaim(
   command: readonly string[],
   { ttl, wait, ...flags }: ClaimFlags,
 ): Promise<number> {
-  const client = await clusterClient(io, flags);
+  const client = await clusterClient(io, flags, { isLasting: true });
   const waiting = new AbortController();
   let pass = (signal: StopSignal): void => waiting.abort(SIGNAL_EXIT[signal]);
   onEachSignal(io, (signal) => pass(signal));

@@ -1,25 +1,12 @@
 import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
-import { Cipher } from '../../client/cipher.js';
 import { secretNeeded } from '../../client/errors.js';
-import { isEncrypted } from '../../client/http-api.js';
+import type { Entry } from '../../client/types.js';
 import { RepramError } from '../../gossip/error.js';
-import type { KeyPage } from '../../gossip/ports/store.js';
 import { MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
-import type { ApiClient } from '../../node/api-client/api-client.js';
-import type { Consistency, KeyQuery, StoredValue } from '../../node/api-client/calls.js';
-import { headerSeconds } from '../../node/api-client/exchange.js';
 import { printable, quoted } from '../../node/text.js';
-import {
-  askInTurn,
-  askMajority,
-  type ClientFlags,
-  clientsOf,
-  clusterClient,
-  DEFAULT_TIMEOUT_MS,
-  type NodeClients,
-  secretsOf,
-} from '../client-options.js';
+import { type ClientFlags, DEFAULT_TIMEOUT_MS, secretsOf } from '../client-options.js';
+import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, readInput, renderTable, say } from '../io.js';
 
@@ -32,23 +19,18 @@ interface ShowFlags {
 }
 
 export interface GetFlags extends ClientFlags, ShowFlags {
-  readonly consistency?: Consistency;
+  readonly consistency?: 'one' | 'quorum';
 }
 
-/** For the commands that use `ApiClient`, which only transfers bytes. */
-function cipherOf(io: CliIo): Cipher | undefined {
-  const secrets = secretsOf(io);
-  return secrets ? new Cipher(secrets) : undefined;
-}
-
-function metadata(key: string, value: StoredValue): Readonly<Record<string, string | number | null>> {
+function metadata({ key, size, createdAt, ttl, expiresIn, version }: Entry): Readonly<Record<string, unknown>> {
   return {
     key,
-    size: value.bytes.length,
-    created_at: value.createdAt ?? null,
-    original_ttl: value.originalTtlSeconds ?? null,
-    remaining_ttl: value.remainingTtlSeconds ?? null,
-    ...(value.etag !== undefined && { etag: value.etag }),
+    size,
+    created_at: Number.isNaN(createdAt.getTime()) ? null : createdAt.toISOString(),
+    original_ttl: ttl || null,
+    remaining_ttl: ttl ? expiresIn : null,
+    // Older nodes send no ETag, and the client then uses the time of the write.
+    ...(version.startsWith('"') && { etag: version }),
   };
 }
 
@@ -56,37 +38,32 @@ function metadata(key: string, value: StoredValue): Readonly<Record<string, stri
  * Writes the raw value to stdout or a file. With `--json`, prints an object instead, which includes the value as base64
  * unless it was written to a file. With `--meta`, prints the metadata to stderr.
  */
-async function show(io: CliIo, key: string, value: StoredValue, flags: ShowFlags): Promise<void> {
-  const about = metadata(key, value);
-  if (flags.output !== undefined) await writeFile(flags.output, value.bytes);
+async function show(io: CliIo, entry: Entry, flags: ShowFlags): Promise<void> {
+  const [about, bytes] = [metadata(entry), entry.bytes()];
+  if (flags.output !== undefined) await writeFile(flags.output, bytes);
   if (flags.meta) {
     const rows = Object.entries(about).map(([name, fact]) => [name, String(fact ?? 'unknown')]);
     await io.stderr.write(flags.json ? `${JSON.stringify(about)}\n` : renderTable(io.stderr, undefined, rows));
   }
   if (flags.json && !flags.meta) {
-    const data = flags.output === undefined ? { data: Buffer.from(value.bytes).toString('base64') } : {};
+    const data = flags.output === undefined ? { data: Buffer.from(bytes).toString('base64') } : {};
     await io.stdout.write(`${JSON.stringify({ ...about, ...data })}\n`);
   } else if (flags.output === undefined) {
-    await io.stdout.write(value.bytes);
+    await io.stdout.write(bytes);
     // Keep the shell prompt off the value's last line.
-    if (io.stdout.isTty && value.bytes.at(-1) !== NEWLINE) await io.stdout.write('\n');
+    if (io.stdout.isTty && bytes.at(-1) !== NEWLINE) await io.stdout.write('\n');
   }
 }
 
 /** `get`: prints a value. */
 export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<number> {
-  const { consistency } = flags;
-  const cipher = cipherOf(io);
-  const { url, value } = await askMajority(clientsOf(io, flags), async (client) => ({
-    url: client.url,
-    value: await client.get(key, { consistency }),
-  }));
-  if (value === undefined) {
-    throw new RepramError('NOT_FOUND', `key ${quoted(key)} not found at ${url}; it may have expired`);
-  }
-  if (cipher === undefined && isEncrypted(value.bytes)) throw secretNeeded(key);
-  const bytes = (await cipher?.decrypt(key, new Uint8Array(value.bytes))) ?? value.bytes;
-  await show(io, key, { ...value, bytes }, flags);
+  const secret = secretsOf(io);
+  const client = await clusterClient(io, flags, { secret });
+  const entry = await client.getEntry(key, { quorum: flags.consistency === 'quorum' });
+  if (entry === undefined)
+    throw new RepramError('NOT_FOUND', `key ${quoted(key)} not found at ${client.url}; it may have expired`);
+  if (entry.encrypted && !secret) throw secretNeeded(key);
+  await show(io, entry, flags);
   return EXIT.ok;
 }
 
@@ -99,7 +76,7 @@ export interface WaitFlags extends ShowFlags {
 /** `wait`: waits until a key exists and prints its value. */
 export async function runWait(io: CliIo, key: string, flags: WaitFlags): Promise<number> {
   const secret = secretsOf(io);
-  const client = await clusterClient(io, { ...flags, timeout: DEFAULT_TIMEOUT_MS }, secret);
+  const client = await clusterClient(io, { ...flags, timeout: DEFAULT_TIMEOUT_MS }, { secret });
   const entry = await client.wait(key, { for: flags.timeout === undefined ? undefined : flags.timeout / 1000 });
   if (entry === undefined) {
     const why = flags.timeout
@@ -108,9 +85,7 @@ export async function runWait(io: CliIo, key: string, flags: WaitFlags): Promise
     throw new RepramError('NOT_FOUND', why);
   }
   if (entry.encrypted && !secret) throw secretNeeded(key);
-  const { createdAt, ttl, expiresIn, version } = entry;
-  const times = { createdAt: createdAt.toISOString(), originalTtlSeconds: ttl, remainingTtlSeconds: expiresIn };
-  await show(io, key, { bytes: entry.bytes(), ...times, etag: version }, flags);
+  await show(io, entry, flags);
   return EXIT.ok;
 }
 
@@ -164,23 +139,13 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
   if (asked === 'keep' && ifMatch === undefined)
     throw new RepramError('BAD_USAGE', '--ttl keep needs --if-match; other writes take a duration such as 10m');
   if (asked === 'keep' || flags.ifAbsent || ifMatch !== undefined) return putIf(io, key, value, flags);
-  let ttl: number | undefined;
-  const clients = clientsOf(io, flags, undefined, (answer) => {
-    ttl = headerSeconds(answer, 'x-original-ttl') ?? ttl;
-  });
-  const cipher = cipherOf(io);
+  const client = await clusterClient(io, flags);
   const bytes = await readValue(io, value, flags.file);
-  const stored = (await cipher?.encrypt(key, new Uint8Array(bytes))) ?? bytes;
-  const put = async (client: ApiClient) => ({
-    url: client.url,
-    outcome: await client.put(key, stored, { ttlSeconds: asked }),
-  });
-  const { url, outcome } = await askMajority(clients, put, askInTurn);
-  if (outcome === 'pending') {
-    await say(io, `${url} stored the value, but timed out waiting for a quorum to confirm it (202)`);
-  }
+  const { quorum, ttl } = await client.put(key, bytes, { ttl: asked });
+  if (!quorum) await say(io, `${client.url} stored the value, but timed out waiting for a quorum to confirm it (202)`);
   await sayLifetime(io, asked, ttl);
-  const result = { key, size: bytes.length, outcome, ...(ttl !== undefined && { ttl }) };
+  const outcome = quorum ? 'stored' : 'pending';
+  const result = { key, size: bytes.length, outcome, ...(ttl > 0 && { ttl }) };
   await io.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : `${outcome}\n`);
   return EXIT.ok;
 }
@@ -237,25 +202,17 @@ export interface LsFlags extends ClientFlags {
   readonly all?: true;
 }
 
-/** Fetches a page from the first node that responds. A cursor is just a key, so any node can continue a listing. */
-function pageOf(clients: NodeClients, query: KeyQuery): Promise<KeyPage> {
-  return askMajority(clients, async (client) => {
-    const page = await client.keys(query);
-    if (page.nextCursor === undefined || page.nextCursor !== query.cursor) return page;
-    throw new RepramError('REQUEST_FAILED', `${client.url} returned the same page of keys twice`);
-  });
-}
-
 /** `ls`: prints one page of keys in sorted order, or every page with `--all`. */
 export async function runLs(io: CliIo, flags: LsFlags): Promise<number> {
-  const { prefix, all, json, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
-  const clients = clientsOf(io, flags);
+  const { prefix = '', all, json, limit = all ? ALL_LIMIT : DEFAULT_LIMIT } = flags;
+  const client = await clusterClient(io, flags, { secret: false });
   const found: string[] = [];
   let header: readonly string[] | undefined = ['KEY'];
   let { cursor } = flags;
   do {
-    const { keys, nextCursor } = await pageOf(clients, { prefix, limit, cursor });
-    cursor = nextCursor;
+    const page = await client.keyPage(prefix, cursor, limit);
+    const keys = page.keys as readonly string[];
+    cursor = page.next_cursor || undefined;
     if (json) for (const key of keys) found.push(key);
     else if (keys.length > 0) {
       const rows = keys.map((key) => [key]);

@@ -4,8 +4,10 @@ import type { EventMember } from '../../node/events/event-json.js';
 import { NODE_EVENT_KINDS, type NodeEventKind, type StreamEvent } from '../../node/events/node-event.js';
 import { systemRng } from '../../node/runtime/system-clock.js';
 import { counted, jsonLine, printable } from '../../node/text.js';
-import { type ClientFlags, clientOf, clusterClient } from '../client-options.js';
+import { clientOf } from '../api-clients.js';
+import type { ClientFlags } from '../client-options.js';
 import { addressOf } from '../cluster/status.js';
+import { clusterClient } from '../cluster-client.js';
 import { EXIT, isTransient } from '../errors.js';
 import { type CliIo, type CliOutput, endOnSignal, say } from '../io.js';
 import { colored } from '../terminal.js';
@@ -128,7 +130,7 @@ function changeJson(at: string, change: Change): string {
  * terminal, and JSON lines otherwise or with `--json`.
  */
 export async function runKeyWatch(io: CliIo, prefix: string, flags: ClientFlags): Promise<number> {
-  const client = await clusterClient(io, flags);
+  const client = await clusterClient(io, flags, { isLasting: true });
   const ended = endOnSignal(io);
   const { stdout } = io;
   const lineOf = flags.json || !stdout.isTty ? changeJson : changeLine;

@@ -20,30 +20,41 @@ export interface ListQuery {
  */
 export async function* listKeys(
   nodes: Nodes,
-  { prefix, after, signal, urls }: ListQuery,
+  query: ListQuery,
   withDetails: boolean,
 ): AsyncGenerator<string | ValueMetadata, void, undefined> {
-  const query = new URLSearchParams({ prefix, limit: String(KEYS_A_PAGE), ...(withDetails && { details: 'true' }) });
-  if (after) query.set('cursor', after);
-  for (;;) {
-    const { bytes } = await nodes.ask({ method: 'GET', path: `/v1/keys?${query}`, signal }, urls);
-    const { keys, next_cursor: cursor } = pageOf(bytes);
-    yield* keys;
-    if (!cursor) return;
-    if (cursor === query.get('cursor')) throw new Refused('the node returned the same page of keys twice', 200);
-    query.set('cursor', cursor);
-  }
+  let cursor = query.after;
+  do {
+    const page = await keyPage(nodes, { ...query, after: cursor }, KEYS_A_PAGE, withDetails);
+    yield* page.keys;
+    cursor = page.next_cursor;
+  } while (cursor);
 }
 
-interface KeyListPage {
+export interface KeyListPage {
   readonly keys: readonly (string | ValueMetadata)[];
   readonly next_cursor?: string;
+}
+
+/** A cursor is just a key, so any node can continue a listing. */
+export async function keyPage(
+  nodes: Nodes,
+  { prefix, after, signal, urls }: ListQuery,
+  limit: number,
+  withDetails = false,
+): Promise<KeyListPage> {
+  const query = new URLSearchParams({ prefix, limit: String(limit), ...(withDetails && { details: 'true' }) });
+  if (after) query.set('cursor', after);
+  const page = pageOf((await nodes.ask({ method: 'GET', path: `/v1/keys?${query}`, signal }, urls)).bytes);
+  if (after && page.next_cursor === after) throw new Refused('the node returned the same page of keys twice', 200);
+  return page;
 }
 
 function pageOf(bytes: Uint8Array): KeyListPage {
   try {
     const page = JSON.parse(new TextDecoder().decode(bytes)) as KeyListPage;
-    if (Array.isArray(page.keys)) return page;
+    // The Go implementation sends null for an empty list.
+    if (page.keys === null || Array.isArray(page.keys)) return { ...page, keys: page.keys ?? [] };
   } catch {}
   throw new Refused('the server is not a REPRAM node: it did not return a list of keys', 200);
 }
@@ -68,7 +79,7 @@ export async function askInfo(
   query: ListQuery,
 ): Promise<KeyInfo | undefined> {
   if (typeof item !== 'string') return infoOf(item);
-  // `fetch` can't request the keys `.` and `..`, but other clients can write them, so list them without metadata.
+  // `fetch` can't ask an older node for the keys `.` and `..`, but other clients can write them, so list them without metadata.
   if (!isSendable(item)) return { key: item, size: 0, ttl: 0, expiresIn: 0, version: '' };
   return headInfo(item, await nodes.ask({ method: 'HEAD', path: dataPath(item), signal: query.signal }, query.urls));
 }

@@ -241,7 +241,7 @@ class Watch {
    * reconnects and compares again.
    */
   async #isGone(url: string, key: string): Promise<boolean> {
-    // `fetch` can't ask for the keys `.` and `..`, so the listing has to do.
+    // `fetch` can't ask an older node for the keys `.` and `..`, so the listing has to do.
     if (!isSendable(key)) return true;
     const path = `${dataPath(key)}?consistency=quorum`;
     const limits = { signal: this.#signal, timeoutMs: CONFIRM_MS };

@@ -14,12 +14,13 @@ import {
   unreachable,
   unsendableKey,
 } from '../errors.js';
-import { CUT_OFF_HEADER, HEALTH_PATH, MAX_MOVES, mayMove, parseNodeUrl, READY_PATH } from '../http-api.js';
+import { CUT_OFF_HEADER, HEALTH_PATH, parseNodeUrl, READY_PATH } from '../http-api.js';
 import { KeyPaths } from '../key-paths.js';
 import { OPERATIONS } from '../session-format.js';
 import { Slots } from '../slots.js';
 import { pause, TimeUp, within } from '../time.js';
 import type { WebSocketClass } from '../types.js';
+import { type Exchange, type ExchangeRequest, exchangeOver, type Fetch, fetchOf, type HttpReply } from './exchange.js';
 import { MajoritySearch } from './majority.js';
 import { Pulse } from './pulse.js';
 import type { SessionAnswer } from './session-frames.js';
@@ -60,9 +61,6 @@ const WATCH_S = 20;
 
 const NONE = Promise.resolve(undefined);
 
-/** Without this, frameworks and HTTP caches would cache responses from older nodes. */
-const UNCACHED = { cache: 'no-store' } as const;
-
 /** A proxy that compresses drops Content-Length, and only that header gives the size on earlier releases. */
 const UNCOMPRESSED = { 'accept-encoding': 'identity' } as const;
 
@@ -97,8 +95,9 @@ const OPENING_MS = 2000;
  */
 export class Nodes {
   readonly timeoutMs: number;
-  readonly #token: string | undefined;
-  readonly #fetch: typeof fetch;
+  /** Sends a single request to one node, without failover. Only streams need it. */
+  readonly fetch: Fetch;
+  readonly #exchange: Exchange;
   readonly #sessions: Sessions | undefined;
   readonly #pulse: Pulse;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(url));
@@ -113,15 +112,16 @@ export class Nodes {
     token?: string,
     send: typeof fetch | undefined = globalThis.fetch,
     Socket?: WebSocketClass | undefined,
+    exchange?: Exchange | undefined,
   ) {
     if (nodes.length === 0) throw new BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'");
     if (send === undefined)
       throw new BadUsage("fetch is not available on this platform; pass it to connect as the 'fetch' option");
     this.#urls = [...new Set(nodes.map(baseUrl))];
     this.timeoutMs = timeoutMs;
-    this.#token = token;
-    this.#fetch = (input, init) => send(input, init);
-    this.#pulse = new Pulse(async (url, signal) => (await this.fetch(url, HEALTH_PATH, { signal })).body?.cancel());
+    this.fetch = fetchOf(send, token);
+    this.#exchange = exchange ?? exchangeOver(this.fetch);
+    this.#pulse = new Pulse((url, signal) => this.#exchange(url, HEALTH_PATH, { method: 'GET', signal }));
     this.#sessions = Socket && new Sessions(Socket, token, (url, onHung) => this.#pulse.watch(url, HANGS_MS, onHung));
   }
 
@@ -152,11 +152,6 @@ export class Nodes {
     return this.#sessions?.hold(url, call, signal) ?? NONE;
   }
 
-  /** Sends a single request to one node, without failover. */
-  fetch(url: string, path: string, init: RequestInit): Promise<Response> {
-    return fetchWithToken(this.#fetch, this.#token, url, path, { ...init, ...UNCACHED });
-  }
-
   /** Returns a node to use instead of `url`, which is cut off, or `undefined` if none is better for now. */
   async betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined> {
     if (!this.canFailOver) return undefined;
@@ -183,8 +178,7 @@ export class Nodes {
   /** Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet. */
   #isWithMajority(url: string): Promise<boolean> {
     return within(this.openingMs, undefined, async (signal) => {
-      const response = await this.fetch(url, READY_PATH, { signal });
-      await response.arrayBuffer();
+      const response = await this.#exchange(url, READY_PATH, { method: 'GET', signal });
       return response.status === 200 && isFromNode(response) && !response.headers.has(CUT_OFF_HEADER);
     });
   }
@@ -347,13 +341,10 @@ export class Nodes {
     const { method, path, body } = call;
     const headers = method === 'HEAD' ? { ...call.headers, ...UNCOMPRESSED } : (call.headers ?? {});
     return this.#watching(attempt, async (signal) => {
-      // `fetch` can resend a blob after a redirect, but not raw bytes. It rejects jsdom's `Blob`, so `Response` creates
-      // the blob.
-      const content = body === undefined || typeof body === 'string' ? body : await new Response(body).blob();
       const reply = await this.#keyPaths.send<HttpReply>(url, path, {
-        send: (sent) => this.#read(url, sent, { method, headers, body: content ?? null, signal }),
-        get: (sent) => this.#read(url, sent, { signal }),
-        hasHeader: ({ response }, name) => response.headers.has(name),
+        send: (sent) => this.#read(url, sent, { method, headers, body, signal }),
+        get: (sent) => this.#read(url, sent, { method: 'GET', signal }),
+        hasHeader: (answer, name) => answer.headers.has(name),
       });
       return reply === undefined ? unsendableKey(url) : answerIn(url, call, reply);
     });
@@ -374,11 +365,10 @@ export class Nodes {
     return within(ms, call.signal, watched, startMs);
   }
 
-  async #read(url: string, path: string, init: RequestInit): Promise<HttpReply> {
-    const response = await this.fetch(url, path, init);
-    const body = new Uint8Array(await response.arrayBuffer());
+  async #read(url: string, path: string, request: ExchangeRequest): Promise<HttpReply> {
+    const reply = await this.#exchange(url, path, request);
     this.#pulse.heard(url);
-    return { status: response.status, body, response };
+    return reply;
   }
 }
 
@@ -396,13 +386,8 @@ function leftOf({ startMs, ms }: Attempt): number {
   return Math.max(1, startMs + ms - performance.now());
 }
 
-interface HttpReply {
-  readonly status: number;
-  readonly body: Uint8Array<ArrayBuffer>;
-  readonly response: Response;
-}
-
-function answerIn(url: string, call: NodeRequest, { status, body, response }: HttpReply): ClientAnswer | Error {
+function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAnswer | Error {
+  const { status, body } = response;
   const facts = factsIn(response.headers);
   // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
   const size = call.method === 'HEAD' ? facts.size : body.length;
@@ -450,42 +435,11 @@ function isExpected({ method, value }: NodeRequest, status: number): boolean {
 function failure(faults: readonly Error[], timeoutMs: number): Error {
   const said = faults.find((fault) => !(fault instanceof NotReachable));
   if (said instanceof Busy) return stillBusy(said, timeoutMs);
-  return said ?? new NotReachable(faults.map(({ message }) => message).join('; '));
+  return said ?? new NotReachable(faults.map(({ message }) => message).join('; '), { cause: faults[0]?.cause });
 }
 
 function baseUrl(node: unknown): string {
   const url = typeof node === 'string' ? parseNodeUrl(node) : undefined;
   if (url !== undefined) return url.origin + url.prefix;
   throw new BadUsage(`invalid node URL '${node}': expected a URL such as 'http://localhost:8080'`);
-}
-
-/**
- * Sends a request with the token. A node that has been replaced redirects to its replacement, but `fetch` drops the
- * token on cross-origin redirects. In that case the request is sent to the new URL again, with the token.
- */
-async function fetchWithToken(
-  send: typeof fetch,
-  token: string | undefined,
-  url: string,
-  path: string,
-  init: RequestInit,
-): Promise<Response> {
-  if (token === undefined) return send(url + path, init);
-  const call = { ...init, headers: { ...(init.headers as Record<string, string>), authorization: `Bearer ${token}` } };
-  let place = url + path;
-  let response = await send(place, call);
-  for (let moves = 0; moves < MAX_MOVES && response.status === 401 && isMove(place, path, response); moves++) {
-    await response.body?.cancel();
-    place = response.url;
-    response = await send(place, call);
-  }
-  return response;
-}
-
-/**
- * Whether the request was redirected to the same path on another node. Sending the token there leaks nothing, because
- * the server that chose the target has already seen the token.
- */
-function isMove(from: string, path: string, { redirected, url }: Response): boolean {
-  return redirected && url === new URL(path, url).href && mayMove(from, url);
 }

@@ -72,10 +72,11 @@ export function unreachable(url: string, error: unknown, timeoutMs: number): Rep
   return new RepramError('REQUEST_FAILED', message, { meta: { url }, cause: error });
 }
 
-function reasonOf(error: unknown, timeoutMs: number): string {
+export function reasonOf(error: unknown, timeoutMs: number): string {
   if (!(error instanceof Error)) return printable(String(error));
   if (error.name === 'TimeoutError') return `no response within ${timeoutMs / 1000} s`;
-  if (error.name === 'HTTPParserError') return 'the server does not speak HTTP';
+  if (error.name === 'HTTPParserError' || platformCode(error).startsWith('HPE_'))
+    return 'the server does not speak HTTP';
   if (isTlsFault(error)) return certificateFault(error);
   return FAILURES[platformCode(error)] ?? printable(error.message);
 }

@@ -1,9 +1,8 @@
 import type { Dispatcher } from 'undici';
-import { ATTEMPT_MS } from '../transport/peer-link.js';
-import { type Environment, proxyFor } from '../transport/proxy-variables.js';
+import type { Environment } from '../transport/proxy-variables.js';
 
 export interface HttpCall {
-  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
   /** Scheme, host and port. */
   readonly origin: string;
   /** Sent verbatim. Normalising it would break keys such as `..`. */
@@ -13,6 +12,7 @@ export interface HttpCall {
   readonly timeoutMs: number;
   /** The call fails if the response body is larger. */
   readonly maxBytes: number;
+  readonly signal?: AbortSignal;
 }
 
 export interface HttpAnswer {
@@ -75,30 +75,14 @@ export interface HttpOptions {
   readonly proxyEnv?: Environment | undefined;
 }
 
-export async function createAgent({
-  ca,
-  proxyEnv,
-  rejectUnauthorized = true,
-}: HttpOptions & { readonly rejectUnauthorized?: boolean }): Promise<Dispatcher> {
-  const { Agent, Pool, ProxyAgent } = await import('undici');
-  // The node may be far away, so use the longer WAN timeout for each address.
-  const connect = {
-    autoSelectFamilyAttemptTimeout: ATTEMPT_MS.wan,
-    rejectUnauthorized,
-    ...(ca !== undefined && { ca }),
-  };
-  if (proxyEnv === undefined) return new Agent({ connect });
-  // undici's `EnvHttpProxyAgent` would send loopback traffic to the proxy, and ignores address ranges in `NO_PROXY`.
-  const factory = (origin: string | URL): Dispatcher => {
-    const { protocol, hostname, port } = new URL(origin);
-    const isTls = protocol === 'https:';
-    const to = { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || (isTls ? 443 : 80)) };
-    const setting = proxyFor(proxyEnv, to, isTls);
-    if (setting === undefined) return new Pool(origin, { connect });
-    if (setting.server === undefined) throw new Error(`${setting.variable} is not a valid proxy URL`);
-    return new ProxyAgent({ uri: setting.server.origin, headers: setting.server.headers, requestTls: connect });
-  };
-  return new Agent({ factory });
+/** Timeout for connecting to each of a name's addresses. The node may be far away, so 250 ms wouldn't do. */
+export const ATTEMPT_MS = 1200;
+
+/** Loads undici, which takes longer than most commands. */
+export async function createAgent(
+  options: HttpOptions & { readonly rejectUnauthorized?: boolean },
+): Promise<Dispatcher> {
+  return (await import('./agent.js')).createAgent(options);
 }
 
 /**
@@ -138,15 +122,21 @@ function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T> {
 /** Returns a request function that uses a lazily created dispatcher. */
 export function requestOver(create: () => Promise<Dispatcher>): HttpRequest {
   const begin = beginOver(create);
-  return async ({ timeoutMs, maxBytes, ...call }) => {
-    const answer = await begin(call, AbortSignal.timeout(timeoutMs));
+  return async ({ timeoutMs, maxBytes, signal, ...call }) => {
+    const timeout = AbortSignal.timeout(timeoutMs);
+    const answer = await begin(call, signal === undefined ? timeout : AbortSignal.any([signal, timeout]));
     return { ...answer, body: await readBody(answer.body, maxBytes) };
   };
 }
 
-/** Sends requests over keep-alive connections, which don't keep the process alive. Loads undici on the first call. */
+/** Sends requests over keep-alive connections, which don't keep the process alive. */
 export function createHttpRequest(options: HttpOptions = {}): HttpRequest {
-  return requestOver(() => createAgent(options));
+  if (options.proxyEnv !== undefined) return requestOver(() => createAgent(options));
+  let request: Promise<HttpRequest> | undefined;
+  return async (call) => {
+    request ??= import('./direct-request.js').then(({ directRequests }) => directRequests(options.ca));
+    return (await request)(call);
+  };
 }
 
 /** Opens each stream on its own connection. Loads undici on the first call. */

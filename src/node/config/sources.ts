@@ -4,86 +4,19 @@ import type { MemoryLimit } from '../runtime/memory-limit.js';
 import { printable, quoted, type ReadFile, reasonOf } from '../text.js';
 import type { Origin } from './node-config.js';
 import { OPTIONS, SETTING_NAMES } from './options.js';
+import { didYouMean } from './similar-names.js';
 import { UNSEEN } from './text-types.js';
 import { fileKeyOf, flagOf, type OptionNames, type SettingName, VARIABLE_PREFIX, variableOf } from './value-types.js';
+import {
+  CA_FILE_VARIABLE,
+  type Environment,
+  isKubernetesVariable,
+  QUOTED,
+  URL_VARIABLE,
+  variableText,
+} from './variables.js';
 
-const MAX_SUGGESTIONS = 3;
-
-/** Returns the Levenshtein distance: the number of insertions, deletions and substitutions that turn `a` into `b`. */
-function distance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, index) => index);
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const replace = (row[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      next.push(Math.min(replace, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
-}
-
-function words(name: string): string[] {
-  return name.toLowerCase().split(/[-_]+/);
-}
-
-/**
- * Suggests known names for a misspelled `name`. Prefers names within a small edit distance, then names that contain all
- * its words (`port` suggests `http_port` and `gossip_port`).
- */
-export function similarNames(name: string, known: readonly string[]): readonly string[] {
-  // Limit the work, which grows with the product of the two lengths.
-  if (name.length > 64) return [];
-  const wanted = name.toLowerCase();
-  const allowance = Math.max(1, Math.floor(wanted.length / 3));
-  const near = known
-    .map((candidate) => ({ candidate, edits: distance(wanted, candidate.toLowerCase()) }))
-    .filter(({ edits }) => edits <= allowance)
-    .sort((a, b) => a.edits - b.edits);
-  const nearest = near[0];
-  if (nearest !== undefined) {
-    return near
-      .filter(({ edits }) => edits === nearest.edits)
-      .map(({ candidate }) => candidate)
-      .slice(0, MAX_SUGGESTIONS);
-  }
-  const parts = words(name);
-  return known.filter((candidate) => parts.every((part) => words(candidate).includes(part))).slice(0, MAX_SUGGESTIONS);
-}
-
-/** Returns `; did you mean X or Y?`, or an empty string if nothing is similar. */
-export function didYouMean(name: string, known: readonly string[]): string {
-  const names = similarNames(name, known);
-  return names.length === 0 ? '' : `; did you mean ${names.join(' or ')}?`;
-}
-
-export type Environment = Readonly<Record<string, string | undefined>>;
-
-/**
- * For a Service named `repram-http`, Kubernetes sets variables such as `REPRAM_HTTP_SERVICE_HOST` and
- * `REPRAM_HTTP_PORT_8080_TCP_ADDR`. It also sets `REPRAM_HTTP_PORT=tcp://…`, which collides with one of our options and
- * can only be recognised by its value.
- */
-const SERVICE_NAME = /_SERVICE_(HOST|PORT)(_\w+)?$|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?$/;
-const SERVICE_URL = /^(tcp|udp|sctp):\/\//;
-
-const QUOTED = /^(["'])((?:(?!\1).)*)\1$/s;
 const COMMENT = /\s#(\s|$)/;
-
-function isKubernetesVariable(name: string, value = ''): boolean {
-  return SERVICE_NAME.test(name) || (name.endsWith('_PORT') && SERVICE_URL.test(value.trim()));
-}
-
-/**
- * Returns a variable's value, stripped of the whitespace and quotes that env files leave around it. Returns `undefined`
- * if the variable is unset or belongs to a Kubernetes Service. Don't use this for secrets, which must stay exactly as
- * given.
- */
-export function variableText(env: Environment, name: string): string | undefined {
-  const text = env[name]?.trim();
-  if (text === undefined || isKubernetesVariable(name, text)) return undefined;
-  return QUOTED.exec(text)?.[2] ?? text;
-}
 
 /** Returns warnings for `REPRAM_*` variables that have no effect. `known` lists the supported variables. */
 function ignoredVariables(env: Environment, known: readonly string[]): readonly string[] {
@@ -238,11 +171,6 @@ export interface Sources {
 
 /** Equivalent to `--config`. */
 export const CONFIG_VARIABLE = 'REPRAM_CONFIG';
-/** Equivalent to `--url` in the client commands. */
-export const URL_VARIABLE = 'REPRAM_URL';
-/** Equivalent to `--ca-file` in the client commands. */
-export const CA_FILE_VARIABLE = 'REPRAM_CA_FILE';
-
 const KNOWN_VARIABLES = [
   ...SETTING_NAMES.map((name) => variableOf(OPTIONS[name])),
   CONFIG_VARIABLE,

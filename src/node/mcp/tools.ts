@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import { isEncrypted, SECRET_VARIABLE } from '../../client/http-api.js';
 import type { Decided, Entry, Repram } from '../../client/index.js';
-import { didYouMean } from '../config/sources.js';
+import { didYouMean } from '../config/similar-names.js';
 import { partOf } from './parts.js';
 import { isPlaceholder } from './placeholders.js';
 import { waitForPrefix } from './waits.js';

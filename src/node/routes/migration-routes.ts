@@ -6,7 +6,7 @@ import type { Task } from '../../gossip/wire/message.js';
 import type { CancelAnswer, MoveAnswer, Moves, MoveWish } from '../../operations/migration/moves.js';
 import type { ClusterMigration, ClusterTask } from '../api-client/answers.js';
 import { migrationOf } from '../api-client/migration.js';
-import { didYouMean } from '../config/sources.js';
+import { didYouMean } from '../config/similar-names.js';
 import { MIGRATIONS_PATH, pathSegment } from '../envelope/paths.js';
 import type { BodyReader } from '../http/bodies.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../http/replies.js';

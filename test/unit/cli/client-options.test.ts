@@ -44,7 +44,7 @@ describe('every client command', () => {
 
   test.each([
     [['get', 'k'], answer(200, 'v'), 'v'],
-    [['put', 'k', 'v'], answer(201), 'stored\n'],
+    [['put', 'k', 'v'], answer(201, '', { 'x-original-ttl': '600' }), 'stored\n'],
     [['ls'], jsonAnswer({ keys: ['k'] }), 'k\n'],
   ])('%j fails over to the next node after a 503', async (args, given, stdout) => {
     const world = { answer: ({ origin }: HttpCall) => (origin === 'http://h:1' ? answer(503) : given) };

@@ -1,5 +1,6 @@
 import type { CliIo, CliOutput, StoppableNode, StopSignal } from '../../../src/cli/io.js';
 import { runCli } from '../../../src/cli/program.js';
+import { createClient } from '../../../src/client/create-client.js';
 import type { Repram } from '../../../src/client/types.js';
 import type { HttpAnswer, HttpCall, HttpStream, StreamCall } from '../../../src/node/api-client/http.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
@@ -173,9 +174,11 @@ export class FakeWorld {
         this.streamCalls.push(call);
         return (world.stream ?? (() => Promise.reject(new Error('no stream scripted'))))(call);
       },
-      connect: async (nodes) => {
+      connect: async (nodes, options, exchange) => {
         this.connections.push(nodes);
-        return (world.client ?? {}) as Repram;
+        return (
+          world.client ?? createClient(nodes, { ...options, WebSocket: false, onWarning: () => undefined }, exchange)
+        );
       },
       pause: async (ms) => void this.pauses.push(ms),
       startNode: world.startNode ?? (() => Promise.reject(new Error('no startNode scripted'))),

@@ -182,7 +182,6 @@ test('rejects bad arguments with a helpful message and sends nothing', async () 
     [repram.put('k', new Map([[1, 2]])), /got a Map$/],
     [repram.put('k', new Uint8Array(10 * 1024 * 1024 + 1)), /^value must be at most 10485760 bytes/],
     [repram.get(undefined as unknown as string), /^key must be a non-empty string; got undefined$/],
-    [repram.get('..'), /fetch treats it as a relative path/],
     [repram.get('\ud800'), /an unpaired surrogate/],
     [repram.put('k', 'a\ud83d'), /^value must be valid Unicode/],
     [repram.put('k', { n: 1n }), /^value must be a string, bytes or JSON-serializable: .*BigInt/],

@@ -47,7 +47,7 @@ describe('get', () => {
   test('passes --consistency to the node, and rejects an unknown level', async () => {
     const path = async (level: string) => (await run(world, 'get', 'k', '--consistency', level)).calls[0]?.path;
     expect(await path('quorum')).toBe('/v1/data/k?consistency=quorum');
-    expect(await path('one')).toBe('/v1/data/k?consistency=one');
+    expect(await path('one')).toBe('/v1/data/k');
     expect(await run(world, 'get', 'k', '--consistency', 'all')).toMatchObject({ code: 2, calls: [] });
   });
 
@@ -95,7 +95,7 @@ describe('get', () => {
 });
 
 describe('put', () => {
-  const stored = { answer: () => answer(201, 'OK') };
+  const stored = { answer: () => answer(201, 'OK', VALUE_HEADERS) };
   const bodyOf = (calls: readonly HttpCall[]): number[] => [...(calls[0]?.body ?? [])];
 
   test('sends the argument with the TTL in seconds, and prints "stored"', async () => {
@@ -143,7 +143,7 @@ describe('put', () => {
   });
 
   test('treats 202 as success, with a warning about the quorum', async () => {
-    const ran = await run({ answer: () => answer(202, 'Accepted (quorum pending)') }, 'put', 'k', 'v');
+    const ran = await run({ answer: () => answer(202, 'Accepted (quorum pending)', VALUE_HEADERS) }, 'put', 'k', 'v');
     expect(ran).toMatchObject({ code: 0, stdout: 'pending\n' });
     expect(ran.stderr).toContain('timed out waiting for a quorum to confirm');
   });
@@ -162,14 +162,15 @@ describe('put', () => {
       key: 'k',
       size: 1,
       outcome: 'stored',
+      ttl: 600,
     });
   });
 });
 
 describe('ls', () => {
   const pages: Readonly<Record<string, unknown>> = {
-    '/v1/keys?limit=2': { keys: ['a', 'b\tc'], next_cursor: 'b\tc' },
-    '/v1/keys?limit=2&cursor=b%09c': { keys: ['d'] },
+    '/v1/keys?prefix=&limit=2': { keys: ['a', 'b\tc'], next_cursor: 'b\tc' },
+    '/v1/keys?prefix=&limit=2&cursor=b%09c': { keys: ['d'] },
   };
   const world = { answer: ({ path }: HttpCall) => jsonAnswer(pages[path]) };
 
@@ -236,6 +237,7 @@ describe('wait, exists and watch --keys', () => {
     key: 'k',
     ttl: 600,
     expiresIn: 599,
+    version: '"v"',
     createdAt: new Date('2026-01-01T00:00:00.000Z'),
     bytes: () => Buffer.from('v'),
   } as unknown as Entry;
@@ -296,7 +298,7 @@ describe('bench', () => {
       answer: ({ method, path }: HttpCall) =>
         path === '/v1/status'
           ? jsonAnswer({ status: 'healthy', node_id: 'a', network: 'private', enclave: 'e' })
-          : answer(method === 'PUT' ? 202 : 200),
+          : answer(method === 'PUT' ? 202 : 200, '', VALUE_HEADERS),
     };
     const ran = await run(world, 'bench', '--count', '3', '--json', '--url', '127.0.0.1:1');
     expect(ran.stderr).toContain(

@@ -1,0 +1,146 @@
+import { Argument, Command, InvalidArgumentError, Option } from 'commander';
+import { RepramError } from '../gossip/error.js';
+import { didYouMean } from '../node/config/similar-names.js';
+import { isNodeEventKind, NODE_EVENT_KINDS, type NodeEventKind } from '../node/events/node-event.js';
+import { quoted } from '../node/text.js';
+import { addClientOptions, type ClientFlags, joined, timeoutOption, upTo } from './client-options.js';
+import { addOperators } from './cluster/operator-commands.js';
+import type { HealthyFlags } from './healthy.js';
+import { SHELLS, type Shell } from './help/completion.js';
+import { CliOption } from './help/help.js';
+import type { CliIo } from './io.js';
+import { addOmega } from './omega-commands.js';
+import type { Finish } from './program.js';
+import { addNodeOptions, givenFlags, runStart, type StartFlags } from './start.js';
+import type { TlsFlags } from './tls/tls-init.js';
+import { writingUrlFile } from './url-file.js';
+import { addValues } from './values/value-commands.js';
+import type { WatchFlags } from './values/watch.js';
+
+function refuseExtraWords(program: Command, words: readonly string[]): void {
+  const [word] = words;
+  if (word === undefined) return;
+  const names = program.commands.map((command) => command.name());
+  const problem = names.includes(word)
+    ? `the command ${quoted(word)} must come before any flags`
+    : `unknown command ${quoted(word)}${didYouMean(word, names)}`;
+  throw new RepramError('BAD_USAGE', problem);
+}
+
+function kinds(text: string, previous: readonly NodeEventKind[] = []): readonly NodeEventKind[] {
+  const names = text.split(',').map((name) => name.trim());
+  const unknown = names.find((name) => !isNodeEventKind(name));
+  if (unknown !== undefined) {
+    const hint = didYouMean(unknown, NODE_EVENT_KINDS);
+    throw new InvalidArgumentError(`Expected one or more of ${NODE_EVENT_KINDS.join(', ')}${hint}`);
+  }
+  return [...previous, ...names.filter(isNodeEventKind)];
+}
+
+function addStart(program: Command, io: CliIo, finish: Finish): void {
+  const start = program.command('start', { isDefault: true }).description('Start a node (default)');
+  addNodeOptions(start);
+  start.allowExcessArguments().action(async (flags: StartFlags, command: Command) => {
+    refuseExtraWords(program, command.args);
+    finish(await runStart(writingUrlFile(io), flags, givenFlags(command)));
+  });
+}
+
+function addWatching(program: Command, io: CliIo, finish: Finish): void {
+  const status = program.command('status').description('Show the status of a node and its cluster');
+  status.action(async (flags: ClientFlags) => finish(await (await import('./cluster/status.js')).runStatus(io, flags)));
+
+  const peers = program.command('peers').description("List a node's peers");
+  peers.action(async (flags: ClientFlags) => finish(await (await import('./cluster/status.js')).runPeers(io, flags)));
+
+  const watch = program.command('watch').description('Stream membership events or key changes');
+  const only = new CliOption('-k, --kinds <kinds>', 'Show only these event kinds (comma-separated)');
+  watch.addOption(only.argParser(kinds).completedWith(NODE_EVENT_KINDS));
+  watch.addOption(new Option('--keys [prefix]', 'Watch key changes instead of membership events').conflicts('kinds'));
+  watch.action(async ({ keys, ...flags }: WatchFlags & { readonly keys?: string | true }) => {
+    const { runKeyWatch, runWatch } = await import('./values/watch.js');
+    finish(await (keys === undefined ? runWatch(io, flags) : runKeyWatch(io, keys === true ? '' : keys, flags)));
+  });
+
+  for (const command of [status, peers, watch]) addClientOptions(command);
+}
+
+/** `mcp` accepts all node options but hides them, because the help for `start` lists them. */
+function addMcp(program: Command, io: CliIo, finish: Finish): void {
+  const mcp = program.command('mcp').description('Run an MCP server for agents over stdio');
+  addNodeOptions(mcp);
+  for (const option of mcp.options) option.hideHelp();
+  mcp.action(async (flags: StartFlags, command: Command) =>
+    finish(await (await import('./mcp/run-mcp.js')).runMcp(io, flags, givenFlags(command))),
+  );
+}
+
+/** `healthy` accepts the node's options too, and hides all but `--config`. */
+function addHealthy(program: Command, io: CliIo, finish: Finish): void {
+  const healthy = program.command('healthy').description('Check that the node on this machine is alive');
+  const node = new Command();
+  addNodeOptions(node);
+  for (const option of node.options) {
+    if (option.long === '--print-config' || option.long === '--json') continue;
+    healthy.addOption(option.hideHelp(option.long !== '--config'));
+  }
+  healthy.option('--ready', 'Also require that the node is ready').addOption(timeoutOption());
+  healthy.action(async (flags: HealthyFlags, command: Command) => {
+    const { ready: _, ...nodeFlags } = givenFlags(command);
+    finish(await (await import('./healthy.js')).runHealthy(io, flags, nodeFlags));
+  });
+}
+
+function addTls(program: Command, io: CliIo, finish: Finish): void {
+  const tls = program.command('tls').description('Create TLS certificates for a cluster').helpCommand(false);
+  const init = tls.command('init').description('Create a private CA and a certificate and key for each node');
+  const nodes =
+    "Each node's --address; add extra names with +, as in a+10.0.0.1; *.example.org is allowed (repeatable)";
+  init.requiredOption('--nodes <host,…>', nodes, joined);
+  const out = new CliOption('-o, --out <directory>', 'Output directory').default('tls');
+  init.addOption(out.completedWith('directory'));
+  const ca = new CliOption('--ca-dir <directory>', 'Reuse the CA in this directory');
+  init.addOption(ca.completedWith('directory'));
+  // 825 days is the longest validity that Apple systems accept from a private CA.
+  init.option('--days <count>', 'Validity of the node certificates, in days', upTo(3650), 825);
+  init.action(async (flags: TlsFlags) => finish(await (await import('./tls/tls-init.js')).runTlsInit(io, flags)));
+}
+
+function addManuals(program: Command, io: CliIo, finish: Finish): void {
+  const completion = program.command('completion').description('Print a shell completion script');
+  completion.addArgument(new Argument('<shell>', 'Shell to generate the script for').choices(SHELLS));
+  completion.argument('[line]', 'Command line to complete (used by the script)');
+  completion.action(async (shell: Shell, line: string | undefined) =>
+    finish(await (await import('./help/completion.js')).runCompletion(io, shell, line, program)),
+  );
+
+  program
+    .command('man')
+    .description('Print the manual page')
+    .action(async () => finish(await (await import('./help/man-page.js')).runMan(io, program)));
+}
+
+/** Adds every command. Their implementations are loaded lazily, so client code doesn't slow down a node's start. */
+export function addCommands(program: Command, io: CliIo, finish: Finish): void {
+  program.commandsGroup('Run a node:');
+  addStart(program, io, finish);
+  addMcp(program, io, finish);
+  program.commandsGroup('Use values:');
+  addValues(program, io, finish);
+  program.commandsGroup('Monitor:');
+  addWatching(program, io, finish);
+  addHealthy(program, io, finish);
+  program.commandsGroup('Operate a cluster:');
+  addOperators(program, io, finish);
+  addOmega(program, io, finish);
+  addTls(program, io, finish);
+  program.commandsGroup('Get help:');
+  addManuals(program, io, finish);
+  program.helpCommand('help [command]', 'Show help for a command');
+}
+
+/** Rejects `help <unknown command>`. Commander would print the full help without mentioning the mistake. */
+export function refuseUnknownTopic(program: Command, [help, topic]: readonly string[]): void {
+  if (help !== 'help' || topic === undefined || topic === 'help' || topic.startsWith('-')) return;
+  if (!program.commands.some((command) => command.name() === topic)) refuseExtraWords(program, [topic]);
+}

@@ -1,0 +1,64 @@
+import type { NodeUrl } from '../client/http-api.js';
+import { ApiClient } from '../node/api-client/api-client.js';
+import { type ClientFlags, type ClientIo, clientTokenOf, givenNodes } from './client-options.js';
+import { isTransient } from './errors.js';
+import { trusting } from './trust.js';
+
+/** The primary node, followed by its fallbacks. Requests that change the cluster go to the primary only. */
+export type NodeClients = readonly [ApiClient, ...ApiClient[]];
+
+/** Creates a client for each node in `--url` or `REPRAM_URL`. */
+export function clientsOf(given: ClientIo, flags: ClientFlags, adminToken?: string): NodeClients {
+  const io = trusting(given, flags);
+  const [first, ...others] = givenNodes(io, flags);
+  const options = { timeoutMs: flags.timeout, adminToken, token: clientTokenOf(io) };
+  const at = ({ origin, prefix }: NodeUrl): ApiClient =>
+    new ApiClient(
+      { request: io.request, openStream: io.openStream, pause: io.pause },
+      { url: origin + prefix, ...options },
+    );
+  return [at(first), ...others.map(at)];
+}
+
+/** Creates a client for the first configured node. */
+export function clientOf(io: ClientIo, flags: ClientFlags): ApiClient {
+  return clientsOf(io, flags)[0];
+}
+
+/** How long to wait for a node before also trying the next one, in milliseconds. */
+const ALONE_MS = 1000;
+
+/**
+ * Returns the first response from any node. Tries the next node when one fails or is slow. Requests may overlap, so use
+ * this for reads only.
+ */
+export function askAny<T>(
+  clients: NodeClients,
+  question: (client: ApiClient) => Promise<T>,
+  { isPatient = false }: { readonly isPatient?: boolean } = {},
+): Promise<T> {
+  const left = [...clients];
+  let underWay = 0;
+  return new Promise((resolve, reject) => {
+    const askNext = (): void => {
+      const client = left.shift();
+      if (client === undefined) return;
+      underWay++;
+      const timer = isPatient ? undefined : setTimeout(askNext, ALONE_MS);
+      const failed = (error: unknown): void => {
+        underWay--;
+        if (!isTransient(error) || (left.length === 0 && underWay === 0)) reject(error);
+        else askNext();
+      };
+      void question(client)
+        .finally(() => clearTimeout(timer))
+        .then(resolve, failed);
+    };
+    askNext();
+  });
+}
+
+/** Like `askAny`, but tries the next node only after a failure. Use this for requests with side effects. */
+export function askInTurn<T>(clients: NodeClients, order: (client: ApiClient) => Promise<T>): Promise<T> {
+  return askAny(clients, order, { isPatient: true });
+}

@@ -1,0 +1,81 @@
+import type { Client } from '../client/client.js';
+import type { Exchange } from '../client/connection/exchange.js';
+import type { ConnectOptions, WebSocketClass } from '../client/types.js';
+import { authorization, followRedirects, headerText, reasonOf } from '../node/api-client/exchange.js';
+import type { HttpOptions, HttpRequest } from '../node/api-client/http.js';
+import {
+  type ClientFlags,
+  type ClientIo,
+  clientTokenOf,
+  givenNodes,
+  MAX_TIMEOUT_MS,
+  secretsOf,
+  trustOf,
+} from './client-options.js';
+
+/** Far larger than a value, or a full page of maximum-length keys. */
+const MAX_BYTES = 256 * 1024 * 1024;
+
+export interface ClientSettings {
+  /** Defaults to the secrets in the environment. */
+  readonly secret?: ConnectOptions['secret'];
+  /** Whether the command makes enough calls to be worth loading `ws`. */
+  readonly isLasting?: boolean;
+}
+
+/** Creates one client that fails over between all configured nodes. */
+export async function clusterClient(
+  given: ClientIo,
+  flags: Pick<ClientFlags, 'url' | 'timeout' | 'caFile'>,
+  { secret = secretsOf(given), isLasting = false }: ClientSettings = {},
+): Promise<Client> {
+  const io: ClientIo & HttpOptions = trustOf(given, flags)
+    ? (await import('./trust.js')).trusting(given, flags)
+    : given;
+  const urls = givenNodes(io, flags).map(({ origin, prefix }) => origin + prefix);
+  const token = clientTokenOf(io);
+  const WebSocket = isLasting && io.proxyEnv === undefined && (await socketsTrusting(io.ca));
+  return io.connect(urls, { timeout: flags.timeout / 1000, token, secret, WebSocket }, exchangeOver(io.request, token));
+}
+
+async function socketsTrusting(ca: string | undefined): Promise<WebSocketClass> {
+  const { WebSocket } = await import('ws');
+  return class extends WebSocket {
+    constructor(url: string) {
+      super(url, { perMessageDeflate: false, ...(ca !== undefined && { ca }) });
+    }
+  };
+}
+
+/** Lets the client use the commands' HTTP, which starts faster than `fetch`. The client sets the timeouts. */
+function exchangeOver(request: HttpRequest, token: string | undefined): Exchange {
+  return async (url, path, { body, headers: given, ...call }) => {
+    const { origin } = new URL(url);
+    const headers = { ...given, ...authorization(token) };
+    const content = body === undefined ? {} : { body: typeof body === 'string' ? Buffer.from(body) : body };
+    let last = url + path;
+    const answer = await followRedirects(
+      { origin, path: last.slice(origin.length) },
+      MAX_TIMEOUT_MS,
+      (place, timeoutMs) => {
+        last = place.origin + place.path;
+        return request({ ...call, ...place, ...content, headers, timeoutMs, maxBytes: MAX_BYTES });
+      },
+    ).catch((error: unknown) => {
+      throw call.signal.aborted ? call.signal.reason : explained(error);
+    });
+    const get = (name: string): string | null => headerText(answer, name.toLowerCase()) ?? null;
+    return {
+      status: answer.status,
+      headers: { get, has: (name) => get(name) !== null },
+      body: new Uint8Array(answer.body),
+      redirected: last !== url + path,
+      url: last,
+    };
+  };
+}
+
+/** The code tells the client whether the request may have been sent, and the command whether a CA is missing. */
+function explained(error: unknown): Error {
+  return Object.assign(new Error(reasonOf(error, MAX_TIMEOUT_MS)), { code: (error as { code?: string }).code });
+}

@@ -1,0 +1,43 @@
+import { RepramError } from '../gossip/error.js';
+import {
+  createAgent,
+  createHttpRequest,
+  createHttpStreams,
+  fetchOver,
+  type HttpOptions,
+} from '../node/api-client/http.js';
+import { quoted, readTextFile, reasonOf } from '../node/text.js';
+import { certificatesIn } from '../node/tls/pem.js';
+import { type ClientFlags, type ClientIo, trustOf } from './client-options.js';
+
+/**
+ * Applies the configured CA file and `NODE_USE_ENV_PROXY` to every connection of `io`. Node.js itself applies that
+ * variable only to its built-in `fetch`, which few commands use.
+ */
+export function trusting(io: ClientIo, flags: Pick<ClientFlags, 'caFile'>): ClientIo & HttpOptions {
+  const settings = trustOf(io, flags);
+  if (settings === undefined) return io;
+  const { ca: file, proxyEnv } = settings;
+  const options = { ca: file && readCa(`${file.name} ${quoted(file.path)}`, file.path), proxyEnv };
+  const fetch = fetchOver(() => createAgent(options));
+  return {
+    ...options,
+    env: io.env,
+    pause: io.pause,
+    request: createHttpRequest(options),
+    openStream: createHttpStreams(options),
+    connect: (nodes, given, exchange) => io.connect(nodes, { ...given, fetch }, exchange),
+  };
+}
+
+function readCa(place: string, path: string): string {
+  let text: string;
+  try {
+    text = readTextFile(path);
+  } catch (error) {
+    throw new RepramError('BAD_USAGE', `cannot read ${place}: ${reasonOf(error)}`);
+  }
+  const certificates = certificatesIn(text, path);
+  if (certificates.ok) return certificates.value.join('');
+  throw new RepramError('BAD_USAGE', `${place} contains ${certificates.detail}`);
+}

@@ -1,0 +1,72 @@
+import type { RequestBody } from '../arguments.js';
+import { MAX_MOVES, mayMove } from '../http-api.js';
+
+/** The part of a `Response` that the client reads, apart from its body. */
+export interface ReplyHead extends Pick<Response, 'status' | 'redirected' | 'url'> {
+  readonly headers: Pick<Headers, 'get' | 'has'>;
+}
+
+export interface HttpReply extends ReplyHead {
+  readonly body: Uint8Array<ArrayBuffer>;
+}
+
+export interface ExchangeRequest {
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: RequestBody | undefined;
+  readonly signal: AbortSignal;
+}
+
+/** Sends one HTTP request with the client's token, follows redirects, and reads the whole response. */
+export type Exchange = (url: string, path: string, request: ExchangeRequest) => Promise<HttpReply>;
+
+export type Fetch = (url: string, path: string, init: RequestInit) => Promise<Response>;
+
+/** Without this, frameworks and HTTP caches would cache responses from older nodes. */
+const UNCACHED = { cache: 'no-store' } as const;
+
+export function fetchOf(send: typeof fetch, token: string | undefined): Fetch {
+  return (url, path, init) => fetchWithToken(send, token, url, path, { ...init, ...UNCACHED });
+}
+
+export function exchangeOver(send: Fetch): Exchange {
+  return async (url, path, { body, ...init }) => {
+    // `fetch` can resend a blob after a redirect, but not raw bytes. It rejects jsdom's `Blob`, so `Response` creates
+    // the blob.
+    const content = body === undefined || typeof body === 'string' ? body : await new Response(body).blob();
+    const response = await send(url, path, { ...init, body: content ?? null });
+    const { status, headers, redirected } = response;
+    return { status, headers, redirected, url: response.url, body: new Uint8Array(await response.arrayBuffer()) };
+  };
+}
+
+/**
+ * Sends a request with the token. A node that has been replaced redirects to its replacement, but `fetch` drops the
+ * token on cross-origin redirects. In that case the request is sent to the new URL again, with the token.
+ */
+async function fetchWithToken(
+  send: typeof fetch,
+  token: string | undefined,
+  url: string,
+  path: string,
+  init: RequestInit,
+): Promise<Response> {
+  if (token === undefined) return send(url + path, init);
+  const call = { ...init, headers: { ...(init.headers as Record<string, string>), authorization: `Bearer ${token}` } };
+  let place = url + path;
+  let response = await send(place, call);
+  for (let moves = 0; moves < MAX_MOVES && response.status === 401 && isMove(place, path, response); moves++) {
+    await response.body?.cancel();
+    place = response.url;
+    response = await send(place, call);
+  }
+  return response;
+}
+
+/**
+ * Whether the request was redirected to the same path on another node. Sending the token there leaks nothing, because
+ * the server that chose the target has already seen the token.
+ */
+function isMove(from: string, path: string, { redirected, url }: Response): boolean {
+  return redirected && url === new URL(path, url).href && mayMove(from, url);
+}
