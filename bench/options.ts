@@ -1,6 +1,7 @@
 import { parseFlags, parseWhole, UsageError } from '../scripts/lib/usage.js';
 import { commandOf, PLACEHOLDERS } from '../scripts/live-wire-compat/cluster/nodes.js';
 import { attached } from './attached.js';
+import { CLIENT_TARGETS } from './clients/targets.js';
 import { enclave } from './enclave.js';
 import { encryption } from './encryption.js';
 import { MAX_NEW_KEYS, NEW_KEYS_PER_SECOND } from './keys.js';
@@ -9,7 +10,7 @@ import { REPORT_SCHEMA } from './measurement.js';
 import { eviction, get, idle, memory, put, startup } from './measurements.js';
 import { COMPARED } from './rivals/comparison.js';
 import { sizes } from './rivals/sizes.js';
-import { TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
+import { RAW_TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
 import { tls } from './tls.js';
 
 export const MEASUREMENTS: readonly Measurement[] = [
@@ -29,6 +30,8 @@ export const MEASUREMENTS: readonly Measurement[] = [
 export function measurementsOf(names: readonly string[]): readonly Measurement[] {
   return names.length === 0 ? MEASUREMENTS : MEASUREMENTS.filter(({ id }) => names.includes(id));
 }
+
+const TARGETS: readonly TargetMeasurement[] = [...CLIENT_TARGETS, ...RAW_TARGETS];
 
 /** Selects all measurements that have a target. */
 const ALL_TARGETS = 'targets';
@@ -173,7 +176,7 @@ export const HELP = `Benchmark real node processes, and compare them with other 
 Usage: npm run bench -- [options]
 
 First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run beside NATS and Redis, if nats-server and redis-server are
-installed. The other measurements follow. A ratio is the median of the ratios within each round.
+installed. python needs redis-py (set PYTHON to pick the interpreter), and token and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
 sizes runs only if named, and has the same defaults as the targets.
 
   --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without

@@ -1,4 +1,6 @@
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
 import type { BareOrder } from './bare-servers.js';
 
 // Answers every request with the same headers and the same body:
@@ -7,10 +9,16 @@ import type { BareOrder } from './bare-servers.js';
 /** Matches repram-node's timeout, because the value appears in the Keep-Alive header. */
 const KEEP_ALIVE_MS = 75_000;
 
-const { port, headers, body } = JSON.parse(process.argv[2] ?? '') as BareOrder;
+const { port, headers, body, tls } = JSON.parse(process.argv[2] ?? '') as BareOrder;
 const head = [...headers];
 const bytes = Buffer.from(body);
-createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, (_request, response) => {
+const options = { keepAliveTimeout: KEEP_ALIVE_MS };
+const server =
+  tls === undefined
+    ? createServer(options)
+    : createSecureServer({ ...options, cert: readFileSync(tls.cert), key: readFileSync(tls.key) });
+server.on('request', (_request, response) => {
   response.writeHead(200, head);
   response.end(bytes);
-}).listen(port, '127.0.0.1');
+});
+server.listen(port, '127.0.0.1');

@@ -11,7 +11,7 @@ import { withNode } from '../nodes.js';
 import { http } from './raw-client.js';
 import { type Servers, type System, withProcesses } from './system.js';
 
-const PROGRAM = fileURLToPath(new URL('./bare-http-server.js', import.meta.url));
+export const BARE_PROGRAM: string = fileURLToPath(new URL('./bare-http-server.js', import.meta.url));
 /** Relative to the repository root, which is the working directory of all tools. */
 const GO_SOURCE = resolve('bench/rivals/bare-http-server.go');
 
@@ -21,6 +21,8 @@ export interface BareOrder {
   /** Header names and values, alternating in one flat list. */
   readonly headers: readonly string[];
   readonly body: string;
+  /** Makes the Node.js server speak HTTPS, with these files. */
+  readonly tls?: { readonly cert: string; readonly key: string };
 }
 
 /**
@@ -34,7 +36,7 @@ export const bareHttp: System = {
   id: 'http',
   label: 'node:http',
   template: 'node',
-  withServers: (use) => withServer([process.execPath, PROGRAM], use),
+  withServers: (use) => withServer([process.execPath, BARE_PROGRAM], use),
 };
 
 /** A minimal Go server. Its speed is an upper bound for the older Go nodes, which do more work per read. */
@@ -67,7 +69,7 @@ async function withServer<T>(command: readonly string[], use: (servers: Servers)
 /** Headers that the servers add themselves. */
 const OWN_HEADERS: readonly string[] = ['connection', 'date', 'keep-alive'];
 
-function headersOfOurs(): Promise<readonly string[]> {
+export function headersOfOurs(): Promise<readonly string[]> {
   return withNode(kindOf(OWN_WORD), async ({ base }) => {
     const url = new URL(pathOf('probe'), base);
     await put(undefined, url);

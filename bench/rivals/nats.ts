@@ -97,7 +97,16 @@ export const nats: System = {
     }),
 };
 
-function configOf(port: number, routes: readonly number[], index: number, folder: string): object {
+interface NatsConfig {
+  readonly cluster: object;
+}
+
+export function configOf(
+  port: number,
+  routes: readonly number[],
+  index: number,
+  folder: string,
+): NatsConfig & Record<string, unknown> {
   return {
     server_name: String(port),
     listen: `${LOOPBACK}:${port}`,

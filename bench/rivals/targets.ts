@@ -175,4 +175,4 @@ async function growthOf({ standalone }: System, count: number): Promise<Sample> 
   });
 }
 
-export const TARGETS: readonly TargetMeasurement[] = [rates, race, small];
+export const RAW_TARGETS: readonly TargetMeasurement[] = [rates, race, small];

@@ -22,9 +22,7 @@ import base64
 import copy
 import errno
 import heapq
-import http.client
 import inspect
-import io
 import ipaddress
 import json
 import logging
@@ -32,7 +30,7 @@ import os
 import random
 import re
 import secrets
-import selectors
+import select
 import socket
 import ssl
 import sys
@@ -41,23 +39,26 @@ import time
 import urllib.parse
 import urllib.request
 import weakref
+from collections import deque
 from concurrent.futures import Future
+from concurrent.futures import TimeoutError as FutureTimeout
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
 from fnmatch import fnmatchcase
-from functools import partial
-from itertools import islice
+from functools import lru_cache, partial
 from math import ceil, inf
 from typing import (
     Any,
     AsyncGenerator,
     AsyncIterator,
+    Awaitable,
     Callable,
+    Deque,
     Dict,
     Generator,
-    Generic,
+    Hashable,
     Iterable,
     Iterator,
     List,
@@ -65,6 +66,7 @@ from typing import (
     Mapping,
     MutableMapping,
     Optional,
+    Protocol,
     Sequence,
     Set,
     Tuple,
@@ -167,7 +169,7 @@ class Busy(Refused):
     """The nodes are overloaded, this client is being rate limited, or `update` ran out of time."""
 
 
-class _TimeUp(Exception):
+class _TimeUp(OSError):
     """A request timed out."""
 
 
@@ -188,8 +190,6 @@ def _unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
     reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
     if isinstance(error, ConnectionRefusedError):
         reason = f"connection refused; is {'a node' if route == url else 'the proxy'} running there?"
-    elif isinstance(error, (http.client.RemoteDisconnected, http.client.IncompleteRead)):
-        reason = "connection closed before the response was complete"
     elif isinstance(error, ssl.SSLCertVerificationError):
         reason = f"{error.verify_message} (set REPRAM_CA_FILE to the CA that signed the certificate)"
     fault = NotReachable(f"cannot reach {route}: {reason}")
@@ -217,7 +217,7 @@ def _refusal(url: str, answer: _Answer) -> ClientError:
         message += " (the response may come from a proxy)"
     kinds = {413: TooLarge, 429: Busy, 503: Busy, 507: Full}
     # Rate limits pass quickly, so default to 1 s. Older nodes don't send `Retry-After`.
-    retry_after = float(answer.whole("Retry-After", 1 if status == 429 else -1))
+    retry_after = float(answer.whole("retry-after", 1 if status == 429 else -1))
     return kinds.get(status, Refused)(message, status, words, is_from_node, inf if retry_after < 0 else retry_after)
 
 
@@ -255,6 +255,7 @@ _ALTERED_TAG = re.compile(r'(?:W/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"')
 _ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
 _ODD_CHARACTER = re.compile(r"[%?#;\\\x00-\x1f\x7f]")
 _DATA = "/v1/data/"
+_PORTS = {"http": 80, "https": 443}
 _TOKEN = re.compile(r"[\w.~+/-]+=*", re.ASCII)
 _NODE = re.compile(r"(?:(https?)://)?(\[[\da-f:.]+\]|[^\s/:@?#\[\]%]+)(?::(\d{1,5}))?(/[!\"$->@-~]*)?", re.ASCII | re.I)
 # Matches an API path at the end of a pasted URL, which must be stripped from the node URL.
@@ -347,9 +348,7 @@ def _base_url(node: object) -> str:
     if found is None or int(found[3] or 1) not in range(1, 65536):
         raise BadUsage(f"invalid node URL {node!r}: expected a URL such as 'http://localhost:8080'")
     scheme = (found[1] or "http").lower()
-    port = found[3] or (
-        8080 if found[1] is None else http.client.HTTPS_PORT if scheme == "https" else http.client.HTTP_PORT
-    )
+    port = found[3] or (8080 if found[1] is None else _PORTS[scheme])
     prefix = _OWN_PATH.sub("", found[4] or "").rstrip("/")
     return f"{scheme}://{found[2].lower()}:{port}{prefix}"
 
@@ -591,37 +590,37 @@ class Change:
     version: str = ""
 
 
-@dataclass(frozen=True)
+@dataclass
 class _Answer:
-    """A node's response."""
+    """A node's response. Header names are in lower case."""
 
     status: int
-    headers: http.client.HTTPMessage
-    body: bytes
+    headers: Mapping[str, str]
+    body: bytes = b""
 
     def whole(self, name: str, default: int = 0) -> int:
         text = self.headers.get(name, "")
-        return int(text) if re.fullmatch("[0-9]+", text) else default
+        return int(text) if text.isdigit() and text.isascii() else default
 
     @property
     def version(self) -> str:
         """Older nodes send no ETag, so the write time serves as the version."""
-        tag = self.headers.get("ETag") or self.headers.get("X-Created-At") or ""
+        tag = self.headers.get("etag") or self.headers.get("x-created-at") or ""
         found = _ALTERED_TAG.fullmatch(tag)
         return f'"{found[1]}"' if found else tag
 
     @property
     def is_from_node(self) -> bool:
-        return "X-REPRAM-Node" in self.headers
+        return "x-repram-node" in self.headers
 
     @property
     def is_cut_off(self) -> bool:
         """Whether the node said that it can't reach a majority of its cluster. It may be missing writes."""
-        return "X-REPRAM-Cut-Off" in self.headers
+        return "x-repram-cut-off" in self.headers
 
     def entry(self, key: str) -> Entry:
-        created = self.headers.get("X-Created-At", "")
-        ttl, expires_in = self.whole("X-Original-TTL"), self.whole("X-Remaining-TTL")
+        created = self.headers.get("x-created-at", "")
+        ttl, expires_in = self.whole("x-original-ttl"), self.whole("x-remaining-ttl")
         return Entry(key, self.body, ttl, expires_in, self.version, created, self.body.startswith(_MARKER))
 
 
@@ -629,16 +628,286 @@ class _Answer:
 Tag = Union[str, Written, Decided, Entry, Change]
 
 
-# --- Connections
+# --- Blocking and asyncio
+#
+# All protocol logic is written once, as coroutines that wait only through an `_Io`. The blocking `_Io` never suspends,
+# so `_run` can drive a coroutine to its end without an event loop.
 
 # Maximum interval between checks for cancellation, in seconds.
 _TICK = 0.5
 
+# How often asyncio checks for something that a thread may change, in seconds.
+_POLL = 0.05
+
+# Maximum number of bytes to read from a socket at once.
+_CHUNK = 64 * 1024
+
+
+def _run(call: Awaitable[_T]) -> _T:
+    try:
+        call.__await__().send(None)
+    except StopIteration as end:
+        result: _T = end.value
+        return result
+    raise RuntimeError("a blocking call tried to wait for an event loop")
+
+
+def _each(items: AsyncGenerator[_T, None]) -> Generator[_T, None, None]:
+    """Like `_run`, for a generator."""
+    try:
+        while True:
+            yield _run(items.__anext__())
+    except StopAsyncIteration:
+        pass
+    finally:
+        _run(items.aclose())
+
+
+def _start(call: Callable[[], _T], daemon: bool = True) -> Future[_T]:
+    """Runs `call` in a new thread. An executor would run out of threads, and would keep the program alive."""
+    future: Future[_T] = Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(call())
+        except BaseException as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, name="repram call", daemon=daemon).start()
+    return future
+
+
+class _Wire(Protocol):
+    """A stream of bytes. Each method checks the attempt's timeouts while it waits."""
+
+    async def send(self, data: bytes, attempt: _Attempt) -> None: ...
+    async def receive(self, attempt: _Attempt) -> bytes: ...
+    def close(self) -> None: ...
+
+
+class _BlockingWire:
+    def __init__(self, sock: socket.socket):
+        self._sock = sock
+
+    async def connect(self, address: Any, seconds: float, _attempt: _Attempt) -> None:
+        self._sock.settimeout(seconds)
+        self._sock.connect(address)
+
+    async def send(self, data: bytes, attempt: _Attempt) -> None:
+        sent = await self._in_time(self._sock.send, data, attempt)
+        while sent < len(data):
+            sent += await self._in_time(self._sock.send, memoryview(data)[sent:], attempt)
+
+    async def receive(self, attempt: _Attempt) -> bytes:
+        return await self._in_time(self._sock.recv, _CHUNK, attempt)
+
+    async def _in_time(self, transfer: Callable[[Any], _T], argument: object, attempt: _Attempt) -> _T:
+        silent_since = _now()
+        while True:
+            seconds = min(attempt.left(), _TICK)
+            # Setting the timeout costs a system call.
+            if seconds != self._sock.gettimeout():
+                self._sock.settimeout(seconds)
+            try:
+                return transfer(argument)
+            except socket.timeout:
+                pass
+            silent_since = await attempt.silent(silent_since)
+
+    def close(self) -> None:
+        self._sock.close()
+
+
+class _AsyncWire:
+    """Uses the loop's socket calls rather than a transport, which would warn if the loop ended before the client."""
+
+    def __init__(self, sock: socket.socket):
+        sock.setblocking(False)
+        self._sock = sock
+        self._transfer: Optional[asyncio.Future[Any]] = None
+
+    async def connect(self, address: Any, seconds: float, attempt: _Attempt) -> None:
+        connecting = asyncio.get_running_loop().sock_connect(self._sock, address)
+        await self._in_time(connecting, _Attempt(attempt.call, _now() + seconds))
+
+    async def send(self, data: bytes, attempt: _Attempt) -> None:
+        try:
+            sent = self._sock.send(data)
+        except BlockingIOError:
+            sent = 0
+        # Send the rest in pieces, because the node counts as silent until a transfer ends.
+        for start in range(sent, len(data), _CHUNK):
+            piece = data[start : start + _CHUNK]
+            await self._in_time(asyncio.get_running_loop().sock_sendall(self._sock, piece), attempt)
+
+    async def receive(self, attempt: _Attempt) -> bytes:
+        return await self._in_time(asyncio.get_running_loop().sock_recv(self._sock, _CHUNK), attempt)
+
+    async def _in_time(self, transfer: Awaitable[_T], attempt: _Attempt) -> _T:
+        task: asyncio.Future[_T] = asyncio.ensure_future(transfer)
+        self._transfer = task
+        silent_since = _now()
+        while not await _is_done_within(task, min(attempt.left(), _TICK)):
+            silent_since = await attempt.silent(silent_since)
+        self._transfer = None
+        return task.result()
+
+    def close(self) -> None:
+        task = self._transfer
+        if task is None or task.get_loop().is_closed():
+            return self._sock.close()
+        # The loop must stop watching the socket first, or it would confuse it with the next one that gets its number.
+        task.add_done_callback(self._close_after)
+        task.cancel()
+
+    def _close_after(self, task: asyncio.Future[Any]) -> None:
+        self._sock.close()
+        # asyncio logs an error that nobody has looked at.
+        if not task.cancelled():
+            task.exception()
+
+
+async def _is_done_within(future: asyncio.Future[Any], seconds: float) -> bool:
+    """Like `asyncio.wait` for one future, at half the cost."""
+    loop = future.get_loop()
+    woken = loop.create_future()
+
+    def wake(_: object = None) -> None:
+        if not woken.done():
+            woken.set_result(None)
+
+    timer = None if seconds == inf else loop.call_later(seconds, wake)
+    future.add_done_callback(wake)
+    try:
+        await woken
+    finally:
+        future.remove_done_callback(wake)
+        if timer is not None:
+            timer.cancel()
+    return future.done()
+
+
+class _Blocking:
+    """Waits by blocking the thread."""
+
+    wire = _BlockingWire
+
+    def owner(self) -> Hashable:
+        """Connections and queues belong to one process. A forked child must not share them with its parent."""
+        return os.getpid()
+
+    async def wait(self, event: threading.Event, seconds: float) -> None:
+        event.wait(max(0, seconds))
+
+    def turn(self) -> Future[None]:
+        return Future()
+
+    async def wait_for(self, turn: Any, seconds: float) -> None:
+        with suppress(FutureTimeout):
+            turn.result(max(0, min(seconds, _TICK)))
+
+    async def resolve(self, host: str, port: int) -> List[Any]:
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def result_of(self, returned: object, _limits: _Limits) -> object:
+        return returned
+
+
+class _Asyncio:
+    """Waits in the running event loop."""
+
+    wire = _AsyncWire
+
+    def owner(self) -> Hashable:
+        return os.getpid(), weakref.ref(asyncio.get_running_loop())
+
+    async def wait(self, event: threading.Event, seconds: float) -> None:
+        end = _now() + seconds
+        while not event.is_set() and _now() < end:  # noqa: ASYNC110
+            await asyncio.sleep(min(end - _now(), _POLL))
+
+    def turn(self) -> asyncio.Future[None]:
+        return asyncio.get_running_loop().create_future()
+
+    async def wait_for(self, turn: Any, seconds: float) -> None:
+        await _is_done_within(turn, seconds)
+
+    async def resolve(self, host: str, port: int) -> List[Any]:
+        look_up = partial(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
+        try:
+            ipaddress.ip_address(host)
+        except ValueError:
+            return await asyncio.wrap_future(_start(look_up))
+        return look_up()
+
+    async def result_of(self, returned: object, limits: _Limits) -> object:
+        """Awaits what the caller's function returned, within the limits."""
+        if not inspect.isawaitable(returned):
+            return returned
+        task = asyncio.ensure_future(returned)
+        try:
+            while not await _is_done_within(task, min(limits.until - _now(), _TICK)):
+                limits.check()
+        finally:
+            task.cancel()
+        return task.result()
+
+
+_Io = Union[_Blocking, _Asyncio]
+
+
+class _Line:
+    """Lets `size` calls run at once. The others wait, and start in the order in which they came."""
+
+    def __init__(self, size: int = 1):
+        # When a call in this line last succeeded.
+        self.moved = -inf
+        self._free = size
+        self._waiting: Deque[Any] = deque()
+        self._lock = threading.Lock()
+
+    async def enter(self, limits: _Limits, check: Callable[[], None] = lambda: None) -> None:
+        """Raises if the limits or `check` do. Otherwise the caller must call `leave`."""
+        with self._lock:
+            if self._free > 0:
+                self._free -= 1
+                return
+            turn = limits.io.turn()
+            self._waiting.append(turn)
+        try:
+            while not turn.done():
+                limits.check()
+                check()
+                await limits.io.wait_for(turn, limits.until - _now())
+        except BaseException:
+            with self._lock:
+                is_ours = not turn.cancel()
+            if is_ours:
+                self.leave()
+            raise
+
+    def leave(self) -> None:
+        with self._lock:
+            while self._waiting:
+                turn = self._waiting.popleft()
+                if not turn.cancelled():
+                    turn.set_result(None)
+                    return
+            self._free += 1
+
+
+# --- Connections
+
 # Stop reusing an idle connection this many seconds before the node would close it.
 _KEPT_LESS = 2
 
-# Maximum number of idle connections per node.
-_MAX_IDLE = 16
+# Maximum number of reads and writes that a client runs at once in one event loop, and of idle connections per node.
+# Calls that wait for other programs don't count, so they can never block the write that they are waiting for.
+_MAX_CALLS = 64
+
+# Maximum size of a response's headers, in bytes.
+_MAX_HEAD = 64 * 1024
 
 # The query string of a quorum read.
 _QUORUM = "?consistency=quorum"
@@ -646,12 +915,13 @@ _QUORUM = "?consistency=quorum"
 
 @dataclass(frozen=True)
 class _Limits:
-    """The caller's cancellation event and deadline."""
+    """The caller's cancellation event and deadline, and how it waits."""
 
     stop: threading.Event = field(default_factory=threading.Event)
     until: float = inf
     grace: float = 0
     """A request that has started may run for this many seconds before these limits apply to it."""
+    io: _Io = _Blocking()
 
     def before(self, end: float) -> _Limits:
         return replace(self, until=min(self.until, end))
@@ -660,14 +930,14 @@ class _Limits:
         if self.stop.is_set() or _now() >= self.until:
             raise _Ended("the client was closed")
 
-    def pause(self, seconds: float) -> None:
+    async def pause(self, seconds: float) -> None:
         self.check()
         if seconds > 0:
-            self.stop.wait(min(seconds, self.until - _now()))
+            await self.io.wait(self.stop, min(seconds, self.until - _now()))
             self.check()
 
 
-@dataclass(frozen=True)
+@dataclass
 class _Call:
     method: str
     path: str
@@ -697,7 +967,7 @@ class _Call:
         if self.method == "DELETE":
             return answer.status in (200, 404, 412)
         # A 404 with a body means an unknown path rather than a missing key.
-        has_words = answer.whole("Content-Length") > 0 if self.method == "HEAD" else answer.body != b""
+        has_words = answer.whole("content-length") > 0 if self.method == "HEAD" else answer.body != b""
         return answer.status in (200, 304) or (answer.status == 404 and not has_words)
 
 
@@ -705,92 +975,202 @@ class _Attempt:
     """Timeouts for one attempt on one node. It fails at `end`, or if the node is unresponsive for `patience`."""
 
     def __init__(
-        self, call: _Call, end: float, patience: float = inf, is_well: Callable[[float], bool] = lambda since: True
+        self,
+        call: _Call,
+        end: float,
+        patience: float = inf,
+        is_well: Optional[Callable[[_Attempt, float], Awaitable[bool]]] = None,
     ):
         self.end = end
         self.patience = patience
         self.call = call
-        self._seconds = end - _now()
-        self._grace_end = _now() + call.limits.grace
+        self._start = _now()
+        self._seconds = end - self._start
         self._is_well = is_well
 
     def left(self) -> float:
-        if _now() >= self._grace_end:
-            self.call.limits.check()
-        left = self.end - _now()
-        if left <= 0:
+        now, limits = _now(), self.call.limits
+        if (now >= limits.until or limits.stop.is_set()) and now >= self._start + limits.grace:
+            limits.check()
+        if now >= self.end:
             raise _TimeUp(f"no response within {self._seconds:.1f} s")
-        return max(0.001, min(left, self.call.limits.until - _now()))
+        return max(0.001, min(self.end, limits.until) - now)
 
-    def silent(self, since: float) -> float:
+    async def silent(self, since: float) -> float:
         """Checks whether a quiet node has hung, and raises if so. Returns when the node was last known to be alive."""
-        if _now() - since < self.patience / 2:
+        if self._is_well is None or _now() - since < self.patience / 2:
             return since
-        if self._is_well(since):
+        if await self._is_well(self, since):
             return _now()
         raise _TimeUp(f"the node has been unresponsive for {self.patience:g} s")
 
 
-class _Wire(io.RawIOBase):
-    """Wraps a socket for `http.client` and enforces the timeouts of the current attempt."""
+class _TlsWire:
+    """Speaks TLS over another wire."""
 
-    def __init__(self, sock: socket.socket, attempt: _Attempt):
-        self.attempt = attempt
-        self._sock = sock
+    def __init__(self, wire: _Wire, context: ssl.SSLContext, host: str):
+        self._wire = wire
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host)
 
-    def _in_time(self, transfer: Callable[[Any], int], data: Any) -> int:
-        silent_since = _now()
+    async def shake_hands(self, attempt: _Attempt) -> _TlsWire:
         while True:
-            self._sock.settimeout(min(self.attempt.left(), _TICK))
             try:
-                return transfer(data)
-            except socket.timeout:
-                silent_since = self.attempt.silent(silent_since)
+                self._tls.do_handshake()
+                return self
+            except ssl.SSLWantReadError:
+                await self._read_more(attempt)
 
-    def sendall(self, data: Any) -> None:
-        rest = memoryview(data)
+    async def send(self, data: bytes, attempt: _Attempt) -> None:
+        self._tls.write(data)
+        await self._wire.send(self._outgoing.read(), attempt)
+
+    async def receive(self, attempt: _Attempt) -> bytes:
+        while True:
+            if self._incoming.pending or self._incoming.eof or self._tls.pending():
+                try:
+                    return self._tls.read(_CHUNK)
+                except ssl.SSLWantReadError:
+                    pass
+                except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
+                    return b""
+            await self._read_more(attempt)
+
+    async def _read_more(self, attempt: _Attempt) -> None:
+        if self._outgoing.pending:
+            await self._wire.send(self._outgoing.read(), attempt)
+        if data := await self._wire.receive(attempt):
+            self._incoming.write(data)
+        else:
+            self._incoming.write_eof()
+
+    def close(self) -> None:
+        self._wire.close()
+
+
+_STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9]\d\d)(?: |$)", re.ASCII)
+_CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,15})[ \t]*(?:;.*)?")
+_NOT_HTTP = "the server does not speak HTTP"
+
+
+class _Connection:
+    """
+    An HTTP/1.1 connection (RFC 9112). `http.client` can't wait in an event loop, sends a body in its own packet, and
+    takes longer to parse a response than the node takes to answer.
+    """
+
+    def __init__(self, url: str, sock: socket.socket, wire: _Wire):
+        self.url = url
+        self.wire = wire
+        # Prepended to the path of each request.
+        self.start = ""
+        # The header lines that every request has.
+        self.lines = ""
+        # When the connection is too old to be reused. 0 if it can't be reused at all.
+        self.idle_until = 0.0
+        self._sock = sock
+        self._unread = b""
+        # The bytes left in the response's body or current chunk. `inf` if the body ends with the connection.
+        self._left: float = 0
+        self._is_chunked = False
+        self._has_chunk = False
+
+    async def request(self, call: _Call, attempt: _Attempt) -> _Answer:
+        """Returns the response as soon as its headers arrive."""
+        head = f"{call.method} {self.start}{call.path} HTTP/1.1\r\n{self.lines}"
+        for name, value in call.headers.items():
+            head += f"{name}: {value}\r\n"
+        if call.body is not None:
+            head += f"Content-Length: {len(call.body)}\r\n"
         try:
-            while rest:
-                rest = rest[self._in_time(self._sock.send, rest) :]
+            await self.wire.send(f"{head}\r\n".encode("latin-1") + (call.body or b""), attempt)
         except ConnectionError:
             # The node may have rejected the request before reading all of it. Its response will say why.
             pass
+        while True:
+            answer = self._begin(call.method, await self._until(b"\r\n\r\n", attempt))
+            if answer.status >= 200:
+                return answer
 
-    def readable(self) -> bool:
-        return True
+    def _begin(self, method: str, head: bytes) -> _Answer:
+        first, *lines = head.decode("latin-1").split("\r\n")
+        found = _STATUS_LINE.match(first)
+        if found is None:
+            raise OSError(_NOT_HTTP)
+        headers = {}
+        for line in lines:
+            name, _, value = line.partition(":")
+            headers[name.lower()] = value.strip()
+        answer = _Answer(int(found[2]), headers)
+        has_body = method not in ("HEAD", "CONNECT") and answer.status >= 200 and answer.status not in (204, 304)
+        self._is_chunked = has_body and "chunked" in headers.get("transfer-encoding", "").lower()
+        self._has_chunk = False
+        length = answer.whole("content-length", -1) if has_body and not self._is_chunked else 0
+        self._left = inf if length < 0 else length
+        options = headers.get("connection", "").lower()
+        is_kept = "close" not in options and (found[1] == "1" or "keep-alive" in options) and length >= 0
+        self.idle_until = _now() + _kept_seconds(headers.get("keep-alive", "")) if is_kept else 0
+        return answer
 
-    def readinto(self, buffer: Any) -> int:
-        return self._in_time(self._sock.recv_into, buffer)
+    async def read(self, attempt: _Attempt) -> bytes:
+        """Returns the next part of the body, or nothing at its end."""
+        if self._left == 0 and not (self._is_chunked and await self._has_next_chunk(attempt)):
+            return b""
+        data = self._unread or await (self.wire.receive if self._left == inf else self._more)(attempt)
+        size = int(min(len(data), self._left))
+        self._unread = data[size:]
+        self._left -= size
+        return data[:size]
 
-    def makefile(self, _mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
+    async def read_all(self, attempt: _Attempt) -> bytes:
+        parts = []
+        while (self._left or self._is_chunked) and (part := await self.read(attempt)):
+            parts.append(part)
+        return b"".join(parts)
 
-    def close(self) -> None:
-        """Does nothing, because `http.client` calls it repeatedly, even before the response has been read."""
+    async def _has_next_chunk(self, attempt: _Attempt) -> bool:
+        # A chunk ends with a line break, and the last one with any trailers and an empty line.
+        if self._has_chunk:
+            await self._until(b"\r\n", attempt)
+        found = _CHUNK_SIZE.fullmatch(await self._until(b"\r\n", attempt))
+        if found is None:
+            raise OSError(_NOT_HTTP)
+        self._left = int(found[1], 16)
+        self._is_chunked = self._has_chunk = self._left > 0
+        while not self._is_chunked and await self._until(b"\r\n", attempt):
+            pass
+        return self._is_chunked
 
-    def end(self) -> None:
-        self._sock.close()
+    async def _until(self, end: bytes, attempt: _Attempt) -> bytes:
+        while (at := self._unread.find(end)) < 0:
+            is_other = end == b"\r\n\r\n" and not b"HTTP/".startswith(self._unread[:5])
+            if is_other or len(self._unread) > _MAX_HEAD:
+                raise OSError(_NOT_HTTP)
+            self._unread += await self._more(attempt)
+        text, self._unread = self._unread[:at], self._unread[at + len(end) :]
+        return text
+
+    async def _more(self, attempt: _Attempt) -> bytes:
+        if data := await self.wire.receive(attempt):
+            return data
+        raise OSError("connection closed before the response was complete")
 
     def is_quiet(self) -> bool:
         """Whether an idle connection is still open. It becomes readable when the node closes it."""
-        with selectors.DefaultSelector() as selector:
-            selector.register(self._sock, selectors.EVENT_READ)
-            return not selector.select(0)
+        if self._unread:
+            return False
+        # Outside Windows, `select` fails for a socket with a number above 1023.
+        if sys.platform == "win32":
+            return not select.select([self._sock], [], [], 0)[0]
+        poll = select.poll()
+        poll.register(self._sock, select.POLLIN)
+        return not poll.poll(0)
 
 
-@dataclass
-class _Connection:
-    url: str
-    wire: _Wire
-    client: http.client.HTTPConnection
-    start: str
-    """Prepended to the path of each request."""
-    headers: Mapping[str, str]
-    idle_until: float = 0
-
-    def send(self, call: _Call, headers: Mapping[str, str]) -> http.client.HTTPResponse:
-        self.client.request(call.method, self.start + call.path, call.body, {**self.headers, **headers, **call.headers})
-        return self.client.getresponse()
+@lru_cache(maxsize=16)
+def _kept_seconds(keep_alive: str) -> int:
+    found = re.search("timeout=([0-9]{1,9})", keep_alive)
+    return (int(found[1]) if found else 5) - _KEPT_LESS
 
 
 def _is_exempt(url: urllib.parse.SplitResult, entry: str) -> bool:
@@ -825,41 +1205,66 @@ def _proxy_for(url: urllib.parse.SplitResult) -> Optional[urllib.parse.SplitResu
     raise NotReachable(f"cannot reach {url.geturl()}: {url.scheme}_proxy must be a URL such as 'http://proxy:3128'")
 
 
-def _dial(url: str, tls: Callable[[], ssl.SSLContext], attempt: _Attempt) -> _Connection:
+async def _connect(url: str, host: str, port: int, attempt: _Attempt) -> _Connection:
+    """Tries each address of the host in turn, and splits the time between them."""
+    io = attempt.call.limits.io
+    addresses = await io.resolve(host, port)
+    seconds = min(attempt.left(), attempt.patience - attempt.call.waits) / len(addresses)
+    while True:
+        family, kind, protocol, _, address = addresses[0]
+        addresses, wire = addresses[1:], None
+        try:
+            sock = socket.socket(family, kind, protocol)
+            wire = io.wire(sock)
+            await wire.connect(address, seconds, attempt)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            return _Connection(url, sock, wire)
+        except BaseException as error:
+            if wire is not None:
+                wire.close()
+            if not (addresses and isinstance(error, OSError)):
+                raise
+
+
+async def _dial(url: str, tls: Callable[[], ssl.SSLContext], lines: str, attempt: _Attempt) -> _Connection:
+    """`lines` are the client's own headers."""
     place = urllib.parse.urlsplit(url)
     proxy = _proxy_for(place)
-    host, port = (proxy or place).hostname or "", (proxy or place).port or 80
-    # `connect` tries each address in turn, so split the time between them.
-    addresses = len(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
-    timeout = min(attempt.left(), attempt.patience - attempt.call.waits) / addresses
-    start, headers = place.path, {}
+    first = proxy or place
+    connection = await _connect(url, first.hostname or "", first.port or _PORTS[first.scheme], attempt)
+    # A server that accepts the connection and then hangs must not use up the time for the other nodes.
+    opening = _Attempt(attempt.call, min(attempt.end, _now() + attempt.patience - attempt.call.waits))
+    address, for_proxy = place.netloc.encode("idna").decode() if not place.netloc.isascii() else place.netloc, ""
     if proxy is not None and proxy.username is not None:
         pair = f"{urllib.parse.unquote(proxy.username)}:{urllib.parse.unquote(proxy.password or '')}"
-        headers = {"Proxy-Authorization": "Basic " + base64.b64encode(pair.encode()).decode()}
-    if place.scheme == "https":
-        client: http.client.HTTPConnection = http.client.HTTPSConnection(host, port, timeout=timeout, context=tls())
-        if proxy is not None:
-            client.set_tunnel(place.hostname or "", place.port, headers)
-            headers = {}
-    else:
-        client = http.client.HTTPConnection(host, port, timeout)
-        if proxy is not None:
-            start = url
-    client.connect()
-    wire = _Wire(client.sock, attempt)
-    client.sock = wire
-    return _Connection(url, wire, client, start, headers)
+        for_proxy = f"Proxy-Authorization: Basic {base64.b64encode(pair.encode()).decode()}\r\n"
+    try:
+        if first.scheme == "https":
+            connection.wire = await _TlsWire(connection.wire, tls(), first.hostname or "").shake_hands(opening)
+        if proxy is not None and place.scheme == "https":
+            connection.lines, for_proxy = f"Host: {address}\r\n{for_proxy}", ""
+            answer = await connection.request(_Call("CONNECT", address, attempt.call.limits), opening)
+            if answer.status != 200:
+                raise OSError(f"Tunnel connection failed: {answer.status}")
+            connection.wire = await _TlsWire(connection.wire, tls(), place.hostname or "").shake_hands(opening)
+    except BaseException:
+        connection.wire.close()
+        raise
+    connection.start = url if proxy is not None and place.scheme == "http" else place.path
+    host = address.removesuffix(f":{_PORTS[place.scheme]}")
+    connection.lines = f"Host: {host}\r\nAccept-Encoding: identity\r\n{for_proxy}{lines}"
+    return connection
 
 
 class _Connections:
     """A pool of keep-alive connections to the nodes."""
 
-    def __init__(self, ca_file: Optional[str]):
+    def __init__(self, ca_file: Optional[str], token: Optional[str]):
+        self._lines = f"Authorization: Bearer {token}\r\n" if token else ""
         self._ca_file = ca_file
         self._context = None if ca_file is None else self._load_cas()
-        # Keyed by process id and URL, because a forked child must not share its parent's connections. Each list has at
-        # most `_MAX_IDLE` entries.
-        self._idle: Dict[Tuple[int, str], List[_Connection]] = {}
+        # Keyed by owner and URL. Each list has at most `_MAX_CALLS` entries.
+        self._idle: Dict[Tuple[Hashable, str], List[_Connection]] = {}
         self.end = weakref.finalize(self, _end_all, self._idle)
 
     def _load_cas(self) -> ssl.SSLContext:
@@ -872,57 +1277,59 @@ class _Connections:
         self._context = self._context or self._load_cas()
         return self._context
 
-    def send(
-        self, url: str, call: _Call, headers: Mapping[str, str], attempt: _Attempt
-    ) -> Tuple[_Connection, http.client.HTTPResponse]:
+    async def send(self, url: str, call: _Call, attempt: _Attempt) -> Tuple[_Connection, _Answer]:
         """Returns the response as soon as its headers arrive. Raises `NotReachable` if there is no response."""
         while True:
-            idle = self._take(url, attempt)
+            idle = self._take(call.limits.io, url)
             try:
-                connection = idle or _dial(url, self._tls, attempt)
-            except (OSError, http.client.HTTPException, _TimeUp) as error:
+                connection = idle or await _dial(url, self._tls, self._lines, attempt)
+            except OSError as error:
                 raise _unreachable(url, error, False) from error
             try:
-                return connection, connection.send(call, headers)
-            except (OSError, http.client.HTTPException, _TimeUp) as error:
-                connection.wire.end()
+                return connection, await connection.request(call, attempt)
+            except OSError as error:
+                connection.wire.close()
                 # The node may have just closed this idle connection, so retry on another if that is safe.
                 if idle is None or call.changes or isinstance(error, _TimeUp):
                     raise _unreachable(url, error, True) from error
             except BaseException:
-                connection.wire.end()
+                connection.wire.close()
                 raise
 
-    def _take(self, url: str, attempt: _Attempt) -> Optional[_Connection]:
-        idle = self._idle.get((os.getpid(), url), [])
+    def _take(self, io: _Io, url: str) -> Optional[_Connection]:
+        idle = self._idle.get((io.owner(), url))
+        if idle is None:
+            self._drop_old()
         while idle:
             try:
                 connection = idle.pop()
             except IndexError:  # Another thread took the last one.
                 return None
-            if _now() < connection.idle_until and connection.wire.is_quiet():
-                connection.wire.attempt = attempt
+            if _now() < connection.idle_until and connection.is_quiet():
                 return connection
-            connection.wire.end()
+            connection.wire.close()
         return None
 
-    def keep(self, connection: _Connection, response: http.client.HTTPResponse) -> None:
+    def _drop_old(self) -> None:
+        """Closes the connections of event loops that have ended."""
+        for place in list(self._idle):
+            owner = place[0]
+            if isinstance(owner, tuple) and ((loop := owner[1]()) is None or loop.is_closed()):
+                _end_all({place: self._idle.pop(place, [])})
+
+    def keep(self, io: _Io, connection: _Connection) -> None:
         """Returns a connection to the pool after its response has been read."""
-        found = re.search("timeout=([0-9]+)", response.headers.get("Keep-Alive", ""))
-        connection.idle_until = _now() + (int(found[1]) if found else 5) - _KEPT_LESS
-        idle = self._idle.setdefault((os.getpid(), connection.url), [])
-        if connection.client.sock is None or len(idle) >= _MAX_IDLE or not self.end.alive:
-            connection.wire.end()
+        idle = self._idle.setdefault((io.owner(), connection.url), [])
+        if connection.idle_until == 0 or len(idle) >= _MAX_CALLS or not self.end.alive:
+            connection.wire.close()
         else:
-            # The attempt would keep the request body in memory.
-            del connection.wire.attempt
             idle.append(connection)
 
 
-def _end_all(idle: Mapping[Tuple[int, str], List[_Connection]]) -> None:
+def _end_all(idle: Mapping[Tuple[Hashable, str], List[_Connection]]) -> None:
     for connections in list(idle.values()):
         while connections:
-            connections.pop().wire.end()
+            connections.pop().wire.close()
 
 
 # --- Nodes
@@ -938,6 +1345,7 @@ _SURE = 5
 
 # Maximum number of redirects to follow. A node's replacement may itself have been replaced.
 _MAX_MOVES = 3
+_MOVED = (301, 302, 307, 308)
 
 # Timeout in seconds for opening a stream if there are other nodes to try, and for asking whether a node is ready. It
 # allows time to set up a new connection.
@@ -993,8 +1401,7 @@ class _Nodes:
         if not self.urls:
             raise BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'")
         self.timeout = timeout
-        self.connections = _Connections(ca_file)
-        self._headers = {"Authorization": f"Bearer {token}"} if token else {}
+        self.connections = _Connections(ca_file, token)
         # When each node last responded. Has at most one entry per configured node.
         self._heard: Dict[str, float] = {}
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
@@ -1006,7 +1413,7 @@ class _Nodes:
         self._search: Optional[_Search] = None
         self._search_failed = -inf
 
-    def better_than(self, url: str, limits: _Limits) -> Optional[str]:
+    async def better_than(self, url: str, limits: _Limits) -> Optional[str]:
         """Returns a node to use instead of `url`, which is cut off, or `None` if none is better for now."""
         ago = _now() - self._search_failed
         if not self.can_fail_over or ago < _REST:
@@ -1017,7 +1424,7 @@ class _Nodes:
             search = self._search = _Search(others, self._is_with_majority, self._searched)
         if ago < _DOUBT:
             return None
-        search.ended.wait(max(0, min(search.until, limits.until) - _now()))
+        await limits.io.wait(search.ended, min(search.until, limits.until) - _now())
         if search.found is None:
             self.was_no_better()
         # A shared search may have been started because of another node.
@@ -1034,7 +1441,7 @@ class _Nodes:
         """Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet."""
         call = _Call("GET", "/readyz", _Limits())
         try:
-            answer = self._request(url, call, _Attempt(call, _now() + min(self.timeout, _OPENING)))
+            answer = _run(self._request(url, call, _Attempt(call, _now() + min(self.timeout, _OPENING))))
         except ClientError:
             return False
         return answer.status == 200 and not answer.is_cut_off
@@ -1046,7 +1453,7 @@ class _Nodes:
     def _prefer(self, url: str) -> None:
         self.urls = (url, *(other for other in self.urls if other != url))
 
-    def ask(self, call: _Call, urls: Optional[Iterable[str]] = None) -> _Answer:
+    async def ask(self, call: _Call, urls: Optional[Iterable[str]] = None) -> _Answer:
         """
         Tries each node in turn. A node that sends `Retry-After` is retried after that delay if the timeout allows.
         Repeating a plain PUT is harmless, since it writes the same value again.
@@ -1057,7 +1464,7 @@ class _Nodes:
         end = _now() + self.timeout
         while queue and queue[0][0] < end:
             at, place, url = heapq.heappop(queue)
-            call.limits.pause(at - _now())
+            await call.limits.pause(at - _now())
             asked = _now()
             # The pause can overrun the deadline if this process is busy.
             if asked >= end and faults:
@@ -1069,11 +1476,11 @@ class _Nodes:
                 continue
             patience = (_HANGS if queue else _LAST_HANGS) + call.waits
             try:
-                answer = self._ask_one(url, call, asked + share, patience)
+                answer = await self._ask_one(url, call, asked + share, patience)
                 # A late answer from the node that we preferred at the start must not undo a move that happened since.
                 if url != preferred:
                     self._prefer(url)
-                return self._leave(url, call, answer, end) if answer.is_cut_off and urls is None else answer
+                return await self._leave(url, call, answer, end) if answer.is_cut_off and urls is None else answer
             except ClientError as error:
                 if isinstance(error, OutcomeUnknown) or not _is_passing(error):
                     raise
@@ -1094,81 +1501,82 @@ class _Nodes:
             said[0].args = (f"{said[0]}; cannot retry within the {self.timeout:g} s timeout",)
         raise said[0]
 
-    def _leave(self, url: str, call: _Call, answer: _Answer, end: float) -> _Answer:
+    async def _leave(self, url: str, call: _Call, answer: _Answer, end: float) -> _Answer:
         """
         Moves to a node that can reach a majority, and repeats the call there if `answer` may be stale or unconfirmed.
         Returns `answer` if no node does better.
         """
-        better = self.better_than(url, call.limits)
+        better = await self.better_than(url, call.limits)
         if better is None:
             return answer
         try:
             if call.is_worth_repeating(answer) and _now() < end:
-                answer = self._ask_one(better, call, end, _HANGS)
+                answer = await self._ask_one(better, call, end, _HANGS)
             self._prefer(better)
         except ClientError:
             self.was_no_better()
         return answer
 
-    def _ask_one(self, url: str, call: _Call, end: float, patience: float) -> _Answer:
-        def is_well(since: float) -> bool:
-            """
-            A slow call alone proves nothing, since a write may be waiting for its quorum. A working node answers a
-            health check immediately.
-            """
-            if self._heard.get(url, -inf) < since:
-                try:
-                    self._request(url, health, _Attempt(health, min(end, _now() + patience / 2)))
-                except ClientError:
-                    pass
-            return self._heard.get(url, -inf) >= since
-
-        health = _Call("GET", "/v1/health", call.limits)
+    async def _ask_one(self, url: str, call: _Call, end: float, patience: float) -> _Answer:
+        is_well = partial(self._is_well, url)
         if not call.changes:
-            return self._request(url, call, _Attempt(call, end, patience, is_well))
+            return await self._request(url, call, _Attempt(call, end, patience, is_well))
         if self._heard.get(url, -inf) < _now() - _SURE:
-            answer = self._request(url, health, _Attempt(health, min(end, _now() + patience)))
-            if answer.is_cut_off and self.better_than(url, call.limits) is not None:
+            health = _Call("GET", "/v1/health", call.limits)
+            answer = await self._request(url, health, _Attempt(health, min(end, _now() + patience)))
+            if answer.is_cut_off and await self.better_than(url, call.limits) is not None:
                 raise NotReachable(f"{url} is cut off from its cluster")
         try:
-            return self._request(url, call, _Attempt(call, end, patience, is_well))
+            return await self._request(url, call, _Attempt(call, end, patience, is_well))
         except ClientError as error:
             if not _may_have_happened(error):
                 raise
             what = "written" if call.method == "PUT" else "deleted"
             raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
 
-    def _request(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
+    async def _is_well(self, url: str, attempt: _Attempt, since: float) -> bool:
+        """
+        A slow call alone proves nothing, since a write may be waiting for its quorum. A working node answers a health
+        check immediately.
+        """
+        if self._heard.get(url, -inf) < since:
+            health = _Call("GET", "/v1/health", attempt.call.limits)
+            with suppress(ClientError):
+                await self._request(url, health, _Attempt(health, min(attempt.end, _now() + attempt.patience / 2)))
+        return self._heard.get(url, -inf) >= since
+
+    async def _request(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
         send = self._exchange_key if call.path.startswith(_DATA) else self._exchange
-        answer = send(url, call, attempt)
+        answer = await send(url, call, attempt)
         if answer.is_from_node and call.is_expected(answer):
             return answer
         raise _refusal(url, answer)
 
-    def _exchange_key(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
+    async def _exchange_key(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
         """
         Sends an ordinary key in the path with literal slashes, because Apache rejects `%2F`. Sends a fragile key in the
         query. Earlier releases reject that form, so they get it in the path if a probe shows that it arrives intact.
         """
         escaped, _, query = call.path[len(_DATA) :].partition("?")
-        key = urllib.parse.unquote(escaped)
+        key = urllib.parse.unquote(escaped.replace("%2F", "/"))
         has_odd_segment = _ODD_SEGMENT.search(key) is not None
         # A proxy that rewrites paths turns these into invalid keys.
         probe_path = _DATA + (".%2F" if has_odd_segment else "%25")
         if (has_odd_segment or _ODD_CHARACTER.search(key)) and (url, probe_path) not in self._path_only:
             in_query = f"{_DATA}?key={escaped}" + (f"&{query}" if query else "")
-            answer = self._exchange(url, replace(call, path=in_query), attempt)
-            if answer.status not in _NOT_UNDERSTOOD or "X-REPRAM-Key" in answer.headers:
+            answer = await self._exchange(url, replace(call, path=in_query), attempt)
+            if answer.status not in _NOT_UNDERSTOOD or "x-repram-key" in answer.headers:
                 return answer
-            self._probe(url, _Call("GET", probe_path, call.limits), attempt, answer)
+            await self._probe(url, _Call("GET", probe_path, call.limits), attempt, answer)
             self._path_only.add((url, probe_path))
         path = call.path if has_odd_segment else call.path.replace("%2F", "/")
-        return self._exchange(url, replace(call, path=path), attempt)
+        in_path = _Call(call.method, path, call.limits, call.headers, call.body, call.waits, call.changes)
+        return await self._exchange(url, in_path, attempt)
 
-    def _probe(self, url: str, probe: _Call, attempt: _Attempt, rejection: _Answer) -> None:
+    async def _probe(self, url: str, probe: _Call, attempt: _Attempt, rejection: _Answer) -> None:
         """Raises unless the probe reaches a node as a valid key. `rejection` is the response to the query form."""
         try:
-            answer = self._exchange(url, probe, attempt)
+            answer = await self._exchange(url, probe, attempt)
         except NotReachable as error:
             # Only the probe was lost. The call itself has not been applied.
             error._may_have_happened = False
@@ -1185,42 +1593,41 @@ class _Nodes:
                 is_from_node=False,
             )
 
-    def _exchange(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
-        connection, response = self.open(url, call, attempt)
+    async def _exchange(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:
+        connection, answer = await self.open(url, call, attempt)
         try:
-            answer = _Answer(response.status, response.headers, response.read())
-        except (OSError, http.client.HTTPException, _TimeUp) as error:
-            connection.wire.end()
-            raise _unreachable(url, error, True) from error
-        except BaseException:
-            connection.wire.end()
+            answer.body = await connection.read_all(attempt)
+        except BaseException as error:
+            connection.wire.close()
+            if isinstance(error, OSError):
+                raise _unreachable(url, error, True) from error
             raise
         self._heard[url] = _now()
-        self.connections.keep(connection, response)
+        self.connections.keep(call.limits.io, connection)
         return answer
 
-    def open(self, url: str, call: _Call, attempt: _Attempt) -> Tuple[_Connection, http.client.HTTPResponse]:
+    async def open(self, url: str, call: _Call, attempt: _Attempt) -> Tuple[_Connection, _Answer]:
         """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
         moves = 0
         while True:
-            connection, response = self.connections.send(url, call, self._headers, attempt)
-            place = None if moves == _MAX_MOVES else _place_after(url, call, response)
+            connection, response = await self.connections.send(url, call, attempt)
+            place = None if moves == _MAX_MOVES or response.status not in _MOVED else _place_after(url, call, response)
             if place is None:
                 return connection, response
-            connection.wire.end()
+            connection.wire.close()
             url = place
             moves += 1
 
 
-def _place_after(url: str, call: _Call, response: http.client.HTTPResponse) -> Optional[str]:
+def _place_after(url: str, call: _Call, response: _Answer) -> Optional[str]:
     """
     Returns the base URL of the redirect target, if it is the same path on another node. Sending the token there leaks
     nothing, because the server that chose the target has already seen the token.
     """
-    place = response.headers.get("Location", "")
+    place = response.headers.get("location", "")
     # Never downgrade from HTTPS to HTTP.
     scheme = "https://" if url.startswith("https:") else ("http://", "https://")
-    if response.status not in (301, 302, 307, 308) or not place.endswith(call.path) or not place.startswith(scheme):
+    if not place.endswith(call.path) or not place.startswith(scheme):
         return None
     try:
         return _base_url(place[: -len(call.path)])
@@ -1252,24 +1659,34 @@ _MAX_FIRST_KEYS = 10_000
 _CONFIRM = 5
 
 
+@asynccontextmanager
+async def _closing(items: AsyncGenerator[_T, None]) -> AsyncIterator[AsyncGenerator[_T, None]]:
+    """`async for` doesn't close a generator, and `contextlib.aclosing` needs Python 3.10."""
+    try:
+        yield items
+    finally:
+        await items.aclose()
+
+
 def _query(path: str, **parameters: object) -> str:
     encoded = {name: _utf8(name, str(value)) for name, value in parameters.items()}
     return f"{path}?{urllib.parse.urlencode(encoded)}"
 
 
-def _list_keys(
+async def _list_keys(
     nodes: _Nodes,
     prefix: str,
     limits: _Limits,
     urls: Optional[Iterable[str]] = None,
     **details: str,
-) -> Iterator[Any]:
+) -> AsyncGenerator[Any, None]:
     """Lists keys page by page."""
     cursor: Dict[str, str] = {}
     while True:
         path = _query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor)
-        page = json.loads(nodes.ask(_Call("GET", path, limits), urls).body)
-        yield from page["keys"]
+        page = json.loads((await nodes.ask(_Call("GET", path, limits), urls)).body)
+        for item in page["keys"] or []:
+            yield item
         if not page.get("next_cursor"):
             return
         if page["next_cursor"] == cursor.get("cursor"):
@@ -1297,13 +1714,13 @@ class _Watch:
         # Whether we may have missed changes that a new connection won't replay.
         self._is_behind = existing
         self._has_answer = False
+        # The node to move to, because the previous node is cut off.
+        self._better: Optional[str] = None
 
-    def changes(self) -> Iterator[Change]:
+    async def changes(self) -> AsyncGenerator[Change, None]:
         """Raises if no node responds at the start, or on an error that is not retryable."""
         # The earliest time to retry each node.
         ready: Dict[str, float] = {}
-        # The node to move to, because the previous node is cut off.
-        better: Optional[str] = None
         # The nodes that are busy and want a retry before the call's timeout.
         busy: Set[str] = set()
         end = min(_now() + self._nodes.timeout, self._limits.until)
@@ -1311,18 +1728,20 @@ class _Watch:
             # Pick the node that can be retried soonest. On a tie, prefer the previous node, which can replay missed
             # events.
             urls = ([self._last[0]] if self._last else []) + list(self._nodes.urls)
+            better, self._better = self._better, None
             url = better or min(urls, key=lambda one: max(0, ready.get(one, 0) - _now()))
-            self._limits.pause(ready.get(url, 0) - _now())
+            await self._limits.pause(ready.get(url, 0) - _now())
             ready[url] = _now() + _ROUND
             try:
-                better = yield from self._follow(url, ready)
-                if better is not None:
+                async with _closing(self._follow(url, ready)) as changes:
+                    async for change in changes:
+                        yield change
+                if self._better is not None:
                     # The node didn't fail, so we may return to it at once if the better node does.
                     del ready[url]
             except ClientError as error:
                 if url == better and not (self._last and self._last[0] == url):
                     self._nodes.was_no_better()
-                better = None
                 # Older nodes have no `/v1/watch` and return 404, so try the next node.
                 may_go_on = _is_passing(error) or (isinstance(error, Refused) and error.status == 404)
                 busy.discard(url)
@@ -1333,72 +1752,76 @@ class _Watch:
                 if not may_go_on or not (self._has_answer or busy or any(one not in ready for one in urls)):
                     raise
 
-    def snapshot(self) -> Iterator[Change]:
+    async def snapshot(self) -> AsyncGenerator[Change, None]:
         """Reports the existing values from one listing, without opening a stream."""
-        for item in _list_keys(self._nodes, self._prefix, self._limits, details="true"):
+        async for item in _list_keys(self._nodes, self._prefix, self._limits, details="true"):
             if isinstance(item, str):
                 raise Refused("the node is an older node, which does not support watch", 200)
-            yield from self._written(item)
+            if change := self._written(item):
+                yield change
 
-    def _follow(self, url: str, ready: Mapping[str, float]) -> Generator[Change, None, Optional[str]]:
-        """Reports the changes from one connection. If the node is cut off, returns a better node."""
+    async def _follow(self, url: str, ready: Mapping[str, float]) -> AsyncGenerator[Change, None]:
+        """Reports the changes from one connection. If the node is cut off, sets `_better` and ends."""
         last = self._last[1] if self._last and self._last[0] == url else None
         is_behind, self._is_behind = self._is_behind and last is None, True
-        for event in self._events(url, last):
-            kind = event["kind"]
-            if kind == "cut-off":
-                better = self._nodes.better_than(url, self._limits)
-                if better is not None and ready.get(better, 0) <= _now():
-                    return better
-                continue
-            if not self._has_answer and not is_behind:
-                self._note_existing(url)
-            self._has_answer = True
-            if kind == "gap" or (kind == "hello" and is_behind):
-                yield from self._catch_up(url)
-            elif kind == "written":
-                yield from self._written(event)
-            elif kind in ("expired", "deleted"):
-                self._known.pop(event["key"], None)
-                yield Change(kind, event["key"])
-            self._last = (url, event["id"])
-        return None
+        async with _closing(self._events(url, last)) as events:
+            async for event in events:
+                kind = event["kind"]
+                if kind == "cut-off":
+                    better = await self._nodes.better_than(url, self._limits)
+                    if better is not None and ready.get(better, 0) <= _now():
+                        self._better = better
+                        return
+                    continue
+                if not self._has_answer and not is_behind:
+                    await self._note_existing(url)
+                self._has_answer = True
+                if kind == "gap" or (kind == "hello" and is_behind):
+                    async for missed in self._catch_up(url):
+                        yield missed
+                elif kind == "written" and (change := self._written(event)):
+                    yield change
+                elif kind in ("expired", "deleted"):
+                    self._known.pop(event["key"], None)
+                    yield Change(kind, event["key"])
+                self._last = (url, event["id"])
 
-    def _note_existing(self, url: str) -> None:
+    async def _note_existing(self, url: str) -> None:
         """
         Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. It notes no versions,
         because the listing may include writes that the stream has yet to report.
         """
         # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
         urls = list(dict.fromkeys((url, *self._nodes.urls)))
-        items = _list_keys(self._nodes, self._prefix, self._limits, urls, details="true")
         try:
-            for item in islice(items, _MAX_FIRST_KEYS):
+            async for item in _list_keys(self._nodes, self._prefix, self._limits, urls, details="true"):
                 # Older nodes list only names.
                 if isinstance(item, str):
                     return
                 self._known[item["key"]] = (None, _now() + item["remaining_ttl"])
+                if len(self._known) >= _MAX_FIRST_KEYS:
+                    return
         except ClientError:
             # The stream works without the listing.
             self._limits.check()
 
-    def _events(self, url: str, last: Optional[int]) -> Iterator[Any]:
+    async def _events(self, url: str, last: Optional[int]) -> AsyncGenerator[Any, None]:
         """Yields the events from one connection until the node closes it."""
-        headers = {} if last is None else {"Last-Event-ID": str(last)}
+        headers = {} if last is None else {"Last-Event-ID": str(int(last))}
         path = _query("/v1/watch", prefix=self._prefix) + self._nodes.failover_query
         call = _Call("GET", path, self._limits, headers)
         opening = min(self._nodes.timeout, _OPENING if self._nodes.can_fail_over else _LAST_HANGS)
         attempt = _Attempt(call, _now() + opening)
-        connection, response = self._nodes.open(url, call, attempt)
+        connection, response = await self._nodes.open(url, call, attempt)
         try:
-            if response.status != 200 or "X-REPRAM-Node" not in response.headers:
-                raise _refusal(url, _Answer(response.status, response.headers, response.read()))
+            if response.status != 200 or not response.is_from_node:
+                raise _refusal(url, replace(response, body=await connection.read_all(attempt)))
             text = b""
             # A forked child reconnects, because reading from this connection would take events from its parent.
             pid = os.getpid()
             while os.getpid() == pid:
                 attempt.end = _now() + _MAX_SILENCE
-                added = response.read1(65536)
+                added = await connection.read(attempt)
                 if added == b"":
                     return
                 # Split only after a newline arrives, to avoid rescanning a large event for every chunk. Split only on
@@ -1410,43 +1833,44 @@ class _Watch:
                             yield json.loads(line[5:])
                 if len(text) > _MAX_EVENT:
                     raise NotReachable(f"received an event longer than {_MAX_EVENT} bytes from {url}")
-        except (OSError, http.client.HTTPException, _TimeUp) as error:
+        except OSError as error:
             raise _unreachable(url, error, False) from error
         finally:
             # Also closes the connection if the consumer breaks out of its loop.
-            connection.wire.end()
+            connection.wire.close()
 
-    def _catch_up(self, url: str) -> Iterator[Change]:
+    async def _catch_up(self, url: str) -> AsyncGenerator[Change, None]:
         """Lists the node's keys and reports how they differ from `_known`."""
         listed = set()
-        for item in _list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
+        async for item in _list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
             listed.add(item["key"])
-            yield from self._written(item)
+            if change := self._written(item):
+                yield change
         # Sorted by expiry, because expired keys need no quorum.
         for end, key in sorted((end, key) for key, (_, end) in self._known.items() if key not in listed):
-            if end <= _now() or self._is_gone(url, key):
+            if end <= _now() or await self._is_gone(url, key):
                 del self._known[key]
                 yield Change("expired" if end - _ROUNDING <= _now() else "deleted", key)
 
-    def _is_gone(self, url: str, key: str) -> bool:
+    async def _is_gone(self, url: str, key: str) -> bool:
         """
         Asks a quorum, because a node that lacks a key may only be behind. Raises if there is no quorum, and the watch
         then reconnects and compares again.
         """
         call = _Call("HEAD", _path_of(key) + _QUORUM, self._limits.before(_now() + _CONFIRM))
         try:
-            return self._nodes.ask(call, [url]).status == 404
+            return (await self._nodes.ask(call, [url])).status == 404
         except _Ended:
             self._limits.check()
             raise NotReachable(f"{url} found no quorum in time") from None
 
-    def _written(self, event: Mapping[str, Any]) -> Iterator[Change]:
+    def _written(self, event: Mapping[str, Any]) -> Optional[Change]:
         key, ttl, expires_in, version = (event[name] for name in ("key", "original_ttl", "remaining_ttl", "etag"))
         known, _ = self._known.get(key, (None, 0))
         self._known[key] = (version, _now() + expires_in)
         is_recent = _now() - (ttl - expires_in) > self._since - _ROUNDING
-        if is_recent if known is None else known != version:
-            yield Change("written", key, event["size"], ttl, expires_in, version)
+        is_news = is_recent if known is None else known != version
+        return Change("written", key, event["size"], ttl, expires_in, version) if is_news else None
 
 
 # --- Claims
@@ -1505,20 +1929,13 @@ class _Lost(threading.Event):
         return self.is_set()
 
 
-class _Queue:
-    """Queues the threads of one client that want the same claim. Only the thread holding the lock polls the nodes."""
-
-    def __init__(self) -> None:
-        self.lock = threading.Lock()
-
-
 class Claim:
     """
     Exclusive ownership of a key, which lasts until it is released or lost. A background thread renews the claim.
     Leaving a `with` block releases it. A forked child doesn't hold its parent's claims, and can't release them.
     """
 
-    def __init__(self, client: Repram, key: str, text: bytes, written: Decided, start: float):
+    def __init__(self, client: _Calls, key: str, text: bytes, written: Decided, start: float):
         self.key = key
         self.fence = written.fence
         """
@@ -1586,7 +2003,7 @@ class Claim:
     @contextmanager
     def _request(self, limits: _Limits) -> Iterator[_Limits]:
         """Gives a request a timeout that leaves time for other nodes. If it fails, the next starts on another node."""
-        nodes = self._client._nodes
+        nodes = self._client.nodes
         url = nodes.urls[0]
         share = max((self._end - _now()) * _REQUEST_SHARE, self._period / _ATTEMPTS)
         try:
@@ -1599,7 +2016,7 @@ class Claim:
     def _is_renewed(self, began: float) -> bool:
         try:
             with self._request(_Limits(self._over)) as limits:
-                written = self._client._write(self.key, self._text, self.ttl, {"If-Match": self._version}, limits)
+                written = _run(self._client.write(self.key, self._text, self.ttl, {"If-Match": self._version}, limits))
         except ClientError:
             written = None
         if written is not None:
@@ -1614,7 +2031,7 @@ class Claim:
     def _is_deleted(self, limits: _Limits) -> bool:
         try:
             with self._request(limits) as shorter:
-                return self._client._delete(self.key, self._version, shorter)
+                return _run(self._client.delete(self.key, self._version, shorter))
         except ClientError:
             return False
 
@@ -1622,10 +2039,10 @@ class Claim:
         """Checks with a quorum read that we still hold the claim, and updates the version. True if the read fails."""
         try:
             with self._request(limits) as shorter:
-                there = self._client._read_stored(self.key, True, shorter)
+                there = _run(self._client.read_stored(self.key, True, shorter))
         except ClientError:
             return True
-        if there is None or not self._client._is_own_claim(there, self._text):
+        if there is None or not self._client.is_own_claim(there, self._text):
             return False
         self._version = there.version
         return True
@@ -1644,7 +2061,7 @@ class Claim:
             if _now() >= self._end or self._is_deleted(limits) or not self._may_be_there(limits):
                 break
         self._end = 0
-        self._client._claims.discard(self)
+        self._client.claims.discard(self)
 
     def __enter__(self) -> Claim:
         return self
@@ -1667,20 +2084,8 @@ _MAX_BACKOFF = 1
 _Updater = Callable[[Optional[Entry]], object]
 
 
-class _UpdateQueue(Generic[_T]):
-    """
-    Makes one client's updates of a key take turns. If they raced, only one could win each round, and n calls would need
-    n * n requests.
-    """
-
-    def __init__(self, lock: _T):
-        self.lock = lock
-        # When a call last succeeded.
-        self.moved = -inf
-
-
 class _Update:
-    """The steps of one `update` call. The blocking client and the asyncio client each run them in a loop."""
+    """One `update` call."""
 
     def __init__(
         self, key: str, fn: _Updater, ttl: Optional[Duration], initial_ttl: Optional[Duration], timeout: float
@@ -1691,54 +2096,409 @@ class _Update:
                 "the second argument of update must be a function that takes the entry and returns the new value"
             )
         self._key = key
+        self._fn = fn
         self._ttl = _lifetime_or_keep(ttl) or _KEEP
         self._initial_ttl = _lifetime(initial_ttl, "initial_ttl") or (None if self._ttl == _KEEP else self._ttl)
         self._timeout = timeout
         self._spread = 1
         # The seconds that the requests of the last attempt took.
         self._took = 0.0
-        self.end = _now() + timeout
+        self._end = inf
 
-    def check_wait(self, moved: float) -> None:
-        """The timeout restarts whenever the queue moves, so a burst of calls doesn't fail just because it is long."""
-        self.end = max(self.end, moved + self._timeout)
-        if _now() >= self.end:
-            raise self.timed_out("this client's earlier updates of the key did not finish")
+    async def run(self, calls: _Calls) -> Optional[Updated]:
+        self._end = _now() + self._timeout
+        while True:
+            entry = await self._read(calls)
+            limits = calls.open.before(self._end)
+            try:
+                value = await limits.io.result_of(self._fn(entry), limits)
+                if value is None:
+                    return None
+                limits.check()
+            except _Ended:
+                calls.open.check()
+                raise self._timed_out("its function did not finish") from None
+            updated = await self._write(calls, entry, value)
+            if updated is not None:
+                return updated
+            await calls.open.pause(self._backoff())
 
-    def read(self, client: Repram) -> Optional[Entry]:
+    async def _read(self, calls: _Calls) -> Optional[Entry]:
         began = _now()
         try:
-            stored = client._read_stored(self._key, True, client._open.before(self.end))
+            stored = await calls.read_stored(self._key, True, calls.open.before(self._end))
         except _Ended:
-            client._open.check()
+            calls.open.check()
             raise NotReachable("no node responded in time") from None
         self._took = _now() - began
-        return None if stored is None else client._decrypted(stored)
+        return None if stored is None else calls.decrypted(stored)
 
-    def write(self, client: Repram, entry: Optional[Entry], value: object) -> Optional[Updated]:
+    async def _write(self, calls: _Calls, entry: Optional[Entry], value: object) -> Optional[Updated]:
         """Returns `None` if another client wrote first. Ignores the deadline, which would leave the outcome unknown."""
         began = _now()
         if entry is None:
-            written = client._write(self._key, _body_of(value), self._initial_ttl, {"If-None-Match": "*"})
+            written = await calls.write(self._key, _body_of(value), self._initial_ttl, {"If-None-Match": "*"})
         else:
             body = entry.value if value is entry else _body_of(value)
-            written = client._write(self._key, body, self._ttl, {"If-Match": entry.version})
+            written = await calls.write(self._key, body, self._ttl, {"If-Match": entry.version})
         self._took += _now() - began
         return None if written is None else Updated(**vars(written), value=value)
 
-    def backoff(self) -> float:
+    def _backoff(self) -> float:
         """Returns how many seconds to wait after a lost race. Raises if another attempt wouldn't fit."""
         self._spread = min(2 * self._spread, _MAX_BACKOFF_ATTEMPTS)
         seconds = random.random() * min(self._spread * self._took, _MAX_BACKOFF)
-        if _now() + seconds + 2 * self._took >= self.end:
-            raise self.timed_out("other clients kept changing it")
+        if _now() + seconds + 2 * self._took >= self._end:
+            raise self._timed_out("other clients kept changing it")
         return seconds
 
-    def timed_out(self, why: str) -> Busy:
-        return Busy(f"did not update {self._key!r} within the {self._timeout:g} s timeout: {why}", 409)
+    def _timed_out(self, why: str) -> Busy:
+        return _timed_out("update", self._key, self._timeout, why)
+
+
+def _timed_out(verb: str, key: str, timeout: float, why: str) -> Busy:
+    return Busy(f"did not {verb} {key!r} within the {timeout:g} s timeout: {why}", 409)
 
 
 # --- The client
+
+
+class _Calls:
+    """What `Repram` and `AsyncRepram` do. `open` says how the calls wait, and ends them when the client closes."""
+
+    def __init__(self, nodes: _Nodes, cipher: Optional[_Cipher]):
+        self.nodes = nodes
+        self.open = _Limits()
+        # The claims this client holds. Each is removed when it is released.
+        self.claims: Set[Claim] = set()
+        self._cipher = cipher
+        # The lines that have calls in them, by owner, purpose and key.
+        self._lines: MutableMapping[Tuple[Hashable, str, str], _Line] = weakref.WeakValueDictionary()
+        # Taken by the first warning about a TTL, and never released.
+        self._ttl_warning = threading.Lock()
+
+    def under(self, limits: _Limits) -> _Calls:
+        """Returns calls that share our connections and claims."""
+        calls = copy.copy(self)
+        calls.open = limits
+        return calls
+
+    def close(self) -> None:
+        self.open.stop.set()
+        for claim in list(self.claims):
+            claim.release()
+        self.nodes.connections.end()
+
+    def line(self, purpose: str, key: str = "", size: int = 1) -> _Line:
+        name = (self.open.io.owner(), purpose, key)
+        return self._lines.get(name) or self._lines.setdefault(name, _Line(size))
+
+    async def in_order(self, verb: str, key: str, write: Callable[[], Awaitable[_T]]) -> _T:
+        """
+        Runs this client's writes to a key one after another. Concurrent requests could overtake each other, and n
+        concurrent updates would need n * n requests. The timeout restarts whenever a call ahead succeeds, so a burst of
+        calls doesn't fail just because it is long.
+        """
+        _utf8("key", key)
+        line, start, timeout = self.line("write", key), _now(), self.nodes.timeout
+
+        def check() -> None:
+            if _now() >= max(start, line.moved) + timeout:
+                raise _timed_out(verb, key, timeout, "this client's earlier writes to the key did not finish")
+
+        await line.enter(self.open, check)
+        try:
+            check()
+            result = await write()
+            line.moved = _now()
+            return result
+        finally:
+            line.leave()
+
+    async def put(self, key: str, body: bytes, asked: Optional[int]) -> Written:
+        path = _path_of(key) + ("" if asked is None else f"?ttl={asked}")
+        answer = told = await self.nodes.ask(_Call("PUT", path, self.open, body=self._encrypted(key, body)))
+        if "x-original-ttl" not in answer.headers:
+            # Older nodes report the TTL only on reads.
+            told = await self.nodes.ask(_Call("HEAD", _path_of(key), self.open))
+        given = told.whole("x-original-ttl", asked or 0)
+        return Written(key, given, self._adjusted(key, asked, given), answer.status == 201, told.version)
+
+    async def wait(self, key: str, timeout: Optional[Duration], after: Optional[Tag]) -> Optional[Entry]:
+        path, end = _path_of(key), _end_after("timeout", timeout)
+        known = None if after is None else str(getattr(after, "version", after))
+        headers = {"If-None-Match": _tag_of(known)} if known and known.endswith('"') else {}
+        # The first request doesn't wait, so the call fails fast if no node is reachable. Later failures are retried.
+        limits = self.open if _is_zero(timeout) else self.open.before(max(end, _now() + _PAUSE))
+        try:
+            answer = await self.nodes.ask(_Call("GET", path, limits, headers))
+        except _Ended:
+            self.open.check()
+            raise NotReachable("no node responded in time") from None
+        fault: Optional[ClientError] = None
+        while answer.status != 200 or answer.version == known:
+            began = _now()
+            if began >= end:
+                if fault is None:
+                    return None
+                raise fault
+            # Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
+            told = {} if answer.status == 404 else headers
+            seconds = ceil(min(_WAIT, end - began))
+            query = f"?wait={seconds}s{self.nodes.failover_query}"
+            call = _Call("GET", path + query, self.open.before(end), told, waits=seconds)
+            try:
+                fault = None
+                answer = await self.nodes.ask(call)
+            except _Ended:
+                self.open.check()
+            except ClientError as error:
+                if not _is_passing(error):
+                    raise
+                fault = error
+            if fault is not None or answer.status != 200 or answer.version == known:
+                await self.open.pause(min(began + _PAUSE, end) - _now())
+        return self.decrypted(answer.entry(key))
+
+    def keys(self, prefix: str) -> AsyncGenerator[str, None]:
+        _utf8("prefix", prefix)
+        return _list_keys(self.nodes, prefix, self.open)
+
+    def watch(self, prefix: str, existing: bool, timeout: Optional[Duration]) -> AsyncGenerator[Change, None]:
+        _utf8("prefix", prefix)
+        if existing and _is_zero(timeout):
+            return self._until_end(_Watch(self.nodes, prefix, existing, self.open).snapshot())
+        watch = _Watch(self.nodes, prefix, existing, self.open.before(_end_after("timeout", timeout)))
+        return self._until_end(watch.changes())
+
+    async def _until_end(self, changes: AsyncGenerator[Change, None]) -> AsyncGenerator[Change, None]:
+        with suppress(_Ended):
+            async with _closing(changes):
+                async for change in changes:
+                    yield change
+
+    async def claim(self, key: str, ttl: Duration, wait: Optional[Duration], value: object) -> Optional[Claim]:
+        end, seconds = _end_after("wait", wait), _lifetime(ttl) or 0
+        # The random holder id lets us recognize our own write if the response is lost.
+        text = _body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})})
+        # Try right away, so the call fails fast if no node is reachable. Later failures are retried.
+        turn = await self._take(key, text, seconds)
+        if isinstance(turn, Claim):
+            return turn
+        # Of this client's callers that want the claim, only the first asks the nodes.
+        line = self.line("claim", key)
+        try:
+            await line.enter(self.open.before(end))
+        except _Ended:
+            self.open.check()
+            return None
+        try:
+            return await self._await_turn(key, text, seconds, turn, end)
+        finally:
+            line.leave()
+
+    async def _await_turn(
+        self, key: str, text: bytes, ttl: int, holder: Optional[Entry], end: float
+    ) -> Optional[Claim]:
+        """
+        Tries to acquire the claim whenever it appears to be free. Retries after errors, but raises an error that occurs
+        once the deadline has passed.
+        """
+        turn: Union[Claim, Entry, None] = holder
+        spread = _SPREAD
+        while not isinstance(turn, Claim):
+            if _now() >= end:
+                return None
+            try:
+                patience = random.random() * (spread if turn is None else _GONE) + (turn.expires_in if turn else 0)
+                is_news, holder = await self._listen(key, turn, min(end, _now() + patience))
+                if is_news:
+                    turn = holder
+                elif _now() < end:
+                    spread = min(2 * spread, _MAX_SPREAD)
+                    turn = await self._take(key, text, ttl)
+            except ClientError as error:
+                if not _is_passing(error) or _now() >= end:
+                    raise
+                await self.open.pause(min(2 * random.random() * _PAUSE, end - _now()))
+        return turn
+
+    async def _take(self, key: str, text: bytes, ttl: int) -> Union[Claim, Entry, None]:
+        """Acquires the claim. If that fails, returns the current holder's entry, or `None` if there is no holder."""
+        self.open.check()
+        if isinstance(self.open.io, _Asyncio):
+            return await self._take_in_thread(key, text, ttl)
+        try:
+            return await self._write_claim(key, text, ttl)
+        except _Ended:
+            # The call was cancelled, but its write may have been applied.
+            limits = _Limits(until=_now() + _GRACE)
+            with suppress(ClientError):
+                there = await self.read_stored(key, True, limits)
+                if there is not None and self.is_own_claim(there, text):
+                    await self.delete(key, there.version, limits)
+            raise
+
+    async def _take_in_thread(self, key: str, text: bytes, ttl: int) -> Union[Claim, Entry, None]:
+        """If the task is cancelled, the thread still learns the outcome, even if the event loop has ended by then."""
+        calls = self.under(_Limits())
+        taking = _start(lambda: _run(calls._take(key, text, ttl)))
+        try:
+            await self.open.io.result_of(asyncio.wrap_future(taking), self.open)
+            self.open.check()
+            return taking.result()
+        except BaseException:
+            calls.open.stop.set()
+            # The program doesn't exit before this thread has ended.
+            _start(lambda: turn.release() if isinstance(turn := taking.result(), Claim) else None, daemon=False)
+            raise
+
+    async def _write_claim(self, key: str, text: bytes, ttl: int) -> Union[Claim, Entry, None]:
+        end = _now() + ttl
+        condition = {"If-None-Match": "*"}
+        while True:
+            fault: Optional[OutcomeUnknown] = None
+            began = _now()
+            try:
+                written = await self.write(key, text, ttl, condition, replace(self.open, grace=_GRACE))
+                # The program may be exiting, and then Python 3.12 can't start the renewal thread.
+                self.open.check()
+                if written is not None and _now() < began + written.ttl:
+                    claim = Claim(self, key, text, written, began)
+                    self.claims.add(claim)
+                    if self.open.stop.is_set():
+                        claim.release()
+                        self.open.check()
+                    return claim
+            except OutcomeUnknown as error:
+                if _now() >= end:
+                    raise
+                fault = error
+            # The write may have succeeded after all. Its response may have been lost, or a proxy may have sent the
+            # request twice and shown us the rejection of the duplicate.
+            there = await self.read_stored(key, True)
+            is_own = there is not None and self.is_own_claim(there, text)
+            if not is_own and (there is not None or fault is None):
+                return there
+            condition = {"If-Match": there.version} if there is not None else {"If-None-Match": "*"}
+            if fault is not None:
+                await self.open.pause(_AGAIN)
+
+    async def _listen(self, key: str, known: Optional[Entry], until: float) -> Tuple[bool, Optional[Entry]]:
+        """Waits for the claim to be renewed, taken or released. Returns whether it changed, and the current holder."""
+        headers = {} if known is None else {"If-None-Match": known.version}
+        limits = self.open.before(until)
+        call = _Call("GET", f"{_path_of(key)}?wait={_WAIT}s{self.nodes.failover_query}", limits, headers, waits=_WAIT)
+        try:
+            while True:
+                began = _now()
+                answer = await self.nodes.ask(call)
+                if answer.status == 200:
+                    return True, answer.entry(key)
+                if answer.status == 404 and known is not None:
+                    return True, None
+                await limits.pause(began + _PAUSE - _now())
+        except _Ended:
+            self.open.check()
+            return False, known
+
+    def is_own_claim(self, stored: Entry, text: bytes) -> bool:
+        """A value that can't be decrypted belongs to a holder with a different secret, or with none."""
+        try:
+            return self.decrypted(stored).value == text
+        except NotReadable:
+            return False
+
+    def _encrypted(self, key: str, body: bytes) -> bytes:
+        return body if self._cipher is None else self._cipher.encrypt(key, body)
+
+    def decrypted(self, stored: Entry) -> Entry:
+        return stored if self._cipher is None else replace(stored, value=self._cipher.decrypt(stored.key, stored.value))
+
+    async def read(self, key: str, quorum: bool) -> Optional[Entry]:
+        stored = await self.read_stored(key, quorum)
+        return None if stored is None else self.decrypted(stored)
+
+    async def read_stored(self, key: str, quorum: bool, limits: Optional[_Limits] = None) -> Optional[Entry]:
+        path = _path_of(key) + (_QUORUM if quorum else "")
+        answer = await self.nodes.ask(_Call("GET", path, limits or self.open))
+        return None if answer.status == 404 else answer.entry(key)
+
+    async def write(
+        self, key: str, body: bytes, ttl: _AskedTtl, condition: Mapping[str, str], limits: Optional[_Limits] = None
+    ) -> Optional[Decided]:
+        path = _path_of(key) + ("" if ttl is None else f"?ttl={ttl}")
+        stored = self._encrypted(key, body)
+        try:
+            answer = await self._change(_Call("PUT", path, limits or self.open, condition, stored, changes=key))
+        except Refused as error:
+            if ttl == _KEEP and error.status == 400 and error.words.startswith("Invalid ttl"):
+                hint = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'"
+                error.args = (f"{error} ({hint})",)
+            raise
+        if answer.status == 412:
+            return None
+        if "x-fencing-number" not in answer.headers:
+            raise Refused(
+                f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
+            )
+        asked = ttl if isinstance(ttl, int) else None
+        given, fence = answer.whole("x-original-ttl", asked or 0), answer.whole("x-fencing-number")
+        adjusted = self._adjusted(key, asked, given)
+        return Decided(key, given, adjusted, answer.version, fence, answer.whole("x-remaining-ttl"))
+
+    async def delete(self, key: str, version: str, limits: Optional[_Limits] = None) -> bool:
+        call = _Call("DELETE", _path_of(key), limits or self.open, {"If-Match": version}, changes=key)
+        return (await self._change(call)).status == 200
+
+    async def _change(self, call: _Call) -> _Answer:
+        """
+        Performs a conditional write or a delete at most once.
+
+        If the outcome is unknown, it retries only when the call expects a specific version and the key still has that
+        version. That is safe because at most one of two calls that expect the same version can succeed. Otherwise it
+        raises `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same
+        value.
+        """
+        end = _now() + self.nodes.timeout
+        try:
+            return await self.nodes.ask(call)
+        except OutcomeUnknown:
+            version = call.headers.get("If-Match", "")
+            if re.fullmatch('"[^"]*"', version) is None:
+                raise
+            try:
+                answer = await self._again(replace(call, limits=call.limits.before(end)), version)
+            except ClientError:
+                answer = None
+            call.limits.check()
+            # If the version has changed, our first attempt may have changed it, so the outcome is still unknown.
+            if answer is None or answer.status >= 400:
+                raise
+            return answer
+
+    async def _again(self, call: _Call, version: str) -> Optional[_Answer]:
+        """Retries while the key still has `version`. Returns `None` if it changes."""
+        there = _Call("HEAD", call.path.split("?")[0] + _QUORUM, call.limits)
+        while (await self.nodes.ask(there)).version == version:
+            try:
+                return await self.nodes.ask(call)
+            except OutcomeUnknown:
+                await call.limits.pause(_AGAIN)
+        return None
+
+    def _adjusted(self, key: str, asked: Optional[int], given: int) -> Optional[str]:
+        """Returns how the node changed the TTL, and logs the first such change."""
+        if asked is None or asked == given:
+            return None
+        how = "raised" if given > asked else "cut"
+        if self._ttl_warning.acquire(blocking=False):
+            advice = "its --min-ttl; create, replace and claim allow shorter TTLs" if given > asked else "its --max-ttl"
+            # Not `warnings.warn`, which can be set to raise, although the write has succeeded.
+            logging.getLogger("repram").warning(
+                "repram: the node %s the TTL of %r from %d s to %d s (see %s)", how, key, asked, given, advice
+            )
+        return how
 
 
 class Repram:
@@ -1750,18 +2510,7 @@ class Repram:
     """
 
     def __init__(self, nodes: _Nodes, cipher: Optional[_Cipher] = None):
-        self._nodes = nodes
-        self._cipher = cipher
-        self._open = _Limits()
-        # The claims this client holds. Each is removed when it is released.
-        self._claims: Set[Claim] = set()
-        # One queue for each key that threads are waiting to claim. Also keyed by process id, because a forked child
-        # would wait forever behind its parent's threads.
-        self._queues: MutableMapping[Tuple[int, str], _Queue] = weakref.WeakValueDictionary()
-        # The same for the keys that threads are updating.
-        self._updates: MutableMapping[Tuple[int, str], _UpdateQueue[threading.Lock]] = weakref.WeakValueDictionary()
-        # Taken by the first warning about a TTL, and never released.
-        self._ttl_warning = threading.Lock()
+        self._calls = _Calls(nodes, cipher)
 
     def __enter__(self) -> Repram:
         return self
@@ -1770,23 +2519,13 @@ class Repram:
         self.close()
 
     def close(self) -> None:
-        self._open.stop.set()
-        for claim in list(self._claims):
-            claim.release()
-        self._nodes.connections.end()
+        self._calls.close()
 
     def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
         """
         Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
         """
-        asked = _lifetime(ttl)
-        path = _path_of(key) + ("" if asked is None else f"?ttl={asked}")
-        answer = told = self._nodes.ask(_Call("PUT", path, self._open, body=self._encrypted(key, _body_of(value))))
-        if "X-Original-TTL" not in answer.headers:
-            # Older nodes report the TTL only on reads.
-            told = self._nodes.ask(_Call("HEAD", _path_of(key), self._open))
-        given = told.whole("X-Original-TTL", asked or 0)
-        return Written(key, given, self._adjusted(key, asked, given), answer.status == 201, told.version)
+        return _run(self._calls.put(key, _body_of(value), _lifetime(ttl)))
 
     def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
         """
@@ -1794,14 +2533,14 @@ class Repram:
         only one succeeds. Like `replace` and `delete`, raises `OutcomeUnknown` if the client cannot tell whether the
         change was applied.
         """
-        return self._write(key, _body_of(value), _lifetime(ttl), {"If-None-Match": "*"})
+        return _run(self._calls.write(key, _body_of(value), _lifetime(ttl), {"If-None-Match": "*"}))
 
     def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
         """
         Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
         existing value. With `ttl="keep"`, the new value expires when the old one would have.
         """
-        return self._write(key, _body_of(value), _lifetime_or_keep(ttl), {"If-Match": _tag_of(etag)})
+        return _run(self._calls.write(key, _body_of(value), _lifetime_or_keep(ttl), {"If-Match": _tag_of(etag)}))
 
     def update(
         self, key: str, fn: _Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
@@ -1817,52 +2556,35 @@ class Repram:
         A call takes effect at most once. It raises `Busy` if it wrote nothing within the client's timeout, and
         `OutcomeUnknown` like `replace`.
         """
-        update = _Update(key, fn, ttl, initial_ttl, self._nodes.timeout)
-        queue = self._updates.setdefault((os.getpid(), key), _UpdateQueue(threading.Lock()))
-        while not queue.lock.acquire(timeout=_TICK):
-            self._open.check()
-            update.check_wait(queue.moved)
-        try:
-            update.check_wait(queue.moved)
-            while True:
-                entry = update.read(self)
-                value = fn(entry)
-                if value is not None and _now() >= update.end:
-                    raise update.timed_out("its function did not finish")
-                updated = None if value is None else update.write(self, entry, value)
-                if value is None or updated is not None:
-                    queue.moved = _now()
-                    return updated
-                self._open.pause(update.backoff())
-        finally:
-            queue.lock.release()
+        update = _Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
+        return _run(self._calls.in_order("update", key, partial(update.run, self._calls)))
 
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """
         Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
         several clients delete the same value, only one gets `True`.
         """
-        return self._delete(key, _tag_of(etag))
+        return _run(self._calls.delete(key, _tag_of(etag)))
 
     def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
         """
         Returns the value as a string, or `None` if the key doesn't exist. By default it returns one node's copy. With
         `quorum`, it reads from enough nodes to see every write that reached a quorum.
         """
-        entry = self._read(key, quorum)
+        entry = _run(self._calls.read(key, quorum))
         return None if entry is None else entry.text()
 
     def get_json(self, key: str, *, quorum: bool = False) -> Any:
-        entry = self._read(key, quorum)
+        entry = _run(self._calls.read(key, quorum))
         return None if entry is None else entry.json()
 
     def get_bytes(self, key: str, *, quorum: bool = False) -> Optional[bytes]:
-        entry = self._read(key, quorum)
+        entry = _run(self._calls.read(key, quorum))
         return None if entry is None else entry.value
 
     def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
         """Returns the value with its TTL and version."""
-        return self._read(key, quorum)
+        return _run(self._calls.read(key, quorum))
 
     @overload
     def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
@@ -1873,45 +2595,11 @@ class Repram:
         Returns as soon as the key has a value. With `after`, waits for a different version. Returns `None` if `timeout`
         passes first. With a `timeout` of 0, it reads once, like `get_entry`.
         """
-        path, end = _path_of(key), _end_after("timeout", timeout)
-        known = None if after is None else str(getattr(after, "version", after))
-        headers = {"If-None-Match": _tag_of(known)} if known and known.endswith('"') else {}
-        # The first request doesn't wait, so the call fails fast if no node is reachable. Later failures are retried.
-        limits = self._open if _is_zero(timeout) else self._open.before(max(end, _now() + _PAUSE))
-        try:
-            answer = self._nodes.ask(_Call("GET", path, limits, headers))
-        except _Ended:
-            self._open.check()
-            raise NotReachable("no node responded in time") from None
-        fault: Optional[ClientError] = None
-        while answer.status != 200 or answer.version == known:
-            began = _now()
-            if began >= end:
-                if fault is None:
-                    return None
-                raise fault
-            # Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.
-            told = {} if answer.status == 404 else headers
-            seconds = ceil(min(_WAIT, end - began))
-            query = f"?wait={seconds}s{self._nodes.failover_query}"
-            call = _Call("GET", path + query, self._open.before(end), told, waits=seconds)
-            try:
-                fault = None
-                answer = self._nodes.ask(call)
-            except _Ended:
-                self._open.check()
-            except ClientError as error:
-                if not _is_passing(error):
-                    raise
-                fault = error
-            if fault is not None or answer.status != 200 or answer.version == known:
-                self._open.pause(min(began + _PAUSE, end) - _now())
-        return self._decrypted(answer.entry(key))
+        return _run(self._calls.wait(key, timeout, after))
 
     def keys(self, prefix: str = "") -> Iterator[str]:
         """Lists the keys that start with `prefix`, in byte order."""
-        _utf8("prefix", prefix)
-        return _list_keys(self._nodes, prefix, self._open)
+        return _each(self._calls.keys(prefix))
 
     def watch(
         self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
@@ -1921,17 +2609,7 @@ class Repram:
         `existing`, reports the existing values first. Continues on another node if one fails, and stops after
         `timeout`. With `existing` and a `timeout` of 0, it reports the existing values and stops.
         """
-        _utf8("prefix", prefix)
-        if existing and _is_zero(timeout):
-            return self._until_end(_Watch(self._nodes, prefix, existing, self._open).snapshot())
-        watch = _Watch(self._nodes, prefix, existing, self._open.before(_end_after("timeout", timeout)))
-        return self._until_end(watch.changes())
-
-    def _until_end(self, changes: Iterator[Change]) -> Generator[Change, None, None]:
-        try:
-            yield from changes
-        except _Ended:
-            pass
+        return _each(self._calls.watch(prefix, existing, timeout))
 
     @overload
     def claim(self, key: str, ttl: Duration = 15, *, wait: None = None, value: object = None) -> Claim: ...
@@ -1948,22 +2626,7 @@ class Repram:
         `ttl` is how long the claim stays held if its holder dies. Readers of the key get a JSON object with `holder`
         and `value`.
         """
-        end, seconds = _end_after("wait", wait), _lifetime(ttl) or 0
-        # The random holder id lets us recognize our own write if the response is lost.
-        text = _body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})})
-        # Try right away, so the call fails fast if no node is reachable. Later failures are retried.
-        turn = self._take(key, text, seconds)
-        if isinstance(turn, Claim):
-            return turn
-        queue = self._queues.setdefault((os.getpid(), key), _Queue())
-        while not queue.lock.acquire(timeout=max(0, min(end - _now(), _TICK))):
-            self._open.check()
-            if _now() >= end:
-                return None
-        try:
-            return self._await_turn(key, text, seconds, turn, end)
-        finally:
-            queue.lock.release()
+        return _run(self._calls.claim(key, ttl, wait, value))
 
     @contextmanager
     def try_claim(
@@ -1982,191 +2645,6 @@ class Repram:
         else:
             with claim:
                 yield claim
-
-    def _await_turn(self, key: str, text: bytes, ttl: int, holder: Optional[Entry], end: float) -> Optional[Claim]:
-        """
-        Tries to acquire the claim whenever it appears to be free. Retries after errors, but raises an error that occurs
-        once the deadline has passed.
-        """
-        turn: Union[Claim, Entry, None] = holder
-        spread = _SPREAD
-        while not isinstance(turn, Claim):
-            if _now() >= end:
-                return None
-            try:
-                patience = random.random() * (spread if turn is None else _GONE) + (turn.expires_in if turn else 0)
-                is_news, holder = self._listen(key, turn, min(end, _now() + patience))
-                if is_news:
-                    turn = holder
-                elif _now() < end:
-                    spread = min(2 * spread, _MAX_SPREAD)
-                    turn = self._take(key, text, ttl)
-            except ClientError as error:
-                if not _is_passing(error) or _now() >= end:
-                    raise
-                self._open.pause(min(2 * random.random() * _PAUSE, end - _now()))
-        return turn
-
-    def _take(self, key: str, text: bytes, ttl: int) -> Union[Claim, Entry, None]:
-        """Acquires the claim. If that fails, returns the current holder's entry, or `None` if there is no holder."""
-        self._open.check()
-        try:
-            return self._write_claim(key, text, ttl)
-        except _Ended:
-            # The call was cancelled, but its write may have been applied.
-            limits = _Limits(until=_now() + _GRACE)
-            with suppress(ClientError):
-                there = self._read_stored(key, True, limits)
-                if there is not None and self._is_own_claim(there, text):
-                    self._delete(key, there.version, limits)
-            raise
-
-    def _write_claim(self, key: str, text: bytes, ttl: int) -> Union[Claim, Entry, None]:
-        end = _now() + ttl
-        condition = {"If-None-Match": "*"}
-        while True:
-            fault: Optional[OutcomeUnknown] = None
-            began = _now()
-            try:
-                written = self._write(key, text, ttl, condition, replace(self._open, grace=_GRACE))
-                # The program may be exiting, and then Python 3.12 can't start the renewal thread.
-                self._open.check()
-                if written is not None and _now() < began + written.ttl:
-                    claim = Claim(self, key, text, written, began)
-                    self._claims.add(claim)
-                    if self._open.stop.is_set():
-                        claim.release()
-                        self._open.check()
-                    return claim
-            except OutcomeUnknown as error:
-                if _now() >= end:
-                    raise
-                fault = error
-            # The write may have succeeded after all. Its response may have been lost, or a proxy may have sent the
-            # request twice and shown us the rejection of the duplicate.
-            there = self._read_stored(key, True)
-            is_own = there is not None and self._is_own_claim(there, text)
-            if not is_own and (there is not None or fault is None):
-                return there
-            condition = {"If-Match": there.version} if there is not None else {"If-None-Match": "*"}
-            if fault is not None:
-                self._open.pause(_AGAIN)
-
-    def _listen(self, key: str, known: Optional[Entry], until: float) -> Tuple[bool, Optional[Entry]]:
-        """Waits for the claim to be renewed, taken or released. Returns whether it changed, and the current holder."""
-        headers = {} if known is None else {"If-None-Match": known.version}
-        limits = self._open.before(until)
-        call = _Call("GET", f"{_path_of(key)}?wait={_WAIT}s{self._nodes.failover_query}", limits, headers, waits=_WAIT)
-        try:
-            while True:
-                began = _now()
-                answer = self._nodes.ask(call)
-                if answer.status == 200:
-                    return True, answer.entry(key)
-                if answer.status == 404 and known is not None:
-                    return True, None
-                limits.pause(began + _PAUSE - _now())
-        except _Ended:
-            self._open.check()
-            return False, known
-
-    def _is_own_claim(self, stored: Entry, text: bytes) -> bool:
-        """A value that can't be decrypted belongs to a holder with a different secret, or with none."""
-        try:
-            return self._decrypted(stored).value == text
-        except NotReadable:
-            return False
-
-    def _encrypted(self, key: str, body: bytes) -> bytes:
-        return body if self._cipher is None else self._cipher.encrypt(key, body)
-
-    def _decrypted(self, stored: Entry) -> Entry:
-        return stored if self._cipher is None else replace(stored, value=self._cipher.decrypt(stored.key, stored.value))
-
-    def _read(self, key: str, quorum: bool) -> Optional[Entry]:
-        stored = self._read_stored(key, quorum)
-        return None if stored is None else self._decrypted(stored)
-
-    def _read_stored(self, key: str, quorum: bool, limits: Optional[_Limits] = None) -> Optional[Entry]:
-        path = _path_of(key) + (_QUORUM if quorum else "")
-        answer = self._nodes.ask(_Call("GET", path, limits or self._open))
-        return None if answer.status == 404 else answer.entry(key)
-
-    def _write(
-        self, key: str, body: bytes, ttl: _AskedTtl, condition: Mapping[str, str], limits: Optional[_Limits] = None
-    ) -> Optional[Decided]:
-        path = _path_of(key) + ("" if ttl is None else f"?ttl={ttl}")
-        stored = self._encrypted(key, body)
-        try:
-            answer = self._change(_Call("PUT", path, limits or self._open, condition, stored, changes=key))
-        except Refused as error:
-            if ttl == _KEEP and error.status == 400 and error.words.startswith("Invalid ttl"):
-                hint = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'"
-                error.args = (f"{error} ({hint})",)
-            raise
-        if answer.status == 412:
-            return None
-        if "X-Fencing-Number" not in answer.headers:
-            raise Refused(
-                f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
-            )
-        asked = ttl if isinstance(ttl, int) else None
-        given, fence = answer.whole("X-Original-TTL", asked or 0), answer.whole("X-Fencing-Number")
-        adjusted = self._adjusted(key, asked, given)
-        return Decided(key, given, adjusted, answer.version, fence, answer.whole("X-Remaining-TTL"))
-
-    def _delete(self, key: str, version: str, limits: Optional[_Limits] = None) -> bool:
-        call = _Call("DELETE", _path_of(key), limits or self._open, {"If-Match": version}, changes=key)
-        return self._change(call).status == 200
-
-    def _change(self, call: _Call) -> _Answer:
-        """
-        Performs a conditional write or a delete at most once.
-
-        If the outcome is unknown, it retries only when the call expects a specific version and the key still has that
-        version. That is safe because at most one of two calls that expect the same version can succeed. Otherwise it
-        raises `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same
-        value.
-        """
-        end = _now() + self._nodes.timeout
-        try:
-            return self._nodes.ask(call)
-        except OutcomeUnknown:
-            version = call.headers.get("If-Match", "")
-            if re.fullmatch('"[^"]*"', version) is None:
-                raise
-            try:
-                answer = self._again(replace(call, limits=call.limits.before(end)), version)
-            except ClientError:
-                answer = None
-            call.limits.check()
-            # If the version has changed, our first attempt may have changed it, so the outcome is still unknown.
-            if answer is None or answer.status >= 400:
-                raise
-            return answer
-
-    def _again(self, call: _Call, version: str) -> Optional[_Answer]:
-        """Retries while the key still has `version`. Returns `None` if it changes."""
-        there = _Call("HEAD", call.path.split("?")[0] + _QUORUM, call.limits)
-        while self._nodes.ask(there).version == version:
-            try:
-                return self._nodes.ask(call)
-            except OutcomeUnknown:
-                call.limits.pause(_AGAIN)
-        return None
-
-    def _adjusted(self, key: str, asked: Optional[int], given: int) -> Optional[str]:
-        """Returns how the node changed the TTL, and logs the first such change."""
-        if asked is None or asked == given:
-            return None
-        how = "raised" if given > asked else "cut"
-        if self._ttl_warning.acquire(blocking=False):
-            advice = "its --min-ttl; create, replace and claim allow shorter TTLs" if given > asked else "its --max-ttl"
-            # Not `warnings.warn`, which can be set to raise, although the write has succeeded.
-            logging.getLogger("repram").warning(
-                "repram: the node %s the TTL of %r from %d s to %d s (see %s)", how, key, asked, given, advice
-            )
-        return how
 
 
 def connect(
@@ -2200,38 +2678,6 @@ def connect(
 
 # --- asyncio
 
-# Maximum number of reads and writes that a client runs at once in one event loop. The rest queue up. Calls that wait
-# for other programs don't count, so they can never block the write that they are waiting for.
-_MAX_CALLS = 32
-
-# How often `wait_lost` checks the claim, in seconds.
-_LOST_POLL = 0.05
-
-
-def _start(call: Callable[[], _T], daemon: bool = True) -> Future[_T]:
-    """Runs `call` in a new thread. An executor would run out of threads, and would keep the program alive."""
-    future: Future[_T] = Future()
-    future.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            future.set_result(call())
-        except BaseException as error:
-            future.set_exception(error)
-
-    threading.Thread(target=run, name="repram call", daemon=daemon).start()
-    return future
-
-
-async def _in_thread(call: Callable[[], _T], on_cancel: Callable[[Future[_T]], object] = lambda _: None) -> _T:
-    """`call` keeps running if the task is cancelled, so `on_cancel` gets its future to clean up after it."""
-    future = _start(call)
-    try:
-        return await asyncio.wrap_future(future)
-    except asyncio.CancelledError:
-        on_cancel(future)
-        raise
-
 
 class AsyncClaim:
     """A `Claim` for asyncio. A thread renews it, so it survives a blocked event loop."""
@@ -2262,28 +2708,18 @@ class AsyncClaim:
         """Waits until the claim ends. Returns `True` if it was lost, and `False` if it was released."""
         # Polls, because a claim also ends when the clock passes its deadline.
         while self.held:  # noqa: ASYNC110
-            await asyncio.sleep(min(self.expires_in, _LOST_POLL))
+            await asyncio.sleep(min(self.expires_in, _POLL))
         return self._claim.lost.is_set()
 
 
 class AsyncRepram:
     """
-    A client for asyncio. Its methods are those of `Repram`, which does the work in one thread per running call.
-
-    Cancelling a task ends its call at once, and closes the connection soon after. A cancelled write may still be
-    applied.
+    A client for asyncio, with the methods of `Repram`. Its writes to a key take effect in the order in which they
+    start. Cancelling a task ends its call at once. A cancelled write may still be applied.
     """
 
     def __init__(self, client: Repram):
-        self._client = client
-        # The cancellation events of the running calls.
-        self._stops: Set[threading.Event] = set()
-        # One entry for each event loop that has reads or writes running.
-        self._slots: MutableMapping[asyncio.AbstractEventLoop, asyncio.Semaphore] = weakref.WeakValueDictionary()
-        # One queue for each key that an event loop is updating.
-        self._updates: MutableMapping[Tuple[asyncio.AbstractEventLoop, str], _UpdateQueue[asyncio.Lock]] = (
-            weakref.WeakValueDictionary()
-        )
+        self._calls = client._calls.under(replace(client._calls.open, io=_Asyncio()))
 
     async def __aenter__(self) -> AsyncRepram:
         return self
@@ -2293,72 +2729,66 @@ class AsyncRepram:
 
     async def close(self) -> None:
         """Releases the client's claims and ends its calls. Closing is optional."""
-        self._client._open.stop.set()
-        for stop in list(self._stops):
-            stop.set()
-        await _in_thread(self._client.close)
+        self._calls.open.stop.set()
+        await asyncio.wrap_future(_start(self._calls.close))
 
-    @contextmanager
-    def _cancellable(self) -> Iterator[Repram]:
-        """Yields a client that shares our connections and claims, but whose calls end with the block."""
-        client = copy.copy(self._client)
-        client._open = _Limits()
-        stop = client._open.stop
-        self._stops.add(stop)
-        if self._client._open.stop.is_set():
-            stop.set()
+    async def _limited(self, call: Callable[..., Awaitable[_T]], *arguments: object) -> _T:
+        """Limits the number of sockets. A call's timeout starts when it gets one."""
+        line = self._calls.line("sockets", size=_MAX_CALLS)
+        await line.enter(self._calls.open)
         try:
-            yield client
+            return await call(*arguments)
         finally:
-            stop.set()
-            self._stops.discard(stop)
+            line.leave()
 
-    async def _call(self, call: Callable[[Repram], _T]) -> _T:
-        async with self._slots.setdefault(asyncio.get_running_loop(), asyncio.Semaphore(_MAX_CALLS)):
-            with self._cancellable() as client:
-                return await _in_thread(lambda: call(client))
+    def _write(self, verb: str, call: Callable[..., Awaitable[_T]], key: str, *arguments: object) -> Awaitable[_T]:
+        return self._calls.in_order(verb, key, partial(self._limited, call, key, *arguments))
 
     async def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
-        return await self._call(lambda client: client.put(key, value, ttl))
+        return await self._write("write", self._calls.put, key, _body_of(value), _lifetime(ttl))
 
     async def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
-        return await self._call(lambda client: client.create(key, value, ttl))
+        condition = {"If-None-Match": "*"}
+        return await self._write("write", self._calls.write, key, _body_of(value), _lifetime(ttl), condition)
 
     async def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
-        return await self._call(lambda client: client.replace(key, value, etag=etag, ttl=ttl))
+        condition = {"If-Match": _tag_of(etag)}
+        return await self._write("write", self._calls.write, key, _body_of(value), _lifetime_or_keep(ttl), condition)
 
     async def update(
         self, key: str, fn: _Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
     ) -> Optional[Updated]:
         """`fn` runs in the event loop, and may be a coroutine function."""
-        update = _Update(key, fn, ttl, initial_ttl, self._client._nodes.timeout)
-        queue = self._updates.setdefault((asyncio.get_running_loop(), key), _UpdateQueue(asyncio.Lock()))
-        # A waiting call needs no timer, because the calls ahead of it time out first.
-        async with queue.lock:
-            update.check_wait(queue.moved)
-            while True:
-                entry = await self._call(update.read)
-                value = await _result_of(fn(entry), update)
-                updated = None if value is None else await self._call(partial(update.write, entry=entry, value=value))
-                if value is None or updated is not None:
-                    queue.moved = _now()
-                    return updated
-                await asyncio.sleep(update.backoff())
+        update = _Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
+        # Updates have their own limit, because their functions may make other calls.
+        line = self._calls.line("updates", size=_MAX_CALLS)
+
+        async def run() -> Optional[Updated]:
+            await line.enter(self._calls.open)
+            try:
+                return await update.run(self._calls)
+            finally:
+                line.leave()
+
+        return await self._calls.in_order("update", key, run)
 
     async def delete(self, key: str, *, etag: Tag = "*") -> bool:
-        return await self._call(lambda client: client.delete(key, etag=etag))
+        return await self._write("delete", self._calls.delete, key, _tag_of(etag))
 
     async def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
-        return await self._call(lambda client: client.get(key, quorum=quorum))
+        entry = await self._limited(self._calls.read, key, quorum)
+        return None if entry is None else entry.text()
 
     async def get_json(self, key: str, *, quorum: bool = False) -> Any:
-        return await self._call(lambda client: client.get_json(key, quorum=quorum))
+        entry = await self._limited(self._calls.read, key, quorum)
+        return None if entry is None else entry.json()
 
     async def get_bytes(self, key: str, *, quorum: bool = False) -> Optional[bytes]:
-        return await self._call(lambda client: client.get_bytes(key, quorum=quorum))
+        entry = await self._limited(self._calls.read, key, quorum)
+        return None if entry is None else entry.value
 
     async def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
-        return await self._call(lambda client: client.get_entry(key, quorum=quorum))
+        return await self._limited(self._calls.read, key, quorum)
 
     @overload
     async def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
@@ -2367,34 +2797,17 @@ class AsyncRepram:
     async def wait(
         self, key: str, timeout: Optional[Duration] = None, *, after: Optional[Tag] = None
     ) -> Optional[Entry]:
-        with self._cancellable() as client:
-            return await _in_thread(lambda: client.wait(key, timeout, after=after))
+        return await self._calls.wait(key, timeout, after)
 
-    async def keys(self, prefix: str = "") -> AsyncGenerator[str, None]:
+    def keys(self, prefix: str = "") -> AsyncGenerator[str, None]:
         """Use it with `async for`."""
-        with self._cancellable() as client:
-            keys = client.keys(prefix)
-            while page := await _in_thread(lambda: list(islice(keys, _KEYS_A_PAGE))):
-                for key in page:
-                    yield key
+        return self._calls.keys(prefix)
 
-    async def watch(
+    def watch(
         self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
     ) -> AsyncGenerator[Change, None]:
         """Use it with `async for`."""
-        with self._cancellable() as client:
-            changes = client.watch(prefix, existing=existing, timeout=timeout)
-
-            def close_later(reading: Future[Optional[Change]]) -> None:
-                reading.add_done_callback(lambda _: changes.close())
-
-            try:
-                while change := await _in_thread(lambda: next(changes, None), close_later):
-                    yield change
-            finally:
-                # This fails if the thread is still running. The thread then closes the connection when it ends.
-                with suppress(ValueError):
-                    changes.close()
+        return self._calls.watch(prefix, existing, timeout)
 
     @asynccontextmanager
     async def claim(self, key: str, ttl: Duration = 15, *, value: object = None) -> AsyncIterator[AsyncClaim]:
@@ -2408,8 +2821,7 @@ class AsyncRepram:
         self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = 0, value: object = None
     ) -> AsyncIterator[Optional[AsyncClaim]]:
         """Like `claim`, but the block gets `None` if the claim is still taken after `wait`."""
-        with self._cancellable() as client:
-            claim = await _in_thread(lambda: client.claim(key, ttl, wait=wait, value=value), _release_later)
+        claim = await self._calls.claim(key, ttl, wait, value)
         if claim is None:
             yield None
             return
@@ -2420,30 +2832,6 @@ class AsyncRepram:
             await asyncio.wrap_future(_start(claim.release, daemon=False))
             raise
         await asyncio.wrap_future(_start(lambda: claim.__exit__(None), daemon=False))
-
-
-async def _result_of(returned: object, update: _Update) -> object:
-    """Awaits what an update's function returned. Stops at the deadline, so that it can't block the queue forever."""
-    if not inspect.isawaitable(returned):
-        return returned
-    task = asyncio.ensure_future(returned)
-    try:
-        done, _ = await asyncio.wait([task], timeout=max(0, update.end - _now()))
-    finally:
-        task.cancel()
-    if not done:
-        raise update.timed_out("its function did not finish")
-    return task.result()
-
-
-def _release_later(taking: Future[Optional[Claim]]) -> None:
-    """Releases the claim if a cancelled call still gets it. The program doesn't exit before that call has ended."""
-
-    def release() -> None:
-        if claim := taking.result():
-            claim.release()
-
-    _start(release, daemon=False)
 
 
 def connect_async(

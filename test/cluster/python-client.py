@@ -147,7 +147,7 @@ class CutOff(unittest.TestCase):
             self.addCleanup(over.set)
             client = connect([URLS[1], stuck])
             with client.claim("py-claim", 3) as claim:
-                client._nodes.avoid(client._nodes.urls[0])
+                client._calls.nodes.avoid(client._calls.nodes.urls[0])
                 self.assertIsNotNone(majority.wait("py-claim", 3, after=majority.get_entry("py-claim")))
                 self.assertTrue(claim.held)
             over.set()
@@ -551,10 +551,12 @@ class Forks(unittest.TestCase):
             import os, threading, repram
             client, queued = repram.connect(), threading.Event()
             held = client.claim("fork queue")
-            client._await_turn = lambda *_: queued.set() or threading.Event().wait()
+            client._calls._await_turn = lambda *_: queued.set() or threading.Event().wait()
             threading.Thread(target=client.claim, args=("fork queue",), daemon=True).start()
             queued.wait()
-            client._await_turn = lambda *_: "my turn"
+            async def my_turn(*_):
+                return "my turn"
+            client._calls._await_turn = my_turn
             if os.fork() == 0:
                 print(client.claim("fork queue", wait=5))
             else:
@@ -608,6 +610,24 @@ class Async(unittest.IsolatedAsyncioTestCase):
         await changes.aclose()
         with self.assertRaises(repram.BadUsage):
             await client.get("")
+
+    async def test_writes_to_a_key_take_effect_in_order(self):
+        writes = [self.repram.put("async order", step) for step in range(30)]
+        await asyncio.gather(*writes, self.repram.update("async order", increment), self.repram.put("async other", 1))
+        self.assertEqual(await self.repram.get_json("async order", quorum=True), 30)
+
+    async def test_many_calls_share_a_few_sockets_and_need_no_thread(self):
+        await self.repram.put("async many", "x")
+        with mock.patch("socket.socket", wraps=socket.socket) as sockets, mock.patch("threading.Thread") as threads:
+            values = await asyncio.gather(*(self.repram.get("async many") for _ in range(300)))
+        self.assertEqual(values, ["x"] * 300)
+        self.assertLessEqual(sockets.call_count, repram._MAX_CALLS)
+        threads.assert_not_called()
+
+    async def test_reads_and_writes_a_large_value(self):
+        value = os.urandom(3_000_000)
+        await self.repram.put("async large", value)
+        self.assertEqual(await self.repram.get_bytes("async large"), value)
 
     async def test_waits_never_block_writes(self):
         keys = [f"answers/{number}" for number in range(repram._MAX_CALLS + 8)]
@@ -671,16 +691,16 @@ class Async(unittest.IsolatedAsyncioTestCase):
     def test_program_releases_the_claims_of_cancelled_tasks_before_it_ends(self):
         program = """if True:
             import asyncio, threading, repram
-            granted, write, delete = threading.Event(), repram.Repram._write, repram.Repram._delete
+            granted, write, delete = threading.Event(), repram._Calls.write, repram._Calls.delete
             # Both requests are still running when the main thread ends.
-            def late_write(client, key, *rest):
-                written = write(client, key, *rest)
+            async def late_write(client, key, *rest):
+                written = await write(client, key, *rest)
                 if key == "exit taking":
                     granted.set()
                     threading.main_thread().join()
                 return written
-            repram.Repram._write = late_write
-            repram.Repram._delete = lambda *given: threading.main_thread().join() or delete(*given)
+            repram._Calls.write = late_write
+            repram._Calls.delete = lambda *given: threading.main_thread().join() or delete(*given)
             async def hold(key, holding):
                 async with repram.connect_async().claim(key):
                     holding.set()

@@ -18,7 +18,7 @@ import { CUT_OFF_HEADER, HEALTH_PATH, parseNodeUrl, READY_PATH } from '../http-a
 import { KeyPaths } from '../key-paths.js';
 import { OPERATIONS } from '../session-format.js';
 import { Slots } from '../slots.js';
-import { pause, TimeUp, within } from '../time.js';
+import { noAnswerWithin, pause, TimeUp, within } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { type Exchange, type ExchangeRequest, exchangeOver, type Fetch, fetchOf, type HttpReply } from './exchange.js';
 import { MajoritySearch } from './majority.js';
@@ -74,6 +74,8 @@ const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
  */
 const HANGS_MS = 1000;
 const LAST_HANGS_MS = 10_000;
+/** After this share of that time, a waiting call is no longer sent. */
+const HUNG_SHARE = 0.9;
 
 /**
  * A call that must not be applied twice is preceded by a health check, unless the node has responded within this many
@@ -294,21 +296,33 @@ export class Nodes {
     const answer = await this.#askSession(url, call, leftMs);
     if (answer !== undefined) return answer;
     if (call.waitsMs !== undefined) return this.#askByHttp(attempt);
-    if (this.#sockets.take(url) === undefined) {
-      try {
-        await this.#watching(attempt, (signal) => this.#sockets.wait(url, signal));
-      } catch (error) {
-        call.signal?.throwIfAborted();
-        // Nothing was sent, so even a conditional write may go to another node.
-        return unreachable(url, error);
-      }
-    }
+    const fault = this.#sockets.take(url) ? undefined : await this.#waitForSocket(attempt);
+    if (fault !== undefined) return fault;
     try {
       if (hadSession || !this.#sessions?.isOpenTo(url)) return await this.#askByHttp(attempt);
     } finally {
       this.#sockets.release(url);
     }
     return this.#send(attempt);
+  }
+
+  /** Returns an error if the call got no socket. Nothing was sent then, so even a conditional write may move on. */
+  async #waitForSocket(attempt: Attempt): Promise<Error | undefined> {
+    const { url, call, ms, hangsMs } = attempt;
+    const sinceMs = performance.now();
+    try {
+      await this.#watching(attempt, (signal) => this.#sockets.wait(url, signal));
+    } catch (error) {
+      call.signal?.throwIfAborted();
+      return unreachable(url, error);
+    }
+    // The socket may be free only because the calls ahead gave up, just before this one would have.
+    const quietMs = performance.now() - HUNG_SHARE * hangsMs;
+    const isHung = sinceMs < quietMs && !this.#pulse.hasHeard(url, quietMs);
+    const isLate = call.value?.condition !== undefined && leftOf(attempt) < Math.min(ms, HANGS_MS) / 2;
+    if (!isHung && !isLate) return undefined;
+    this.#sockets.release(url);
+    return unreachable(url, isHung ? unresponsive(hangsMs) : noAnswerWithin(ms));
   }
 
   /** Returns `undefined` if the call should use HTTP instead, including when the session closed before the response. */
@@ -353,9 +367,7 @@ export class Nodes {
   /** Runs `task` with a signal that aborts if the caller does, the time is up, or the node hangs. */
   #watching<T>({ url, call, startMs, ms, hangsMs }: Attempt, task: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const watched = async (limited: AbortSignal, giveUp: (reason: Error) => void): Promise<T> => {
-      const endWatch = this.#pulse.watch(url, hangsMs, () =>
-        giveUp(new TimeUp(`the node has been unresponsive for ${hangsMs / 1000} s`)),
-      );
+      const endWatch = this.#pulse.watch(url, hangsMs, () => giveUp(unresponsive(hangsMs)));
       try {
         return await task(limited);
       } finally {
@@ -380,6 +392,10 @@ interface Attempt {
   readonly startMs: number;
   readonly ms: number;
   readonly hangsMs: number;
+}
+
+function unresponsive(hangsMs: number): TimeUp {
+  return new TimeUp(`the node has been unresponsive for ${hangsMs / 1000} s`);
 }
 
 function leftOf({ startMs, ms }: Attempt): number {

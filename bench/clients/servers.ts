@@ -1,0 +1,98 @@
+// Servers as people run them: open, or with TLS everywhere and a token.
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { withFolder } from '../../scripts/lib/folder.js';
+import { CLI, freePorts } from '../../scripts/lib/node-process.js';
+import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
+import { createHttpRequest } from '../../src/node/api-client/http.js';
+import { configOf, nats } from '../rivals/nats.js';
+import { SERVERS, withProcesses } from '../rivals/system.js';
+
+export interface Credentials {
+  readonly token: string;
+  readonly caFile: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+export type UsePorts<T> = (ports: readonly number[]) => Promise<T>;
+
+/** All servers share one certificate, since they share an address. */
+export function withCredentials<T>(use: (credentials: Credentials) => Promise<T>): Promise<T> {
+  return withFolder((folder) => {
+    execFileSync(process.execPath, [CLI, 'tls', 'init', '--nodes', LOOPBACK, '--out', folder], { stdio: 'ignore' });
+    const [caFile, cert, key] = [
+      join(folder, 'ca.crt'),
+      join(folder, `${LOOPBACK}.crt`),
+      join(folder, `${LOOPBACK}.key`),
+    ];
+    return use({ token: randomBytes(32).toString('hex'), caFile, cert, key });
+  });
+}
+
+export interface Protections {
+  readonly token?: string;
+  /** Turns on TLS and the cluster secret, as docs/security.md advises. */
+  readonly tls?: Credentials;
+}
+
+export async function withOurNodes<T>(count: number, { token, tls }: Protections, use: UsePorts<T>): Promise<T> {
+  const ports = await freePorts(count);
+  const secrets = [
+    ...(token === undefined ? [] : [`REPRAM_CLIENT_TOKEN=${token}`]),
+    ...(tls === undefined ? [] : [`REPRAM_CLUSTER_SECRET=${randomBytes(32).toString('hex')}`]),
+  ];
+  const commands = ports.map((port) => [
+    ...['env', ...secrets, process.execPath, CLI, '--network', 'private', '--host', LOOPBACK, '--address', LOOPBACK],
+    ...['--http-port', String(port), '--log-level', 'warn'],
+    ...(count > 1 ? ['--peers', ports.map((peer) => `${LOOPBACK}:${peer}`).join()] : []),
+    ...(tls === undefined ? [] : ['--tls-cert-file', tls.cert, '--tls-key-file', tls.key, '--tls-ca-file', tls.caFile]),
+  ]);
+  const request = createHttpRequest({ ca: tls && readFileSync(tls.caFile, 'utf8') });
+  const isReady = (port: number): Promise<boolean> => {
+    const origin = `${tls ? 'https' : 'http'}://${LOOPBACK}:${port}`;
+    return request({ method: 'GET', origin, path: '/readyz', timeoutMs: 1000, maxBytes: 65_536 }).then(
+      ({ status }) => status === 200,
+      () => false,
+    );
+  };
+  return withProcesses(
+    commands,
+    () => allPass(ports, isReady),
+    () => use(ports),
+  );
+}
+
+/** The client creates the bucket. */
+export function withNats<T>(secure: Credentials | undefined, use: UsePorts<T>): Promise<T> {
+  return withFolder(async (folder) => {
+    const all = await freePorts(2 * SERVERS);
+    const [ports, routes] = [all.slice(0, SERVERS), all.slice(SERVERS)];
+    const tls = secure && { cert_file: secure.cert, key_file: secure.key, ca_file: secure.caFile };
+    const commands = ports.map((port, index) => {
+      const [file, open] = [join(folder, `${port}.conf`), configOf(port, routes, index, folder)];
+      const more = secure && { tls, authorization: { token: secure.token }, cluster: { ...open.cluster, tls } };
+      writeFileSync(file, JSON.stringify({ ...open, ...more }));
+      return [nats.template, '--config', file];
+    });
+    return withProcesses(
+      commands,
+      () => allPass(ports, isListening),
+      () => use(ports),
+    );
+  });
+}
+
+export function isListening(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(port, LOOPBACK, () => resolve(socket.end().writableEnded));
+    socket.on('error', () => resolve(false)).resume();
+  });
+}
+
+async function allPass(ports: readonly number[], check: (port: number) => Promise<boolean>): Promise<boolean> {
+  return (await Promise.all(ports.map(check))).every(Boolean);
+}

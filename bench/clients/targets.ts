@@ -1,0 +1,212 @@
+// What users get: our clients and commands, open and secure, each beside its rival.
+import { execFile, spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { median } from '../../scripts/lib/figures.js';
+import { CLI, freePort } from '../../scripts/lib/node-process.js';
+import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
+import { ApiClient } from '../../src/node/api-client/api-client.js';
+import { createHttpRequest } from '../../src/node/api-client/http.js';
+import { isWrkInstalled, VALUE } from '../load.js';
+import type { Figure, MeasurementResult, Subject } from '../measurement.js';
+import { BARE_PROGRAM, type BareOrder, headersOfOurs } from '../rivals/bare-servers.js';
+import { nats } from '../rivals/nats.js';
+import { redis } from '../rivals/redis.js';
+import { SERVERS, type System, withProcesses } from '../rivals/system.js';
+import { type TakeTurns, type TargetConditions, type TargetMeasurement, warmUp } from '../rivals/targets.js';
+import { type CallRow, measureCalls, type Program } from './programs.js';
+import { type Credentials, isListening, type Protections, withCredentials, withNats, withOurNodes } from './servers.js';
+
+const run = promisify(execFile);
+
+const JS_CLIENT = [process.execPath, fileURLToPath(new URL('./js-client.js', import.meta.url))];
+const PYTHON = process.env['PYTHON'] ?? 'python3';
+/** Relative to the repository root, which is the working directory of all tools. */
+const PYTHON_CLIENT = [PYTHON, 'bench/clients/python-client.py'];
+const OURS: Subject = { label: 'repram-node', template: CLI };
+
+const JS_ROWS: readonly CallRow[] = [
+  { title: 'writes, 64 at a time', call: 'put', atOnce: 64, perSecond: 8000, target: '≥ 1.1× NATS' },
+  { title: 'writes, one at a time', call: 'put', atOnce: 1, perSecond: 1000, target: '≥ 0.9× NATS' },
+  { title: 'reads, 64 at a time', call: 'get', atOnce: 64, perSecond: 15_000, target: '≥ 2× NATS' },
+  { title: 'reads, one at a time', call: 'get', atOnce: 1, perSecond: 3000, target: '≥ 2× NATS' },
+  { title: 'creates, one at a time', call: 'create', atOnce: 1, perSecond: 600, target: '≥ 0.6× NATS' },
+];
+
+function jsPrograms(systems: readonly System[], secure: Credentials | undefined): readonly Program[] {
+  const ours: Program = {
+    ...OURS,
+    command: JS_CLIENT,
+    setup: { system: 'repram', secure },
+    withServers: (use) => withOurNodes(SERVERS, secure ? { token: secure.token, tls: secure } : {}, use),
+  };
+  const rivals = systems
+    .filter(({ id }) => id === nats.id)
+    .map(({ label, template }): Program => {
+      const setup = { system: 'nats', secure } as const;
+      return { label, template, command: JS_CLIENT, setup, withServers: (use) => withNats(secure, use) };
+    });
+  return [ours, ...rivals];
+}
+
+const javascript: TargetMeasurement = {
+  id: 'javascript',
+  title: 'JavaScript clients, new keys of 1 KiB, 2 of 3 copies',
+  rivals: [nats],
+  async run(systems, conditions, takeTurns) {
+    const measure = (name: string, secure?: Credentials): Promise<MeasurementResult['rows']> => {
+      const named = JS_ROWS.map((row) => ({ ...row, title: `${name}: ${row.title}` }));
+      return measureCalls(jsPrograms(systems, secure), named, conditions, takeTurns);
+    };
+    const rows = [...(await measure('open')), ...(await withCredentials((secure) => measure('secure', secure)))];
+    return { id: javascript.id, title: javascript.title, subjects: jsPrograms(systems, undefined), rows };
+  },
+};
+
+const PYTHON_ROWS: readonly CallRow[] = [
+  { title: 'reads, one at a time', call: 'get', atOnce: 1, perSecond: 4000, target: '≥ 0.5× Redis' },
+  { title: 'writes, one at a time', call: 'put', atOnce: 1, perSecond: 1000, target: '≥ 0.25× Redis' },
+  { title: 'asyncio: reads, 64 at a time', call: 'get', atOnce: 64, perSecond: 4000, target: '≥ 0.5× Redis' },
+  { title: 'asyncio: writes, 64 at a time', call: 'put', atOnce: 64, perSecond: 3000, target: '≥ 0.5× Redis' },
+];
+
+const python: TargetMeasurement = {
+  id: 'python',
+  title: 'Python clients, new keys of 1 KiB, 2 of 3 copies',
+  rivals: [redis],
+  async run(systems, conditions, takeTurns) {
+    const canRun = (code: string): boolean => spawnSync(PYTHON, ['-c', code]).status === 0;
+    if (!canRun('')) return skipped(python, `${PYTHON} is not on the PATH`);
+    const ours: Program = {
+      ...OURS,
+      command: PYTHON_CLIENT,
+      setup: { system: 'repram' },
+      withServers: (use) => withOurNodes(SERVERS, {}, use),
+    };
+    const hasLibrary = canRun('import redis.asyncio');
+    const rivals = systems
+      .filter(({ id }) => id === redis.id && hasLibrary)
+      .map(({ label, template, withServers }): Program => {
+        const setup = { system: 'redis' } as const;
+        return {
+          label,
+          template,
+          command: PYTHON_CLIENT,
+          setup,
+          withServers: (use) => withServers(({ ports }) => use(ports)),
+        };
+      });
+    const subjects = [ours, ...rivals];
+    const title = python.title + (hasLibrary ? '' : ` (${PYTHON} lacks redis-py)`);
+    return { id: python.id, title, subjects, rows: await measureCalls(subjects, PYTHON_ROWS, conditions, takeTurns) };
+  },
+};
+
+function skipped({ id }: TargetMeasurement, why: string): MeasurementResult {
+  return { id, title: `skipped ${id}: ${why}`, subjects: [], rows: [] };
+}
+
+const KEY = 'task-0000000000';
+
+/** A server that answers reads of one key. */
+interface Reader extends Subject {
+  readonly url: string;
+  readonly token?: string | undefined;
+}
+
+function withReader<T>(label: string, protections: Protections, use: (reader: Reader) => Promise<T>): Promise<T> {
+  const { token, tls } = protections;
+  return withOurNodes(1, protections, async ([port]) => {
+    const url = `${tls ? 'https' : 'http'}://${LOOPBACK}:${port}`;
+    const request = createHttpRequest({ ca: tls && readFileSync(tls.caFile, 'utf8') });
+    await new ApiClient({ request }, { url, token, timeoutMs: 10_000 }).put(KEY, VALUE);
+    return use({ label, template: CLI, url, token });
+  });
+}
+
+async function compareReads(
+  { id, title }: TargetMeasurement,
+  target: string,
+  readers: readonly Reader[],
+  { runs, loadSeconds, warmUpSeconds }: TargetConditions,
+  takeTurns: TakeTurns,
+): Promise<MeasurementResult> {
+  const figures: readonly Figure[] = [
+    { id, title: 'reads, wrk with 64 connections', unit: '/s', better: 'higher', target },
+  ];
+  const planFor = (seconds: number) => ({
+    ...{ id, title, figures },
+    run: async ({ url, token }: Reader) => {
+      const header = token === undefined ? [] : ['-H', `Authorization: Bearer ${token}`];
+      const { stdout } = await run('wrk', ['-t1', '-c64', `-d${seconds}s`, ...header, `${url}/v1/data/${KEY}`]);
+      if (stdout.includes('Non-2xx')) throw new Error(`some reads failed:\n${stdout}`);
+      return { [id]: Number(/Requests\/sec:\s+(\S+)/.exec(stdout)?.[1]) };
+    },
+  });
+  await takeTurns(warmUp(planFor(warmUpSeconds)), readers, 1);
+  // wrk opens new connections for each run, and their TLS handshakes must not dominate it.
+  return takeTurns(planFor(2 * loadSeconds), readers, runs);
+}
+
+const NO_WRK = 'wrk is not on the PATH';
+
+const token: TargetMeasurement = {
+  id: 'token',
+  title: 'Raw HTTP reads of 1 KiB from one node',
+  rivals: [],
+  run: async (_, ...how) =>
+    isWrkInstalled()
+      ? withReader('with a token', { token: 'a-token-for-the-benchmark'.padEnd(64, '0') }, (secured) =>
+          withReader('without', {}, (open) => compareReads(token, '≥ 0.85×', [secured, open], ...how)),
+        )
+      : skipped(token, NO_WRK),
+};
+
+const https: TargetMeasurement = {
+  id: 'https',
+  title: 'Raw HTTPS reads of 1 KiB from one server',
+  rivals: [],
+  async run(_, ...how) {
+    if (!isWrkInstalled()) return skipped(https, NO_WRK);
+    const [port, headers] = [await freePort(), await headersOfOurs()];
+    return withCredentials((tls) => {
+      const order: BareOrder = { port, headers, body: Buffer.from(VALUE).toString(), tls };
+      const bare = { label: 'bare node:https', template: 'node', url: `https://${LOOPBACK}:${port}`, token: tls.token };
+      const compare = (): Promise<MeasurementResult> =>
+        withReader('with TLS and a token', { token: tls.token, tls }, (ours) =>
+          compareReads(https, '≥ 1×', [ours, bare], ...how),
+        );
+      return withProcesses([[process.execPath, BARE_PROGRAM, JSON.stringify(order)]], () => isListening(port), compare);
+    });
+  },
+};
+
+/** A run is the median of this many starts. */
+const STARTS = 5;
+
+const command: TargetMeasurement = {
+  id: 'command',
+  title: 'A command, from start to exit',
+  rivals: [],
+  run: (_, { runs }, takeTurns) =>
+    withReader('', {}, ({ url }) => {
+      const subjects = [
+        { label: 'repram-node get', template: CLI, args: [CLI, 'get', KEY, '--url', url] },
+        { label: 'an empty Node.js program', template: 'node', args: ['/dev/null'] },
+      ];
+      const figures = [{ id: command.id, title: 'median', unit: 'ms', better: 'lower', target: '≤ 2×' }] as const;
+      const time = async ({ args }: (typeof subjects)[number]) => {
+        const timesMs: number[] = [];
+        while (timesMs.length < STARTS) {
+          const startMs = performance.now();
+          await run(process.execPath, args);
+          timesMs.push(performance.now() - startMs);
+        }
+        return { [command.id]: median(timesMs) };
+      };
+      return takeTurns({ id: command.id, title: command.title, figures, run: time }, subjects, runs);
+    }),
+};
+
+export const CLIENT_TARGETS: readonly TargetMeasurement[] = [javascript, python, token, https, command];
