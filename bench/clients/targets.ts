@@ -200,7 +200,8 @@ const command: TargetMeasurement = {
         const timesMs: number[] = [];
         while (timesMs.length < STARTS) {
           const startMs = performance.now();
-          await run(process.execPath, args);
+          // A variable such as NODE_EXTRA_CA_CERTS would slow down both programs, and hide the difference.
+          await run(process.execPath, args, { env: {} });
           timesMs.push(performance.now() - startMs);
         }
         return { [command.id]: median(timesMs) };
