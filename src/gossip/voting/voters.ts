@@ -457,13 +457,15 @@ export class Voters implements VotersView, ElectorView {
 
   /**
    * Normally the later list wins. But lists that have no node in common may come from two clusters, and one of them may
-   * have no majority here. That list must not take over. If it names this node, this node has already given it up.
+   * have no majority here. That list must not take over. No two lists may supersede each other, or this node would
+   * switch between them forever.
    */
   #supersedes(list: VoterList, own: VoterList): boolean {
     const isLater = compareLists(list, own) > 0;
-    const namesSelf = list.voters.some(({ id }) => id === this.#peers.self.id);
-    if (namesSelf || haveNodeInCommon(list, own) || compareEras(list.era, own.era) === 0) return isLater;
-    const [strength, ownStrength] = [this.#strengthOf(list), this.#strengthOf(own)];
+    const isRelated = haveNodeInCommon(list, own) || haveNodeInCommon(own, list);
+    if (isRelated || compareEras(list.era, own.era) === 0) return isLater;
+    // If an earlier list names this node, this node has given it up, and is no sign that the list still works.
+    const [strength, ownStrength] = [this.#strengthOf(list, isLater), this.#strengthOf(own, true)];
     if (strength > ownStrength || (strength === ownStrength && strength > 0 && isLater)) return true;
     // This node may simply not have met those voters yet.
     if (isLater) this.doubted();
@@ -471,9 +473,10 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Returns 2 if most of a list's voters are running, 1 if they are up again after a restart, and otherwise 0. */
-  #strengthOf(list: VoterList): number {
-    if (this.#works(list)) return 2;
-    return holdsForMajority(this.#peers.voters.nodesOf(list.voters), isUp) ? 1 : 0;
+  #strengthOf({ voters }: VoterList, countsSelf: boolean): number {
+    const counts = (voter: Voter): boolean => countsSelf || this.#peers.voters.nodeOf(voter, voters) !== 'self';
+    if (holdsForMajority(voters, (voter) => counts(voter) && this.isRunning(voter))) return 2;
+    return holdsForMajority(voters, (voter) => counts(voter) && isUp(this.#peers.voters.nodeOf(voter, voters))) ? 1 : 0;
   }
 
   #works({ voters }: VoterList): boolean {

@@ -157,6 +157,7 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'anything', seed: 1000, protects: 'quorum reads while a waiting voter is still learning' },
   { scenario: 'anything', seed: 1258, protects: 'the saved list of a node that restarts with changed seeds' },
   { scenario: 'anything', seed: 2375, protects: 'a node that returns with the list from before a merge' },
+  { scenario: 'anything', seed: 1412, protects: 'two lists that must not supersede each other' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */
