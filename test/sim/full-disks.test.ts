@@ -98,7 +98,8 @@ test('claims can be read and released while all disks are full', async () => {
   expect(await claim(node, 'long')).toMatchObject({ kind: 'unmet' });
   expect(await ask(node, (writer) => writer.recall('long'))).toMatchObject({ entry: { key: 'long' } });
   expect(await ask(node, (writer) => writer.delete('long'))).toMatchObject({ kind: 'deleted' });
-  await world.run(45 * SECOND_MS);
+  // The voters still remember the expired claim, so reading it takes a vote.
+  await world.run(5 * SECOND_MS);
   expect(await ask(node, (writer) => writer.recall('short'))).toEqual({ version: expect.anything(), isDecided: true });
 });
 
