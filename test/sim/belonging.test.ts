@@ -328,7 +328,7 @@ describe('a manual merge', () => {
     await site.put(a1, 'of a');
     await site.put(b4, 'of b');
     site.cut([3]);
-    expect(await merge(a1, 5)).toMatchObject({ kind: 'merged' });
+    expect(await merge(a1, 5)).toEqual({ kind: 'merged', hasOneList: false });
     await site.run(8);
     expect([site.holders('of a'), site.holders('of b')]).toEqual(['a1 a2 a3 b4 b5 b6', 'a1 a2 b4 b5 b6']);
     expect([a1, b4].map(({ core }) => core.gossip.repair.isMerging)).toEqual([true, true]);
