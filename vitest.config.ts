@@ -49,8 +49,8 @@ export default defineConfig({
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
       project('sim', { ...COMPUTING, ...NATIVE_IMPORTS }),
       project('cluster', { ...TIMED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
-      // Needs system programs.
-      project('deploy', TIMED),
+      // Needs system programs. Its tests install packages and restart whole clusters, so they get more time.
+      project('deploy', { ...TIMED, testTimeout: 3 * HANGS_MS, hookTimeout: 3 * HANGS_MS }),
       // Needs Wine.
       project('windows', TIMED),
     ],

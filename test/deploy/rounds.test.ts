@@ -9,7 +9,9 @@ import { createAgent, fetchOver } from '../../src/node/api-client/http.js';
 
 const HOST = '127.0.0.1';
 
-const WRITE_PAUSE_MS = 20;
+const WRITE_PAUSE_MS = 50;
+/** Asking more often would take the CPU from the node that is catching up. */
+const ASK_EVERY_MS = 250;
 
 test('a cluster enables TLS and its first secret in the same rolling restarts, without losing a value', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'rounds-'));
@@ -48,7 +50,7 @@ test('a cluster enables TLS and its first secret in the same rolling restarts, w
   const untilNextMayStop = async (): Promise<void> => {
     await untilComplete(nodes);
     const isSure = async (): Promise<boolean> => !(await Promise.all(nodes.map(mayStop))).includes(false);
-    await eventually(isSure, 'the next node to be allowed to stop', 60_000);
+    await eventually(isSure, 'the next node to be allowed to stop', 60_000, ASK_EVERY_MS);
   };
   await untilNextMayStop();
 
