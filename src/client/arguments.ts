@@ -65,12 +65,12 @@ export function bearerToken(token: unknown): string {
 /** Throws `BadUsage` if `options` is not an object or contains an option that is not in `allowed`. */
 export function checkOptions(method: string, options: unknown, allowed: readonly string[]): void {
   if (options === undefined) return;
-  const takes = `valid options are ${allowed.join(', ')}`;
+  const takes = (): string => `valid options are ${allowed.join(', ')}`;
   if (typeof options !== 'object' || options === null) {
-    throw new BadUsage(`options for ${method} must be an object, got ${shown(options)}; ${takes}`);
+    throw new BadUsage(`options for ${method} must be an object, got ${shown(options)}; ${takes()}`);
   }
   const unknown = Object.keys(options).find((name) => !allowed.includes(name));
-  if (unknown !== undefined) throw new BadUsage(`unknown option '${unknown}' for ${method}; ${takes}`);
+  if (unknown !== undefined) throw new BadUsage(`unknown option '${unknown}' for ${method}; ${takes()}`);
 }
 
 export function checkPrefix(method: string, prefix: unknown): void {
@@ -115,9 +115,8 @@ export async function bodyOf(value: unknown): Promise<RequestBody> {
 
 /** Copies a buffer or a view of one. Returns `undefined` for any other value. */
 function bytesOf(value: unknown): Uint8Array<ArrayBuffer> | undefined {
-  if (isArrayBuffer(value)) return new Uint8Array(value.slice());
-  if (!ArrayBuffer.isView(value)) return undefined;
-  return new Uint8Array(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice();
+  return isArrayBuffer(value) ? new Uint8Array(value.slice()) : undefined;
 }
 
 /**

@@ -153,27 +153,23 @@ export class Client implements Repram {
     key: string,
     body: RequestBody,
     asked: number | undefined,
-    limits: Pick<NodeRequest, 'signal' | 'timeoutMs'>,
+    { signal, timeoutMs }: Pick<NodeRequest, 'signal' | 'timeoutMs'>,
   ): Promise<Written> {
     const path = dataPath(key);
     const query = asked === undefined ? '' : `?ttl=${asked}`;
     const { status, facts: told } = await this.#nodes.ask({
-      ...limits,
       method: 'PUT',
       path: path + query,
       value: { key, ttl: asked },
       body,
+      signal,
+      timeoutMs,
     });
     // Older nodes report the TTL only on reads.
-    const facts = told.ttl === undefined ? (await this.#nodes.ask({ ...limits, method: 'HEAD', path })).facts : told;
-    const given = facts.ttl ?? asked ?? 0;
-    return {
-      key,
-      ttl: given,
-      ...(asked !== undefined && asked !== given && { adjusted: given > asked ? 'raised' : 'cut' }),
-      quorum: status === 201,
-      version: facts.version,
-    };
+    const { ttl = asked ?? 0, version } =
+      told.ttl === undefined ? (await this.#nodes.ask({ method: 'HEAD', path, signal, timeoutMs })).facts : told;
+    const written = { key, ttl, quorum: status === 201, version };
+    return asked === undefined || asked === ttl ? written : { ...written, adjusted: ttl > asked ? 'raised' : 'cut' };
   }
 
   async create(key: string, value: unknown, options: PutOptions = {}): Promise<Decided | undefined> {

@@ -1,4 +1,5 @@
-// The entry point of `repram-node/client` on Node.js. It adds the WebSocket that Node.js 20 lacks.
+// The entry point of `repram-node/client` on Node.js. Its sessions use `ws`, because Node.js 20 has no WebSocket, and
+// the one in later versions needs almost twice the CPU time for a write.
 import { connect as connectAnywhere } from './index.js';
 import type { ConnectOptions, Repram, WebSocketClass, WebSocketLike } from './types.js';
 
@@ -7,18 +8,44 @@ export * from './index.js';
 /** Without this limit, a hung node would keep the program alive for 30 s. */
 const OPTIONS = { perMessageDeflate: false, closeTimeout: 1000 } as const;
 
+type Properties = Readonly<Record<symbol, object | undefined>>;
+
+const platform = globalThis as Properties & { WebSocket?: WebSocketClass; navigator?: { userAgent?: string } };
+
 /**
- * Loads `ws` for the first session, since most short programs never open one. Bundlers can't see this import, because
- * some of them break `ws`. If it is missing at run time, the client uses HTTP.
+ * Whether `fetch` connects as `ws` would. A program can give `fetch` a proxy, a CA or a mock through undici's global
+ * dispatcher, which `ws` would bypass. A dispatcher that we don't recognize counts as changed.
  */
-function LazySocket(url: string): WebSocketLike {
-  const Socket = process.getBuiltinModule('node:module').createRequire(import.meta.url)('ws');
-  return new Socket(url, OPTIONS);
+function connectsByDefault(): boolean {
+  const agent = platform[Symbol.for('undici.globalDispatcher.2')] ?? platform[Symbol.for('undici.globalDispatcher.1')];
+  if (agent === undefined) return true;
+  const key = Object.getOwnPropertySymbols(agent).find(({ description }) => description === 'options');
+  const options = key && ((agent as Properties)[key] as { readonly connect?: unknown } | undefined);
+  return agent.constructor.name === 'Agent' && options !== undefined && options.connect === undefined;
+}
+
+/** Bundlers can't see this import, because some of them break `ws`. So it may be missing at run time. */
+function loadWs(): (new (url: string, options: object) => WebSocketLike) | undefined {
+  try {
+    return process.getBuiltinModule('node:module').createRequire(import.meta.url)('ws');
+  } catch {
+    return undefined;
+  }
+}
+
+/** Decides for each session, since most short programs never open one. If this throws, the client uses HTTP. */
+function NodeSocket(url: string): WebSocketLike {
+  const Socket = connectsByDefault() ? loadWs() : undefined;
+  if (Socket !== undefined) return new Socket(url, OPTIONS);
+  if (platform.WebSocket === undefined) throw new Error('no WebSocket is available');
+  return new platform.WebSocket(url);
 }
 
 export function connect(nodes?: string | readonly string[], options: ConnectOptions = {}): Repram {
-  const lacksSocket = typeof options === 'object' && options !== null && !('WebSocket' in globalThis);
-  if (!lacksSocket || options.fetch !== undefined || options.WebSocket !== undefined)
-    return connectAnywhere(nodes, options);
-  return connectAnywhere(nodes, { ...options, WebSocket: LazySocket as unknown as WebSocketClass });
+  // Deno, Bun, jsdom and bundles for Workers load this entry point too. Node.js 20 has no `navigator`.
+  const isNode = platform.navigator?.userAgent?.startsWith('Node.js') ?? true;
+  const isLeftToUs =
+    typeof options === 'object' && options !== null && options.fetch === undefined && options.WebSocket === undefined;
+  const WebSocket = NodeSocket as unknown as WebSocketClass;
+  return connectAnywhere(nodes, isNode && isLeftToUs ? { ...options, WebSocket } : options);
 }

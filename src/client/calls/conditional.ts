@@ -33,16 +33,16 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal'> {
  * version. That is safe because at most one of two calls that expect the same version can succeed. Otherwise it rejects
  * with `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same value.
  */
-export async function change(nodes: Nodes, { method, key, path, ...given }: ChangeCall): Promise<ClientAnswer> {
-  const { condition, ttl, body, signal } = given;
+export async function change(nodes: Nodes, given: ChangeCall): Promise<ClientAnswer> {
+  const { method, key, path, condition, ttl, body, signal } = given;
   const endMs = performance.now() + nodes.timeoutMs;
   const call = {
     method,
     path: ttl === undefined ? path : `${path}?ttl=${ttl}`,
     headers: headersOf(condition),
     value: { key, ttl, condition },
+    body,
     signal,
-    ...(body !== undefined && { body }),
   };
   try {
     return await nodes.ask(call);

@@ -31,7 +31,7 @@ export interface NodeRequest {
   /** Includes the query string. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: RequestBody;
+  readonly body?: RequestBody | undefined;
   /** The same call in the form that a session needs. Set only for calls that read or write a value. */
   readonly value?: ValueCall;
   readonly signal?: AbortSignal | undefined;

@@ -45,9 +45,7 @@ export class CallBatch {
 
   /** Returns the message and empties the batch. The returned buffer is never reused. */
   take(): Uint8Array<ArrayBuffer> {
-    const message = this.#bytes.subarray(0, this.#size);
-    // The next message is likely to be a similar size.
-    this.#use(new Uint8Array(Math.max(FIRST_BYTES, this.#size)));
+    const message = this.#bytes.slice(0, this.#size);
     this.#size = 0;
     return message;
   }
@@ -62,12 +60,8 @@ export class CallBatch {
     if (this.#size + bytes <= this.#bytes.length) return;
     const larger = new Uint8Array(2 * (this.#size + bytes));
     larger.set(this.#bytes.subarray(0, this.#size));
-    this.#use(larger);
-  }
-
-  #use(bytes: Uint8Array<ArrayBuffer>): void {
-    this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer);
+    this.#bytes = larger;
+    this.#view = new DataView(larger.buffer);
   }
 }
 
@@ -90,7 +84,7 @@ let decoder: InstanceType<typeof TextDecoder> | undefined;
 
 /** Calls `take` for each answer in a message. Returns false if the message is malformed. */
 export function readAnswers(message: ArrayBuffer, take: (id: number, answer: SessionAnswer) => void): boolean {
-  const view = new DataView(message);
+  const [view, bytes] = [new DataView(message), new Uint8Array(message)];
   decoder ??= new TextDecoder();
   for (let at = 0; at < message.byteLength; ) {
     const tagAt = at + ANSWER.headBytes;
@@ -106,8 +100,8 @@ export function readAnswers(message: ArrayBuffer, take: (id: number, answer: Ses
       remaining: view.getUint32(at + ANSWER.remaining, true),
       size: view.getUint32(at + ANSWER.size, true),
       createdMs: view.getFloat64(at + ANSWER.created, true),
-      tag: bodyAt === tagAt ? '' : decoder.decode(new Uint8Array(message, tagAt, bodyAt - tagAt)),
-      body: new Uint8Array(message.slice(bodyAt, end)),
+      tag: bodyAt === tagAt ? '' : decoder.decode(bytes.subarray(tagAt, bodyAt)),
+      body: bytes.slice(bodyAt, end),
     });
     at = end;
   }

@@ -497,8 +497,8 @@ export class FrameBatch {
   }
 
   /** @throws RangeError if the headers are longer than 65,535 bytes */
-  add({ id, status, headers: { 'content-type': _, ...headers }, body }: Frame): void {
-    const text = isEmpty(headers) ? '' : JSON.stringify(headers);
+  add({ id, status, headers, body }: Frame): void {
+    const text = headersText(headers);
     const head = Buffer.allocUnsafe(HEAD_BYTES + Buffer.byteLength(text));
     head.writeUInt32LE(id, 0);
     head.writeUInt16LE(status, 4);
@@ -560,9 +560,12 @@ function isText(value: unknown): value is string {
   return typeof value === 'string';
 }
 
-function isEmpty(headers: Frame['headers']): boolean {
-  for (const _name in headers) return false;
-  return true;
+function headersText(headers: Frame['headers']): string {
+  let text = '';
+  for (const name in headers) {
+    if (name !== 'content-type') text += `,${JSON.stringify(name)}:${JSON.stringify(headers[name])}`;
+  }
+  return text && `{${text.slice(1)}}`;
 }
 
 /**
