@@ -1404,6 +1404,8 @@ class _Nodes:
         self.connections = _Connections(ca_file, token)
         # When each node last responded. Has at most one entry per configured node.
         self._heard: Dict[str, float] = {}
+        # When the running health check of each node times out.
+        self._checked_until: Dict[str, float] = {}
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
         self._path_only: Set[Tuple[str, str]] = set()
         self.can_fail_over = len(self.urls) > 1
@@ -1537,12 +1539,19 @@ class _Nodes:
     async def _is_well(self, url: str, attempt: _Attempt, since: float) -> bool:
         """
         A slow call alone proves nothing, since a write may be waiting for its quorum. A working node answers a health
-        check immediately.
+        check immediately. Calls that stall together share one check, so that they don't each open another socket.
         """
-        if self._heard.get(url, -inf) < since:
-            health = _Call("GET", "/v1/health", attempt.call.limits)
-            with suppress(ClientError):
-                await self._request(url, health, _Attempt(health, min(attempt.end, _now() + attempt.patience / 2)))
+        limits, end = attempt.call.limits, min(attempt.end, _now() + attempt.patience / 2)
+        while self._heard.get(url, -inf) < since and _now() < min(end, self._checked_until.get(url, -inf)):
+            await limits.io.wait(threading.Event(), min(_POLL, attempt.left()))
+        if self._heard.get(url, -inf) < since and _now() < end:
+            health = _Call("GET", "/v1/health", limits)
+            self._checked_until[url] = end
+            try:
+                with suppress(ClientError):
+                    await self._request(url, health, _Attempt(health, end))
+            finally:
+                self._checked_until.pop(url, None)
         return self._heard.get(url, -inf) >= since
 
     async def _request(self, url: str, call: _Call, attempt: _Attempt) -> _Answer:

@@ -617,9 +617,11 @@ class Async(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await self.repram.get_json("async order", quorum=True), 30)
 
     async def test_many_calls_share_a_few_sockets_and_need_no_thread(self):
-        await self.repram.put("async many", "x")
+        client = connect_async(URLS[0])
+        self.addAsyncCleanup(client.close)
+        await client.put("async many", "x")
         with mock.patch("socket.socket", wraps=socket.socket) as sockets, mock.patch("threading.Thread") as threads:
-            values = await asyncio.gather(*(self.repram.get("async many") for _ in range(300)))
+            values = await asyncio.gather(*(client.get("async many") for _ in range(300)))
         self.assertEqual(values, ["x"] * 300)
         self.assertLessEqual(sockets.call_count, repram._MAX_CALLS)
         threads.assert_not_called()

@@ -1,10 +1,12 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { connect } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ClientTokens } from '../../src/node/http/client-tokens.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { PlainRoutes } from '../../src/node/routes/data-routes.js';
+import { Certificates } from '../support/certificates.js';
 import { requestText } from './hostile/input.js';
 import { RawConnection, statusOf } from './support/raw-connection.js';
 import { silentLog, startTestNode } from './support/test-node.js';
@@ -81,4 +83,27 @@ describe.each([
     await expect.poll(() => ask('GET', bearer(LEAVER)), { timeout: 10_000 }).toBe(403);
     expect([await ask('PUT', bearer(LEAVER)), await ask('GET', bearer(READER))]).toEqual([403, 200]);
   });
+});
+
+test('requests over TLS stay in the fast lane, even if each follows its answer at once', async () => {
+  const certificates = new Certificates('ca');
+  onTestFinished(() => certificates.remove());
+  const node = await startTestNode({ ...certificates.issue('ca', 'node'), clientToken: READER });
+  onTestFinished(() => node.stop());
+  const { answer } = PlainRoutes.prototype;
+  const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
+  onTestFinished(() => lane.mockRestore());
+  const socket = connect({ host: '127.0.0.1', port: node.port, ca: certificates.read('ca.pem') });
+  onTestFinished(() => void socket.destroy());
+  const request = requestText('GET', '/v1/data/k', [bearer(READER)]);
+  // Sending the next request while the node answers makes it arrive before TLS has reported the write as done.
+  lane.mockImplementation(function (this: PlainRoutes, ...call) {
+    if (lane.mock.calls.length < 20) setImmediate(() => socket.write(request));
+    return answer.apply(this, call);
+  });
+  socket.write(request);
+  let text = '';
+  socket.on('data', (chunk) => (text += chunk));
+  await expect.poll(() => text.split('404 Not Found').length - 1, { timeout: 10_000 }).toBe(20);
+  expect(lane.mock.results.map(({ value }) => value)).toEqual(Array(20).fill(true));
 });

@@ -110,6 +110,11 @@ class Lane {
   #isWaiting = false;
   /** True if the client half-closed the connection while a request was waiting. */
   #hasEnded = false;
+  /**
+   * True if an earlier response may still be unread. `writableLength` alone doesn't tell, because TLS may report a write
+   * as done only after the next request has arrived.
+   */
+  #isBehind = false;
   /** Created for the first request that needs node:http. */
   #http: HttpDetour | undefined;
   /** Set from such a request until the lane takes the next. */
@@ -192,12 +197,13 @@ class Lane {
   };
 
   /**
-   * Tries to handle the request in the fast lane. Returns false unless `chunk` is exactly one request and earlier
-   * responses have been flushed.
+   * Tries to handle the request in the fast lane. Returns false unless `chunk` is exactly one request and the client
+   * keeps up with the responses.
    */
   #answers(request: PlainRequest, chunk: Buffer): boolean {
     const socket = this.#socket;
-    if (request.headBytes + request.fields.contentLength !== chunk.length || socket.writableLength > 0) return false;
+    this.#isBehind = socket.writableLength > 0 && (this.#isBehind || socket.writableNeedDrain);
+    if (request.headBytes + request.fields.contentLength !== chunk.length || this.#isBehind) return false;
     this.#isWaiting = true;
     this.#connection.unanswered++;
     // Send all responses of one event loop turn back to back. A client on the same machine is then still awake when the
@@ -239,12 +245,15 @@ class Lane {
     if (socket.writableLength === 0) return;
     // The socket still references these bytes, so the next response must not overwrite them.
     space = space.subarray(bytes.length);
-    if (!('encrypted' in socket)) return this.#handler.unread(socket);
-    // With TLS, we only know at the end of this turn whether the kernel accepted everything.
-    setImmediate(() => {
-      if (socket.writable && socket.writableLength > 0) this.#handler.unread(socket);
-    });
+    // With TLS, we only know at the end of the next turn whether the kernel accepted everything.
+    if ('encrypted' in socket) setImmediate(this.#checkRead);
+    else this.#checkRead();
   }
+
+  readonly #checkRead = (): void => {
+    this.#isBehind = this.#socket.writable && this.#socket.writableLength > 0;
+    if (this.#isBehind) this.#handler.unread(this.#socket);
+  };
 }
 
 /** Socket errors need no handling: the connection closes, and its requests are dropped. */
