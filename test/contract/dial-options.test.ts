@@ -11,11 +11,11 @@ import { startTestNode } from './support/test-node.js';
  * Node.js applies this timeout to all but the last.
  */
 function attempts(connect: { readonly mock: { readonly calls: readonly unknown[][] } }): Set<unknown> {
-  return new Set(connect.mock.calls.map(([options]) => Object(options).autoSelectFamilyAttemptTimeout));
+  return new Set(connect.mock.calls.map((call) => Object(call.flat()[0]).autoSelectFamilyAttemptTimeout));
 }
 
 test('every kind of outgoing connection uses the WAN timeout for each address that a host name resolves to', async () => {
-  const connect = vi.spyOn(net, 'connect');
+  const connect = vi.spyOn(net.Socket.prototype, 'connect');
   onTestFinished(() => connect.mockRestore());
   const seed = await startTestNode({ profile: 'wan' });
   const peers = [{ host: 'localhost', port: seed.port }];

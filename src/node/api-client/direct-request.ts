@@ -31,7 +31,8 @@ export function directRequests(ca: string | undefined): HttpRequest {
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
         request.on('response', resolve).on('error', reject).end(body);
       });
-      return { status: response.statusCode ?? 0, headers: response.headers, body: await readBody(response, maxBytes) };
+      const content = await readBody(response, maxBytes).catch(explainCut);
+      return { status: response.statusCode ?? 0, headers: response.headers, body: content };
     } catch (error) {
       throw reason ?? error;
     } finally {
@@ -39,4 +40,9 @@ export function directRequests(ca: string | undefined): HttpRequest {
       signal?.removeEventListener('abort', abort);
     }
   };
+}
+
+/** node:http reports a response that was cut off as a reset, even if the server closed the connection in order. */
+function explainCut(cause: NodeJS.ErrnoException): never {
+  throw cause.code === 'ECONNRESET' ? new Error('connection closed before the response was complete') : cause;
 }
