@@ -656,7 +656,14 @@ def _each(items: AsyncGenerator[_T, None]) -> Generator[_T, None, None]:
     """Like `_run`, for a generator."""
     try:
         while True:
-            yield _run(items.__anext__())
+            # A running event loop would adopt the generators that start now, and close them when it ends.
+            hooks = sys.get_asyncgen_hooks()
+            sys.set_asyncgen_hooks(None, None)
+            try:
+                item = _run(items.__anext__())
+            finally:
+                sys.set_asyncgen_hooks(*hooks)
+            yield item
     except StopAsyncIteration:
         pass
     finally:
@@ -863,6 +870,8 @@ class _Line:
     def __init__(self, size: int = 1):
         # When a call in this line last succeeded.
         self.moved = -inf
+        # The turn that ends if another write is called. See `_Turn.yielding`.
+        self.yielding: Optional[_Turn] = None
         self._free = size
         self._waiting: Deque[Any] = deque()
         self._lock = threading.Lock()
@@ -895,6 +904,35 @@ class _Line:
                     turn.set_result(None)
                     return
             self._free += 1
+
+
+class _Turn:
+    """A write's turn at its key."""
+
+    def __init__(self, line: _Line, deadline: float):
+        self.deadline = deadline
+        self._line: Optional[_Line] = line
+
+    def end(self) -> None:
+        """Lets the next write start. Later calls do nothing."""
+        line, self._line = self._line, None
+        if line is not None:
+            line.yielding = None
+            line.leave()
+
+    @contextmanager
+    def yielding(self) -> Iterator[None]:
+        """
+        Surrounds an update's function, which may itself wait for a write to the key, such as a delete. So any write
+        that is called meanwhile ends this turn. The update stays safe, because its own write is conditional.
+        """
+        if self._line is not None:
+            self._line.yielding = self
+        try:
+            yield
+        finally:
+            if self._line is not None:
+                self._line.yielding = None
 
 
 # --- Connections
@@ -2114,20 +2152,22 @@ class _Update:
         self._took = 0.0
         self._end = inf
 
-    async def run(self, calls: _Calls) -> Optional[Updated]:
-        self._end = _now() + self._timeout
+    async def run(self, calls: _Calls, limited: Callable[..., Awaitable[Any]], turn: _Turn) -> Optional[Updated]:
+        """`limited` makes each request. It doesn't cover the function, which may make calls of its own."""
+        self._end = turn.deadline
         while True:
-            entry = await self._read(calls)
+            entry = await limited(self._read, calls)
             limits = calls.open.before(self._end)
             try:
-                value = await limits.io.result_of(self._fn(entry), limits)
+                with turn.yielding():
+                    value = await limits.io.result_of(self._fn(entry), limits)
                 if value is None:
                     return None
                 limits.check()
             except _Ended:
                 calls.open.check()
                 raise self._timed_out("its function did not finish") from None
-            updated = await self._write(calls, entry, value)
+            updated: Optional[Updated] = await limited(self._write, calls, entry, value)
             if updated is not None:
                 return updated
             await calls.open.pause(self._backoff())
@@ -2202,7 +2242,7 @@ class _Calls:
         name = (self.open.io.owner(), purpose, key)
         return self._lines.get(name) or self._lines.setdefault(name, _Line(size))
 
-    async def in_order(self, verb: str, key: str, write: Callable[[], Awaitable[_T]]) -> _T:
+    async def in_order(self, verb: str, key: str, write: Callable[[_Turn], Awaitable[_T]]) -> _T:
         """
         Runs this client's writes to a key one after another. Concurrent requests could overtake each other, and n
         concurrent updates would need n * n requests. The timeout restarts whenever a call ahead succeeds, so a burst of
@@ -2215,14 +2255,17 @@ class _Calls:
             if _now() >= max(start, line.moved) + timeout:
                 raise _timed_out(verb, key, timeout, "this client's earlier writes to the key did not finish")
 
+        if verb != "update" and line.yielding is not None:
+            line.yielding.end()
         await line.enter(self.open, check)
+        turn = _Turn(line, max(start, line.moved) + timeout)
         try:
             check()
-            result = await write()
+            result = await write(turn)
             line.moved = _now()
             return result
         finally:
-            line.leave()
+            turn.end()
 
     async def put(self, key: str, body: bytes, asked: Optional[int]) -> Written:
         path = _path_of(key) + ("" if asked is None else f"?ttl={asked}")
@@ -2566,7 +2609,8 @@ class Repram:
         `OutcomeUnknown` like `replace`.
         """
         update = _Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
-        return _run(self._calls.in_order("update", key, partial(update.run, self._calls)))
+        run = partial(update.run, self._calls, lambda call, *arguments: call(*arguments))
+        return _run(self._calls.in_order("update", key, run))
 
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """
@@ -2751,7 +2795,7 @@ class AsyncRepram:
             line.leave()
 
     def _write(self, verb: str, call: Callable[..., Awaitable[_T]], key: str, *arguments: object) -> Awaitable[_T]:
-        return self._calls.in_order(verb, key, partial(self._limited, call, key, *arguments))
+        return self._calls.in_order(verb, key, lambda _: self._limited(call, key, *arguments))
 
     async def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
         return await self._write("write", self._calls.put, key, _body_of(value), _lifetime(ttl))
@@ -2769,17 +2813,7 @@ class AsyncRepram:
     ) -> Optional[Updated]:
         """`fn` runs in the event loop, and may be a coroutine function."""
         update = _Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
-        # Updates have their own limit, because their functions may make other calls.
-        line = self._calls.line("updates", size=_MAX_CALLS)
-
-        async def run() -> Optional[Updated]:
-            await line.enter(self._calls.open)
-            try:
-                return await update.run(self._calls)
-            finally:
-                line.leave()
-
-        return await self._calls.in_order("update", key, run)
+        return await self._calls.in_order("update", key, partial(update.run, self._calls, self._limited))
 
     async def delete(self, key: str, *, etag: Tag = "*") -> bool:
         return await self._write("delete", self._calls.delete, key, _tag_of(etag))
@@ -2808,15 +2842,21 @@ class AsyncRepram:
     ) -> Optional[Entry]:
         return await self._calls.wait(key, timeout, after)
 
-    def keys(self, prefix: str = "") -> AsyncGenerator[str, None]:
+    async def keys(self, prefix: str = "") -> AsyncGenerator[str, None]:
         """Use it with `async for`."""
-        return self._calls.keys(prefix)
+        async for key in self._calls.keys(prefix):
+            yield key
 
-    def watch(
+    async def watch(
         self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
     ) -> AsyncGenerator[Change, None]:
         """Use it with `async for`."""
-        return self._calls.watch(prefix, existing, timeout)
+        changes = self._calls.watch(prefix, existing, timeout)
+        try:
+            async for change in changes:
+                yield change
+        finally:
+            await changes.aclose()
 
     @asynccontextmanager
     async def claim(self, key: str, ttl: Duration = 15, *, value: object = None) -> AsyncIterator[AsyncClaim]:

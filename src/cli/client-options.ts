@@ -49,7 +49,7 @@ export function joined(value: string, previous: string | undefined): string {
 }
 
 export function timeoutOption(): Option {
-  return new Option('--timeout <duration>', 'Timeout for each request')
+  return new Option('--timeout <duration>', 'Timeout for each call')
     .default(DEFAULT_TIMEOUT_MS, '10s')
     .argParser(timeoutMs);
 }

@@ -128,7 +128,7 @@ export class Client implements Repram {
       overwrite: (body, limited) => this.#overwrite(key, body, ttl, limited),
       granted: (given) => this.#checkTtl(key, asked, given),
     };
-    return keep(kept, options.signal);
+    return this.#order.run('write', key, options.signal, () => keep(kept, options.signal));
   }
 
   /** Writes conditionally, whether or not the key exists, and returns the TTL. Only `signal` limits the attempts. */
@@ -224,8 +224,13 @@ export class Client implements Repram {
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
-    const call = { method: 'DELETE', key, path: dataPath(key), condition, signal } as const;
-    return (await this.#order.run('delete', key, signal, () => change(this.#nodes, call))).status === 200;
+    return this.#order.run('delete', key, signal, () => this.#delete(key, condition, signal));
+  }
+
+  async #delete(key: string, condition: string, signal: AbortSignal | undefined): Promise<boolean> {
+    return (
+      (await change(this.#nodes, { method: 'DELETE', key, path: dataPath(key), condition, signal })).status === 200
+    );
   }
 
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
@@ -235,10 +240,13 @@ export class Client implements Repram {
     return claim(this.#claimCalls, this.#nodes, this.#turns, key, options);
   }
 
+  /** These calls skip `#order`, so that a renewal never waits behind the callers that want the same claim. */
   readonly #claimCalls: ClaimCalls = {
-    create: (key, value, options) => this.create(key, value, options),
-    replace: (key, value, options) => this.replace(key, value, options),
-    delete: (key, options) => this.delete(key, options),
+    create: async (key, value, { ttl, signal }) =>
+      this.#change(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, signal),
+    replace: async (key, value, { ttl, etag, signal }) =>
+      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal),
+    delete: (key, { etag, signal }) => this.#delete(key, tagOf(etag), signal),
     readHolder: async (key, signal) => {
       const answer = await this.#read('GET', 'claim', key, { quorum: true, signal });
       return this.#entryOf(key, answer).catch(() => new ReadEntry(key, answer));

@@ -8,6 +8,9 @@ export * from './index.js';
 /** Without this limit, a hung node would keep the program alive for 30 s. */
 const OPTIONS = { perMessageDeflate: false, closeTimeout: 1000 } as const;
 
+/** Masks protect proxies that read the traffic (RFC 6455 section 10.3). Like nodes, we use a zero mask inside TLS. */
+const TLS_OPTIONS = { ...OPTIONS, generateMask: (mask: Uint8Array) => mask.fill(0) } as const;
+
 type Properties = Readonly<Record<symbol, object | undefined>>;
 
 const platform = globalThis as Properties & { WebSocket?: WebSocketClass; navigator?: { userAgent?: string } };
@@ -36,7 +39,7 @@ function loadWs(): (new (url: string, options: object) => WebSocketLike) | undef
 /** Decides for each session, since most short programs never open one. If this throws, the client uses HTTP. */
 function NodeSocket(url: string): WebSocketLike {
   const Socket = connectsByDefault() ? loadWs() : undefined;
-  if (Socket !== undefined) return new Socket(url, OPTIONS);
+  if (Socket !== undefined) return new Socket(url, url.startsWith('wss:') ? TLS_OPTIONS : OPTIONS);
   if (platform.WebSocket === undefined) throw new Error('no WebSocket is available');
   return new platform.WebSocket(url);
 }

@@ -616,6 +616,43 @@ class Async(unittest.IsolatedAsyncioTestCase):
         await asyncio.gather(*writes, self.repram.update("async order", increment), self.repram.put("async other", 1))
         self.assertEqual(await self.repram.get_json("async order", quorum=True), 30)
 
+    async def test_the_function_of_an_update_may_write_too(self):
+        await self.repram.put("async zero", 0)
+
+        async def delete(entry):
+            await self.repram.delete("async zero")
+
+        async def count(entry):
+            return (await self.repram.update("async nested", increment)).value
+
+        self.assertIsNone(await self.repram.update("async zero", delete))
+        self.assertIsNone(await self.repram.get("async zero", quorum=True))
+        updated = await asyncio.gather(*(self.repram.update(f"async outer/{n}", count) for n in range(70)))
+        self.assertEqual(sorted(result.value for result in updated), list(range(1, 71)))
+
+    async def test_the_timeout_of_a_watch_starts_with_its_loop(self):
+        client = connect_async(URLS[0])
+        self.addAsyncCleanup(client.close)
+        await client.put("async late/a", 1)
+        changes = client.watch("async late/", existing=True, timeout=5)
+        with mock.patch("repram._now", lambda now=repram._now: now() + 6):
+            self.assertEqual((await changes.__anext__()).key, "async late/a")
+            await changes.aclose()
+
+    def test_a_blocking_listing_outlives_an_event_loop(self):
+        client = connect(URLS[0])
+        for name in "abc":
+            client.put(f"async listed/{name}", 1)
+        keys = client.keys("async listed/")
+
+        async def first():
+            return next(keys)
+
+        thread = threading.Thread(target=asyncio.run, args=(first(),))
+        thread.start()
+        thread.join()
+        self.assertEqual(list(keys), ["async listed/b", "async listed/c"])
+
     async def test_many_calls_share_a_few_sockets_and_need_no_thread(self):
         client = connect_async(URLS[0])
         self.addAsyncCleanup(client.close)

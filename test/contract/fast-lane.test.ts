@@ -182,6 +182,22 @@ describe('a connection', () => {
     expect(texts).toEqual(['lane', 'node:http', 'lane', 'node:http', 'lane']);
   });
 
+  test('returns to the fast lane after a body of unknown length, even if all later requests have bodies', async () => {
+    const connection = await RawConnection.open((await serve()).port);
+    const WITH_BODY = requestText('GET', '/', ['Content-Length: 2'], 'ab');
+    const texts: string[] = [];
+    for (const pieces of [[WITH_BODY.slice(0, 9), WITH_BODY.slice(9)], [WITH_BODY], [WITH_BODY]]) {
+      await sendPieces(connection, pieces);
+      texts.push(await textOf(connection));
+    }
+    expect(texts).toEqual(['node:http', 'node:http', 'lane']);
+  });
+
+  test('leaves the first request to node:http if empty lines have started its timeout for headers', async () => {
+    const { port } = await serve();
+    expect((await converse(port, ['\r\n\r\n', GET])).match(/node:http|lane/g)).toEqual(['node:http']);
+  });
+
   test.each([
     ['a body', requestText('PUT', '/', [`Content-Length: ${GET.length}`]), 1],
     ['the headers of a pipelined request', `${requestText('GET', '/', ['X-Odd: 1'])}GET / HTTP/1.1\r\nX-Odd: `, 2],

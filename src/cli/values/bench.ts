@@ -128,7 +128,10 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const isReached = (limit: unknown): boolean =>
     typeof limit === 'number' && flags.count > limit * urls.length && perNode >= LIMITED_SHARE * limit;
   if (Object.values(limits).some(isReached)) {
-    await say(io, 'requests were rate limited (429), so the results show the limit and not the speed of the nodes');
+    await say(
+      io,
+      'the results are close to the rate limit, so they probably show the limit and not the speed of the nodes',
+    );
   }
   const header = ['', 'PER SECOND', 'P50 MS', 'P99 MS', 'ANSWERS'];
   const result = { prefix, rate_limits: limits, writes, reads };

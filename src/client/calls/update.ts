@@ -4,7 +4,7 @@ import { BadUsage } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
 import { onAbort, pause, within } from '../time.js';
 import type { Decided, Entry, Updated, UpdateOptions, Updater } from '../types.js';
-import type { WriteOrder } from './write-order.js';
+import type { WriteOrder, WriteTurn } from './write-order.js';
 
 /**
  * After a lost race, a call waits a random time of up to twice as long as its attempt took. The range doubles with each
@@ -47,16 +47,16 @@ export class Updates {
 
   run<T>(key: string, fn: Updater<T>, options: UpdateOptions): Promise<Updated<T> | undefined> {
     const call = checked(key, fn, options);
-    return this.#order.run('update', key, call.signal, (endMs) => this.#retry(call, endMs));
+    return this.#order.run('update', key, call.signal, (turn) => this.#retry(call, turn));
   }
 
-  async #retry<T>(call: UpdateCall<T>, endMs: number): Promise<Updated<T> | undefined> {
-    const { key, signal } = call;
+  async #retry<T>(call: UpdateCall<T>, turn: WriteTurn): Promise<Updated<T> | undefined> {
+    const [{ key, signal }, { endMs }] = [call, turn];
     for (let losses = 1; losses === 1 || performance.now() < endMs; losses++) {
       const startMs = performance.now();
       const entry = await this.#calls.read(key, signal, endMs - startMs);
       const readMs = performance.now() - startMs;
-      const value = await this.#apply(call, entry, endMs);
+      const value = await this.#order.yielding(key, turn, () => this.#apply(call, entry, endMs));
       if (value === undefined) return undefined;
       const writeStartMs = performance.now();
       // The deadline doesn't interrupt a write, because its outcome would then be unknown.

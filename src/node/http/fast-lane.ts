@@ -148,7 +148,9 @@ class Lane {
   }
 
   readonly #onData = (chunk: Buffer): void => {
-    if (this.#detour?.isOver === false) return this.#detour.pass('data', chunk);
+    const detour = this.#detour;
+    if (detour?.isOver === false)
+      return detour.hasNoRequest ? detour.begin(chunk, sizeOf(this.#requests.read(chunk))) : detour.pass('data', chunk);
     this.#detour = undefined;
     if (!this.#isWaiting && (this.#hasTurn || !this.#entrance.isCrowded)) return this.#take(chunk);
     this.#giveBack(chunk);
@@ -172,7 +174,7 @@ class Lane {
     this.#detour = this.#http;
     // The socket is paused if this chunk had to wait for its turn.
     this.#socket.resume();
-    this.#detour.begin(chunk, request && request.headBytes + request.fields.contentLength);
+    this.#detour.begin(chunk, sizeOf(request));
   }
 
   /** Pushes the chunk back. It is emitted again when the socket resumes, before any `end` event. */
@@ -203,7 +205,7 @@ class Lane {
   #answers(request: PlainRequest, chunk: Buffer): boolean {
     const socket = this.#socket;
     this.#isBehind = socket.writableLength > 0 && (this.#isBehind || socket.writableNeedDrain);
-    if (request.headBytes + request.fields.contentLength !== chunk.length || this.#isBehind) return false;
+    if (sizeOf(request) !== chunk.length || this.#isBehind) return false;
     this.#isWaiting = true;
     this.#connection.unanswered++;
     // Send all responses of one event loop turn back to back. A client on the same machine is then still awake when the
@@ -254,6 +256,10 @@ class Lane {
     this.#isBehind = this.#socket.writable && this.#socket.writableLength > 0;
     if (this.#isBehind) this.#handler.unread(this.#socket);
   };
+}
+
+function sizeOf(request: PlainRequest | undefined): number | undefined {
+  return request && request.headBytes + request.fields.contentLength;
 }
 
 /** Socket errors need no handling: the connection closes, and its requests are dropped. */

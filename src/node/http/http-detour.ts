@@ -1,3 +1,4 @@
+import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Connection } from './connections.js';
 
@@ -22,6 +23,10 @@ export class HttpDetour {
   /** Bytes that are missing from the current request. Negative if its length is unknown. */
   #left = -1;
   #endsWithEmptyLine = false;
+  /** What `lastRequest` was at `begin`. */
+  #earlier: IncomingMessage | undefined;
+  /** Whether node:http has parsed a request since `begin`. Until then, its timeout for headers may be running. */
+  #hasParsed = false;
 
   /** @param attach makes node:http serve the socket */
   constructor(socket: Socket, connection: Connection, attach: () => void) {
@@ -44,13 +49,23 @@ export class HttpDetour {
    * without being complete, so such a line proves it even if the length was unknown.
    */
   get isOver(): boolean {
+    return this.hasNoRequest && this.#hasParsed && (this.#left === 0 || this.#endsWithEmptyLine);
+  }
+
+  /**
+   * Whether node:http holds at most the start of some headers. If the next chunk looks like a request, it ends at the
+   * same byte for both parsers, so `begin` may be called again.
+   */
+  get hasNoRequest(): boolean {
     const { unanswered, lastRequest } = this.#connection;
-    return unanswered === 0 && lastRequest?.complete !== false && (this.#left === 0 || this.#endsWithEmptyLine);
+    return unanswered === 0 && lastRequest?.complete !== false;
   }
 
   /** @param requestBytes the length of the request that starts with this chunk, if the lane could parse its headers */
   begin(chunk: Buffer, requestBytes: number | undefined): void {
     this.#left = requestBytes ?? -1;
+    this.#earlier = this.#connection.lastRequest;
+    this.#hasParsed = false;
     this.pass('data', chunk);
   }
 
@@ -60,6 +75,8 @@ export class HttpDetour {
       this.#endsWithEmptyLine = chunk.length >= 4 && chunk.readUInt32BE(chunk.length - 4) === EMPTY_LINE;
     }
     for (const listener of this.#listeners[event]) listener.call(this.#socket, chunk);
+    const { lastRequest } = this.#connection;
+    this.#hasParsed ||= lastRequest !== undefined && lastRequest !== this.#earlier;
   }
 }
 

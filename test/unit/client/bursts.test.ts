@@ -88,3 +88,34 @@ test('an aborted or invalid write leaves the queue without holding up the rest',
   expect((await results).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected', 'fulfilled']);
   expect(asked).toHaveLength(2);
 });
+
+test('the first write of `keep` waits for earlier writes', async () => {
+  answerWith(after(10));
+  const repram = connect('a');
+  const writes = Promise.all([repram.put('k', 1), repram.put('k', 2), repram.keep('k', 3)]);
+  await vi.advanceTimersByTimeAsync(30);
+  (await writes)[2].stop();
+  expect(dataCalls().map(({ path }) => path.slice('/v1/data/k'.length))).toEqual(['', '', '?ttl=300']);
+});
+
+test('the function of an update may wait for a write to its own key', async () => {
+  answerWith(after(10));
+  const repram = connect('a');
+  const remove = async () => void (await repram.delete('k'));
+  const calls = Promise.all([repram.update('k', remove), repram.update('k', remove), repram.put('k', 'x')]);
+  await vi.advanceTimersByTimeAsync(100);
+  await calls;
+  expect(dataCalls().map(({ method }) => method)).toEqual(['GET', 'GET', 'PUT', 'DELETE', 'DELETE']);
+});
+
+test("the calls of a claim don't wait for the client's other writes to the key", async () => {
+  answerWith(after(10));
+  const repram = connect('a');
+  const writes = Promise.all(keys(50).map((value) => repram.create('k', value)));
+  const released = repram.claim('k', { ttl: 300 }).then((claim) => claim.release());
+  await vi.advanceTimersByTimeAsync(100);
+  await released;
+  expect(dataCalls().length).toBeLessThan(20);
+  await vi.advanceTimersByTimeAsync(500);
+  await writes;
+});
