@@ -124,14 +124,14 @@ function addLs(program: Command, io: CliIo, finish: Finish): void {
 function addBench(program: Command, io: CliIo, finish: Finish): void {
   const bench = program.command('bench').description('Measure the throughput and latency of your nodes');
   // A much shorter run would mostly measure the JIT compiler's warm-up.
-  bench.option('-n, --count <count>', 'Number of values to write and read', upTo(MAX_LIMIT), 10_000);
+  bench.option('-n, --count <count>', 'Number of values to write and read', upTo(MAX_LIMIT), 50_000);
   const most = new Option('--for <duration>', 'Time limit for the writes, and again for the reads').argParser(
     timeoutMs,
   );
   bench.addOption(most.default(10_000, '10s'));
   bench.option('--size <bytes>', 'Size of each value, in bytes', upTo(MAX_VALUE_BYTES), 100);
   // With only a few requests in flight, the result shows the latency rather than what the nodes can handle.
-  bench.option('--parallel <count>', 'Number of concurrent requests', upTo(MAX_PARALLEL), 32);
+  bench.option('--parallel <count>', 'Number of concurrent requests', upTo(MAX_PARALLEL), 64);
   bench.option('-y, --yes', 'Skip the confirmation prompt for remote nodes');
   bench.action(async (flags: BenchFlags) => finish(await (await import('./bench.js')).runBench(io, flags)));
   addClientOptions(bench, 'Comma-separated node URLs, used round-robin');

@@ -302,7 +302,7 @@ describe('bench', () => {
     };
     const ran = await run(world, 'bench', '--count', '3', '--json', '--url', '127.0.0.1:1');
     expect(ran.stderr).toContain(
-      'writing and reading 3 new keys with values of 100 bytes, 32 at a time, for up to 10 s per phase',
+      'writing and reading 3 new keys with values of 100 bytes, 64 at a time, for up to 10 s per phase',
     );
     expect(JSON.parse(ran.stdout)).toMatchObject({ writes: { answers: { 202: 3 } }, reads: { answers: { 200: 3 } } });
     const puts = ran.calls.filter(({ method }) => method === 'PUT').map(({ path }) => path);
