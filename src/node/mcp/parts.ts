@@ -1,4 +1,4 @@
-/** Maximum bytes of a value per tool result. The model reads all of it, and this is about 8000 tokens of text. */
+/** Maximum size of the value or the keys in a tool result, as JSON. The model reads all of it: about 8000 tokens. */
 export const PART_BYTES: number = 32 * 1024;
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -17,13 +17,26 @@ export function partOf(bytes: Uint8Array, from: number): Part {
   const isText = isUtf8(bytes);
   const startOf = (at: number): number => (isText ? startOfCharacter(bytes, at) : at);
   const begin = startOf(Math.min(from, bytes.length));
-  const end = startOf(Math.min(begin + PART_BYTES, bytes.length));
+  const end = startOf(isText ? endOfText(bytes, begin) : Math.min(begin + (PART_BYTES * 3) / 4, bytes.length));
   const part = bytes.subarray(begin, end);
   return {
     ...(isText ? { data: UTF8.decode(part) } : { data_base64: Buffer.from(part).toString('base64') }),
     ...((begin > 0 || end < bytes.length) && { size: bytes.length }),
     ...(end < bytes.length && { next_offset: end }),
   };
+}
+
+/** The characters that JSON escapes with a backslash and one more character. Other control characters take six. */
+const SHORT_ESCAPES: readonly number[] = [...Buffer.from('"\\\b\f\n\r\t')];
+
+function endOfText(bytes: Uint8Array, begin: number): number {
+  let size = 0;
+  for (const [index, byte] of bytes.subarray(begin).entries()) {
+    if (SHORT_ESCAPES.includes(byte)) size += 2;
+    else size += byte < 0x20 ? 6 : 1;
+    if (size > PART_BYTES) return begin + index;
+  }
+  return bytes.length;
 }
 
 /** Finds the first byte of the character that contains byte `at`. Continuation bytes match 10xxxxxx (RFC 3629). */

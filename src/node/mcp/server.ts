@@ -25,6 +25,9 @@ const PRIVACY = {
 /** Interval between progress notifications. Without them, clients time out after about a minute. */
 const PROGRESS_MS = 15_000;
 
+/** An error may quote an argument of any size. */
+const MAX_ERROR_CHARACTERS = 4000;
+
 /** The store that the tools operate on. */
 export interface NotesAccess {
   /**
@@ -86,7 +89,7 @@ export function createMcpServer({ notes, complete, isEncrypted = false, refusalO
       if (tool.isReadOnly) await complete;
       return resultOf(await tool.run(params.arguments ?? {}, context));
     } catch (error) {
-      return { ...resultOf({ error: faultOf(error) }), isError: true };
+      return { ...resultOf({ error: faultOf(error).slice(0, MAX_ERROR_CHARACTERS) }), isError: true };
     } finally {
       clearInterval(telling);
       stopping?.removeEventListener('abort', endRead);

@@ -3,7 +3,8 @@ import { z } from 'zod';
 import { isEncrypted, SECRET_VARIABLE } from '../../client/http-api.js';
 import type { Decided, Entry, Repram } from '../../client/index.js';
 import { didYouMean } from '../config/similar-names.js';
-import { partOf } from './parts.js';
+import { converted, versionOf } from './arguments.js';
+import { PART_BYTES, partOf } from './parts.js';
 import { isPlaceholder } from './placeholders.js';
 import { waitForPrefix } from './waits.js';
 
@@ -26,6 +27,8 @@ export interface Tool {
 
 /** Maximum number of keys per result, because the model has to read them all. */
 export const MAX_KEYS = 1000;
+/** The indentation, comma and line break around a key in a result. */
+const LINE_CHARACTERS = 6;
 const MAX_WAIT_S = 300;
 const DEFAULT_WAIT_S = 30;
 const DEFAULT_TTL_S = 3600;
@@ -57,8 +60,11 @@ function tool<Shape extends z.ZodRawShape>(
   const optional = Object.entries(shape).flatMap(([name, type]) => (z.safeParse(type, undefined).success ? name : []));
   const isOmitted = (name: string, value: unknown): boolean =>
     value === null || (optional.includes(name) && isPlaceholder(value) && value !== meaningful[name]);
+  const { properties = {} } = z.toJSONSchema(schema, { io: 'input' });
+  const typeOf = (name: string): unknown => Object(properties[name]).type;
   const checked = (sent: Readonly<Record<string, unknown>>) => {
-    const args = Object.fromEntries(Object.entries(sent).filter(([name, value]) => !isOmitted(name, value)));
+    const given = Object.entries(sent).filter(([name, value]) => !isOmitted(name, value));
+    const args = Object.fromEntries(given.map(([name, value]) => [name, converted(name, value, typeOf(name))]));
     const unknown = Object.keys(args).find((name) => !names.includes(name));
     if (unknown === undefined) return schema.parse(args);
     const hint = didYouMean(unknown, names) || `; valid arguments: ${names.join(', ')}`;
@@ -161,10 +167,8 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
         .default(false)
         .describe('With only_if_version: keep the expiry of the current value. ttl_seconds is then ignored.'),
     },
-    async (
-      { data, ttl_seconds, key: given, only_if_absent, only_if_version: etag, keep_expiry },
-      { notes, signal },
-    ) => {
+    async ({ data, ttl_seconds, key: given, only_if_absent, only_if_version, keep_expiry }, { notes, signal }) => {
+      const etag = versionOf('only_if_version', only_if_version);
       if (keep_expiry && etag === undefined) throw new Error('keep_expiry requires only_if_version');
       if (given === undefined && etag !== undefined) throw new Error('only_if_version requires key');
       const key = given ?? randomUUID();
@@ -214,8 +218,10 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     },
     async ({ prefix, cursor }, { notes, signal }) => {
       const keys: string[] = [];
+      let size = 0;
       for await (const found of notes.keys(prefix, { signal, after: cursor })) {
-        if (keys.length === MAX_KEYS) return { keys, more: true, next_cursor: keys.at(-1) };
+        size += JSON.stringify(found).length + LINE_CHARACTERS;
+        if (keys.length === MAX_KEYS || size > PART_BYTES) return { keys, more: true, next_cursor: keys.at(-1) };
         keys.push(found);
       }
       return { keys };
@@ -255,7 +261,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       if (prefix !== undefined) {
         return firstUnder(prefix, timeout_seconds, { notes, signal });
       }
-      const entry = await notes.wait(key as string, { for: timeout_seconds, after, signal });
+      const entry = await notes.wait(key as string, { for: timeout_seconds, after: versionOf('after', after), signal });
       if (entry !== undefined) return readingOf(entry);
       return `null — no ${after === undefined ? '' : 'new '}value for this key after ${timeout_seconds} s`;
     },
@@ -271,7 +277,8 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
         .optional()
         .describe('Delete the value only if it still has this version. Leave empty for no condition.'),
     },
-    async ({ key, only_if_version: etag }, { notes, signal }) => {
+    async ({ key, only_if_version }, { notes, signal }) => {
+      const etag = versionOf('only_if_version', only_if_version);
       const deleted = await notes.delete(key, { signal, ...(etag !== undefined && { etag }) });
       return deleted ? { deleted } : { deleted, reason: etag === undefined ? 'the key has no value' : CHANGED };
     },

@@ -2,8 +2,8 @@ import { NotReadable } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import type { Entry, Repram } from '../../client/index.js';
 
-/** Maximum number of skipped keys to report. */
-const MAX_SKIPPED = 20;
+/** No more skipped keys are reported once their list has this many characters. */
+const MAX_SKIPPED = 1000;
 
 /**
  * Waits for the first value under `prefix`, in key order. Reads at least once, and returns `undefined` on timeout.
@@ -58,7 +58,7 @@ async function firstEntry(
     } catch (error) {
       if (!(error instanceof NotReadable)) throw error;
     }
-    if (skipped.size < MAX_SKIPPED) skipped.add(key);
+    if (JSON.stringify([...skipped]).length < MAX_SKIPPED) skipped.add(key);
   }
   return undefined;
 }

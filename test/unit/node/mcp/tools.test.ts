@@ -134,3 +134,59 @@ test.each([
   const { ttl_warning } = (await call('repram_store', { data: 'x', ...args })) as Record<string, unknown>;
   expect(ttl_warning).toEqual(warning && expect.stringContaining(warning));
 });
+
+describe('arguments in another form', () => {
+  test.each(['a1-b2', '"a1-b2"', '\\"a1-b2\\"', "'a1-b2'", ' "a1-b2" '])(
+    'the version %s is understood',
+    async (sent) => {
+      const notes = clientWith('k');
+      await call('repram_wait', { key: 'k', after: sent }, notes);
+      await call('repram_delete', { key: 'k', only_if_version: sent }, notes);
+      expect(notes.wait).toHaveBeenCalledWith('k', expect.objectContaining({ after: '"a1-b2"' }));
+      expect(notes.delete).toHaveBeenCalledWith('k', expect.objectContaining({ etag: '"a1-b2"' }));
+    },
+  );
+
+  test.each(['latest', 1, '"a1-b2" or so'])(
+    '%j is rejected as a version, by the name of its argument',
+    async (sent) => {
+      await expect(call('repram_wait', { key: 'k', after: sent })).rejects.toThrow(/^after must be the version/);
+      const stored = call('repram_store', { key: 'k', data: 'x', only_if_version: sent });
+      await expect(stored).rejects.toThrow(/^only_if_version must be the version/);
+    },
+  );
+
+  test.each([
+    [{ key: 42, data: { a: [1] } }, 'put', ['42', '{"a":[1]}']],
+    [{ key: 'k', data: 7, only_if_absent: 'False' }, 'put', ['k', '7']],
+    [{ key: 'k', data: true, only_if_absent: 'true' }, 'create', ['k', 'true']],
+    [{ key: 'k', data: 1.5, only_if_absent: 1 }, 'create', ['k', '1.5']],
+  ])('%j is converted', async (args, method, expected) => {
+    const notes = clientWith();
+    await call('repram_store', args, notes);
+    expect(notes[method]).toHaveBeenCalledWith(...expected, expect.anything());
+  });
+
+  test.each([{ key: 2 ** 60 }, { key: ['k'] }, { only_if_absent: 'maybe' }])('%j is ambiguous', (args) =>
+    expect(call('repram_store', { data: 'x', ...args })).rejects.toBeInstanceOf(z.ZodError),
+  );
+});
+
+describe('the size of a result', () => {
+  const sizeOf = (answer: unknown): number => JSON.stringify(answer, null, 2).length;
+  const MAX_SIZE = 33 * 1024;
+
+  test('limits a page of keys', async () => {
+    const keys = Array.from({ length: 900 }, (_, index) => String(index).padStart(100, '\u0001'));
+    const page = await call('repram_list_keys', {}, clientWith(...keys));
+    expect(sizeOf(page)).toBeLessThan(MAX_SIZE + 1024);
+    expect(page).toMatchObject({ more: true, next_cursor: page.keys.at(-1) });
+  });
+
+  test.each([0x00, 0x0a, 0x61, 0xff])('limits a part of a value that repeats the byte %i', async (byte) => {
+    const notes = { getEntry: async () => ({ bytes: () => Buffer.alloc(100_000, byte), expiresIn: 1 }) };
+    const part = await call('repram_retrieve', { key: 'k' }, notes);
+    expect(sizeOf(part)).toBeGreaterThan(MAX_SIZE - 2048);
+    expect(sizeOf(part)).toBeLessThan(MAX_SIZE);
+  });
+});
