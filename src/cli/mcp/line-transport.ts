@@ -26,6 +26,12 @@ const MAX_REQUESTS = 100;
 
 const NEWLINE = 0x0a;
 
+/** A JSON-RPC batch, which revision 2025-03-26 requires. Its responses are sent together. */
+interface Batch {
+  readonly unanswered: Set<RequestId>;
+  readonly answers: JSONRPCMessage[];
+}
+
 /**
  * An MCP transport that exchanges JSON lines over stdin and stdout.
  *
@@ -42,6 +48,8 @@ export class LineTransport implements Transport {
   readonly #answering: Promise<unknown>;
   /** The length of each pending request, by id. Bounded by `MAX_REQUESTS`. */
   readonly #open = new Map<RequestId, number>();
+  /** The batch of each pending request that came in one. */
+  readonly #batches = new Map<RequestId, Batch>();
   #onAnswer: () => void = () => undefined;
   #end: () => void = () => undefined;
 
@@ -59,8 +67,15 @@ export class LineTransport implements Transport {
   }
 
   async send(message: JSONRPCMessage): Promise<void> {
-    await this.#io.stdout.write(`${JSON.stringify(message)}\n`);
-    if (!('method' in message) && message.id !== undefined) this.#close(message.id);
+    const id = 'method' in message ? undefined : message.id;
+    const batch = id === undefined ? undefined : this.#batches.get(id);
+    if (batch === undefined) await this.#write(message);
+    else batch.answers.push(message);
+    if (id !== undefined) await this.#close(id);
+  }
+
+  #write(json: unknown): Promise<void> {
+    return this.#io.stdout.write(`${JSON.stringify(json)}\n`);
   }
 
   async close(): Promise<void> {
@@ -86,26 +101,40 @@ export class LineTransport implements Transport {
     if (line.trim() === '') return;
     const json = parsed(line);
     if (json === undefined) return this.#refuse(ProtocolErrorCode.ParseError, 'invalid JSON');
+    if (Array.isArray(json)) return this.#takeBatch(json, line.length);
     const message = messageIn(json);
-    if (message === undefined)
-      return this.#refuse(ProtocolErrorCode.InvalidRequest, 'not a valid JSON-RPC 2.0 message', idOf(json));
-    this.#follow(message, line.length);
+    return message === undefined ? this.#write(invalid(json)) : this.#pass(message, line.length);
+  }
+
+  async #takeBatch(items: readonly unknown[], length: number): Promise<void> {
+    if (items.length === 0 || items.length > MAX_REQUESTS)
+      return this.#refuse(ProtocolErrorCode.InvalidRequest, `a batch must have 1 to ${MAX_REQUESTS} messages`);
+    const messages = items.map(messageIn);
+    const ids = messages.flatMap((message) => (message && 'method' in message && 'id' in message ? message.id : []));
+    const answers = items.filter((_, index) => messages[index] === undefined).map(invalid);
+    const batch = { unanswered: new Set(ids), answers };
+    for (const id of ids) this.#batches.set(id, batch);
+    if (ids.length === 0 && answers.length > 0) await this.#write(answers);
+    for (const message of messages) if (message !== undefined) await this.#pass(message, length / items.length);
+  }
+
+  #refuse(code: ProtocolErrorCode, message: string): Promise<void> {
+    return this.#write({ jsonrpc: '2.0', error: { code, message } });
+  }
+
+  async #pass(message: JSONRPCMessage, length: number): Promise<void> {
+    if ('method' in message && 'id' in message) this.#open.set(message.id, length);
     this.onmessage?.(message);
-  }
-
-  /** Sends an error response. `id` is omitted if it couldn't be read from the request. */
-  async #refuse(code: ProtocolErrorCode, message: string, id?: RequestId): Promise<void> {
-    await this.send({ jsonrpc: '2.0', ...(id !== undefined && { id }), error: { code, message } });
-  }
-
-  #follow(message: JSONRPCMessage, length: number): void {
-    if (!('method' in message)) return;
-    if ('id' in message) this.#open.set(message.id, length);
     // Cancelled requests get no response.
-    else if (message.method === 'notifications/cancelled') this.#close(message.params?.['requestId'] as RequestId);
+    if ('method' in message && message.method === 'notifications/cancelled')
+      await this.#close(message.params?.['requestId'] as RequestId);
   }
 
-  #close(id: RequestId): void {
+  async #close(id: RequestId): Promise<void> {
+    const batch = this.#batches.get(id);
+    this.#batches.delete(id);
+    batch?.unanswered.delete(id);
+    if (batch?.unanswered.size === 0 && batch.answers.length > 0) await this.#write(batch.answers);
     this.#open.delete(id);
     this.#onAnswer();
   }
@@ -141,9 +170,11 @@ function messageIn(json: unknown): JSONRPCMessage | undefined {
   }
 }
 
-function idOf(json: unknown): RequestId | undefined {
+/** The response to an invalid message. It has no id if none could be read. */
+function invalid(json: unknown): JSONRPCMessage {
   const { id } = (json ?? {}) as { id?: unknown };
-  return typeof id === 'string' || Number.isInteger(id) ? (id as RequestId) : undefined;
+  const error = { code: ProtocolErrorCode.InvalidRequest, message: 'not a valid JSON-RPC 2.0 message' };
+  return { jsonrpc: '2.0', ...((typeof id === 'string' || Number.isInteger(id)) && { id: id as RequestId }), error };
 }
 
 /** Splits a stream into lines. A line longer than `maxBytes` is discarded and yields `undefined`. */

@@ -1,0 +1,33 @@
+import { expect, test } from 'vitest';
+import { LineTransport } from '../../../src/cli/mcp/line-transport.js';
+
+const request = (id: number, method = 'ping') => ({ jsonrpc: '2.0', id, method });
+const answer = (id: number) => ({ jsonrpc: '2.0', id, result: {} });
+const cancel = (requestId: number) => ({ jsonrpc: '2.0', method: 'notifications/cancelled', params: { requestId } });
+const invalid = { jsonrpc: '2.0', error: { code: -32_600, message: expect.any(String) } };
+
+/** Returns the output lines of a server that answers only pings. */
+async function converse(lines: readonly unknown[]): Promise<unknown[]> {
+  const written: unknown[] = [];
+  const stdin = (async function* () {
+    for (const line of lines) yield Buffer.from(`${JSON.stringify(line)}\n`);
+  })();
+  const stdout = { write: async (text: string) => void written.push(JSON.parse(text)) };
+  const transport = new LineTransport({ stdin, stdout }, Promise.resolve());
+  transport.onmessage = ({ id, method }) => method === 'ping' && void transport.send(answer(id));
+  await transport.start();
+  await transport.ended;
+  return written;
+}
+
+test.each([
+  ['requests', [[request(1), request(2)]], [[answer(1), answer(2)]]],
+  ['an invalid message', [[7, request(1)]], [[invalid, answer(1)]]],
+  ['only invalid messages', [[7]], [[invalid]]],
+  ['only notifications', [[cancel(9)]], []],
+  ['a request that is cancelled', [[request(1), request(2, 'slow')], cancel(2)], [[answer(1)]]],
+  ['no messages', [[]], [invalid]],
+  ['too many messages', [Array(101).fill(cancel(9))], [invalid]],
+])('answers a batch with %s', async (_, lines, expected) => {
+  expect(await converse(lines)).toEqual(expected);
+});
