@@ -69,8 +69,11 @@ function statOf(pid: string): { readonly group: number; readonly isZombie: boole
   }
 }
 
-/** Waits for a line. If its input ends without one, stops the process group `$1`, and kills it after `$2` seconds. */
-const GUARD = 'read -r line || { kill -s TERM -- "-$1" && sleep "$2" && kill -s KILL -- "-$1"; }';
+/**
+ * Waits for a line. If its input ends without one, stops the process group `$1`, and kills it after `$2` seconds.
+ * BusyBox's `kill` rejects `--`, and dash's needs it after `-s`.
+ */
+const GUARD = 'read -r line || { kill -TERM "-$1" && sleep "$2" && kill -KILL "-$1"; }';
 
 /**
  * Stops the command's process group if this process dies without a chance to do so, as from SIGKILL or a crash. A shell
