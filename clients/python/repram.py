@@ -156,6 +156,10 @@ class Refused(ClientError):
         self.retry_after = retry_after
         """How long to wait before retrying, in seconds. `inf` if the node did not say."""
 
+    def __reduce__(self) -> Tuple[Any, ...]:
+        """Lets a worker process send the error to its parent."""
+        return type(self), (str(self), self.status), vars(self)
+
 
 class TooLarge(Refused):
     """The value exceeds the size limit."""

@@ -7,6 +7,7 @@ import asyncio
 import http.client
 import json
 import os
+import pickle
 import posixpath
 import signal
 import socket
@@ -652,6 +653,13 @@ class Async(unittest.IsolatedAsyncioTestCase):
         thread.start()
         thread.join()
         self.assertEqual(list(keys), ["async listed/b", "async listed/c"])
+
+    def test_every_error_can_be_pickled(self):
+        kinds = [kind for kind in vars(repram).values() if isinstance(kind, type) and issubclass(kind, Exception)]
+        for kind in (kind for kind in kinds if kind.__module__ == "repram"):
+            error = kind("why", 403, "words", False, 2) if issubclass(kind, repram.Refused) else kind("why")
+            copy = pickle.loads(pickle.dumps(error))
+            self.assertEqual((type(copy), str(copy), vars(copy)), (kind, "why", vars(error)))
 
     async def test_many_calls_share_a_few_sockets_and_need_no_thread(self):
         client = connect_async(URLS[0])
