@@ -66,6 +66,8 @@ function startNode(id, port, more = {}) {
   const env = { ...process.env, REPRAM_NODE_ID: id, REPRAM_HTTP_PORT: String(port), REPRAM_PEERS: peers };
   Object.assign(env, { REPRAM_HOST: '127.0.0.1', REPRAM_ADDRESS: '127.0.0.1', REPRAM_NETWORK: 'private' });
   env.REPRAM_LOG_LEVEL ??= 'warn';
+  // Lets a newcomer watch a value expire.
+  env.REPRAM_MIN_TTL ??= '1';
   if (process.stderr.isTTY) env.REPRAM_LOG_FORMAT ??= 'pretty';
   env.REPRAM_DATA_DIR = join(folder, id);
   Object.assign(env, more);
@@ -99,7 +101,7 @@ A ${NODES}-node cluster is running, plus one attached node that acts as if it we
 
 Open another terminal in this folder and try:
 ${isUsual ? '' : `  ${TYPED.set}'${first}'          # port ${WANTED_PORT} is in use\n`}\
-  ${TYPED.npx} repram-node put greeting 'hello, for ten minutes' --ttl 10m
+  ${TYPED.npx} repram-node put greeting 'hello, for half a minute' --ttl 30s
   ${TYPED.npx} repram-node get greeting --url ${attached}
   ${TYPED.kill(nodes[1].pid)} sleep 4          # kill a node; the others will notice
   ${TYPED.npx} repram-node status
