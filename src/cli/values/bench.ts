@@ -95,9 +95,11 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const nodes = givenNodes(io, flags);
   const urls = nodes.map(({ origin, prefix }) => origin + prefix);
   const prefix = `bench/${randomBytes(4).toString('hex')}/`;
+  // The first value must last through both phases.
+  const ttl = Math.ceil((3 * flags.for) / 1000);
   const values = `${flags.count} new keys with values of ${flags.size} bytes, ${flags.parallel} at a time`;
   await say(io, `writing and reading ${values}, for up to ${flags.for / 1000} s per phase`);
-  await say(io, `using ${urls.join(', ')} with key prefix ${prefix} and the shortest TTL allowed`);
+  await say(io, `using ${urls.join(', ')} with key prefix ${prefix} and a TTL of ${ttl} s, or the nodes' minimum`);
   const isLocal = nodes.every(({ origin }) => isLoopback(normaliseHost(new URL(origin).hostname) ?? ''));
   if (
     !isLocal &&
@@ -116,7 +118,7 @@ export async function runBench(io: CliIo, flags: BenchFlags): Promise<number> {
   const settings = { secret: false, isLasting: true } as const;
   const clients = await Promise.all(urls.map((url) => clusterClient(io, { ...flags, url }, settings)));
   const at = (index: number): Repram => clients[index % clients.length] as Repram;
-  const put = async (key: string, index: number) => ((await at(index).put(key, body, { ttl: 1 })).quorum ? 201 : 202);
+  const put = async (key: string, index: number) => ((await at(index).put(key, body, { ttl })).quorum ? 201 : 202);
   // With several nodes, shift the index so that reads tend to go to a different node than the write did.
   const get = async (key: string, index: number) => ((await at(index + 1).getBytes(key)) === undefined ? 404 : 200);
   const keys = Array.from({ length: flags.count }, (_, index) => prefix + index);

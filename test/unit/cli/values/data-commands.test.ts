@@ -307,7 +307,7 @@ describe('bench', () => {
     expect(JSON.parse(ran.stdout)).toMatchObject({ writes: { answers: { 202: 3 } }, reads: { answers: { 200: 3 } } });
     const puts = ran.calls.filter(({ method }) => method === 'PUT').map(({ path }) => path);
     expect(puts).toHaveLength(3);
-    for (const path of puts) expect(path).toMatch(/^\/v1\/data\/bench\/\w{8}\/\d\?ttl=1$/);
+    for (const path of puts) expect(path).toMatch(/^\/v1\/data\/bench\/\w{8}\/\d\?ttl=30$/);
   });
 
   test.each([
