@@ -193,8 +193,13 @@ export class Client implements Repram {
   readonly #updateCalls: UpdateCalls = {
     read: async (key, signal, timeoutMs) =>
       this.#entryOf(key, await this.#read('GET', 'update', key, { quorum: true, signal }, timeoutMs)),
-    write: async (key, value, ...terms) => this.#change(key, await this.#bodyOf(key, value), ...terms),
+    write: (...write) => this.#changeAtOnce(...write),
   };
+
+  /** Encodes the value and writes it conditionally, without waiting for a turn in `#order`. */
+  async #changeAtOnce(...[key, value, ...terms]: Parameters<UpdateCalls['write']>): Promise<Decided | undefined> {
+    return this.#change(key, await this.#bodyOf(key, value), ...terms);
+  }
 
   async #change(
     key: string,
@@ -228,9 +233,8 @@ export class Client implements Repram {
   }
 
   async #delete(key: string, condition: string, signal: AbortSignal | undefined): Promise<boolean> {
-    return (
-      (await change(this.#nodes, { method: 'DELETE', key, path: dataPath(key), condition, signal })).status === 200
-    );
+    const { status } = await change(this.#nodes, { method: 'DELETE', key, path: dataPath(key), condition, signal });
+    return status === 200;
   }
 
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
@@ -242,10 +246,8 @@ export class Client implements Repram {
 
   /** These calls skip `#order`, so that a renewal never waits behind the callers that want the same claim. */
   readonly #claimCalls: ClaimCalls = {
-    create: async (key, value, { ttl, signal }) =>
-      this.#change(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, signal),
-    replace: async (key, value, { ttl, etag, signal }) =>
-      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal),
+    create: (key, value, { ttl, signal }) => this.#changeAtOnce(key, value, ttl, IF_ABSENT, signal),
+    replace: async (key, value, { ttl, etag, signal }) => this.#changeAtOnce(key, value, ttl, tagOf(etag), signal),
     delete: (key, { etag, signal }) => this.#delete(key, tagOf(etag), signal),
     readHolder: async (key, signal) => {
       const answer = await this.#read('GET', 'claim', key, { quorum: true, signal });

@@ -3,16 +3,7 @@ import type { Nodes } from '../connection/nodes.js';
 import { ClaimLost, OutcomeUnknown } from '../errors.js';
 import { randomHex } from '../secrets.js';
 import { later, laterOn, onAbort, pause, within } from '../time.js';
-import type {
-  CallOptions,
-  Claim,
-  ClaimOptions,
-  Decided,
-  DeleteOptions,
-  Entry,
-  ReplaceOptions,
-  Repram,
-} from '../types.js';
+import type { CallOptions, Claim, ClaimOptions, Decided, DeleteOptions, Entry, ReplaceOptions } from '../types.js';
 import { AGAIN_MS } from './conditional.js';
 import { ATTEMPTS, RENEWALS } from './keep.js';
 import { Lease } from './lease.js';
@@ -38,12 +29,8 @@ const LEAVING_MS = 1000;
 
 /** The calls that claims are built from. */
 export interface ClaimCalls {
-  create(key: string, value: string, options: { readonly ttl: number } & CallOptions): ReturnType<Repram['create']>;
-  replace(
-    key: string,
-    value: string,
-    options: { readonly ttl: number } & ReplaceOptions,
-  ): ReturnType<Repram['replace']>;
+  create(key: string, value: string, options: { readonly ttl: number } & CallOptions): Promise<Decided | undefined>;
+  replace(key: string, value: string, options: { readonly ttl: number } & ReplaceOptions): Promise<Decided | undefined>;
   delete(key: string, options: DeleteOptions): Promise<boolean>;
   /** A quorum read. Unlike `getEntry`, it doesn't fail if it can't decrypt the value, which is then someone else's. */
   readHolder(key: string, signal?: AbortSignal): Promise<Entry | undefined>;

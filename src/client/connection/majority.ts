@@ -52,10 +52,7 @@ export class MajoritySearch {
 }
 
 /** Checks all candidates at once and returns the first to pass, or `undefined` if none does. */
-export function firstToPass<T>(
-  candidates: readonly T[],
-  check: (candidate: T) => Promise<boolean>,
-): Promise<T | undefined> {
+function firstToPass<T>(candidates: readonly T[], check: (candidate: T) => Promise<boolean>): Promise<T | undefined> {
   const checks = candidates.map(async (candidate) => ((await check(candidate)) ? candidate : Promise.reject()));
   return Promise.any(checks).catch(() => undefined);
 }

@@ -1,4 +1,5 @@
 import http, { type Agent, type IncomingMessage } from 'node:http';
+import { FAILURES } from '../../client/http-api.js';
 import { ATTEMPT_MS, type HttpRequest, readBody } from './http.js';
 
 /** Idle connections close after this long, or sooner if the server's `Keep-Alive` header says so. */
@@ -44,5 +45,5 @@ export function directRequests(ca: string | undefined): HttpRequest {
 
 /** node:http reports a response that was cut off as a reset, even if the server closed the connection in order. */
 function explainCut(cause: NodeJS.ErrnoException): never {
-  throw cause.code === 'ECONNRESET' ? new Error('connection closed before the response was complete') : cause;
+  throw cause.code === 'ECONNRESET' ? new Error(FAILURES['UND_ERR_SOCKET']) : cause;
 }

@@ -98,9 +98,7 @@ export function createMcpServer({ notes, complete, isEncrypted = false, refusalO
   return server;
 }
 
-function infoOf(name: string, { description, schema, isReadOnly }: Tool, isEncrypted: boolean): ToolInfo {
-  // Some models reject a schema that contains `$schema`.
-  const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, { io: 'input' });
+function infoOf(name: string, { description, inputSchema, isReadOnly }: Tool, isEncrypted: boolean): ToolInfo {
   return {
     name,
     description:

@@ -20,6 +20,8 @@ export type ToolAnswer = Readonly<Record<string, unknown>> | string;
 export interface Tool {
   readonly description: string;
   readonly schema: z.ZodObject;
+  /** `schema` as JSON Schema. */
+  readonly inputSchema: Readonly<Record<string, unknown>>;
   readonly isReadOnly: boolean;
   /** On failure, rejects with the error from the node or the client. */
   run(args: Readonly<Record<string, unknown>>, context: ToolContext): Promise<ToolAnswer>;
@@ -60,8 +62,9 @@ function tool<Shape extends z.ZodRawShape>(
   const optional = Object.entries(shape).flatMap(([name, type]) => (z.safeParse(type, undefined).success ? name : []));
   const isOmitted = (name: string, value: unknown): boolean =>
     value === null || (optional.includes(name) && isPlaceholder(value) && value !== meaningful[name]);
-  const { properties = {} } = z.toJSONSchema(schema, { io: 'input' });
-  const typeOf = (name: string): unknown => Object(properties[name]).type;
+  // Some models reject a schema that contains `$schema`.
+  const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, { io: 'input' });
+  const typeOf = (name: string): unknown => Object(inputSchema.properties?.[name]).type;
   const checked = (sent: Readonly<Record<string, unknown>>) => {
     const given = Object.entries(sent).filter(([name, value]) => !isOmitted(name, value));
     const args = Object.fromEntries(given.map(([name, value]) => [name, converted(name, value, typeOf(name))]));
@@ -70,7 +73,7 @@ function tool<Shape extends z.ZodRawShape>(
     const hint = didYouMean(unknown, names) || `; valid arguments: ${names.join(', ')}`;
     throw new TypeError(`unknown argument ${unknown}${hint}`);
   };
-  return { description, isReadOnly, schema, run: async (args, context) => run(checked(args), context) };
+  return { description, isReadOnly, schema, inputSchema, run: async (args, context) => run(checked(args), context) };
 }
 
 function expiresAt(seconds: number): string {
