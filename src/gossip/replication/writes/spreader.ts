@@ -39,6 +39,8 @@ export interface OutgoingWrite {
   asked?: string[];
   /** A cached message that contains only this write. It may be large, so it is built once for all members. */
   alone?: PutsMessage;
+  /** For a large write, the ids of the members that it is on its way to. */
+  underWay?: Set<string>;
 }
 
 /**
@@ -545,16 +547,31 @@ class WriteBatcher {
   #sendFull(): void {
     const full = this.#full;
     this.#full = [];
-    for (const batch of full) void this.#send(batch);
+    for (const batch of full) this.#sendOnce(batch);
   }
 
   #sendNow(line: SendQueue): void {
     const batch = line.gathered;
     line.gathered = undefined;
-    if (batch !== undefined) void this.#send(batch);
+    if (batch !== undefined) this.#sendOnce(batch);
   }
 
-  async #send(batch: Gathered): Promise<void> {
+  /**
+   * Skips a large write that is already on its way to the member. The second copy might not fit into the queue, and its
+   * failure would fail the write.
+   */
+  #sendOnce(batch: Gathered): void {
+    const { member, part, writes, bytes } = batch;
+    const large = bytes > MAX_BATCH_BYTES && part === undefined ? writes[0] : undefined;
+    if (large === undefined) return void this.#send(batch);
+    large.underWay ??= new Set();
+    const { underWay } = large;
+    if (underWay.has(member.id)) return;
+    underWay.add(member.id);
+    void this.#send(batch, () => underWay.delete(member.id));
+  }
+
+  async #send(batch: Gathered, onAnswer?: () => void): Promise<void> {
     const { member, part, writes, bytes } = batch;
     const patienceMs = askTimeoutMs(PATIENCE_MS, bytes);
     const isAwaited = part === undefined && writes.some(({ waiter }) => waiter?.isWaiting);
@@ -566,6 +583,7 @@ class WriteBatcher {
     const slow = bytes > MAX_BATCH_BYTES ? this.#ports.clock.setTimer(patienceMs, onLate) : undefined;
     const outcome = await this.#peers.sender.send(member, this.#messageOf(batch), withinMs, patience);
     slow?.cancel();
+    onAnswer?.();
     const ack = ackOf(member, outcome);
     const lacking = new Set(ack === undefined ? writes.keys() : ack.lacking);
     if (outcome.kind === 'ok' && lacking.size > 0) onLate();

@@ -205,6 +205,19 @@ describe('under a voter list', () => {
     await bench.clock.run(0);
     expect(await written).toBe('quorum');
   });
+
+  it('does not fail a large write by sending it again when the list changes', async () => {
+    await following('self a', ['a']);
+    bench.transport.onSend = (to, message) =>
+      bench.transport.of('PUTS').length > 1 && message.type === 'PUTS'
+        ? { kind: 'overflow' }
+        : bench.clock.sleep(100).then(() => witnessed(to, message));
+    const written = begin('k', Buffer.alloc(1024 * 1024));
+    await bench.clock.run(0);
+    bench.gossip.voterTable.set(listOf('self a', { number: 2 }));
+    await bench.clock.run(100);
+    expect([await written, told()]).toEqual(['quorum', ['a k']]);
+  });
 });
 
 describe('in an enclave with several groups', () => {
