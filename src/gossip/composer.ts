@@ -1,3 +1,4 @@
+import type { HostPort } from './address.js';
 import type { ClusterClock } from './cluster-clock.js';
 import { type Self, selfInfo } from './self.js';
 import { formatMessageId, type Version } from './version.js';
@@ -26,6 +27,11 @@ import type {
 /** Extracts the sender's instance from a message id created by `Composer`. Returns `undefined` for other ids. */
 export function instanceIn(messageId: string): string | undefined {
   return /^([\da-f]{16})-\d+-\d+$/.exec(messageId)?.[1];
+}
+
+interface Addressee {
+  readonly id: string;
+  readonly address: HostPort;
 }
 
 /** Builds the messages that originate from this node. */
@@ -81,8 +87,8 @@ export class Composer {
   /**
    * @param along extra fields that older nodes don't support, such as the suspected incarnation and piggybacked updates
    */
-  ping(to: string, along: Pick<PingMessage, 'accused' | 'room' | 'updates'> = {}): PingMessage {
-    return { type: 'PING', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), wantsReply: true, ...along };
+  ping(to: Addressee, along: Pick<PingMessage, 'accused' | 'room' | 'updates'> = {}): PingMessage {
+    return { ...this.barePing(to.id), dialed: to.address, nodeInfo: selfInfo(this.#self), wantsReply: true, ...along };
   }
 
   /** Builds a PING in the format of older nodes, which doesn't introduce this node to the receiver. */

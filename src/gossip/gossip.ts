@@ -284,7 +284,7 @@ export class Gossip {
 
   /** Handles one message from a peer. Never throws. */
   receive(message: Message): Receipt {
-    if (message.from !== this.#peers.self.id) this.belonging.reachability.heard(message.type);
+    if (message.from !== this.#peers.self.id) this.belonging.reachability.heard(message);
     return this.#receive(message);
   }
 

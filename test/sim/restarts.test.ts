@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../src/operations/assessment.js';
 import { SimDisk } from './world/node.js';
-import { Site } from './world/site.js';
+import { isReady, Site } from './world/site.js';
 
 const HOUR_S = 3600;
 const IF_ABSENT = { ifNoneMatch: '*' };
@@ -203,4 +203,16 @@ test('updates that keep the expiry add no transit time, also to a plain value th
   expect(site.holders('counter')).toBe('n1 n2 n3 n4 n5');
   await site.world.run(150);
   expect([site.holders('counter'), (await change('counter', { ifMatch: '*' }, 'keep')).kind]).toEqual(['', 'unmet']);
+});
+
+describe.each([3, 5])('in a cluster of %i, a killed node that restarts with a wrong address', (size) => {
+  test.each([
+    ['checks whether it is reachable', { inbound: 'auto' }],
+    ['skips that check', { inbound: 'true' }],
+  ])('is never ready if it %s, although its peers probe its old address', async (_, config) => {
+    const { site, nodes, machines } = await cluster(size, false);
+    site.world.kill(nodes[0]);
+    const wrong = site.start('n1', 1, { seeds: machines, config: { ...config, address: '10.0.0.29' } });
+    expect(await site.world.runUntil(() => isReady(wrong), 60_000)).toBe(false);
+  });
 });

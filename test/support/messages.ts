@@ -165,6 +165,10 @@ export const messages: fc.Arbitrary<Message> = fc.oneof(
       ...probe,
       wantsReply: fc.constant(true as const),
       accused: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+      dialed: fc.record({
+        host: fc.constantFrom('a.test', '10.0.0.1', '::1'),
+        port: fc.integer({ min: 1, max: 65_535 }),
+      }),
       updates,
     },
     { requiredKeys: [...probeKeys.requiredKeys] },

@@ -1,14 +1,19 @@
-import { formatHostPort } from '../address.js';
+import { formatHostPort, sameHostPort } from '../address.js';
 import { isAvailableFor } from '../membership/member.js';
 import type { Peers } from '../peers.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import { Ticker, within } from '../timers.js';
-import type { Message } from '../wire/message.js';
+import type { Message, PingMessage } from '../wire/message.js';
 
 /** A node counts as unreachable after this many failed dial-backs, if no PING has arrived in the meantime. */
 export const FAILED_DIAL_BACKS = 3;
 /** Minimum time between the first and the last failed dial-back before the node counts as unreachable. */
 export const LEAST_DOUBT_MS = 2000;
+/**
+ * How long other nodes may go on dialing the previous process's address after they first contact this one. Until then,
+ * a PING that doesn't name the dialed address proves nothing.
+ */
+export const OLD_ADDRESS_MS = 2000;
 /** Delay before retrying a failed dial-back. */
 export const DIAL_AGAIN_MS = 500;
 /**
@@ -42,7 +47,7 @@ export interface ReachabilityOptions {
 
 /**
  * Determines whether other nodes can connect to this one. A seed tests this by connecting back to the joining node (a
- * dial-back). One successful dial-back or incoming message is proof. A negative result is final and ends the node's
+ * dial-back). One successful dial-back or PING to this node's address is proof. A negative result is final and ends the node's
  * membership, so it requires several failures.
  *
  * After the check, this class warns if other nodes answer this node but never contact it. Such a node has been evicted,
@@ -60,6 +65,7 @@ export class Reachability {
   #failures = 0;
   #firstFailureMs = 0;
   #wasReached = false;
+  #firstPingMs: number | undefined;
   #hasHeard = false;
   #silences = 0;
 
@@ -102,20 +108,26 @@ export class Reachability {
     if (this.isOpen && this.#failures > 0) await within(this.#clock, this.#decided, LONGEST_DOUBT_MS);
   }
 
-  /** Called when a seed has connected back to this node, or has assumed without a test that this node is reachable. */
-  dialled(): void {
+  /** @param isTested true if a seed has connected back to this node, false if it assumes that this node is reachable */
+  dialled(isTested: boolean): void {
+    this.#wasReached ||= isTested;
     this.#conclude(true);
   }
 
   /**
-   * Called for each message from another node. Only a PING proves that this node is reachable. Writes and updates may
-   * have been queued for a previous process, which had another `--address`.
+   * Called for each message from another node. Only a PING to this node's address proves that the address works. Other
+   * messages may be meant for a previous process, which listened on the same port but had another `--address`.
    */
-  heard(type: Message['type']): void {
+  heard(message: Message): void {
     this.#hasHeard = true;
-    if (type !== 'PING') return;
-    this.#wasReached = true;
-    this.#conclude(true);
+    if (!this.#wasReached && message.type === 'PING' && this.#isToOwnAddress(message)) this.dialled(true);
+  }
+
+  #isToOwnAddress({ dialed }: PingMessage): boolean {
+    if (dialed !== undefined) return sameHostPort(dialed, this.#peers.self.address);
+    const nowMs = this.#clock.monotonicMs();
+    this.#firstPingMs ??= nowMs;
+    return nowMs - this.#firstPingMs >= OLD_ADDRESS_MS;
   }
 
   /** Called when a seed could not dial this node. */

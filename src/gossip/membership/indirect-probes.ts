@@ -93,7 +93,7 @@ export class IndirectProbes {
 
   async #probe(target: Member, timeoutMs: number): Promise<boolean> {
     const { sender, composer } = this.#peers;
-    const { kind } = await sender.once(target, composer.ping(target.id), timeoutMs);
+    const { kind } = await sender.once(target, composer.ping(target), timeoutMs);
     return kind === 'ok' || kind === 'stale';
   }
 

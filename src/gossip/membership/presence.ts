@@ -48,7 +48,7 @@ export class PresenceCheck {
     const helpers = this.#indirect.helpersFor(member);
     const others = helpers.length === 0 ? undefined : this.#indirect.ask(member, helpers, withinMs);
     const startedMs = this.#clock.monotonicMs();
-    const outcome = await sender.once(member, composer.ping(member.id), withinMs);
+    const outcome = await sender.once(member, composer.ping(member), withinMs);
     const tookMs = Math.round(this.#clock.monotonicMs() - startedMs);
     return known(outcome, tookMs, this.#timing.timeoutMs) ?? judged(member, outcome, await others, helpers.length);
   }
@@ -56,9 +56,7 @@ export class PresenceCheck {
   /** Probes the members and returns how many answer. */
   async countAnswering(members: readonly Member[], withinMs: number): Promise<number> {
     const { composer, sender } = this.#peers;
-    const outcomes = await Promise.all(
-      members.map((member) => sender.once(member, composer.ping(member.id), withinMs)),
-    );
+    const outcomes = await Promise.all(members.map((member) => sender.once(member, composer.ping(member), withinMs)));
     return outcomes.filter(({ kind }) => kind === 'ok' || kind === 'busy' || kind === 'stale').length;
   }
 

@@ -77,7 +77,7 @@ export class ProbeRound {
   #ask(member: Member, isAccused: boolean, timeoutMs: number): Promise<SendOutcome> {
     const { composer, sender } = this.#peers;
     const accused = isAccused && supports(member, 'membership') && { accused: member.extension.incarnation };
-    return sender.once(member, composer.ping(member.id, { ...accused, ...this.#updates.along(member) }), timeoutMs);
+    return sender.once(member, composer.ping(member, { ...accused, ...this.#updates.along(member) }), timeoutMs);
   }
 
   async #askOthers(

@@ -99,9 +99,10 @@ export class Reunion {
     for (const member of members.live().filter((member) => supports(member, 'membership')))
       void sender.send(member, news);
     const speaker = members.get(speakerId);
+    if (speaker === undefined) return;
     const kept = members.tombstones.all().map((tombstone) => ({ kind: 'removed', tombstone }) as const);
-    const ping = composer.ping(speakerId, { updates: [...restored, ...kept].slice(0, MAX_UPDATES) });
-    if (speaker !== undefined) void sender.once(speaker, ping, SEND_TIMEOUT_MS);
+    const ping = composer.ping(speaker, { updates: [...restored, ...kept].slice(0, MAX_UPDATES) });
+    void sender.once(speaker, ping, SEND_TIMEOUT_MS);
   }
 
   #isHere(id: string): boolean {

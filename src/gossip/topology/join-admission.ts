@@ -132,8 +132,8 @@ export class JoinAdmission {
   /** Whether the member's own process answers. Its address may also lead to the joiner. */
   async #isRunning(member: Member | undefined): Promise<boolean> {
     if (member === undefined) return false;
-    const { id, address, extension } = member;
-    const outcome = await this.#ports.transport.send(address, this.#peers.composer.ping(id), DIAL_BACK_MS);
+    const { address, extension } = member;
+    const outcome = await this.#ports.transport.send(address, this.#peers.composer.ping(member), DIAL_BACK_MS);
     const reply = outcome.kind === 'ok' ? outcome.reply : undefined;
     return reply?.type === 'PONG' && reply.nodeInfo?.extension?.instance === extension?.instance;
   }
@@ -206,8 +206,9 @@ export class JoinAdmission {
   #tellRemoved({ id, address, httpPort, extension }: NodeInfo): void {
     const tombstone = this.#peers.members.tombstones.get(id);
     if (tombstone?.instance === undefined || tombstone.instance !== extension?.instance) return;
-    const ping = this.#peers.composer.ping(id, { updates: wordToRemoved(this.#peers.members, tombstone) });
-    void this.#ports.transport.send({ host: address, port: httpPort }, ping, DIAL_BACK_MS);
+    const to = { id, address: { host: address, port: httpPort } };
+    const ping = this.#peers.composer.ping(to, { updates: wordToRemoved(this.#peers.members, tombstone) });
+    void this.#ports.transport.send(to.address, ping, DIAL_BACK_MS);
   }
 
   /**

@@ -201,7 +201,7 @@ export class Joiner {
       return false;
     }
     // Older nodes don't run the reachability check and assume that this node is reachable.
-    reachability.dialled();
+    reachability.dialled(reachable === true);
     const there = peers.filter((info) => seedIsAt(seed, addressOf(info)));
     const isBelieved = this.#believes(seed, there[0]);
     book.note(seed, { state: 'met' }, there.length === 0 || !isBelieved ? ALIAS_REST_MS : 0);

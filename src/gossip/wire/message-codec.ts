@@ -1,3 +1,4 @@
+import { formatHostPort, parseHostPort } from '../address.js';
 import {
   encodeBase64,
   FieldReader,
@@ -88,7 +89,7 @@ function otherFields(
       return {
         ...base,
         ...probeFields(message),
-        x: extensionJson({ ...wishJson(message), accused: message.accused, room: message.room }, message),
+        x: extensionJson({ ...wishJson(message), ...pingJson(message) }, message),
       };
     case 'PONG':
       return {
@@ -126,6 +127,10 @@ function probeFields(message: PingMessage | PongMessage): Readonly<Record<string
 
 function wishJson({ wantsReply }: { readonly wantsReply?: true }): { readonly reply: true } | undefined {
   return wantsReply && { reply: true };
+}
+
+function pingJson({ accused, room, dialed }: PingMessage): Readonly<Record<string, unknown>> {
+  return { accused, room, dialed: dialed && formatHostPort(dialed) };
 }
 
 function syncJson(message: SyncMessage): Readonly<Record<string, unknown>> {
@@ -257,9 +262,10 @@ function readMove(x: FieldReader): Pick<MoveMessage, 'ask' | 'move' | 'source'> 
   return { ask, move: x.id('move', MAX_INSTANCE_BYTES), source: x.id('source') };
 }
 
-function readPingExtension(x: FieldReader): WishAndUpdates & Pick<PingMessage, 'accused' | 'room'> {
+function readPingExtension(x: FieldReader): WishAndUpdates & Pick<PingMessage, 'accused' | 'room' | 'dialed'> {
   const accused = x.optionalCount('accused', Number.MAX_SAFE_INTEGER);
-  return { ...readWishAndUpdates(x), ...(accused !== 0 && { accused }), ...readRoom(x) };
+  const dialed = x.parsed('dialed', (value) => (typeof value === 'string' ? parseHostPort(value) : undefined));
+  return { ...readWishAndUpdates(x), ...(accused !== 0 && { accused }), ...readRoom(x), ...(dialed && { dialed }) };
 }
 
 function readPongExtension(x: FieldReader): Omit<PongMessage, keyof ProbeFields | 'type'> {

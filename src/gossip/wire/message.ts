@@ -3,6 +3,7 @@
  * repram-node extensions are sent under the key `x`, which older nodes ignore.
  */
 
+import type { HostPort } from '../address.js';
 import type { WriteId } from '../version.js';
 import type { Witness } from '../voting/voter-list.js';
 
@@ -249,6 +250,8 @@ export interface PingMessage extends MessageBase {
    * incarnation.
    */
   readonly accused?: number;
+  /** The address that the sender dialed (`x.dialed`). Older nodes and version 0.1 omit it. */
+  readonly dialed?: HostPort;
   /** How many more nodes may attach to the sender (`x.room`). */
   readonly room?: number;
   readonly updates?: readonly MembershipUpdate[];

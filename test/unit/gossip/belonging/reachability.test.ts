@@ -4,6 +4,7 @@ import {
   LEAST_DOUBT_MS,
   LONGEST_DOUBT_MS,
   LOOK_MS,
+  OLD_ADDRESS_MS,
   Reachability,
   UNREACHED_WARNING,
 } from '../../../../src/gossip/belonging/reachability.js';
@@ -35,16 +36,31 @@ describe('the reachability check', () => {
 
   it('passes after one successful dial-back', () => {
     fail(FAILED_DIAL_BACKS - 1);
-    check.dialled();
-    check.dialled();
+    check.dialled(true);
+    check.dialled(true);
     expect([told, check.isOpen, check.isUndialable]).toEqual([0, false, false]);
   });
 
-  it('passes on a PING, but not on a message that may have been queued for a previous process', () => {
-    check.heard('PUTS');
-    check.heard('NEWS');
+  it('passes on a PING to its address, but not on a message that may be meant for a previous process', async () => {
+    check.heard({ type: 'PUTS' });
+    check.heard({ type: 'NEWS' });
+    for (const other of [{ host: 'before.test' }, { port: SELF.address.port + 1 }]) {
+      check.heard({ type: 'PING', dialed: { ...SELF.address, ...other } });
+      await clock.run(10 * OLD_ADDRESS_MS);
+    }
     expect(check.isOpen).toBe(true);
-    check.heard('PING');
+    check.heard({ type: 'PING', dialed: { ...SELF.address } });
+    expect([check.isOpen, check.isUndialable]).toEqual([false, false]);
+  });
+
+  it('passes on a PING that names no address once the sender has had time to learn the new one', async () => {
+    await clock.run(10 * OLD_ADDRESS_MS);
+    check.heard({ type: 'PING' });
+    await clock.run(OLD_ADDRESS_MS - 1);
+    check.heard({ type: 'PING' });
+    expect(check.isOpen).toBe(true);
+    await clock.run(1);
+    check.heard({ type: 'PING' });
     expect([check.isOpen, check.isUndialable]).toEqual([false, false]);
   });
 
@@ -69,7 +85,7 @@ describe('the reachability check', () => {
   });
 
   it('keeps its first result', async () => {
-    check.dialled();
+    check.dialled(true);
     for (let i = 0; i < FAILED_DIAL_BACKS; i++) {
       check.failed();
       await clock.run(LEAST_DOUBT_MS);
@@ -91,7 +107,7 @@ describe('the reachability check', () => {
     expect(settled).toBe(2);
     wait();
     await clock.run(1);
-    check.dialled();
+    check.dialled(true);
     await clock.run(0);
     expect([settled, clock.pendingTimers]).toEqual([3, 0]);
   });
