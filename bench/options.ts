@@ -12,11 +12,13 @@ import { COMPARED } from './rivals/comparison.js';
 import { sizes } from './rivals/sizes.js';
 import { RAW_TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
 import { tls } from './tls.js';
+import { watchers } from './watchers.js';
 
 export const MEASUREMENTS: readonly Measurement[] = [
   put,
   get,
   tls,
+  watchers,
   encryption,
   memory,
   idle,

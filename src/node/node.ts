@@ -249,7 +249,7 @@ function assemble(
   });
   const openFiles = new OpenFiles(ports);
   server.limitConnections(openFiles.maxIncoming);
-  router.data.waits.limitConnections(openFiles.maxIncoming);
+  router.limitConnections(openFiles.maxIncoming);
   const dropped = metrics.counter(
     'repram_connections_dropped_total',
     'Connections dropped because the connection limit was reached.',

@@ -1,18 +1,16 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { FULL_BUDGETS } from '../../src/gossip/ports/budgets.js';
 import { ApiClient } from '../../src/node/api-client/api-client.js';
 import { createHttpRequest, createHttpStreams } from '../../src/node/api-client/http.js';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import { EventLog } from '../../src/node/events/event-log.js';
 import type { NodeEvent, StreamEvent } from '../../src/node/events/node-event.js';
+import { UnreadAnswers } from '../../src/node/http/answers.js';
 import type { RunningNode } from '../../src/node/node.js';
-import {
-  EventRoutes,
-  HEARTBEAT_MS,
-  MAX_EVENT_STREAMS,
-  MAX_EVENT_STREAMS_PER_ADDRESS,
-} from '../../src/node/routes/event-routes.js';
+import { EventRoutes, MAX_EVENT_STREAMS, MAX_EVENT_STREAMS_PER_ADDRESS } from '../../src/node/routes/event-routes.js';
+import { HEARTBEAT_MS } from '../../src/node/routes/event-streams.js';
 import { listening } from '../support/listening.js';
 import { ReadableMetrics, RecordingLog } from '../support/ports.js';
 import { VirtualClock } from '../support/virtual-clock.js';
@@ -266,7 +264,10 @@ describe('a stream', () => {
   async function serve() {
     const [clock, metrics] = [new VirtualClock(), new ReadableMetrics()];
     const events = new EventLog({ clock, log: new RecordingLog() });
-    const routes = new EventRoutes({ clock, metrics }, 'n', { live: () => [] }, events, { trustProxy: false });
+    const routes = new EventRoutes({ clock, metrics }, 'n', { live: () => [] }, events, {
+      trustProxy: false,
+      unread: new UnreadAnswers({ clock, metrics }, { trustProxy: false }),
+    });
     const server = createServer((req, res) => routes.handle(req, res, ''));
     onTestFinished(() => void server.close());
     return { clock, metrics, events, port: await listening(server) };
@@ -301,4 +302,19 @@ describe('a stream', () => {
     expect(metrics.value('repram_event_streams_dropped_total')).toBe(1);
     await expect.poll(() => metrics.value('repram_event_streams')).toBe(1);
   });
+});
+
+test('unread parts of streams share the budget for unread responses, and free it when their readers leave', async () => {
+  const part = Buffer.alloc(16 * 1024 * 1024);
+  const metrics = new ReadableMetrics();
+  const budgets = { ...FULL_BUDGETS, unread: 2 * part.byteLength };
+  const unread = new UnreadAnswers({ clock: new VirtualClock(), metrics, budgets }, { trustProxy: false });
+  const server = createServer((_, res) => unread.write(res, part));
+  onTestFinished(() => void server.close());
+  const port = await listening(server);
+  const readers = [await EventReader.open(port), await EventReader.open(port), await EventReader.open(port)];
+  expect(metrics.value('repram_answers_displaced_total')).toBe(1);
+  expect(metrics.value('repram_answers_held_bytes')).toBe(budgets.unread);
+  for (const reader of readers) reader.close();
+  await expect.poll(() => metrics.value('repram_answers_held_bytes')).toBe(0);
 });

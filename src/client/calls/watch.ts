@@ -38,7 +38,7 @@ export function watch(
   const watcher = new Watch(nodes, prefix, existing, ended.signal);
   const changes = (async function* () {
     if (signal?.aborted) return;
-    const forget = onAbort(signal, () => ended.abort());
+    const forget = onAbort(signal, () => ended.abort(signal?.reason));
     try {
       yield* watcher.changes();
     } finally {
@@ -89,7 +89,10 @@ class Watch {
     this.#isBehind = existing;
   }
 
-  /** Returns when the signal aborts. Throws if no node responds at the start, or on an error that is not retryable. */
+  /**
+   * Returns when the signal aborts. Throws if no node accepts the watch at the start, or on an error that is not
+   * retryable.
+   */
   async *changes(): AsyncGenerator<Change, void, undefined> {
     const startEndMs = performance.now() + this.#nodes.timeoutMs;
     let better: string | undefined;
@@ -109,7 +112,14 @@ class Watch {
       }
     } catch (error) {
       if (!this.#signal.aborted) throw error;
+      this.#checkEnd();
     }
+  }
+
+  /** Throws if the caller's time ran out while the nodes rejected the watch. A quiet end would mean "no change". */
+  #checkEnd(): void {
+    const [busy] = this.#busy.values();
+    if (busy !== undefined && !this.#hasAnswer && this.#signal.reason?.name === 'TimeoutError') throw busy;
   }
 
   /** Delays the next attempt on a node that failed. Throws the error if the watch can't continue. */

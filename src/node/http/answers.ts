@@ -193,6 +193,17 @@ export class UnreadAnswers {
     onceClosed(res, share.release);
   }
 
+  /** Writes a part of a client's stream, which counts against the budget until the client has read it. */
+  write(res: ServerResponse, bytes: Buffer): void {
+    if (res.req.socket.destroyed) return;
+    const share = this.#budgets.clients.open(this.#addressOf(res), bytes.byteLength, () =>
+      cut(res.req.socket, this.#counters.repram_answers_displaced_total),
+    );
+    // The callback also runs if the connection closes first, but not if it is closed already.
+    if (res.req.socket.destroyed) share.release();
+    else res.write(bytes, share.release);
+  }
+
   /**
    * Charges a client response to the budget and watches its progress until it is read or the client disconnects.
    * `memory` is either the store's buffer that it is sent from, or the size of its own buffer in bytes.

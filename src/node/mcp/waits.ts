@@ -1,4 +1,4 @@
-import { NotReadable } from '../../client/errors.js';
+import { Busy, NotReadable } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import type { Entry, Repram } from '../../client/index.js';
 
@@ -6,7 +6,8 @@ import type { Entry, Repram } from '../../client/index.js';
 const MAX_SKIPPED = 1000;
 
 /**
- * Waits for the first value under `prefix`, in key order. Reads at least once, and returns `undefined` on timeout.
+ * Waits for the first value under `prefix`, in key order. Returns `undefined` on timeout. Throws if it finds no value
+ * and couldn't listen for one.
  *
  * @param skipped collects the keys whose values can't be decrypted. They would otherwise block an inbox.
  */
@@ -17,20 +18,20 @@ export async function waitForPrefix(
   signal: AbortSignal,
   skipped: Set<string>,
 ): Promise<Entry | undefined> {
-  // The timeout doesn't apply to this listing, or a short wait would report "no value" without having looked.
-  const present = await firstEntry(notes, notes.keys(prefix, { signal }), signal, skipped);
+  // The timeout doesn't apply to the listings, or a short wait would report "no value" without having looked.
+  const look = (): Promise<Entry | undefined> => firstEntry(notes, notes.keys(prefix, { signal }), signal, skipped);
+  const present = await look();
   if (present !== undefined || ms === 0) return present;
   // Node.js 20 can garbage-collect an `AbortSignal.timeout` inside `AbortSignal.any`, and the wait would never end.
   const timeUp = new AbortController();
-  const timer = setTimeout(() => timeUp.abort(), ms);
+  const timer = setTimeout(() => timeUp.abort(new DOMException('the wait timed out', 'TimeoutError')), ms);
   try {
-    const entry = await firstEntry(
-      notes,
-      writtenKeys(notes, prefix, AbortSignal.any([signal, timeUp.signal])),
-      signal,
-      skipped,
-    );
-    signal.throwIfAborted();
+    const written = writtenKeys(notes, prefix, AbortSignal.any([signal, timeUp.signal]));
+    // The watch may have been reconnecting at the end, so only another listing shows that nothing has arrived.
+    return (await firstEntry(notes, written, signal, skipped)) ?? (await look());
+  } catch (error) {
+    const entry = error instanceof Busy ? await look() : undefined;
+    if (entry === undefined) throw error;
     return entry;
   } finally {
     clearTimeout(timer);

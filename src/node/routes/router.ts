@@ -123,6 +123,7 @@ export class Router {
   readonly #access: ClientAccess;
   readonly #cluster: ClusterRoutes;
   readonly #page: PageRoutes;
+  readonly #watch: WatchRoutes;
   readonly #control: ControlRoutes;
 
   constructor(ports: RouterPorts, config: NodeConfig, self: Self, core: Core, events: EventLog, omega?: Omega) {
@@ -144,8 +145,10 @@ export class Router {
     this.#access = new ClientAccess(ports.clientTokens, config);
     const { admission, data } = this;
     this.plain = new PlainRoutes({ log: ports.log, core, admission, access: this.#access, data, unread: this.#unread });
-    const stream = new EventRoutes(ports, self.id, core.gossip.members, events, config);
-    const watch = new WatchRoutes(ports, self.id, core, config);
+    const streaming = { trustProxy: config.trustProxy, unread: this.#unread };
+    const stream = new EventRoutes(ports, self.id, core.gossip.members, events, streaming);
+    const watch = new WatchRoutes(ports, self.id, core, streaming);
+    this.#watch = watch;
     const mcp = new McpRoutes({ ...ports, host: self.address.host, access: this.#access, bodies: this.#bodies });
     this.#routes = new Map<string, Handler>([
       ...(config.noMcp ? [] : [[MCP_PATH, (req, res) => mcp.handle(req, res)] as [string, Handler]]),
@@ -186,6 +189,12 @@ export class Router {
     });
     const description = descriptionRoute(config, () => this.#paths);
     this.#control = controlRoutes(ports, config, self, core, description, omega);
+  }
+
+  /** Keeps requests that wait from using up the node's connections. */
+  limitConnections(connections: number): void {
+    this.data.waits.limitConnections(connections);
+    this.#watch.limitConnections(connections);
   }
 
   /** All client and admin routes, with path parameters in braces. */

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Ports, Timer } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/timers.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
@@ -15,7 +16,7 @@ import {
 } from '../http/replies.js';
 import { countMalformed, flagIn } from '../http/request-target.js';
 import { KeyChanges } from '../store/key-changes.js';
-import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS } from './event-routes.js';
+import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS, type StreamOptions } from './event-streams.js';
 import { CUT_OFF_NOTICE_MS } from './waits.js';
 
 export const WATCH_PATH = '/v1/watch';
@@ -31,8 +32,8 @@ const PIECE_BYTES = MAX_BACKLOG_BYTES / 2;
 /** Maximum bytes of missed changes replayed at the start of a stream. */
 const MAX_REPLAY_BYTES = 1024 * 1024;
 
-/** Maximum number of concurrent long polls. */
-const MAX_POLLS = 1024;
+/** Maximum number of streams, and of long polls. One address may open half of the streams. */
+export const MAX_WATCHERS = 2048;
 
 interface Subscription {
   readonly prefix: string;
@@ -60,22 +61,26 @@ export class WatchRoutes {
   /** Runs while clients are watching. */
   readonly #notices: Ticker;
   readonly #malformed;
+  readonly #unreadBudget: number;
   readonly #changes: KeyChanges;
   readonly #formatted = new EncodedOnce(formatKeptEvent);
   readonly #streams: EventStreams<EventSubscription>;
-  /** Pending long polls. Bounded by `MAX_POLLS`. */
+  /** Pending long polls. Bounded by `MAX_WATCHERS`. */
   readonly #polls = new Set<Poll>();
   #gathering: Timer | undefined;
+  /** The id of the last change at the previous round of batches. */
+  #sentId = 0;
 
   constructor(
-    ports: Pick<Ports, 'clock' | 'metrics'>,
+    ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>,
     nodeId: string,
     { clock, store, serving, tree }: Pick<Core, 'clock' | 'store' | 'serving' | 'tree'>,
-    options: { readonly trustProxy: boolean },
+    options: StreamOptions,
   ) {
     this.#nodeId = nodeId;
     this.#clock = clock;
     this.#tree = tree;
+    this.#unreadBudget = budgetsOf(ports).unread;
     this.#notices = new Ticker(clock, CUT_OFF_NOTICE_MS, () => this.#tellIfCutOff());
     this.#malformed = countMalformed(ports.metrics);
     this.#changes = new KeyChanges(clock, store, () => {
@@ -83,7 +88,14 @@ export class WatchRoutes {
     });
     const names = { readers: 'key changes', metric: 'repram_watch_streams' };
     this.#streams = new EventStreams(ports, names, options, () => this.#endIfUnread());
+    this.limitConnections(Number.POSITIVE_INFINITY);
     serving.removals.subscribe(() => this.close());
+  }
+
+  /** Limits streams to a quarter of the node's connections, leaving the rest for other requests. */
+  limitConnections(connections: number): void {
+    const most = Math.min(MAX_WATCHERS, Math.ceil(connections / 4));
+    this.#streams.limit(most, Math.ceil(most / 2));
   }
 
   handle(req: IncomingMessage, res: ServerResponse, query: string): void {
@@ -118,7 +130,7 @@ export class WatchRoutes {
     ms: number,
     onGone: (end: () => void) => void,
   ): Promise<Buffer | undefined> {
-    if (this.#polls.size >= MAX_POLLS) return Promise.resolve(undefined);
+    if (this.#polls.size >= MAX_WATCHERS) return Promise.resolve(undefined);
     const events = this.#missed(prefix, since);
     if (since === undefined || events.length > 1) {
       this.#endIfUnread();
@@ -217,25 +229,47 @@ export class WatchRoutes {
   #send(): void {
     this.#gathering = undefined;
     const { lastId } = this.#changes;
+    const skipUnconcerned = this.#skipper();
+    // One round of batches takes at most half of the budget, or the streams would displace each other.
+    let spareBytes = this.#unreadBudget / 4;
+    const leastBytes = spareBytes / this.#streams.size;
     this.#streams.broadcast((reader, isIdle) => {
-      const piece = isIdle ? this.#pieceFor(reader) : undefined;
+      skipUnconcerned(reader);
+      const maxBytes = Math.min(PIECE_BYTES, Math.max(leastBytes, spareBytes));
+      const piece = isIdle ? this.#pieceFor(reader, maxBytes) : undefined;
+      if (piece instanceof Buffer) spareBytes -= piece.byteLength;
       if (reader.since < lastId) this.#gather();
       return piece;
     });
     for (const poll of this.#polls) {
+      skipUnconcerned(poll);
       const { hasGap, events } = this.#changes.after(poll.since);
       if (hasGap || events.some(({ key }) => key.startsWith(poll.prefix))) poll.end();
       else poll.since = lastId;
     }
   }
 
-  #pieceFor(reader: EventSubscription): Buffer | 'lost' | undefined {
+  /**
+   * Returns a function that moves a subscriber past the changes since the last round, if none has its prefix. It
+   * searches the sorted keys, so that a write costs little more with many subscribers than with one.
+   */
+  #skipper(): (subscriber: EventSubscription) => void {
+    const { from, events } = this.#changes.after(this.#sentId);
+    const { lastId } = this.#changes;
+    this.#sentId = lastId;
+    const keys = events.map(({ key }) => key).sort();
+    return (subscriber) => {
+      if (subscriber.since >= from && !hasPrefix(keys, subscriber.prefix)) subscriber.since = lastId;
+    };
+  }
+
+  #pieceFor(reader: EventSubscription, maxBytes: number): Buffer | 'lost' | undefined {
     const { hasGap, events } = this.#changes.after(reader.since);
     if (hasGap) return 'lost';
     const piece: Buffer[] = [];
     let bytes = 0;
     for (const change of events) {
-      if (bytes > PIECE_BYTES) break;
+      if (bytes > maxBytes) break;
       reader.since = change.id;
       if (!change.key.startsWith(reader.prefix)) continue;
       const event = this.#formatted.of(change);
@@ -254,4 +288,15 @@ export class WatchRoutes {
   #now(): string {
     return new Date(this.#clock.wallMs()).toISOString();
   }
+}
+
+/** Whether one of the sorted keys starts with `prefix`. */
+function hasPrefix(keys: readonly string[], prefix: string): boolean {
+  let [low, high] = [0, keys.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((keys[middle] as string) < prefix) low = middle + 1;
+    else high = middle;
+  }
+  return keys[low]?.startsWith(prefix) ?? false;
 }

@@ -302,6 +302,18 @@ test('watch stays with a node that is cut off while the better node refuses it',
   ).toEqual(['a', 'b', 'a']);
 });
 
+test.each([
+  ['fails with the cause if it times out', 'TimeoutError', expect.stringContaining('Too many subscribers')],
+  ['ends quietly if it is cancelled', 'AbortError', undefined],
+])('a watch that no node has accepted yet %s', async (_, name, outcome) => {
+  const abort = new AbortController();
+  const done = collect(connect('a').watch('', abort), []).catch(String);
+  answerWith(() => new Response('Too many subscribers', { status: 503, headers: { 'retry-after': '10' } }));
+  await vi.advanceTimersByTimeAsync(15_000);
+  abort.abort(new DOMException('over', name));
+  expect(await done).toEqual(outcome);
+});
+
 test('watch polls older nodes every two seconds, and detects rewritten keys', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect('a').watch('', abort), seen);

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
-import type { Repram } from '../../../../src/client/index.js';
+import { Busy, type Repram } from '../../../../src/client/index.js';
 import { TOOLS } from '../../../../src/node/mcp/tools.js';
 
 const PLACEHOLDERS = [null, '', 0, false, [], {}];
@@ -114,6 +114,25 @@ describe('a wait', () => {
 
   test.each([0.0001, 0.001, 1.1])('of %d s finds a value that is already there', async (timeout_seconds) => {
     expect(await call('repram_wait', { prefix: 'a/', timeout_seconds })).toMatchObject({ key: 'a/1' });
+  });
+
+  test('on a prefix fails if the nodes went down while it was watching', async () => {
+    const notes = clientWith();
+    notes.keys
+      .mockImplementationOnce(async function* () {})
+      .mockImplementationOnce(() => {
+        throw new Error('no node is reachable');
+      });
+    await expect(call('repram_wait', { prefix: 'a/', timeout_seconds: 0.001 }, notes)).rejects.toThrow('no node is');
+  });
+
+  test('on a prefix returns a value that arrived while the node rejected the watch', async () => {
+    const notes = clientWith('a/1');
+    notes.keys.mockImplementationOnce(async function* () {});
+    notes.watch.mockImplementationOnce(() => {
+      throw new Busy('Too many subscribers', 503, 10_000);
+    });
+    expect(await call('repram_wait', { prefix: 'a/' }, notes)).toMatchObject({ key: 'a/1' });
   });
 
   test('on a prefix ends after its timeout', async () => {

@@ -1,7 +1,8 @@
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import { EventStream, eventQuery, MAX_BACKLOG_BYTES } from '../../../../src/node/routes/event-routes.js';
+import { eventQuery } from '../../../../src/node/routes/event-routes.js';
+import { EventStream, MAX_BACKLOG_BYTES } from '../../../../src/node/routes/event-streams.js';
 
 describe('event query', () => {
   function asked(query: string, lastEventId?: string) {
@@ -44,6 +45,8 @@ describe('event query', () => {
 });
 
 describe('event stream', () => {
+  const NO_BUDGET = { write: (res, bytes) => res.write(bytes) };
+
   /** A response without a connection, so nothing written to it is ever read. */
   function unread(): ServerResponse {
     const res = new ServerResponse(new IncomingMessage(new Socket()));
@@ -55,7 +58,7 @@ describe('event stream', () => {
     test('disconnects a stalled reader at the backlog limit, and only once', () => {
       const res = unread();
       let slow = 0;
-      const stream = new EventStream(res, Buffer.alloc(3 * MAX_BACKLOG_BYTES), () => slow++);
+      const stream = new EventStream(res, NO_BUDGET, Buffer.alloc(3 * MAX_BACKLOG_BYTES), () => slow++);
       const event = Buffer.alloc(MAX_BACKLOG_BYTES / 4);
       for (let i = 0; i < 3; i++) stream.write(event);
       expect([res.destroyed, slow]).toEqual([false, 0]);
@@ -67,7 +70,7 @@ describe('event stream', () => {
     test('also disconnects a stalled reader after several heartbeats, even with few events', () => {
       const res = unread();
       let slow = 0;
-      const stream = new EventStream(res, Buffer.from('opening'), () => slow++);
+      const stream = new EventStream(res, NO_BUDGET, Buffer.from('opening'), () => slow++);
       for (let beat = 0; beat < 3; beat++) stream.heartbeat();
       expect(slow).toBe(0);
       for (let beat = 0; beat < 10; beat++) stream.heartbeat();
@@ -76,7 +79,7 @@ describe('event stream', () => {
 
     test('closes without waiting for a slow reader', () => {
       const res = unread();
-      new EventStream(res, Buffer.from('opening'), () => undefined).end();
+      new EventStream(res, NO_BUDGET, Buffer.from('opening'), () => undefined).end();
       expect(res.destroyed).toBe(true);
     });
   });
