@@ -142,7 +142,9 @@ describe.runIf(process.platform === 'linux')('a node with few file descriptors',
 
 describe.runIf(process.platform === 'linux')('a node with little memory', () => {
   it('rejects writes before it runs out, and keeps every accepted value', async () => {
-    await node.start(shell('ulimit -d 300000; exec "$0" "$1"'));
+    // Node.js 24 and later reserve 512 MiB for code.
+    const limitKiB = 300_000 + (Number.parseInt(process.versions.node, 10) >= 24 ? 512 * 1024 : 0);
+    await node.start(shell(`ulimit -d ${limitKiB}; exec "$0" "$1"`));
     const value = Buffer.alloc(2 ** 20, 'v');
     const written: string[] = [];
     let status = 201;

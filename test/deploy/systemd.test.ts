@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
 import { EXIT } from '../../src/cli/errors.js';
+import { memoryLimit } from '../../src/node/runtime/memory-limit.js';
+import { defaultStorageCap } from '../../src/node/runtime/memory-plan.js';
 import { A_SECRET, Installation, STOPS_WITHIN_S } from './support/nodes.js';
 import { findSystemdAnalyze, run } from './support/programs.js';
 
@@ -59,13 +61,17 @@ describe('systemd unit', () => {
   });
 
   it('has enough memory for three managers and a surplus one', () => {
-    const bytes = (name: string) => Number.parseInt(settings(name, MANAGERS)[0] ?? '', 10) * 2 ** 30;
+    const bytes = (name: string) => Number.parseInt(settings(name, MANAGERS)[0] ?? '', 10) * 2 ** 20;
     expect(4 * bytes('LimitDATA')).toBeLessThanOrEqual(bytes('MemoryMax'));
     // systemd sets the same limit as prlimit does.
     const args = [`--data=${bytes('LimitDATA')}`, join(bin, 'repram-node'), '--print-config', '--json'];
     const { value, source } = JSON.parse(run('prlimit', args)).max_storage_mb;
     expect(source).toContain('ulimit');
     expect(value * 2 ** 20).toBeLessThan(bytes('LimitDATA') / 2);
+    // Node.js 24 and later start with 512 MiB more of reserved memory.
+    const proc = { limits: `Max data size ${bytes('LimitDATA')}`, status: 'VmData: 640000 kB\nVmRSS: 60000 kB' };
+    const limit = memoryLimit((path) => proc[path.replace('/proc/self/', '')] ?? '', 2 ** 40);
+    expect(defaultStorageCap(limit) / 2 ** 20).toBeGreaterThan(450);
   });
 
   it('starts a node with the example configuration and credentials', async () => {
