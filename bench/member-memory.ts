@@ -4,9 +4,9 @@
  * Run the compiled file once per size: node --expose-gc member-memory.js NODES
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Member, memberInfo } from '../src/gossip/membership/member.js';
-import { MemberTable } from '../src/gossip/membership/member-table.js';
-import { type Self, selfInfo } from '../src/gossip/self.js';
+import { type Member, memberInfo } from '../src/gossip/peers/member.js';
+import { MemberTable } from '../src/gossip/peers/member-table.js';
+import { type Self, selfInfo } from '../src/gossip/peers/self.js';
 import { View } from '../src/gossip/topology/view.js';
 import { encodeNodesAnswer } from '../src/gossip/wire/message-codec.js';
 import { encodeBootstrapAnswer, encodeViewDigest } from '../src/gossip/wire/node-info.js';

@@ -1,5 +1,5 @@
 import { Argument, Command, InvalidArgumentError, Option } from 'commander';
-import { RepramError } from '../gossip/error.js';
+import { RepramError } from '../gossip/basics/error.js';
 import { didYouMean } from '../node/config/similar-names.js';
 import { isNodeEventKind, NODE_EVENT_KINDS, type NodeEventKind } from '../node/events/node-event.js';
 import { quoted } from '../node/text.js';
@@ -8,9 +8,8 @@ import { addOperators } from './cluster/operator-commands.js';
 import type { HealthyFlags } from './healthy.js';
 import { SHELLS, type Shell } from './help/completion.js';
 import { CliOption } from './help/help.js';
-import type { CliIo } from './io.js';
+import type { CliIo, Finish } from './io.js';
 import { addOmega } from './omega-commands.js';
-import type { Finish } from './program.js';
 import { addNodeOptions, givenFlags, runStart, type StartFlags } from './start.js';
 import type { TlsFlags } from './tls/tls-init.js';
 import { writingUrlFile } from './url-file.js';

@@ -1,5 +1,5 @@
 import { BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused } from '../client/errors.js';
-import { callsOf, RepramError, type RepramErrorCode } from '../gossip/error.js';
+import { callsOf, RepramError, type RepramErrorCode } from '../gossip/basics/error.js';
 import { platformCode } from '../node/runtime/platform-code.js';
 import { inSource } from '../node/runtime/stack.js';
 import { printable } from '../node/text.js';

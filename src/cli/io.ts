@@ -1,7 +1,7 @@
 import type { Client } from '../client/client.js';
 import type { Exchange } from '../client/connection/exchange.js';
 import type { ConnectOptions, Repram } from '../client/types.js';
-import { RepramError } from '../gossip/error.js';
+import { RepramError } from '../gossip/basics/error.js';
 import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../node/api-client/http.js';
 import type { NodeConfig } from '../node/config/node-config.js';
 import { printable } from '../node/text.js';
@@ -181,3 +181,6 @@ export function renderTable(output: CliOutput, header: readonly string[] | undef
   const lines = output.isTty ? terminalLines(output, header, cells) : cells.map((row) => row.join('\t'));
   return lines.map((line) => `${line}\n`).join('');
 }
+
+/** Receives the command's exit code. */
+export type Finish = (code: number) => void;

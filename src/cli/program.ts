@@ -4,12 +4,9 @@ import { VERSION } from '../node/version.js';
 import { EXIT, reportError } from './errors.js';
 import { nodeOptionsOf } from './help/help.js';
 import { HELP_LAYOUT } from './help/help-layout.js';
-import type { CliIo } from './io.js';
+import type { CliIo, Finish } from './io.js';
 import { columnsOf } from './terminal.js';
 import { addValues } from './values/value-commands.js';
-
-/** Receives the command's exit code. */
-export type Finish = (code: number) => void;
 
 /** Matches the flags shared by all client commands. */
 const CLIENT_FLAG = /^--(url|timeout|json)(=|$)/;

@@ -1,4 +1,4 @@
-import { RepramError } from '../gossip/error.js';
+import { RepramError } from '../gossip/basics/error.js';
 import {
   createAgent,
   createHttpRequest,

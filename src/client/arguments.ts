@@ -1,5 +1,5 @@
-import { KEEP_TTL } from '../gossip/voting/outcomes.js';
-import { MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../gossip/wire/limits.js';
+import { MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../gossip/basics/limits.js';
+import { KEEP_TTL } from '../gossip/wire/conditional-change.js';
 import { BadUsage, TooLarge } from './errors.js';
 import { BEARER_TOKEN, parseDuration, withoutSecrets } from './http-api.js';
 

@@ -1,8 +1,8 @@
-import type { HostPort } from './address.js';
+import type { HostPort } from './basics/address.js';
 import type { BelongingStart } from './belonging/belonging.js';
 import { Gossip, type GossipOptions } from './gossip.js';
+import type { Self } from './peers/self.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
-import type { Self } from './self.js';
 import { type JoinTokens, shareTokenUses } from './topology/join-tokens.js';
 
 interface Options extends Omit<GossipOptions, 'invited'> {

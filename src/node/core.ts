@@ -1,27 +1,23 @@
-import type { Belonging } from '../gossip/belonging/belonging.js';
 import type { ClusterFile } from '../gossip/belonging/memory.js';
 import { buildGossip } from '../gossip/build.js';
-import { ClusterClock } from '../gossip/cluster-clock.js';
-import type { Gossip } from '../gossip/gossip.js';
 import { PROFILES, tuned } from '../gossip/membership/timing.js';
-import type { Self } from '../gossip/self.js';
-import type { Serving } from '../gossip/serving.js';
+import type { Self } from '../gossip/peers/self.js';
+import { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { ClaimsFile } from '../gossip/voting/claims-memory.js';
 import { buildDiscovery } from '../omega/build.js';
 import type { ResolveName } from '../omega/seed-names.js';
-import type { SeedSearch } from '../omega/seed-search.js';
 import { type SeedSource, Seeds } from '../omega/seeds.js';
 import { buildOperations, type ControlPlane, type OperationsPorts } from '../operations/build.js';
 import { type ConfiguredSlot, SPARE } from '../operations/healing/provisioning.js';
-import type { NodeAnswer } from '../operations/operations.js';
+import type { NodeAnswer } from '../operations/node-answer.js';
 import { buildTree } from '../tree/build.js';
 import type { LinkDialer } from '../tree/ports.js';
-import type { TreeManager } from '../tree/tree-manager.js';
 import type { NodeConfig } from './config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from './config/options.js';
+import type { DataPlane } from './data-plane.js';
 import { AgeBound, ClusterKeys } from './envelope/authentication.js';
-import { problemsOf } from './routes/control-routes.js';
+import { problemsOf } from './status/readiness.js';
 import { entityTag, keyHash } from './store/entry-facts.js';
 import { MemoryStore } from './store/memory-store.js';
 import { HttpTransport } from './transport/http-transport.js';
@@ -42,25 +38,6 @@ export interface CorePorts extends OperationsPorts {
   readonly resolveName?: ResolveName | undefined;
   /** Reports whether this process was paused a moment ago. */
   readonly standstill?: { readonly isRecent: boolean };
-}
-
-/** The parts that store values and keep the node in its cluster. They don't depend on the control plane. */
-export interface DataPlane {
-  readonly self: Self;
-  /** Whether the operator configured the address that other nodes should dial. */
-  readonly hasOwnAddress: boolean;
-  readonly keys: ClusterKeys;
-  readonly tokens: JoinTokens;
-  readonly ageBound: AgeBound;
-  readonly clock: ClusterClock;
-  readonly store: MemoryStore;
-  readonly transport: HttpTransport;
-  readonly gossip: Gossip;
-  readonly serving: Serving;
-  readonly search: SeedSearch;
-  readonly tree: TreeManager;
-  readonly seeds: Seeds;
-  readonly belonging: Belonging;
 }
 
 /** The parts that make a node a member of a cluster, without its HTTP server. */

@@ -1,8 +1,8 @@
 import { hostname } from 'node:os';
-import { normaliseHost } from '../gossip/address.js';
-import { NO_IDENTITY } from '../gossip/belonging/identity.js';
+import { normaliseHost } from '../gossip/basics/address.js';
+import { NO_IDENTITY } from '../gossip/peers/identity.js';
+import type { Self } from '../gossip/peers/self.js';
 import { type Ports, type Rng, randomHex } from '../gossip/ports/ports.js';
-import type { Self } from '../gossip/self.js';
 import type { NodeConfig } from './config/node-config.js';
 
 /** Generates a unique node id from the host name and a random suffix. */

@@ -1,5 +1,5 @@
-export type { HostPort } from '../gossip/address.js';
-export { RepramError, type RepramErrorCode } from '../gossip/error.js';
+export type { HostPort } from '../gossip/basics/address.js';
+export { RepramError, type RepramErrorCode } from '../gossip/basics/error.js';
 export type { Log, LogFields } from '../gossip/ports/ports.js';
 export type { KeyPage } from '../gossip/ports/store.js';
 export type {

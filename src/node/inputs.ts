@@ -1,5 +1,5 @@
-import { ClusterClock } from '../gossip/cluster-clock.js';
-import { RepramError } from '../gossip/error.js';
+import { RepramError } from '../gossip/basics/error.js';
+import { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { FileRead } from '../omega/ports.js';
 import { groupProblems, hasRootListSource, hasSeeds, missingSecretProblems, tlsProblems } from './config/checks.js';

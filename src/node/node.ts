@@ -1,10 +1,10 @@
 import { WebSocket } from 'ws';
 import { type ConnectOptions, connect, type Repram } from '../client/index.js';
-import { formatHostPort } from '../gossip/address.js';
-import type { RepramError } from '../gossip/error.js';
+import { formatHostPort } from '../gossip/basics/address.js';
+import type { RepramError } from '../gossip/basics/error.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
-import { BRANCHES } from '../gossip/replication/repair/key-space.js';
-import { within } from '../gossip/timers.js';
+import { within } from '../gossip/ports/timers.js';
+import { BRANCHES } from '../gossip/wire/key-space.js';
 import { createAgent, fetchOver } from './api-client/http.js';
 import { hasSeeds } from './config/checks.js';
 import type { NodeConfig } from './config/node-config.js';

@@ -1,7 +1,7 @@
+import { listed } from '../gossip/basics/text.js';
 import type { Gossip } from '../gossip/gossip.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
 import type { HandOver } from '../gossip/replication/repair/hand-over.js';
-import { listed } from '../gossip/text.js';
 import type { TaskStep } from '../gossip/wire/message.js';
 import type { Substrate } from '../tree/substrate/substrate.js';
 import type { TreeManager } from '../tree/tree-manager.js';

@@ -1,4 +1,4 @@
-import { distinctHostPorts, type HostPort, parseHostPort } from '../gossip/address.js';
+import { distinctHostPorts, type HostPort, parseHostPort } from '../gossip/basics/address.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import { decodeBase64, encodeBase64 } from '../gossip/wire/fields.js';
 import type { Signatures } from './ports.js';

@@ -1,4 +1,4 @@
-import { type HostPort, isIp, type Seed } from '../gossip/address.js';
+import { type HostPort, isIp, type Seed } from '../gossip/basics/address.js';
 import type { Clock } from '../gossip/ports/ports.js';
 
 /** Returns all addresses of a name: none if it doesn't exist, `undefined` if the resolver failed. Never rejects. */

@@ -1,8 +1,8 @@
-import { formatSeed, type Seed } from '../gossip/address.js';
+import { formatSeed, type Seed } from '../gossip/basics/address.js';
 import type { Belonging } from '../gossip/belonging/belonging.js';
-import type { MemberTable } from '../gossip/membership/member-table.js';
+import type { MemberTable } from '../gossip/peers/member-table.js';
 import { counters, type Ports, shuffled } from '../gossip/ports/ports.js';
-import { backoffMs, within } from '../gossip/timers.js';
+import { backoffMs, within } from '../gossip/ports/timers.js';
 import { type Joiner, NEXT_SEED_MS } from '../gossip/topology/joiner.js';
 import type { Seeds } from './seeds.js';
 

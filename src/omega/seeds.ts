@@ -1,4 +1,4 @@
-import { distinctHostPorts, formatHostPort, type HostPort, type Seed } from '../gossip/address.js';
+import { distinctHostPorts, formatHostPort, type HostPort, type Seed } from '../gossip/basics/address.js';
 import type { ConfiguredSeeds, SeedGroup } from '../gossip/belonging/seed-book.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import { type ResolveName, SeedNames } from './seed-names.js';

@@ -1,10 +1,10 @@
+import { holdsForMajority, majorityOf } from '../gossip/basics/majority.js';
+import { listed } from '../gossip/basics/text.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { holdsForMajority, majorityOf } from '../gossip/membership/majority.js';
-import type { Member, MemberState } from '../gossip/membership/member.js';
-import { quorumSize, readQuorumSize } from '../gossip/replication/quorum.js';
-import { listed } from '../gossip/text.js';
+import type { Member, MemberState } from '../gossip/peers/member.js';
+import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/blocks.js';
-import { MAX_VOTERS } from '../gossip/voting/voter-list.js';
+import { MAX_VOTERS } from '../gossip/wire/voter-list.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
 

@@ -1,18 +1,20 @@
-import type { ClusterClock } from '../gossip/cluster-clock.js';
 import type { Gossip } from '../gossip/gossip.js';
+import type { Self } from '../gossip/peers/self.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Ports } from '../gossip/ports/ports.js';
-import type { Self } from '../gossip/self.js';
 import type { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import { ClusterGroups, type Groups } from './healing/cluster-groups.js';
 import { Healer } from './healing/healer.js';
-import type { ConfiguredSlot, Provisioner } from './healing/provisioning.js';
+import type { Provisioner } from './healing/provisioner.js';
+import type { ConfiguredSlot } from './healing/provisioning.js';
 import { Invitations } from './invitations.js';
-import { type MoveParts, Moves } from './migration/moves.js';
+import { Moves } from './migration/moves.js';
+import type { MoveParts } from './migration/parts.js';
 import type { MoveMemory, Reached, Remembered } from './migration/record.js';
-import { ClusterOperations, type NodeAnswer, type Operations } from './operations.js';
-import type { AskNode } from './removal.js';
+import type { AskNode, NodeAnswer } from './node-answer.js';
+import { ClusterOperations, type Operations } from './operations.js';
 import { TaskRunner } from './task-runner.js';
 
 export interface OperationsPorts extends Ports {

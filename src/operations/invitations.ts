@@ -1,11 +1,11 @@
-import type { HostPort } from '../gossip/address.js';
-import type { ClusterClock } from '../gossip/cluster-clock.js';
+import type { HostPort } from '../gossip/basics/address.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { isAvailableFor } from '../gossip/membership/member.js';
 import { MAX_TOKEN_TTL_MS } from '../gossip/membership/task-book.js';
+import { isAvailableFor } from '../gossip/peers/member.js';
+import type { Self } from '../gossip/peers/self.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { type Rng, sample } from '../gossip/ports/ports.js';
-import type { Self } from '../gossip/self.js';
-import { within } from '../gossip/timers.js';
+import { within } from '../gossip/ports/timers.js';
 import { type JoinTokens, MAX_TOKEN_SEEDS, TOKEN_PROBLEMS } from '../gossip/topology/join-tokens.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';

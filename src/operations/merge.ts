@@ -1,8 +1,8 @@
-import { formatHostPort, type HostPort } from '../gossip/address.js';
+import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
 import type { Gossip } from '../gossip/gossip.js';
+import type { Self } from '../gossip/peers/self.js';
 import type { Clock } from '../gossip/ports/ports.js';
-import type { Self } from '../gossip/self.js';
-import { within } from '../gossip/timers.js';
+import { within } from '../gossip/ports/timers.js';
 
 const MERGE_TIMEOUT_MS = 8000;
 

@@ -1,7 +1,7 @@
-import { type HostPort, parseHostPort } from '../gossip/address.js';
-import type { ClusterClock } from '../gossip/cluster-clock.js';
+import { type HostPort, parseHostPort } from '../gossip/basics/address.js';
+import { majorityOf } from '../gossip/basics/majority.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { majorityOf } from '../gossip/membership/majority.js';
+import type { PresenceFinding } from '../gossip/membership/presence.js';
 import {
   isAnotherProcess,
   isGone,
@@ -10,42 +10,18 @@ import {
   type Member,
   type MemberEvent,
   supports,
-} from '../gossip/membership/member.js';
-import type { PresenceFinding } from '../gossip/membership/presence.js';
-import { newMember } from '../gossip/membership/transitions.js';
+} from '../gossip/peers/member.js';
+import type { Self } from '../gossip/peers/self.js';
+import { newMember } from '../gossip/peers/transitions.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Log } from '../gossip/ports/ports.js';
-import type { Self } from '../gossip/self.js';
-import type { VotersReport } from '../gossip/voting/voter-keeper.js';
 import type { NodeInfo, Task, TaskStep } from '../gossip/wire/message.js';
-import { type NodeFacts, type Problems, standingOf, withVoters } from './assessment.js';
+import { type NodeFacts, standingOf, withVoters } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MOVE } from './migration/record.js';
-import { ASK_MS, type AskNode, Removal } from './removal.js';
+import type { AskNode, NodeAnswer } from './node-answer.js';
+import { ASK_MS, Removal } from './removal.js';
 import { outcomeOf, type TaskRunner, taskIdOf } from './task-runner.js';
-
-/** The status that a node reports about itself. */
-export interface NodeAnswer extends Problems {
-  readonly role: 'substrate' | 'transient';
-  /** Ids of the nodes attached to the reporting node. */
-  readonly children: readonly string[];
-  /** Ids of the members that the reporting node knows. */
-  readonly peers: readonly string[];
-  /** Dead members that the node still counts towards the quorum. Absent for older versions. */
-  readonly dead?: readonly NodeInfo[];
-  /** Software version. Absent for older nodes. */
-  readonly version?: string;
-  /** The node's storage usage and limit. Older versions don't report it. */
-  readonly storage?: Storage;
-  /** The node's report on the voters. Earlier releases don't send it. */
-  readonly voters?: VotersReport;
-}
-
-/** A node's storage usage and limit. `maxBytes` is Infinity if there is no limit. */
-export interface Storage {
-  readonly values: number;
-  readonly bytes: number;
-  readonly maxBytes: number;
-}
 
 /** This node's view of one node in the cluster. */
 export interface NodeReport extends NodeFacts {

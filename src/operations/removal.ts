@@ -1,14 +1,10 @@
-import type { HostPort } from '../gossip/address.js';
+import { listed } from '../gossip/basics/text.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { type Member, supports } from '../gossip/membership/member.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
+import { type Member, supports } from '../gossip/peers/member.js';
 import type { Clock } from '../gossip/ports/ports.js';
-import { listed } from '../gossip/text.js';
-import type { NodeAnswer } from './operations.js';
+import type { AskNode, NodeAnswer } from './node-answer.js';
 import type { RunnableStep, StepResult } from './task-runner.js';
-
-/** Queries a node's status. Resolves to `undefined` on a timeout or an invalid response. Never rejects. */
-export type AskNode = (address: HostPort, timeoutMs: number) => Promise<NodeAnswer | undefined>;
 
 /** Timeout for checking whether the node is up. */
 const CONFIRM_MS = 2500;

@@ -1,7 +1,7 @@
-import { formatHostPort, sameHostPort } from '../gossip/address.js';
+import { formatHostPort, sameHostPort } from '../gossip/basics/address.js';
 import { RETURN_MS } from '../gossip/belonging/belonging.js';
-import { votersFor } from '../gossip/voting/voter-list.js';
 import type { Task } from '../gossip/wire/message.js';
+import { votersFor } from '../gossip/wire/voter-list.js';
 import { assess } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';

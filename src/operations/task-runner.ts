@@ -1,9 +1,9 @@
-import type { ClusterClock } from '../gossip/cluster-clock.js';
-import { errorText } from '../gossip/error.js';
+import { errorText } from '../gossip/basics/error.js';
+import { hashOfText } from '../gossip/basics/hash.js';
+import { MAX_TASK_DETAIL_BYTES, MAX_UPDATE_BYTES } from '../gossip/basics/limits.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { isLive } from '../gossip/membership/member.js';
-import { hashOfText } from '../gossip/topology/view.js';
-import { MAX_TASK_DETAIL_BYTES, MAX_UPDATE_BYTES } from '../gossip/wire/limits.js';
+import { isLive } from '../gossip/peers/member.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Task, TaskState, TaskStep } from '../gossip/wire/message.js';
 import { updateBytes } from '../gossip/wire/update-codec.js';
 import { MOVE } from './migration/record.js';

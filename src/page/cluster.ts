@@ -1,18 +1,9 @@
 import type { Overview, OverviewNode } from '../node/status/overview-json.js';
+import type { Transient } from './format.js';
 import { inOrder } from './format.js';
 
 /** How long a node stays in the diagram after it leaves or is removed. */
 const FAREWELL_MS = 60_000;
-
-/** A node that accepts no inbound connections and is attached to a parent. */
-export interface Transient {
-  readonly id: string;
-  readonly isSelf: boolean;
-  /** The last known parent, if any. */
-  readonly parent: string | undefined;
-  /** True if its parent is gone and no other node has reported it as a child yet. */
-  readonly isAdrift: boolean;
-}
 
 /** The cluster as shown in the diagram and the table. */
 export interface DisplayedCluster {

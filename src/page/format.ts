@@ -1,5 +1,4 @@
 import type { OverviewNode } from '../node/status/overview-json.js';
-import type { Transient } from './cluster.js';
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 const SECOND = 1000;
@@ -71,4 +70,14 @@ export function transientText({ parent, isAdrift, isSelf }: Transient): string {
   const who = isSelf ? 'this node, ' : '';
   if (parent === undefined) return `${who}looking for a node to attach to`;
   return isAdrift ? `${who}was attached to ${parent}` : `${who}attached to ${parent}`;
+}
+
+/** A node that accepts no inbound connections and is attached to a parent. */
+export interface Transient {
+  readonly id: string;
+  readonly isSelf: boolean;
+  /** The last known parent, if any. */
+  readonly parent: string | undefined;
+  /** True if its parent is gone and no other node has reported it as a child yet. */
+  readonly isAdrift: boolean;
 }

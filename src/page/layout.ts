@@ -1,5 +1,6 @@
 import type { OverviewNode } from '../node/status/overview-json.js';
-import type { DisplayedCluster, Transient } from './cluster.js';
+import type { DisplayedCluster } from './cluster.js';
+import type { Transient } from './format.js';
 
 const TURN = 2 * Math.PI;
 /** The first node is at the top. */

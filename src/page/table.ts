@@ -1,6 +1,7 @@
 import type { OverviewNode } from '../node/status/overview-json.js';
-import { type DisplayedCluster, isLive, type Transient } from './cluster.js';
+import { type DisplayedCluster, isLive } from './cluster.js';
 import { html, Keyed, setText } from './dom.js';
+import type { Transient } from './format.js';
 import { count, stateText, transientText } from './format.js';
 import type { ShortNames } from './names.js';
 

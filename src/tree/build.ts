@@ -1,5 +1,5 @@
 import type { Gossip } from '../gossip/gossip.js';
-import type { Self } from '../gossip/self.js';
+import type { Self } from '../gossip/peers/self.js';
 import { createFrameCodec } from './messages/codecs.js';
 import type { SeedList, Signer, TreePorts } from './ports.js';
 import { TreeManager, type TreeOptions } from './tree-manager.js';

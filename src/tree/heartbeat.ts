@@ -1,6 +1,6 @@
 import type { Clock } from '../gossip/ports/ports.js';
-import { Silence } from '../gossip/questions.js';
-import { untilTickMs } from '../gossip/timers.js';
+import { Silence } from '../gossip/ports/questions.js';
+import { untilTickMs } from '../gossip/ports/timers.js';
 import { type Link, PING_PERIOD_MS, SILENCE_MS } from './ports.js';
 
 const TICK_MS = 1000;

@@ -1,5 +1,5 @@
-import type { HostPort } from '../gossip/address.js';
-import type { ClusterClock } from '../gossip/cluster-clock.js';
+import type { HostPort } from '../gossip/basics/address.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Ports } from '../gossip/ports/ports.js';
 import type { Store } from '../gossip/ports/store.js';
 import type { FrameCodec } from './messages/payloads.js';

@@ -1,5 +1,5 @@
 import type { Gossip } from '../gossip/gossip.js';
-import type { Self } from '../gossip/self.js';
+import type { Self } from '../gossip/peers/self.js';
 import { type ChildLink, CLOSE, type SeedList, type TreePorts } from './ports.js';
 import { Substrate, type SubstrateOptions } from './substrate/substrate.js';
 import { Transient, type TransientOptions } from './transient/transient.js';

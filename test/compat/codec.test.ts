@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { versionOf } from '../../src/gossip/version.js';
+import { versionOf } from '../../src/gossip/basics/version.js';
 import type { Message } from '../../src/gossip/wire/message.js';
 import { decodeMessage, encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import {

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import type { SessionAnswer } from '../../src/client/connection/session-frames.js';
 import { BY_HTTP, MAX_BODY_BYTES, OPERATIONS } from '../../src/client/session-format.js';
 import { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
-import type { ChangeOutcome, Condition } from '../../src/gossip/voting/outcomes.js';
+import type { ChangeOutcome, Condition } from '../../src/gossip/wire/conditional-change.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';
 import { entry } from '../support/entries.js';

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { formatMessageId } from '../../src/gossip/version.js';
+import { formatMessageId } from '../../src/gossip/basics/version.js';
 import { encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import { decodeAckCbor, encodePutsCbor } from '../../src/gossip/wire/puts-cbor.js';
 import { signBody } from '../../src/node/envelope/authentication.js';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { MAX_WAITING_MESSAGES } from '../../src/gossip/sender.js';
+import { MAX_WAITING_MESSAGES } from '../../src/gossip/peers/sender.js';
 import { MESSAGE_PATH, MUX_HEADER } from '../../src/node/envelope/paths.js';
 import {
   HOLD_MS,

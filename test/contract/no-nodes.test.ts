@@ -3,7 +3,7 @@ import { createServer as createTcpServer } from 'node:net';
 import type { Dispatcher } from 'undici';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { connect, NotReachable } from '../../src/client/index.js';
-import { MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
+import { MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
 import { ApiClient } from '../../src/node/api-client/api-client.js';
 import { createHttpRequest, createHttpStreams, requestOver } from '../../src/node/api-client/http.js';
 import type { RunningNode } from '../../src/node/node.js';

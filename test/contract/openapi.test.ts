@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Writer } from '../../src/gossip/replication/writes/writer.js';
 import { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
-import type { ChangeOutcome } from '../../src/gossip/voting/outcomes.js';
+import type { ChangeOutcome } from '../../src/gossip/wire/conditional-change.js';
 import { defaultConfig } from '../../src/node/config/resolve.js';
 import { BodyReader } from '../../src/node/http/bodies.js';
 import { RequestAdmission } from '../../src/node/http/request-admission.js';

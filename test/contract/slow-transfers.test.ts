@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { type ClientRequest, request } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { formatMessageId } from '../../src/gossip/basics/version.js';
 import { LARGE_VALUE_BYTES } from '../../src/gossip/replication/repair/arrivals.js';
-import { formatMessageId } from '../../src/gossip/version.js';
 import { encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import { MESSAGE_PATH, MUX_PATH, REPLICA_PATH } from '../../src/node/envelope/paths.js';
 import {

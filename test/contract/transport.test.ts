@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { HostPort } from '../../src/gossip/address.js';
+import type { HostPort } from '../../src/gossip/basics/address.js';
+import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
+import { selfBootstrapRequest } from '../../src/gossip/peers/self.js';
 import type { BootstrapOutcome, SendOutcome } from '../../src/gossip/ports/transport.js';
-import { selfBootstrapRequest } from '../../src/gossip/self.js';
-import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
 import type { AckMessage, PingMessage, SyncMessage } from '../../src/gossip/wire/message.js';
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../src/gossip/wire/message-codec.js';
 import { decodeBootstrapRequest, encodeBootstrapAnswer } from '../../src/gossip/wire/node-info.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { MAX_REPLICA_BYTES, MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
 import { cborFields, encodeCbor } from '../../src/gossip/wire/cbor.js';
-import { MAX_REPLICA_BYTES, MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
 import {
   type Candidate,
   type Frame,

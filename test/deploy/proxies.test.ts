@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { WebSocket } from 'ws';
 import { eventually, freePort, startGroup } from '../../scripts/lib/node-process.js';
 import { connect, type Repram, TooLarge } from '../../src/client/index.js';
-import { MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
+import { MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
 import { createAgent, fetchOver } from '../../src/node/api-client/http.js';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import type { RunningNode } from '../../src/node/node.js';

@@ -1,6 +1,6 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { formatMessageId, MAX_LOGICAL, versionOf } from '../../src/gossip/version.js';
+import { formatMessageId, MAX_LOGICAL, versionOf } from '../../src/gossip/basics/version.js';
 import { decodeBase64, encodeBase64 } from '../../src/gossip/wire/fields.js';
 import { decodeMessage, encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import {

@@ -7,7 +7,7 @@ import {
   forwards,
   quorumSize,
   readQuorumSize,
-} from '../../src/gossip/replication/quorum.js';
+} from '../../src/gossip/peers/quorum.js';
 import { SeededRng } from '../support/ports.js';
 
 const peerCounts = fc.integer({ min: 0, max: 400 });

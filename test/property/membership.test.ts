@@ -1,8 +1,8 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { isGone, isLive, type Member, memberInfo } from '../../src/gossip/membership/member.js';
-import { MAX_MEMBERS, MemberTable } from '../../src/gossip/membership/member-table.js';
-import { REFUSALS_TO_EVICT } from '../../src/gossip/membership/transitions.js';
+import { isGone, isLive, type Member, memberInfo } from '../../src/gossip/peers/member.js';
+import { MAX_MEMBERS, MemberTable } from '../../src/gossip/peers/member-table.js';
+import { REFUSALS_TO_EVICT } from '../../src/gossip/peers/transitions.js';
 import { infoOf, SELF } from '../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../support/ports.js';
 import { VirtualClock } from '../support/virtual-clock.js';

@@ -1,7 +1,8 @@
 import { fc, it } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { formatMessageId, writeIdOf } from '../../src/gossip/version.js';
-import { isKey, isName } from '../../src/gossip/wire/fields.js';
+import { isName } from '../../src/gossip/basics/text.js';
+import { formatMessageId, writeIdOf } from '../../src/gossip/basics/version.js';
+import { isKey } from '../../src/gossip/wire/fields.js';
 import { decodeMessage, encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import { decodeAckCbor, decodePutsCbor, encodeAckCbor, encodePutsCbor } from '../../src/gossip/wire/puts-cbor.js';
 import { witnesses } from '../support/vote-messages.js';

@@ -1,7 +1,7 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
+import { compareVersions, DELETED, isDeletion, type Version } from '../../src/gossip/basics/version.js';
 import { SETTLING_MS } from '../../src/gossip/replication/repair/anti-entropy-session.js';
-import { compareVersions, DELETED, isDeletion, type Version } from '../../src/gossip/version.js';
 import { Replica } from '../support/replica.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 

@@ -1,13 +1,13 @@
 import { fc, test } from '@fast-check/vitest';
 import { Encoder } from 'cbor-x/index-no-eval';
 import { describe, expect } from 'vitest';
-import type { ReplicaOp } from '../../src/gossip/replication/requests.js';
 import {
   decodeReplicaAnswer,
   decodeReplicaRequest,
   encodeReplicaAnswer,
   encodeReplicaRequest,
 } from '../../src/gossip/wire/replica-codec.js';
+import type { ReplicaOp } from '../../src/gossip/wire/requests.js';
 import { plain } from '../support/frames.js';
 import { replicaAnswers, replicaRequests } from '../support/replica-messages.js';
 import { timeOf } from '../support/virtual-clock.js';

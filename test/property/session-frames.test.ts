@@ -1,7 +1,7 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
 import { readAnswers, type SessionAnswer, type SessionCall } from '../../src/client/connection/session-frames.js';
-import type { Entry } from '../../src/gossip/ports/store.js';
+import type { Entry } from '../../src/gossip/basics/entry.js';
 import { type CallAnswer, CallReader, type DecodedCall, encodeAnswers } from '../../src/node/session/frames.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';
 import { encodeCalls } from '../contract/support/session-calls.js';

@@ -1,7 +1,7 @@
 import { fc, it, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { BRANCHES, EntryHash, LEAVES_PER_BRANCH, leafOf } from '../../src/gossip/replication/repair/key-space.js';
-import { MAX_KEY_BYTES } from '../../src/gossip/wire/limits.js';
+import { MAX_KEY_BYTES } from '../../src/gossip/basics/limits.js';
+import { BRANCHES, EntryHash, LEAVES_PER_BRANCH, leafOf } from '../../src/gossip/wire/key-space.js';
 import { EncodedKey, halfSipHash } from '../../src/node/store/encoded-key.js';
 import { base36, isoTime } from '../../src/node/store/entry-facts.js';
 import { HashIndex } from '../../src/node/store/hash-index.js';

@@ -1,7 +1,8 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import type { Entry, KeyPage, PutOutcome } from '../../src/gossip/ports/store.js';
-import { compareVersions, DELETED, isDeletion } from '../../src/gossip/version.js';
+import type { Entry } from '../../src/gossip/basics/entry.js';
+import { compareVersions, DELETED, isDeletion } from '../../src/gossip/basics/version.js';
+import type { KeyPage, PutOutcome } from '../../src/gossip/ports/store.js';
 import { EXPIRED_MEMORY_MS } from '../../src/node/store/expiry.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';
 import { footprint } from '../../src/node/store/storage-use.js';

@@ -1,6 +1,6 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { MAX_CLOCK_SKEW_MS, REMOVAL_MEMORY_MS, Tombstones } from '../../src/gossip/membership/tombstones.js';
+import { MAX_CLOCK_SKEW_MS, REMOVAL_MEMORY_MS, Tombstones } from '../../src/gossip/peers/tombstones.js';
 import type { Tombstone } from '../../src/gossip/wire/message.js';
 import { infoOf } from '../support/gossip-bench.js';
 import { ReadableMetrics } from '../support/ports.js';

@@ -1,12 +1,12 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
+import { MAX_UPDATE_BYTES } from '../../src/gossip/basics/limits.js';
 import {
   DEATH_FACTOR,
   RETRANSMIT_MULTIPLIER,
   retransmitLimit,
   UpdateQueue,
 } from '../../src/gossip/membership/update-sender.js';
-import { MAX_UPDATE_BYTES } from '../../src/gossip/wire/limits.js';
 import type { MembershipUpdate } from '../../src/gossip/wire/message.js';
 import { subjectOf, updateBytes } from '../../src/gossip/wire/update-codec.js';
 import { infoOf } from '../support/gossip-bench.js';

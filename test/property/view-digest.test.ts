@@ -1,6 +1,6 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import type { Member } from '../../src/gossip/membership/member.js';
+import type { Member } from '../../src/gossip/peers/member.js';
 import { digestOf, MAX_DIFFERENCE_BYTES, nodeEntry, View, type ViewAnswer } from '../../src/gossip/topology/view.js';
 import type { Tombstone } from '../../src/gossip/wire/message.js';
 import { nodeListText } from '../../src/gossip/wire/node-info.js';

@@ -1,7 +1,7 @@
 import { fc, test } from '@fast-check/vitest';
 import { expect } from 'vitest';
-import { majorityOf, overlapOf } from '../../src/gossip/membership/majority.js';
-import { keptUnder, MAX_VOTERS } from '../../src/gossip/voting/voter-list.js';
+import { majorityOf, overlapOf } from '../../src/gossip/basics/majority.js';
+import { keptUnder, MAX_VOTERS } from '../../src/gossip/wire/voter-list.js';
 import { listOf } from '../support/voter-bench.js';
 
 type Group = readonly string[];

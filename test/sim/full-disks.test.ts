@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
-import { IF_ABSENT } from '../../src/gossip/voting/outcomes.js';
+import { IF_ABSENT } from '../../src/gossip/wire/conditional-change.js';
 import { assess } from '../../src/operations/assessment.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { World } from './world/world.js';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { MAX_TASKS } from '../../src/gossip/membership/task-book.js';
-import type { ManagerOrder, ProvisionerAnswer } from '../../src/operations/healing/provisioning.js';
+import type { ManagerOrder, ProvisionerAnswer } from '../../src/operations/healing/provisioner.js';
 import { SimManagers } from './world/managers.js';
 import type { SimNode } from './world/node.js';
 import { World } from './world/world.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { HostPort } from '../../src/gossip/address.js';
+import type { HostPort } from '../../src/gossip/basics/address.js';
 import type { Rng } from '../../src/gossip/ports/ports.js';
 import { reached } from './scenarios/cluster.js';
 import { SimDisk, type SimNode } from './world/node.js';

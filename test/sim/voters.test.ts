@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { ChangeOutcome } from '../../src/gossip/voting/outcomes.js';
+import type { ChangeOutcome } from '../../src/gossip/wire/conditional-change.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';
 import type { SimNode } from './world/node.js';
 import { World } from './world/world.js';

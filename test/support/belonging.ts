@@ -1,8 +1,8 @@
-import type { HostPort, Seed } from '../../src/gossip/address.js';
+import type { HostPort, Seed } from '../../src/gossip/basics/address.js';
 import type { ClusterFile, ClusterRecord } from '../../src/gossip/belonging/memory.js';
 import type { RosterEntry } from '../../src/gossip/belonging/roster.js';
 import type { ConfiguredSeeds, SeedFinding, SeedRefusal } from '../../src/gossip/belonging/seed-book.js';
-import type { MemberTable } from '../../src/gossip/membership/member-table.js';
+import type { MemberTable } from '../../src/gossip/peers/member-table.js';
 import type { NodeInfo, OtherCluster } from '../../src/gossip/wire/message.js';
 
 /** The address that `infoOf` gives to the node with this id. */

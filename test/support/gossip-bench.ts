@@ -1,11 +1,11 @@
-import type { HostPort } from '../../src/gossip/address.js';
+import type { HostPort } from '../../src/gossip/basics/address.js';
 import type { BelongingStart } from '../../src/gossip/belonging/belonging.js';
-import { ClusterClock } from '../../src/gossip/cluster-clock.js';
 import { Gossip, type GossipOptions } from '../../src/gossip/gossip.js';
-import type { Member, MemberEventKind } from '../../src/gossip/membership/member.js';
 import { PROFILES } from '../../src/gossip/membership/timing.js';
+import type { Member, MemberEventKind } from '../../src/gossip/peers/member.js';
+import type { Self } from '../../src/gossip/peers/self.js';
+import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { SendOutcome } from '../../src/gossip/ports/transport.js';
-import type { Self } from '../../src/gossip/self.js';
 import type { ClusterIdentity, Message, NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import { entityTag, keyHash } from '../../src/node/store/entry-facts.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';

@@ -1,6 +1,6 @@
-import { ClusterClock } from '../../src/gossip/cluster-clock.js';
+import type { Self } from '../../src/gossip/peers/self.js';
+import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { Clock } from '../../src/gossip/ports/ports.js';
-import type { Self } from '../../src/gossip/self.js';
 import { JoinTokens } from '../../src/gossip/topology/join-tokens.js';
 import { ClusterKeys } from '../../src/node/envelope/authentication.js';
 import { SELF } from './gossip-bench.js';

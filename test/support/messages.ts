@@ -1,6 +1,5 @@
 import fc from 'fast-check';
-import { normaliseHost } from '../../src/gossip/address.js';
-import { fitsUtf8, isName } from '../../src/gossip/wire/fields.js';
+import { normaliseHost } from '../../src/gossip/basics/address.js';
 import {
   MAX_GROUP_BYTES,
   MAX_GROUP_SIZE,
@@ -12,7 +11,8 @@ import {
   MAX_TIMESTAMP_S,
   MAX_UPDATES,
   MAX_WIRE_TTL_S,
-} from '../../src/gossip/wire/limits.js';
+} from '../../src/gossip/basics/limits.js';
+import { fitsUtf8, isName } from '../../src/gossip/basics/text.js';
 import type {
   ClusterIdentity,
   MembershipUpdate,

@@ -1,4 +1,4 @@
-import { ClusterClock } from '../../src/gossip/cluster-clock.js';
+import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { Clock } from '../../src/gossip/ports/ports.js';
 import { AgeBound, ClusterKeys } from '../../src/node/envelope/authentication.js';
 import { systemClock } from '../../src/node/runtime/system-clock.js';

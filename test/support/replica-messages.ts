@@ -1,14 +1,14 @@
 import fc from 'fast-check';
-import type { Entry } from '../../src/gossip/ports/store.js';
+import type { Entry } from '../../src/gossip/basics/entry.js';
+import { MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
+import { MAX_LOGICAL, type Version } from '../../src/gossip/basics/version.js';
 import type {
   HeldKey,
   ReplicaAnswer,
   ReplicaQuestion,
   ReplicaReply,
   ReplicaRequest,
-} from '../../src/gossip/replication/requests.js';
-import { MAX_LOGICAL, type Version } from '../../src/gossip/version.js';
-import { MAX_VALUE_BYTES } from '../../src/gossip/wire/limits.js';
+} from '../../src/gossip/wire/requests.js';
 import { names } from './messages.js';
 import { voteMessages, witnesses } from './vote-messages.js';
 

@@ -1,5 +1,6 @@
-import { ClusterClock } from '../../src/gossip/cluster-clock.js';
-import type { Entry } from '../../src/gossip/ports/store.js';
+import type { Entry } from '../../src/gossip/basics/entry.js';
+import { compareVersions } from '../../src/gossip/basics/version.js';
+import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import {
   AntiEntropySession,
   type AskReplica,
@@ -8,8 +9,7 @@ import {
 import type { Arrivals } from '../../src/gossip/replication/repair/arrivals.js';
 import { LocalReplica, WARM_UP_MS } from '../../src/gossip/replication/repair/local-replica.js';
 import { RepairAnswers } from '../../src/gossip/replication/replica-handler.js';
-import type { QuestionOf, ReplicaOp, ReplicaQuestion, ReplicaReply } from '../../src/gossip/replication/requests.js';
-import { compareVersions } from '../../src/gossip/version.js';
+import type { QuestionOf, ReplicaOp, ReplicaQuestion, ReplicaReply } from '../../src/gossip/wire/requests.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';
 import { entry } from './entries.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';

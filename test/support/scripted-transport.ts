@@ -1,8 +1,8 @@
-import type { HostPort } from '../../src/gossip/address.js';
+import type { HostPort } from '../../src/gossip/basics/address.js';
 import type { Clock } from '../../src/gossip/ports/ports.js';
 import type { BootstrapOutcome, ReplicaOutcome, SendOutcome, Transport } from '../../src/gossip/ports/transport.js';
-import type { ReplicaAnswer, ReplicaOp, ReplicaRequest } from '../../src/gossip/replication/requests.js';
 import type { BootstrapRequest, Message } from '../../src/gossip/wire/message.js';
+import type { ReplicaAnswer, ReplicaOp, ReplicaRequest } from '../../src/gossip/wire/requests.js';
 
 export interface Sent<M extends Message = Message> {
   readonly atMs: number;

@@ -1,15 +1,15 @@
-import { formatHostPort, type HostPort, parseHostPort } from '../../src/gossip/address.js';
+import { formatHostPort, type HostPort, parseHostPort } from '../../src/gossip/basics/address.js';
+import type { Entry } from '../../src/gossip/basics/entry.js';
 import type { Belonging } from '../../src/gossip/belonging/belonging.js';
-import { NO_IDENTITY } from '../../src/gossip/belonging/identity.js';
-import { ClusterClock } from '../../src/gossip/cluster-clock.js';
 import type { Gossip } from '../../src/gossip/gossip.js';
-import type { UplinkWrite } from '../../src/gossip/ports/ports.js';
-import type { Entry } from '../../src/gossip/ports/store.js';
-import type { ExpiredKey, ReplicaOp, ReplicaRequest } from '../../src/gossip/replication/requests.js';
-import { Stalls } from '../../src/gossip/replication/stalls.js';
-import type { Self } from '../../src/gossip/self.js';
+import { NO_IDENTITY } from '../../src/gossip/peers/identity.js';
+import type { Self } from '../../src/gossip/peers/self.js';
+import { Stalls } from '../../src/gossip/peers/stalls.js';
+import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
+import type { UplinkWrite } from '../../src/gossip/ports/uplink.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../src/gossip/wire/replica-codec.js';
+import type { ExpiredKey, ReplicaOp, ReplicaRequest } from '../../src/gossip/wire/requests.js';
 import {
   type Candidate,
   type Frame,

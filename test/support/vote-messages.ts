@@ -1,10 +1,10 @@
 import fc from 'fast-check';
-import type { Entry } from '../../src/gossip/ports/store.js';
-import type { ReplicaQuestion, ReplicaReply } from '../../src/gossip/replication/requests.js';
-import type { Version } from '../../src/gossip/version.js';
-import type { ChangeOutcome } from '../../src/gossip/voting/outcomes.js';
-import type { Decided, RegisterRecord, StepResult, VoteStep } from '../../src/gossip/voting/register.js';
-import type { VoterList, Witness } from '../../src/gossip/voting/voter-list.js';
+import type { Entry } from '../../src/gossip/basics/entry.js';
+import type { Version } from '../../src/gossip/basics/version.js';
+import type { ChangeOutcome } from '../../src/gossip/wire/conditional-change.js';
+import type { ReplicaQuestion, ReplicaReply } from '../../src/gossip/wire/requests.js';
+import type { VoterList, Witness } from '../../src/gossip/wire/voter-list.js';
+import type { Decided, RegisterRecord, StepResult, VoteStep } from '../../src/gossip/wire/votes.js';
 
 interface VoteArbitraries {
   readonly keys: fc.Arbitrary<string>;

@@ -1,12 +1,12 @@
-import { ClusterClock } from '../../src/gossip/cluster-clock.js';
-import type { Member } from '../../src/gossip/membership/member.js';
-import { Peers } from '../../src/gossip/peers.js';
-import type { Self } from '../../src/gossip/self.js';
+import type { Member } from '../../src/gossip/peers/member.js';
+import { Peers } from '../../src/gossip/peers/peers.js';
+import type { Self } from '../../src/gossip/peers/self.js';
+import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { ClaimsFile, ClaimsRecord } from '../../src/gossip/voting/claims-memory.js';
 import type { JournalWrite } from '../../src/gossip/voting/saved-keys.js';
-import type { Era, Voter, VoterList } from '../../src/gossip/voting/voter-list.js';
 import type { NodeExtension, NodeInfo } from '../../src/gossip/wire/message.js';
 import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
+import type { Era, Voter, VoterList } from '../../src/gossip/wire/voter-list.js';
 import { meet } from './belonging.js';
 import { infoOf, SELF } from './gossip-bench.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';

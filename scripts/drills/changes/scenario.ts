@@ -1,4 +1,4 @@
-import { errorText } from '../../../src/gossip/error.js';
+import { errorText } from '../../../src/gossip/basics/error.js';
 import type { NodeLocation } from '../nodes.js';
 import type { Variables } from './changes.js';
 import { ADMIN } from './operator.js';

@@ -1,5 +1,5 @@
-import { formatHostPort, normaliseHost } from '../../gossip/address.js';
-import { DEFAULT_ENCLAVE } from '../../gossip/wire/message.js';
+import { formatHostPort, normaliseHost } from '../../gossip/basics/address.js';
+import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
 import type { EventMember } from '../../node/events/event-json.js';
 import { sizeText } from '../../operations/migration/progress.js';

@@ -6,7 +6,7 @@ import {
   type RequestId,
   type Transport,
 } from '@modelcontextprotocol/server';
-import { MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
+import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import { withoutEmptyFields } from '../../node/mcp/placeholders.js';
 import type { CliIo } from '../io.js';
 

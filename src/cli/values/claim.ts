@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import spawn from 'cross-spawn';
 import type { Claim } from '../../client/types.js';
-import { RepramError } from '../../gossip/error.js';
+import { RepramError } from '../../gossip/basics/error.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
 import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../../node/runtime/process-tree.js';
 import { printable, quoted, reasonOf } from '../../node/text.js';

@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseDuration } from '../../client/http-api.js';
-import { MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../../gossip/wire/limits.js';
+import { MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
 import { LIFETIME_FORM, parseLifetime } from '../../node/config/value-types.js';
 import { addAccessOptions, addClientOptions, addUrlOption, timeoutMs, upTo } from '../client-options.js';
 import { CliOption } from '../help/help.js';

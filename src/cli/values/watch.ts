@@ -1,5 +1,5 @@
 import type { Change } from '../../client/types.js';
-import { backoffMs } from '../../gossip/timers.js';
+import { backoffMs } from '../../gossip/ports/timers.js';
 import type { EventMember } from '../../node/events/event-json.js';
 import { NODE_EVENT_KINDS, type NodeEventKind, type StreamEvent } from '../../node/events/node-event.js';
 import { systemRng } from '../../node/runtime/system-clock.js';

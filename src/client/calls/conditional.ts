@@ -1,4 +1,4 @@
-import { KEEP_TTL } from '../../gossip/voting/outcomes.js';
+import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { AskedTtl, RequestBody } from '../arguments.js';
 import type { NodeRequest, Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';

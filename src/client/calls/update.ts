@@ -1,4 +1,4 @@
-import { KEEP_TTL } from '../../gossip/voting/outcomes.js';
+import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { type AskedTtl, dataPath, lifetime, lifetimeOrKeep } from '../arguments.js';
 import { BadUsage } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';

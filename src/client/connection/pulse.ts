@@ -1,4 +1,4 @@
-import { Silence } from '../../gossip/questions.js';
+import { Silence } from '../../gossip/ports/questions.js';
 import { platformClock, within } from '../time.js';
 import { canShareWork } from './platform.js';
 

@@ -1,5 +1,5 @@
-import { type Question, Questions } from '../../gossip/questions.js';
-import { KEEP_TTL } from '../../gossip/voting/outcomes.js';
+import { type Question, Questions } from '../../gossip/ports/questions.js';
+import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { isArrayBuffer, type RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
 import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';

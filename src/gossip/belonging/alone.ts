@@ -1,6 +1,6 @@
-import { formatSeed } from '../address.js';
-import type { MemberTable } from '../membership/member-table.js';
-import type { Self } from '../self.js';
+import { formatSeed } from '../basics/address.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { Self } from '../peers/self.js';
 import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 import { refusalText, strangersText } from './start-rule.js';
 

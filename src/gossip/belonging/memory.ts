@@ -1,5 +1,5 @@
+import type { Self } from '../peers/self.js';
 import type { Log } from '../ports/ports.js';
-import type { Self } from '../self.js';
 import type { ClusterIdentity } from '../wire/message.js';
 import type { RosterEntry } from './roster.js';
 

@@ -1,9 +1,9 @@
-import { formatSeed, type HostPort, isIp, type Seed, sameHostPort, seedIsAt } from '../address.js';
-import type { MemberTable } from '../membership/member-table.js';
-import { addressOf } from '../membership/transitions.js';
-import type { Self } from '../self.js';
-import { hashOfText } from '../topology/view.js';
-import { MAX_SEED_DIGESTS } from '../wire/limits.js';
+import { formatSeed, type HostPort, isIp, type Seed, sameHostPort, seedIsAt } from '../basics/address.js';
+import { hashOfText } from '../basics/hash.js';
+import { MAX_SEED_DIGESTS } from '../basics/limits.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { Self } from '../peers/self.js';
+import { addressOf } from '../peers/transitions.js';
 import type { JoinerLinks, NodeInfo, OtherCluster } from '../wire/message.js';
 import type { ConfiguredSeeds, SeedBook } from './seed-book.js';
 import type { BelongingState } from './state.js';

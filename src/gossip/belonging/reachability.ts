@@ -1,8 +1,8 @@
-import { formatHostPort, sameHostPort } from '../address.js';
-import { isAvailableFor } from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import { formatHostPort, sameHostPort } from '../basics/address.js';
+import { isAvailableFor } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
-import { Ticker, within } from '../timers.js';
+import { Ticker, within } from '../ports/timers.js';
 import type { Message, PingMessage } from '../wire/message.js';
 
 /** A node counts as unreachable after this many failed dial-backs, if no PING has arrived in the meantime. */

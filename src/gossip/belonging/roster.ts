@@ -1,9 +1,9 @@
-import { type HostPort, sameHostPort } from '../address.js';
-import { holdsForMajority } from '../membership/majority.js';
-import { isGone, isLive, lastSignMs, type Member } from '../membership/member.js';
-import type { MemberTable } from '../membership/member-table.js';
-import type { Peers } from '../peers.js';
-import type { Counted } from '../voting/voter-table.js';
+import { type HostPort, sameHostPort } from '../basics/address.js';
+import { holdsForMajority } from '../basics/majority.js';
+import { isGone, isLive, lastSignMs, type Member } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { Peers } from '../peers/peers.js';
+import type { Counted } from '../peers/voter-table.js';
 
 export interface RosterEntry {
   readonly id: string;

@@ -1,7 +1,7 @@
-import { formatHostPort, formatSeed, type Seed, seedIsAt } from '../address.js';
-import type { MemberTable } from '../membership/member-table.js';
+import { formatHostPort, formatSeed, type Seed, seedIsAt } from '../basics/address.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { Self } from '../peers/self.js';
 import type { Clock } from '../ports/ports.js';
-import type { Self } from '../self.js';
 import type { NodeInfo, OtherCluster } from '../wire/message.js';
 
 /** Why a running seed rejects this node. `token` means that this node is unknown and has no valid join token. */

@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort, sameHostPort } from '../address.js';
+import { formatHostPort, type HostPort, sameHostPort } from '../basics/address.js';
 import type { Clock, Log, Ports } from '../ports/ports.js';
 import type { Roster } from './roster.js';
 

@@ -1,10 +1,10 @@
-import { formatHostPort, formatSeed, type Seed, sameHostPort } from '../address.js';
-import { holdsForMajority } from '../membership/majority.js';
-import type { Member } from '../membership/member.js';
-import type { MemberTable } from '../membership/member-table.js';
-import type { Self } from '../self.js';
-import { MAX_VOTERS } from '../voting/voter-list.js';
-import { isAlive, type VoterTable } from '../voting/voter-table.js';
+import { formatHostPort, formatSeed, type Seed, sameHostPort } from '../basics/address.js';
+import { holdsForMajority } from '../basics/majority.js';
+import type { Member } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { Self } from '../peers/self.js';
+import { isAlive, type VoterTable } from '../peers/voter-table.js';
+import { MAX_VOTERS } from '../wire/voter-list.js';
 import type { ClusterRecord } from './memory.js';
 import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 

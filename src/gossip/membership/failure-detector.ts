@@ -1,14 +1,14 @@
-import { sameHostPort } from '../address.js';
+import { sameHostPort } from '../basics/address.js';
+import { isGone, isLive, type Member, type MemberEvent } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
+import { REFUSALS_TO_EVICT } from '../peers/transitions.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters, type Ports, type Timer } from '../ports/ports.js';
-import { Ticker } from '../timers.js';
-import { isGone, isLive, type Member, type MemberEvent } from './member.js';
-import type { MemberTable } from './member-table.js';
+import { Ticker } from '../ports/timers.js';
 import type { ProbeRound, RoundResult } from './probe.js';
 import { DeadMemberRetry, outOfTurn, ProbeLane, ProbeRota } from './probe-queue.js';
 import type { SuspicionWatch } from './suspicion.js';
 import { type DetectorTiming, type LocalHealth, restMs } from './timing.js';
-import { REFUSALS_TO_EVICT } from './transitions.js';
 
 /**
  * Maximum number of concurrent probes. Verified and unverified members have separate limits, so that a flood of

@@ -1,9 +1,13 @@
-import type { ClusterClock } from '../cluster-clock.js';
-import type { Peers } from '../peers.js';
+import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, supports } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { Peers } from '../peers/peers.js';
+import { DUPLICATE_ID_WARNING, raiseAbove, refute, type Self, selfInfo } from '../peers/self.js';
+import type { Serving } from '../peers/serving.js';
+import { MAX_CLOCK_SKEW_MS } from '../peers/tombstones.js';
+import { compareIncarnations } from '../peers/transitions.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Log } from '../ports/ports.js';
-import { DUPLICATE_ID_WARNING, raiseAbove, refute, type Self, selfInfo } from '../self.js';
-import type { Serving } from '../serving.js';
 import type {
   LeaveMessage,
   MembershipUpdate,
@@ -20,8 +24,6 @@ import type {
 } from '../wire/message.js';
 import { FailureDetector } from './failure-detector.js';
 import { IndirectProbes } from './indirect-probes.js';
-import { incarnationOf, isGone, lastSignMs, type Member, memberInfo, supports } from './member.js';
-import type { MemberTable } from './member-table.js';
 import { PresenceCheck } from './presence.js';
 import { ProbeRound } from './probe.js';
 import { Reunion } from './reunion.js';
@@ -29,9 +31,8 @@ import { RoomTable } from './room.js';
 import { SuspicionWatch } from './suspicion.js';
 import { TaskBook } from './task-book.js';
 import { type DetectorTiming, LocalHealth } from './timing.js';
-import { MAX_CLOCK_SKEW_MS, wordToRemoved } from './tombstones.js';
-import { compareIncarnations } from './transitions.js';
 import { silenceSince, UpdateSender } from './update-sender.js';
+import { wordToRemoved } from './word-to-removed.js';
 
 export interface MembershipOptions {
   readonly timing: DetectorTiming;

@@ -1,8 +1,8 @@
-import type { Peers } from '../peers.js';
+import { isLive, type Member } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
 import type { Clock } from '../ports/ports.js';
 import type { SendOutcome } from '../ports/transport.js';
 import type { IndirectProbes, IndirectResult } from './indirect-probes.js';
-import { isLive, type Member } from './member.js';
 import type { DetectorTiming } from './timing.js';
 
 /**

@@ -1,10 +1,10 @@
-import type { Peers } from '../peers.js';
+import { MAX_PROBE_TIMEOUT_MS } from '../basics/limits.js';
+import { isLive, type Member, supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
 import type { Clock } from '../ports/ports.js';
+import { within } from '../ports/timers.js';
 import type { SendOutcome } from '../ports/transport.js';
-import { within } from '../timers.js';
-import { MAX_PROBE_TIMEOUT_MS } from '../wire/limits.js';
 import type { IndirectProbes } from './indirect-probes.js';
-import { isLive, type Member, supports } from './member.js';
 import type { DetectorTiming, LocalHealth } from './timing.js';
 import type { UpdateSender } from './update-sender.js';
 

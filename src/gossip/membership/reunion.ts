@@ -1,11 +1,11 @@
-import { EventQueue } from '../event-queue.js';
-import type { Peers } from '../peers.js';
+import { MAX_UPDATES } from '../basics/limits.js';
+import { isGone, isLive, supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { SEND_TIMEOUT_MS } from '../peers/sender.js';
+import { isSameRemoval } from '../peers/tombstones.js';
+import { EventQueue } from '../ports/event-queue.js';
 import { type Clock, counters, type Log, type Ports } from '../ports/ports.js';
-import { SEND_TIMEOUT_MS } from '../sender.js';
-import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
-import { isGone, isLive, supports } from './member.js';
-import { isSameRemoval } from './tombstones.js';
 import type { UpdateSender } from './update-sender.js';
 
 /** Removals that are undone within this time of each other count as one split. */

@@ -1,5 +1,5 @@
-import { isLive, type MemberEvent } from './member.js';
-import type { MemberTable } from './member-table.js';
+import { isLive, type MemberEvent } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
 
 /** Tracks how many more nodes can attach to this node and to each member, as last reported. */
 export class RoomTable {

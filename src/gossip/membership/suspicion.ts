@@ -1,6 +1,6 @@
+import { lastSignMs, type Member, supports } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
 import { type Clock, counters, type Ports, type Timer } from '../ports/ports.js';
-import { lastSignMs, type Member, supports } from './member.js';
-import type { MemberTable } from './member-table.js';
 import type { RoundResult } from './probe.js';
 import {
   type DetectorTiming,

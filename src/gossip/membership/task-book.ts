@@ -1,7 +1,7 @@
-import type { ClusterClock } from '../cluster-clock.js';
-import { EventQueue } from '../event-queue.js';
+import { hashOfText } from '../basics/hash.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
+import { EventQueue } from '../ports/event-queue.js';
 import type { Ports } from '../ports/ports.js';
-import { hashOfText } from '../topology/view.js';
 import type { Task, TaskUpdate } from '../wire/message.js';
 
 export const MAX_TASKS = 256;

@@ -1,12 +1,20 @@
-import type { Peers } from '../peers.js';
+import {
+  incarnationOf,
+  isGone,
+  lastSignMs,
+  type Member,
+  type MemberEvent,
+  memberInfo,
+  supports,
+} from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { compareTombstones } from '../peers/tombstones.js';
 import { type Clock, counters, type Ports, sample, type Timer } from '../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, PingMessage, Tombstone } from '../wire/message.js';
 import { subjectOf, updateBytes } from '../wire/update-codec.js';
-import { incarnationOf, isGone, lastSignMs, type Member, type MemberEvent, memberInfo, supports } from './member.js';
 import type { RoomTable } from './room.js';
 import { compareTasks } from './task-book.js';
 import { type DetectorTiming, restMs } from './timing.js';
-import { compareTombstones } from './tombstones.js';
 
 /** A sign of life must be this much newer than the queued one to be gossiped as a new update. */
 export const FRESHER_BY_MS = 250;

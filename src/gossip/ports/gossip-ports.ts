@@ -1,4 +1,4 @@
-import type { ClusterClock } from '../cluster-clock.js';
+import type { ClusterClock } from './cluster-clock.js';
 import type { Ports } from './ports.js';
 import type { Store } from './store.js';
 import type { Transport } from './transport.js';

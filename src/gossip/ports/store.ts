@@ -1,30 +1,5 @@
-import type { Version } from '../version.js';
-
-/**
- * A value and its metadata. `bytes` must never be modified.
- *
- * A deletion (see `isDeletion`) is an entry without a value. It hides older writes until they would have expired.
- *
- * An entry can expire before the value it replaced, and an offline replica may still store that old value. Such an
- * entry leaves a **marker** when it expires: its key and version, without the bytes. Only repair sees markers.
- */
-export interface Entry {
-  readonly key: string;
-  readonly bytes: Uint8Array;
-  /** Always `expiresAtMs - ttlSeconds * 1000`. */
-  readonly createdMs: number;
-  readonly ttlSeconds: number;
-  /** When the value expires, in this node's time. See `ClusterClock.nowMs`. */
-  readonly expiresAtMs: number;
-  readonly version: Version;
-  /** When the entry's marker expires, in this node's time. Absent if no older version is known to outlive the entry. */
-  readonly keptUntilMs?: number | undefined;
-}
-
-/** Returns the time at which both the entry and its marker have expired. */
-export function endOf({ expiresAtMs, keptUntilMs = 0 }: Entry): number {
-  return Math.max(expiresAtMs, keptUntilMs);
-}
+import type { Entry, ExpiredVersion } from '../basics/entry.js';
+import type { Version } from '../basics/version.js';
 
 /**
  * The result of a write.
@@ -35,19 +10,6 @@ export function endOf({ expiresAtMs, keptUntilMs = 0 }: Entry): number {
  * - `full`: it would exceed the storage limit. The store is unchanged.
  */
 export type PutOutcome = 'stored' | 'stale' | 'expired' | 'full';
-
-/** The metadata that is kept for a while after an entry expires. */
-export interface ExpiredVersion {
-  readonly version: Version;
-  readonly expiresAtMs: number;
-}
-
-const EMPTY = new Uint8Array(0);
-
-/** Creates an empty entry for an expired version. */
-export function expiredEntry(key: string, { version, expiresAtMs }: ExpiredVersion, ttlSeconds = 1): Entry {
-  return { key, bytes: EMPTY, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
-}
 
 /** The arguments of `Store.keys`. */
 export interface KeyQuery {
@@ -112,7 +74,7 @@ export interface Store {
 
 /**
  * Summarizes a store's contents, including deletions and markers, so that two nodes can compare them. Keys are grouped
- * into the ranges of `repair/key-space.ts`. A range's digest is the 8-byte XOR of its entries' hashes, or zero if
+ * into the ranges of `wire/key-space.ts`. A range's digest is the 8-byte XOR of its entries' hashes, or zero if
  * the range is empty.
  *
  * Digests exclude entries that expired before the current second, unless so many expired at once that the sweep is

@@ -1,5 +1,4 @@
-import type { HostPort, Seed } from '../address.js';
-import type { ReplicaAnswer, ReplicaOp, ReplicaRequest } from '../replication/requests.js';
+import type { HostPort, Seed } from '../basics/address.js';
 import type {
   BootstrapAnswer,
   BootstrapRequest,
@@ -8,6 +7,7 @@ import type {
   NodeInfo,
   OtherCluster,
 } from '../wire/message.js';
+import type { ReplicaAnswer, ReplicaOp, ReplicaRequest } from '../wire/requests.js';
 
 /**
  * The result of sending a message.

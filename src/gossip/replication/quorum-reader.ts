@@ -1,23 +1,22 @@
+import type { Entry } from '../basics/entry.js';
+import { majorityOf } from '../basics/majority.js';
+import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { Belonging } from '../belonging/belonging.js';
-import { majorityOf } from '../membership/majority.js';
-import { countsForQuorum, isLive, type Member, supports } from '../membership/member.js';
-import type { MemberTable } from '../membership/member-table.js';
-import type { Peers } from '../peers.js';
+import { countsForQuorum, isLive, type Member, supports } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { Peers } from '../peers/peers.js';
+import { forwards, readQuorumSize } from '../peers/quorum.js';
+import { isUp } from '../peers/voter-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import { counters, countersBy, shuffled, type Uplink } from '../ports/ports.js';
-import type { Entry } from '../ports/store.js';
-import { ceilingMs, within } from '../timers.js';
-import { compareVersions, isDeletion, type Version } from '../version.js';
-import type { Recalled } from '../voting/conditional-writer.js';
-import { compareLists, isIn, type VoterList } from '../voting/voter-list.js';
-import { isUp } from '../voting/voter-table.js';
-import type { Voting } from '../voting/voting.js';
-import { forwards, readQuorumSize } from './quorum.js';
+import { counters, countersBy, shuffled } from '../ports/ports.js';
+import { ceilingMs, within } from '../ports/timers.js';
+import type { Uplink } from '../ports/uplink.js';
+import type { ReplicaAnswer } from '../wire/requests.js';
+import { compareLists, isIn, type VoterList } from '../wire/voter-list.js';
 import type { Quorums } from './quorums.js';
 import { ReadTally } from './read-tally.js';
 import type { Repair } from './repair/repair.js';
 import type { ReplicaClient } from './replica-client.js';
-import type { ReplicaAnswer } from './requests.js';
 import type { Applier } from './writes/receiver.js';
 
 /** Maximum number of concurrent quorum reads. */
@@ -50,11 +49,11 @@ const NO_LIST: ReadOutcome = { kind: 'unreached', answered: 0, needed: 1, why: N
 
 type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
 
-/** What a read needs to know about the voters and their decisions. */
+/** What a read needs to know about the voters and their decisions. `Voting` implements it. */
 export interface ReadVoting {
-  readonly writer: Pick<Voting['writer'], 'recall'>;
-  readonly keeper: Pick<Voting['keeper'], 'search'>;
-  readonly voters: Pick<Voting['voters'], 'mayRead' | 'mayUseList'>;
+  readonly writer: { recall(key: string): Promise<Recalled | 'undecided' | undefined> };
+  readonly keeper: { search(): Promise<'found' | 'none' | 'unknown'> };
+  readonly voters: { readonly mayRead: boolean; readonly mayUseList: boolean };
 }
 
 type Arrival = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
@@ -403,4 +402,12 @@ function versionIn(outcome: ConclusiveRead): Version | undefined {
 
 function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined {
   return entry !== undefined && nowMs < entry.expiresAtMs ? entry : undefined;
+}
+
+/** The voters' view of a key: its current or last version, and its value if it has one. */
+export interface Recalled {
+  readonly version: Version | undefined;
+  readonly entry?: Entry | undefined;
+  /** Whether a conditional write or delete set this version. */
+  readonly isDecided: boolean;
 }

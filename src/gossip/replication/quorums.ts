@@ -1,9 +1,9 @@
-import { majorityOf } from '../membership/majority.js';
-import { supports } from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import { majorityOf } from '../basics/majority.js';
+import { supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { quorumSize } from '../peers/quorum.js';
 import type { Clock } from '../ports/ports.js';
-import { MAX_VOTERS } from '../voting/voter-list.js';
-import { quorumSize } from './quorum.js';
+import { MAX_VOTERS } from '../wire/voter-list.js';
 
 /** How long most voters of a large enclave must be down before plain writes do without them. */
 export const WITHOUT_VOTERS_MS = 30_000;

@@ -1,7 +1,7 @@
-import type { Member } from '../membership/member.js';
-import type { Entry } from '../ports/store.js';
-import { compareVersions, type Version } from '../version.js';
-import type { ReplicaReply } from './requests.js';
+import type { Entry } from '../basics/entry.js';
+import { compareVersions, type Version } from '../basics/version.js';
+import type { Member } from '../peers/member.js';
+import type { ReplicaReply } from '../wire/requests.js';
 
 /** Collects the replicas' answers for one key. */
 export class ReadTally {

@@ -1,11 +1,11 @@
-import type { Member } from '../membership/member.js';
 import type { DetectorTiming } from '../membership/timing.js';
-import type { Peers } from '../peers.js';
+import type { Member } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { hasStalled } from '../peers/stalls.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
-import type { QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaRequest } from './requests.js';
-import { hasStalled } from './stalls.js';
+import type { QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaRequest } from '../wire/requests.js';
 import type { Applier } from './writes/receiver.js';
 
 /** Maximum number of attempts for a repair request that times out. Only members that are still `alive` are retried. */

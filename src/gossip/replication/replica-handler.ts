@@ -1,16 +1,17 @@
-import type { ClusterClock } from '../cluster-clock.js';
-import { isGone, type Member, mayBeProcessOf } from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import type { Entry } from '../basics/entry.js';
+import { MAX_VALUE_BYTES } from '../basics/limits.js';
+import { compareVersions } from '../basics/version.js';
+import { isGone, type Member, mayBeProcessOf } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { isForeign } from '../peers/self.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters, countersBy } from '../ports/ports.js';
-import type { Entry, Store } from '../ports/store.js';
-import { isForeign } from '../self.js';
-import { compareVersions } from '../version.js';
-import { MAX_VALUE_BYTES } from '../wire/limits.js';
-import { sameDigest, walkLeaves } from './repair/key-space.js';
-import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES } from './repair/local-replica.js';
+import type { Store } from '../ports/store.js';
+import { sameDigest } from '../wire/key-space.js';
+import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from '../wire/requests.js';
+import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES, walkLeaves } from './repair/local-replica.js';
 import type { Repair } from './repair/repair.js';
-import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from './requests.js';
 import type { Applier } from './writes/receiver.js';
 
 /** Maximum number of entries scanned or returned for one reply. */

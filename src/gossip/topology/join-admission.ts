@@ -1,12 +1,12 @@
-import { sameHostPort } from '../address.js';
+import { sameHostPort } from '../basics/address.js';
 import type { Belonging } from '../belonging/belonging.js';
-import { incarnationOf, isLive, type Member, memberInfo } from '../membership/member.js';
-import { wordToRemoved } from '../membership/tombstones.js';
-import { addressOf, isSameProcess } from '../membership/transitions.js';
-import type { Peers } from '../peers.js';
+import { wordToRemoved } from '../membership/word-to-removed.js';
+import { incarnationOf, isLive, type Member, memberInfo } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { isForeign, selfInfo } from '../peers/self.js';
+import { addressOf, isSameProcess } from '../peers/transitions.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters, sample } from '../ports/ports.js';
-import { isForeign, selfInfo } from '../self.js';
 import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
 import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from './join-tokens.js';

@@ -1,11 +1,11 @@
-import { formatHostPort, type HostPort, parseHostPort } from '../address.js';
-import type { ClusterClock } from '../cluster-clock.js';
-import { EventQueue } from '../event-queue.js';
+import { formatHostPort, type HostPort, parseHostPort } from '../basics/address.js';
+import { MAX_INSTANCE_BYTES, MAX_JOIN_TOKEN_BYTES, MAX_MESSAGE_VALUES, MAX_TIMESTAMP_MS } from '../basics/limits.js';
 import { CREATE_TOKENS, MAX_TOKEN_TTL_MS, type TaskBook } from '../membership/task-book.js';
+import { isForeign, type Self } from '../peers/self.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
+import { EventQueue } from '../ports/event-queue.js';
 import { type Ports, randomHex } from '../ports/ports.js';
-import { isForeign, type Self } from '../self.js';
 import { FieldReader, parseJsonObject } from '../wire/fields.js';
-import { MAX_INSTANCE_BYTES, MAX_JOIN_TOKEN_BYTES, MAX_MESSAGE_VALUES, MAX_TIMESTAMP_MS } from '../wire/limits.js';
 import type { BootstrapRequest, Task } from '../wire/message.js';
 
 /** Signs and verifies join tokens with the cluster secrets. The signatures aren't valid for any other purpose. */

@@ -1,11 +1,11 @@
-import { isGone, type Member, type MemberEvent, supports } from '../membership/member.js';
+import { MAX_UPDATES } from '../basics/limits.js';
 import type { Membership } from '../membership/membership.js';
-import { syncOneByOne } from '../older/one-by-one-sync.js';
-import type { Peers } from '../peers.js';
+import { isGone, type Member, type MemberEvent, supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { FULL_FAN_OUT } from '../peers/quorum.js';
 import { counters, type Ports, randomInt, sample, type Timer } from '../ports/ports.js';
-import { FULL_FAN_OUT } from '../replication/quorum.js';
-import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, SyncMessage, Task } from '../wire/message.js';
+import { syncOneByOne } from './one-by-one-sync.js';
 import { View, type ViewAnswer } from './view.js';
 
 /**

@@ -1,26 +1,12 @@
-import { type Member, memberInfo } from '../membership/member.js';
-import type { MemberTable } from '../membership/member-table.js';
-import type { Tombstones } from '../membership/tombstones.js';
+import { hashOfText } from '../basics/hash.js';
+import { MAX_UPDATES } from '../basics/limits.js';
+import { type Member, memberInfo } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
+import { type Self, selfInfo } from '../peers/self.js';
+import type { Tombstones } from '../peers/tombstones.js';
 import { type Rng, randomInt } from '../ports/ports.js';
-import { fmix32 } from '../replication/repair/key-space.js';
-import { type Self, selfInfo } from '../self.js';
-import { MAX_UPDATES } from '../wire/limits.js';
 import type { MembershipUpdate, NodeInfo, Tombstone, ViewDigest } from '../wire/message.js';
 import { MAX_DIGEST_BUCKETS, nodesWithin } from '../wire/node-info.js';
-
-const OFFSET_BASIS = 0x811c9dc5;
-const PRIME = 0x01000193;
-
-/**
- * Returns an unsigned 32-bit hash of the UTF-8 text: FNV-1a (Fowler, Noll and Vo, RFC 9923) followed by the MurmurHash3
- * finalizer (Appleby), which spreads differences in the last bytes over all bits. The hash is part of the protocol and
- * must not change. It doesn't resist deliberate collisions.
- */
-export function hashOfText(text: string): number {
-  let hash = OFFSET_BASIS;
-  for (const byte of Buffer.from(text)) hash = Math.imul(hash ^ byte, PRIME);
-  return fmix32(hash);
-}
 
 /** Target number of entries per bucket. If one entry differs, the whole bucket is sent. */
 const BUCKET_ENTRIES = 8;

@@ -1,5 +1,4 @@
-/** A key's hash, and the time until which that key is blocked. */
-export type BlockedKey = readonly [hash: number, untilMs: number];
+import type { BlockedKey } from '../wire/votes.js';
 
 /** Returns a whole number that stands for a key. All nodes use the same function. */
 export type KeyHash = (key: string) => number;

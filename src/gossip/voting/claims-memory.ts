@@ -1,11 +1,11 @@
-import type { ClusterClock } from '../cluster-clock.js';
+import { isDeletion } from '../basics/version.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Clock, Log } from '../ports/ports.js';
-import { Ticker } from '../timers.js';
-import { isDeletion } from '../version.js';
+import { Ticker } from '../ports/timers.js';
+import { FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from '../wire/voter-list.js';
+import type { Ballot, Decided } from '../wire/votes.js';
 import { Blocks, type KeyHash } from './blocks.js';
-import type { Ballot, Decided } from './register.js';
 import { type JournalWrite, SavedKeys } from './saved-keys.js';
-import { FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from './voter-list.js';
 
 /**
  * A node that was a voter. It may restart under a different id, but a new process at its address proves that the old

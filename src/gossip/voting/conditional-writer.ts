@@ -1,11 +1,23 @@
-import type { ClusterClock } from '../cluster-clock.js';
+import type { Entry } from '../basics/entry.js';
+import { textBytes } from '../basics/text.js';
+import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import { type Budgets, budgetsOf } from '../ports/budgets.js';
-import { countersBy, type Metrics, type Uplink } from '../ports/ports.js';
-import type { Entry, Store } from '../ports/store.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
+import { countersBy, type Metrics } from '../ports/ports.js';
+import type { Store } from '../ports/store.js';
+import type { Uplink } from '../ports/uplink.js';
+import type { Recalled } from '../replication/quorum-reader.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import { PendingValues } from '../replication/writes/writer.js';
-import { textBytes } from '../text.js';
-import { compareVersions, isDeletion, type Version } from '../version.js';
+import {
+  type ChangeOutcome,
+  type Condition,
+  type ConditionalChange,
+  KEEP_TTL,
+  type NewValue,
+  type PresentValue,
+} from '../wire/conditional-change.js';
+import { type Decided, isLive } from '../wire/votes.js';
 import { BEGIN_ADVICE, blockedText, waitText } from './blocks.js';
 import {
   CONCLUDE,
@@ -16,15 +28,6 @@ import {
   type ProposalResult,
   RECALL,
 } from './decider.js';
-import {
-  type ChangeOutcome,
-  type Condition,
-  type ConditionalChange,
-  KEEP_TTL,
-  type NewValue,
-  type PresentValue,
-} from './outcomes.js';
-import { type Decided, isLive } from './register.js';
 import type { Registers } from './registers.js';
 import type { VoterKeeper } from './voter-keeper.js';
 import type { Voters } from './voters.js';
@@ -39,14 +42,6 @@ export interface ConditionalOptions {
   readonly maxSeconds: number;
   /** Returns a value's entity tag. The entry includes its bytes if the version alone isn't unique. */
   readonly tagOf: (entry: Entry) => string;
-}
-
-/** The voters' view of a key: its current or last version, and its value if it has one. */
-export interface Recalled {
-  readonly version: Version | undefined;
-  readonly entry?: Entry | undefined;
-  /** Whether a conditional write or delete set this version. */
-  readonly isDecided: boolean;
 }
 
 /** A finished proposal. */

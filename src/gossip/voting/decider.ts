@@ -1,11 +1,18 @@
-import type { ClusterClock } from '../cluster-clock.js';
+import type { Entry } from '../basics/entry.js';
+import {
+  type ClockReading,
+  compareVersions,
+  DELETED,
+  isDeletion,
+  isShareable,
+  type Version,
+} from '../basics/version.js';
+import type { Self } from '../peers/self.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Ports } from '../ports/ports.js';
-import type { Entry, Store } from '../ports/store.js';
-import type { Self } from '../self.js';
-import { backoffMs } from '../timers.js';
-import { type ClockReading, compareVersions, DELETED, isDeletion, isShareable, type Version } from '../version.js';
-import { KEEP_TTL, type NewValue } from './outcomes.js';
-import type { PollOutcome, Polls } from './polls.js';
+import type { Store } from '../ports/store.js';
+import { backoffMs } from '../ports/timers.js';
+import { KEEP_TTL, type NewValue } from '../wire/conditional-change.js';
 import {
   type Ballot,
   type Decided,
@@ -15,7 +22,8 @@ import {
   NO_CHANGE_SUFFIX,
   type StepResult,
   type VoteStep,
-} from './register.js';
+} from '../wire/votes.js';
+import type { PollOutcome, Polls } from './polls.js';
 import { REMEMBERED_MS } from './registers.js';
 
 /** Backoff between attempts, since other proposers may be competing for the key. */

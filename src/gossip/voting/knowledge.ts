@@ -1,12 +1,12 @@
-import { isLive, type Member } from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import { isLive, type Member } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
+import { compareEras, follows, isIn, keptUnder, type Voter, type VoterList } from '../wire/voter-list.js';
 import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash } from './blocks.js';
 import type { ClaimsMemory } from './claims-memory.js';
 import { type Known, Learning, type LearningParts, type Term } from './learning.js';
 import type { Lessons } from './lessons.js';
-import { compareEras, follows, isIn, keptUnder, type Voter, type VoterList } from './voter-list.js';
 
 /** Delay before asking a rival's voter again. */
 const AGAIN_MS = 100;

@@ -1,11 +1,11 @@
-import { overlapOf } from '../membership/majority.js';
-import { isLive, type Member, supports } from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import { overlapOf } from '../basics/majority.js';
+import { isLive, type Member, supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
 import type { Clock } from '../ports/ports.js';
-import { ceilingMs } from '../timers.js';
+import { ceilingMs } from '../ports/timers.js';
+import type { Voter, VoterList } from '../wire/voter-list.js';
 import { Blocks } from './blocks.js';
 import type { Lessons } from './lessons.js';
-import type { Voter, VoterList } from './voter-list.js';
 
 /** Delay between requests to one previous voter. */
 const AGAIN = { baseMs: 25, capMs: 100 } as const;

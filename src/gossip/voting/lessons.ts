@@ -1,18 +1,19 @@
-import { isAvailableFor, type Member, supports } from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import { MAX_REPLICA_ITEMS } from '../basics/limits.js';
+import { isAvailableFor, type Member, supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { FULL_FAN_OUT } from '../peers/quorum.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { sample } from '../ports/ports.js';
-import { FULL_FAN_OUT } from '../replication/quorum.js';
 import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import type { QuestionOf, ReplicaReply } from '../replication/requests.js';
-import { MAX_REPLICA_ITEMS } from '../wire/limits.js';
-import { type BlockedKey, Blocks } from './blocks.js';
+import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
+import { isIn, type VoterList } from '../wire/voter-list.js';
+import type { BlockedKey } from '../wire/votes.js';
+import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
+import { Blocks } from './blocks.js';
 import type { ClaimsMemory } from './claims-memory.js';
-import { VOTE_TIMEOUT_MS } from './polls.js';
 import type { Registers } from './registers.js';
-import { isIn, type VoterList } from './voter-list.js';
 
 /** An answer that is older than this is discarded. */
 const LATE_MS = 2 * VOTE_TIMEOUT_MS;

@@ -1,15 +1,14 @@
-import type { ClusterClock } from '../cluster-clock.js';
-import { majorityOf } from '../membership/majority.js';
-import type { Peers } from '../peers.js';
+import { majorityOf } from '../basics/majority.js';
+import { compareVersions } from '../basics/version.js';
+import type { Peers } from '../peers/peers.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
+import { type Deadline, Deadlines } from '../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
-import type { QuestionOf, ReplicaAnswer } from '../replication/requests.js';
-import { type Deadline, Deadlines } from '../timers.js';
-import { compareVersions } from '../version.js';
-import type { Ballot, StepResult, VoteStep } from './register.js';
-import type { Voter, VoterList } from './voter-list.js';
+import type { QuestionOf, ReplicaAnswer } from '../wire/requests.js';
+import type { Voter, VoterList } from '../wire/voter-list.js';
+import type { Ballot, StepResult, VoteStep } from '../wire/votes.js';
+import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
 
-/** How long to wait for a voter's reply. */
-export const VOTE_TIMEOUT_MS = 1000;
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
 /** For this long after a voter answers late or not at all, it is asked last. */

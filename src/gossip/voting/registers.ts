@@ -1,9 +1,11 @@
 import { Node, Yallist } from 'yallist';
-import type { ClusterClock } from '../cluster-clock.js';
+import { endOf } from '../basics/entry.js';
+import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../basics/version.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
-import { endOf, type Store } from '../ports/store.js';
+import type { Store } from '../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
-import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../version.js';
+import type { RegisterPage } from '../wire/votes.js';
 import {
   type Ballot,
   type Decided,
@@ -11,7 +13,7 @@ import {
   type RegisterRecord,
   type StepResult,
   type VoteStep,
-} from './register.js';
+} from '../wire/votes.js';
 
 /**
  * The heap that a register takes besides its texts, and that each version in it takes. They include the room that the
@@ -40,14 +42,6 @@ const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 const COURTESY_MS = 25;
 
 const LOWEST: Ballot = { ms: 0, logical: 0, origin: '' };
-
-/** One page of a voter's state, as sent to a new voter. */
-export interface RegisterPage {
-  readonly records: readonly RegisterRecord[];
-  readonly floor: Ballot;
-  readonly next: number;
-  readonly isLast: boolean;
-}
 
 interface Register {
   readonly key: string;

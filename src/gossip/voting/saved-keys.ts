@@ -1,4 +1,5 @@
-import type { BlockedKey, Blocks } from './blocks.js';
+import type { BlockedKey } from '../wire/votes.js';
+import type { Blocks } from './blocks.js';
 
 /** The journal is rewritten once it has this many outdated entries, and more of them than current ones. */
 const MIN_OUTDATED = 10_000;

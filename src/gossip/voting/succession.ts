@@ -1,15 +1,23 @@
-import { majorityOf } from '../membership/majority.js';
-import { supports } from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import { majorityOf } from '../basics/majority.js';
+import { compareVersions } from '../basics/version.js';
+import { supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { type Counted, isUp } from '../peers/voter-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import type { QuestionOf, ReplicaReply } from '../replication/requests.js';
-import { compareVersions } from '../version.js';
+import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
+import {
+  compareEras,
+  compareLists,
+  isIn,
+  isLater,
+  type ListName,
+  type Voter,
+  type VoterList,
+} from '../wire/voter-list.js';
+import type { Ballot } from '../wire/votes.js';
+import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
 import type { ClaimsMemory, Promised } from './claims-memory.js';
-import { VOTE_TIMEOUT_MS } from './polls.js';
-import type { Ballot } from './register.js';
-import { compareEras, compareLists, isIn, isLater, type ListName, type Voter, type VoterList } from './voter-list.js';
-import { type Counted, isUp } from './voter-table.js';
 
 type Question = QuestionOf<'succeed'>;
 type SuccessionReply = ReplicaReply<'succeed'>;

@@ -1,14 +1,14 @@
-import { majorityOf } from '../membership/majority.js';
-import { countsForQuorum, isAvailableFor, isGone, isLive, type Member, supports } from '../membership/member.js';
-import { DEAD_MEMORY_MS } from '../membership/member-table.js';
-import type { Peers } from '../peers.js';
+import { majorityOf } from '../basics/majority.js';
+import { countsForQuorum, isAvailableFor, isGone, isLive, type Member, supports } from '../peers/member.js';
+import { DEAD_MEMORY_MS } from '../peers/member-table.js';
+import type { Peers } from '../peers/peers.js';
+import { hasYieldedTo } from '../peers/self.js';
+import { type Counted, isAlive, isUp } from '../peers/voter-table.js';
 import type { Clock } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import type { ReplicaReply } from '../replication/requests.js';
-import { hasYieldedTo } from '../self.js';
-import { isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from './voter-list.js';
-import { type Counted, isAlive, isUp } from './voter-table.js';
+import type { ReplicaReply } from '../wire/requests.js';
+import { isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../wire/voter-list.js';
 import type { Voters } from './voters.js';
 
 /**

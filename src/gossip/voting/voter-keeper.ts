@@ -1,23 +1,16 @@
-import { holdsForMajority, majorityOf } from '../membership/majority.js';
-import {
-  incarnationOf,
-  isAvailableFor,
-  isLive,
-  type Member,
-  type MemberEvent,
-  supports,
-} from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import { holdsForMajority, majorityOf } from '../basics/majority.js';
+import { incarnationOf, isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { FULL_FAN_OUT } from '../peers/quorum.js';
+import { isAlive } from '../peers/voter-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { sample, type Timer } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
-import { FULL_FAN_OUT } from '../replication/quorum.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
+import { compareLists, FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type VoterList } from '../wire/voter-list.js';
+import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from './blocks.js';
-import { VOTE_TIMEOUT_MS } from './polls.js';
 import { VoterChoice } from './voter-choice.js';
-import { compareLists, FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type VoterList } from './voter-list.js';
-import { isAlive } from './voter-table.js';
 import type { Voters } from './voters.js';
 
 /** Initial delay between reviews of the list while there is work left. */

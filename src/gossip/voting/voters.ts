@@ -1,23 +1,16 @@
-import { formatHostPort } from '../address.js';
+import { formatHostPort } from '../basics/address.js';
+import { holdsForMajority } from '../basics/majority.js';
+import type { Version } from '../basics/version.js';
 import type { Belonging } from '../belonging/belonging.js';
-import { holdsForMajority } from '../membership/majority.js';
-import { isGone, isLive, supports } from '../membership/member.js';
-import type { Peers } from '../peers.js';
+import { isGone, isLive, supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import { type Counted, isUp } from '../peers/voter-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
+import { ceilingMs, within } from '../ports/timers.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../replication/requests.js';
-import { ceilingMs, within } from '../timers.js';
-import type { Version } from '../version.js';
 import type { Feature } from '../wire/protocol.js';
-import type { Blocked, KeyHash } from './blocks.js';
-import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
-import { Knowledge, TWO_LISTS_WARNING } from './knowledge.js';
-import { Lessons, pageOfBlocks } from './lessons.js';
-import { VOTE_TIMEOUT_MS, type VotersView } from './polls.js';
-import type { StepResult, VoteStep } from './register.js';
-import type { Registers } from './registers.js';
-import { type ElectorView, Succession } from './succession.js';
+import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../wire/requests.js';
 import {
   compareEras,
   compareLists,
@@ -26,8 +19,16 @@ import {
   type Voter,
   type VoterList,
   voterOf,
-} from './voter-list.js';
-import { type Counted, isUp } from './voter-table.js';
+} from '../wire/voter-list.js';
+import type { StepResult, VoteStep } from '../wire/votes.js';
+import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
+import type { Blocked, KeyHash } from './blocks.js';
+import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
+import { Knowledge, TWO_LISTS_WARNING } from './knowledge.js';
+import { Lessons, pageOfBlocks } from './lessons.js';
+import type { VotersView } from './polls.js';
+import type { Registers } from './registers.js';
+import { type ElectorView, Succession } from './succession.js';
 
 /** Delay before telling the voters about a rival list again. */
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;

@@ -1,7 +1,7 @@
+import type { Entry } from '../basics/entry.js';
 import type { Belonging } from '../belonging/belonging.js';
-import type { Peers } from '../peers.js';
+import type { Peers } from '../peers/peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import type { Entry } from '../ports/store.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import { PendingValues } from '../replication/writes/writer.js';

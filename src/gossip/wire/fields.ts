@@ -1,24 +1,6 @@
-import { isPort, normaliseHost } from '../address.js';
-import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_MESSAGE_ID_BYTES, MAX_VALUE_BYTES } from './limits.js';
-import { DEFAULT_ENCLAVE } from './message.js';
-
-const CONTROL_OR_LONE_SURROGATE = /[\p{Cc}\p{Cs}]/u;
-
-export function fitsUtf8(text: string, maxBytes: number): boolean {
-  // A UTF-16 code unit takes one to three bytes in UTF-8.
-  if (text.length * 3 <= maxBytes) return true;
-  return text.length <= maxBytes && Buffer.byteLength(text) <= maxBytes;
-}
-
-/**
- * Validates the name of a node, enclave or instance: non-empty, at most `maxBytes` long, and without control
- * characters.
- */
-export function isName(value: unknown, maxBytes: number = MAX_ID_BYTES): value is string {
-  return (
-    typeof value === 'string' && value !== '' && fitsUtf8(value, maxBytes) && !CONTROL_OR_LONE_SURROGATE.test(value)
-  );
-}
+import { isPort, normaliseHost } from '../basics/address.js';
+import { MAX_KEY_BYTES, MAX_MESSAGE_ID_BYTES, MAX_VALUE_BYTES } from '../basics/limits.js';
+import { fitsUtf8, isName } from '../basics/text.js';
 
 /** Validates a key: 1 to `MAX_KEY_BYTES` bytes of any Unicode characters. */
 export function isKey(value: unknown): value is string {
@@ -285,11 +267,5 @@ export class FieldReader {
   }
 }
 
-/**
- * Copies a string. In V8 a substring keeps its parent string alive, and names and keys are often substrings of a
- * message or request.
- */
-export function ownedText(text: string): string {
-  const copy = Buffer.from(text).toString();
-  return copy === text ? copy : text;
-}
+/** The enclave of a node that doesn't specify one. */
+export const DEFAULT_ENCLAVE = 'default';

@@ -1,13 +1,4 @@
-import { formatHostPort, parseHostPort } from '../address.js';
-import {
-  encodeBase64,
-  FieldReader,
-  isCount,
-  isJsonObject,
-  isName,
-  type JsonObject,
-  parseJsonObject,
-} from './fields.js';
+import { formatHostPort, parseHostPort } from '../basics/address.js';
 import {
   MAX_GROUP_BYTES,
   MAX_GROUP_SIZE,
@@ -21,7 +12,9 @@ import {
   MAX_TIMESTAMP_MS,
   MAX_TIMESTAMP_S,
   MAX_WIRE_TTL_S,
-} from './limits.js';
+} from '../basics/limits.js';
+import { isName } from '../basics/text.js';
+import { encodeBase64, FieldReader, isCount, isJsonObject, type JsonObject, parseJsonObject } from './fields.js';
 import {
   type AckMessage,
   type AckNotes,

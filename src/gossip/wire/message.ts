@@ -3,9 +3,9 @@
  * repram-node extensions are sent under the key `x`, which older nodes ignore.
  */
 
-import type { HostPort } from '../address.js';
-import type { WriteId } from '../version.js';
-import type { Witness } from '../voting/voter-list.js';
+import type { HostPort } from '../basics/address.js';
+import type { WriteId } from '../basics/version.js';
+import type { Witness } from './voter-list.js';
 
 /** A node's description of itself or of another node. */
 export interface NodeInfo {
@@ -403,9 +403,6 @@ export type Receipt =
   | { readonly kind: 'full' | 'misdirected' | 'declined' };
 
 export type DecodedMessage = Message | UnknownMessage;
-
-/** The enclave of a node that doesn't specify one. */
-export const DEFAULT_ENCLAVE = 'default';
 
 /** The request that a joining node sends to a seed (`POST /v1/bootstrap`). */
 export interface BootstrapRequest {

@@ -1,14 +1,4 @@
 import {
-  decodeBase64,
-  encodeBase64,
-  FieldReader,
-  isCount,
-  isJsonObject,
-  isName,
-  type JsonObject,
-  parseJsonObject,
-} from './fields.js';
-import {
   MAX_BOOTSTRAP_ANSWER_BYTES,
   MAX_BOOTSTRAP_ANSWER_VALUES,
   MAX_BOOTSTRAP_PEERS,
@@ -21,7 +11,17 @@ import {
   MAX_MESSAGE_VALUES,
   MAX_SEED_DIGESTS,
   MAX_TIMESTAMP_MS,
-} from './limits.js';
+} from '../basics/limits.js';
+import { isName } from '../basics/text.js';
+import {
+  decodeBase64,
+  encodeBase64,
+  FieldReader,
+  isCount,
+  isJsonObject,
+  type JsonObject,
+  parseJsonObject,
+} from './fields.js';
 import type {
   BootstrapAnswer,
   BootstrapRequest,

@@ -1,7 +1,3 @@
-import { formatMessageId, MAX_LOGICAL, type WriteId, writeIdOf } from '../version.js';
-import type { Witness } from '../voting/voter-list.js';
-import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
-import { isName } from './fields.js';
 import {
   MAX_ID_BYTES,
   MAX_INSTANCE_BYTES,
@@ -11,8 +7,12 @@ import {
   MAX_TIMESTAMP_MS,
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
-} from './limits.js';
+} from '../basics/limits.js';
+import { isName } from '../basics/text.js';
+import { formatMessageId, MAX_LOGICAL, type WriteId, writeIdOf } from '../basics/version.js';
+import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
 import type { AckMessage, Part, PutMessage, PutsMessage } from './message.js';
+import type { Witness } from './voter-list.js';
 
 /**
  * The CBOR encoding of write batches and their ACKs, used between nodes that have both announced support for it. It

@@ -1,19 +1,4 @@
-import type { ClusterClock } from '../cluster-clock.js';
-import type { Entry } from '../ports/store.js';
-import { BRANCHES, DIGEST_BYTES, LEAVES } from '../replication/repair/key-space.js';
-import type {
-  ExpiredKey,
-  HeldKey,
-  QuestionOf,
-  ReplicaAnswer,
-  ReplicaOp,
-  ReplicaReply,
-  ReplicaRequest,
-  Sent,
-  Terms,
-} from '../replication/requests.js';
-import { type CborFields, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
-import { FieldReader, fitsUtf8, isJsonObject, isKey } from './fields.js';
+import type { Entry } from '../basics/entry.js';
 import {
   MAX_CURSOR_BYTES,
   MAX_EXPIRY_MS,
@@ -24,7 +9,11 @@ import {
   MAX_TIMESTAMP_MS,
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
-} from './limits.js';
+} from '../basics/limits.js';
+import { fitsUtf8 } from '../basics/text.js';
+import { type CborFields, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
+import { FieldReader, isJsonObject, isKey } from './fields.js';
+import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
 import {
   certainVersion,
   entryFields,
@@ -38,6 +27,17 @@ import {
   upTo,
   versionFields,
 } from './replica-fields.js';
+import type {
+  ExpiredKey,
+  HeldKey,
+  QuestionOf,
+  ReplicaAnswer,
+  ReplicaOp,
+  ReplicaReply,
+  ReplicaRequest,
+  Sent,
+  Terms,
+} from './requests.js';
 import { decidedByOwnTime, VOTE_CODECS } from './vote-codec.js';
 import { readWitness, witnessRow } from './voter-list-codec.js';
 
@@ -229,7 +229,11 @@ function readSent(fields: FieldReader): Sent {
   return { sentMs, clusterMs: fields.parsed('time', upTo(MAX_TIMESTAMP_MS)) };
 }
 
-type OwnTime = Pick<ClusterClock, 'nowMs' | 'sinceMs'>;
+/** The part of `ClusterClock` that converts times. */
+interface OwnTime {
+  nowMs(): number;
+  sinceMs(clusterMs: number): number;
+}
 
 /** The fields of a request or response that can contain times. */
 interface Moments {

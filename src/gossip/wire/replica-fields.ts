@@ -1,9 +1,10 @@
-import type { Entry } from '../ports/store.js';
-import type { QuestionOf, ReplicaOp, ReplicaReply } from '../replication/requests.js';
-import { MAX_LOGICAL, type Version } from '../version.js';
+import type { Entry } from '../basics/entry.js';
+import { MAX_EXPIRY_MS, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from '../basics/limits.js';
+import { isName } from '../basics/text.js';
+import { MAX_LOGICAL, type Version } from '../basics/version.js';
 import type { CborFields } from './cbor.js';
-import { FieldReader, isCount, isJsonObject, isName } from './fields.js';
-import { MAX_EXPIRY_MS, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
+import { FieldReader, isCount, isJsonObject } from './fields.js';
+import type { QuestionOf, ReplicaOp, ReplicaReply } from './requests.js';
 
 /** Encodes and decodes the request and response of one replica operation. Absent fields are omitted. */
 export interface OpCodec<Op extends ReplicaOp> {

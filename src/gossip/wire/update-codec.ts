@@ -1,4 +1,3 @@
-import { FieldReader, isJsonObject, isName } from './fields.js';
 import {
   MAX_INSTANCE_BYTES,
   MAX_TASK_DETAIL_BYTES,
@@ -6,7 +5,9 @@ import {
   MAX_TASK_STEPS,
   MAX_TIMESTAMP_MS,
   MAX_UPDATES,
-} from './limits.js';
+} from '../basics/limits.js';
+import { isName } from '../basics/text.js';
+import { FieldReader, isJsonObject } from './fields.js';
 import type { MembershipUpdate, Task, TaskState, TaskStep, Tombstone } from './message.js';
 import { nodeInfoJson, readNodeInfo } from './node-info.js';
 

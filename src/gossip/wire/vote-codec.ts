@@ -1,10 +1,14 @@
-import { type ChangeOutcome, KEEP_TTL, type PresentValue } from '../voting/outcomes.js';
-import type { Ballot, Decided, StepResult, VoteStep } from '../voting/register.js';
-import type { RegisterPage } from '../voting/registers.js';
-import type { Era, ListName, VoterList } from '../voting/voter-list.js';
+import {
+  MAX_EXPIRY_MS,
+  MAX_INSTANCE_BYTES,
+  MAX_REPLICA_ITEMS,
+  MAX_TIMESTAMP_MS,
+  MAX_WIRE_TTL_S,
+} from '../basics/limits.js';
+import { fitsUtf8, isName } from '../basics/text.js';
 import type { CborFields } from './cbor.js';
-import { type FieldReader, fitsUtf8, isName } from './fields.js';
-import { MAX_EXPIRY_MS, MAX_INSTANCE_BYTES, MAX_REPLICA_ITEMS, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
+import { type ChangeOutcome, KEEP_TTL, type PresentValue } from './conditional-change.js';
+import type { FieldReader } from './fields.js';
 import {
   entryFields,
   listOf,
@@ -26,7 +30,9 @@ import {
   encodeResults,
   encodeSteps,
 } from './vote-rows.js';
+import type { Era, ListName, VoterList } from './voter-list.js';
 import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } from './voter-list-codec.js';
+import type { Ballot, Decided, RegisterPage, StepResult, VoteStep } from './votes.js';
 
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
 export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpCodec<Op> } = {

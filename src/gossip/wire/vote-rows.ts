@@ -1,8 +1,3 @@
-import { MAX_LOGICAL, type Version } from '../version.js';
-import type { BlockedKey } from '../voting/blocks.js';
-import { type Decided, MAX_FORMER, type RegisterRecord, type StepResult, type VoteStep } from '../voting/register.js';
-import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
-import { isKey } from './fields.js';
 import {
   MAX_EXPIRY_MS,
   MAX_ID_BYTES,
@@ -11,7 +6,12 @@ import {
   MAX_TIMESTAMP_MS,
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
-} from './limits.js';
+} from '../basics/limits.js';
+import { MAX_LOGICAL, type Version } from '../basics/version.js';
+import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
+import { isKey } from './fields.js';
+import type { BlockedKey } from './votes.js';
+import { type Decided, MAX_FORMER, type RegisterRecord, type StepResult, type VoteStep } from './votes.js';
 
 /**
  * The encoding of per-key voting data. A message can contain thousands of rows, so they are packed into one byte string

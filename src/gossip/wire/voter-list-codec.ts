@@ -1,7 +1,8 @@
-import type { Era, Voter, VoterList, Witness } from '../voting/voter-list.js';
-import { isCount, isName } from './fields.js';
-import { MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from './limits.js';
+import { MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS, MAX_WIRE_TTL_S } from '../basics/limits.js';
+import { isName } from '../basics/text.js';
+import { isCount } from './fields.js';
 import { listOf } from './replica-fields.js';
+import type { Era, Voter, VoterList, Witness } from './voter-list.js';
 
 /** Maximum number of voters in a list that another node sends. */
 export const MAX_LISTED_VOTERS = 15;

@@ -12,9 +12,9 @@ import {
   retryAfterMs,
 } from '../../client/http-api.js';
 import { KeyPaths, unsendableKeyText } from '../../client/key-paths.js';
-import { RepramError } from '../../gossip/error.js';
+import { RepramError } from '../../gossip/basics/error.js';
+import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { KeyPage } from '../../gossip/ports/store.js';
-import { MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
 import {
   BEGIN_PATH,
   DRAIN_PATH,

@@ -8,9 +8,9 @@ import {
   parseNodeUrl,
   refusalText,
 } from '../../client/http-api.js';
-import { RepramError } from '../../gossip/error.js';
-import { isName } from '../../gossip/wire/fields.js';
-import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_WIRE_TTL_S } from '../../gossip/wire/limits.js';
+import { RepramError } from '../../gossip/basics/error.js';
+import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
+import { isName } from '../../gossip/basics/text.js';
 import { bearerToken } from '../config/tokens.js';
 import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
 import { pathSegment } from '../envelope/paths.js';

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../../gossip/address.js';
+import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../../gossip/basics/address.js';
 import { decodeBase64 } from '../../gossip/wire/fields.js';
 import { asSigned, FAULT_TEXT, KEY_BYTES, MAX_TRUSTED_KEYS, parseRootList } from '../../omega/root-list.js';
 import { accept, quoted, type ReadFile, reasonOf, refuse } from '../text.js';

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
-import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../../gossip/address.js';
-import { DELETED } from '../../gossip/version.js';
-import { MAX_ID_BYTES } from '../../gossip/wire/limits.js';
+import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../../gossip/basics/address.js';
+import { MAX_ID_BYTES } from '../../gossip/basics/limits.js';
+import { DELETED } from '../../gossip/basics/version.js';
 import { accept, refuse } from '../text.js';
 import { type Completion, itemsOf, parseAddresses, type ValueType } from './value-types.js';
 

@@ -1,7 +1,7 @@
-import { formatHostPort, parseHostPort } from '../../gossip/address.js';
+import { formatHostPort, parseHostPort } from '../../gossip/basics/address.js';
 import type { ClusterRecord } from '../../gossip/belonging/memory.js';
 import type { RosterEntry } from '../../gossip/belonging/roster.js';
-import { MAX_MEMBERS } from '../../gossip/membership/member-table.js';
+import { MAX_MEMBERS } from '../../gossip/peers/member-table.js';
 import { FieldReader, isJsonObject, parseJsonText } from '../../gossip/wire/fields.js';
 import { readIdentity } from '../../gossip/wire/node-info.js';
 

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { access, constants, readdir, readFile, rename, stat, unlink } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { dirname, join, resolve, sep } from 'node:path';
+import { RepramError } from '../../gossip/basics/error.js';
 import type { ClusterFile, ClusterRecord } from '../../gossip/belonging/memory.js';
-import { RepramError } from '../../gossip/error.js';
 import type { ClaimsFile, ClaimsRecord, Clocks } from '../../gossip/voting/claims-memory.js';
 import { type FileRead, faultText, unwritable } from '../../omega/ports.js';
 import {

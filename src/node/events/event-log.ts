@@ -1,4 +1,4 @@
-import { faultOf } from '../../gossip/error.js';
+import { faultOf } from '../../gossip/basics/error.js';
 import type { Clock, Log, Ports } from '../../gossip/ports/ports.js';
 import type { NodeEvent, NodeEventDraft } from './node-event.js';
 

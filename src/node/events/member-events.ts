@@ -1,13 +1,13 @@
-import { formatHostPort } from '../../gossip/address.js';
-import type { ClusterClock } from '../../gossip/cluster-clock.js';
+import { formatHostPort } from '../../gossip/basics/address.js';
+import type { TaskBook } from '../../gossip/membership/task-book.js';
 import {
   evictionCause,
   isAnotherProcess,
   type Member,
   type MemberEvent,
   type MemberEventKind,
-} from '../../gossip/membership/member.js';
-import type { TaskBook } from '../../gossip/membership/task-book.js';
+} from '../../gossip/peers/member.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Task } from '../../gossip/wire/message.js';
 import { startedPlace } from '../../operations/healing/cluster-groups.js';
 import type { Core } from '../core.js';

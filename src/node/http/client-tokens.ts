@@ -1,6 +1,6 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Clock, Log } from '../../gossip/ports/ports.js';
-import { Ticker } from '../../gossip/timers.js';
+import { Ticker } from '../../gossip/ports/timers.js';
 import type { FileRead, Files } from '../../omega/ports.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Entry } from '../../gossip/ports/store.js';
+import type { Entry } from '../../gossip/basics/entry.js';
 import type { WriteOutcome } from '../../gossip/replication/writes/writer.js';
-import type { ChangeOutcome, Condition, PresentValue } from '../../gossip/voting/outcomes.js';
+import type { ChangeOutcome, Condition, PresentValue } from '../../gossip/wire/conditional-change.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 
 /** The texts for 201, 202 and 507 are part of wire v1 and must not change. */

@@ -1,8 +1,8 @@
 import { createServer, IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createDoor, type Server as Door, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { formatHostPort } from '../../gossip/address.js';
-import { RepramError } from '../../gossip/error.js';
+import { formatHostPort } from '../../gossip/basics/address.js';
+import { RepramError } from '../../gossip/basics/error.js';
 import type { NodeTls } from '../tls/node-tls.js';
 import { Connections, isUpgraded, Response } from './connections.js';
 import { FastLane, type PlainHandler } from './fast-lane.js';

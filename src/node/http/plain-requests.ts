@@ -1,5 +1,5 @@
-import type { Condition } from '../../gossip/voting/outcomes.js';
-import { ownedText } from '../../gossip/wire/fields.js';
+import { ownedText } from '../../gossip/basics/text.js';
+import type { Condition } from '../../gossip/wire/conditional-change.js';
 import { conditionOf } from './conditions.js';
 import { isHostField } from './request-target.js';
 

@@ -1,6 +1,6 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
-import { formatHostPort, type HostPort } from '../../gossip/address.js';
-import { faultOf } from '../../gossip/error.js';
+import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
+import { faultOf } from '../../gossip/basics/error.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import { jsonLine } from '../text.js';
 import { VERSION } from '../version.js';

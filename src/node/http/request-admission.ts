@@ -1,10 +1,10 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { LRUCache } from 'lru-cache';
+import { ownedText } from '../../gossip/basics/text.js';
+import type { Serving } from '../../gossip/peers/serving.js';
 import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
-import type { Serving } from '../../gossip/serving.js';
-import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../gossip/timers.js';
-import { ownedText } from '../../gossip/wire/fields.js';
+import { fullBucket, type TokenBucket, type TokenLimit, takeToken } from '../../gossip/ports/timers.js';
 import { isLoopback } from '../config/checks.js';
 import { DEFAULT_RATE_LIMIT } from '../config/options.js';
 import { digestOf, shownToken } from './admin-access.js';

@@ -16,7 +16,7 @@ const HANDSHAKE_RECORD = 22;
 const BROKEN_OFF =
   'the client aborted the handshake: it timed out, or rejected this node’s certificate (unknown CA, expired, or wrong address)';
 
-/** Don't change the phrase "speaks HTTPS": joining nodes look for it (see refusals.ts). */
+/** Don't change the phrase "speaks HTTPS": joining nodes look for it (see `refusalFor`). */
 const PLAIN = rawResponse(
   426,
   'This port speaks HTTPS, but the request was plain HTTP: use https://, or start the connecting node with --tls-cert-file',

@@ -1,5 +1,5 @@
-import { distinctHostPorts, type HostPort } from '../../gossip/address.js';
-import { RepramError } from '../../gossip/error.js';
+import { distinctHostPorts, type HostPort } from '../../gossip/basics/address.js';
+import { RepramError } from '../../gossip/basics/error.js';
 import type { Log, Ports } from '../../gossip/ports/ports.js';
 import { RootListCache } from '../../omega/cache.js';
 import type { Files, HttpGet, Resolver } from '../../omega/ports.js';

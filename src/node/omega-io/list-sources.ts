@@ -1,5 +1,5 @@
 import type { Dispatcher } from 'undici';
-import { formatHostPort, type HostPort } from '../../gossip/address.js';
+import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import type { HttpGet, HttpGetAnswer, Resolver, TxtAnswer } from '../../omega/ports.js';
 import { BodyTooLong, readBody } from '../api-client/http.js';
 import { platformCode } from '../runtime/platform-code.js';

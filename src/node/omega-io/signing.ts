@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { getPublicKey, hashes, Point, sign, verify } from '@noble/ed25519';
-import { formatHostPort, parseHostPort } from '../../gossip/address.js';
+import { formatHostPort, parseHostPort } from '../../gossip/basics/address.js';
 import type { Clock } from '../../gossip/ports/ports.js';
-import { Ticker } from '../../gossip/timers.js';
+import { Ticker } from '../../gossip/ports/timers.js';
 import type { Files, Signatures } from '../../omega/ports.js';
 import {
   FAULT_TEXT,

@@ -1,4 +1,4 @@
-import { MAX_ID_BYTES, MAX_TOKEN_TEXT_BYTES } from '../../gossip/wire/limits.js';
+import { MAX_ID_BYTES, MAX_TOKEN_TEXT_BYTES } from '../../gossip/basics/limits.js';
 import { LIFETIME_FORM } from '../config/value-types.js';
 import {
   BEGIN_PATH,
@@ -12,17 +12,8 @@ import {
   NODES_PATH,
   TASKS_PATH,
 } from '../envelope/paths.js';
-import {
-  type ApiOperation,
-  type ApiResponse,
-  FLAG,
-  inPath,
-  json,
-  optional,
-  type Paths,
-  refTo,
-  text,
-} from './elements.js';
+import { type ApiOperation, type ApiResponse, FLAG, inPath, json, optional, type Paths, text } from './elements.js';
+import { refTo } from './json.js';
 import type { SchemaName } from './schemas.js';
 
 const NODE = inPath('id', 'Node id.', MAX_ID_BYTES, 'node-2');

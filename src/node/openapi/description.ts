@@ -1,10 +1,11 @@
 import type { NodeConfig } from '../config/node-config.js';
 import { CLUSTER_PREFIX } from '../envelope/paths.js';
 import { openPathsOf } from '../routes/client-access.js';
-import { isSharedPath, MEANT, PROBES } from '../routes/router.js';
+import { isSharedPath, MEANT, PROBES } from '../routes/paths.js';
 import { VERSION } from '../version.js';
 import { CLUSTER_PATHS } from './cluster.js';
-import { type Answers, HEADERS, type Json, type PathItem, REFUSALS, type RefusalName, refTo } from './elements.js';
+import { type Answers, HEADERS, type PathItem, REFUSALS, type RefusalName } from './elements.js';
+import { type Json, refTo } from './json.js';
 import { schemas } from './schemas.js';
 import { STATE_PATHS } from './state.js';
 import { valuePaths } from './values.js';

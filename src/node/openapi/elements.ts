@@ -1,8 +1,7 @@
+import { type Json, refTo } from './json.js';
 import type { SchemaName } from './schemas.js';
 
 // Building blocks for the OpenAPI 3.1 description.
-
-export type Json = Readonly<Record<string, unknown>>;
 
 export interface ApiResponse {
   readonly description: string;
@@ -42,10 +41,6 @@ export interface PathItem {
 export type Paths = Readonly<Record<string, PathItem>>;
 
 const TEXT = { type: 'string' };
-
-export function refTo(kind: 'headers' | 'responses' | 'schemas', name: string): Json {
-  return { $ref: `#/components/${kind}/${name}` };
-}
 
 /** A plain-text response. */
 export function text(description: string, ...headers: readonly HeaderName[]): ApiResponse {

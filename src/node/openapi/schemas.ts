@@ -4,7 +4,7 @@ import { eventSchema } from '../api-client/event-answers.js';
 import { storage, texts } from '../api-client/schema-parts.js';
 import { overview } from '../status/overview-json.js';
 import { entryFacts, keyEvent } from '../store/key-json.js';
-import { type Json, refTo } from './elements.js';
+import { type Json, refTo } from './json.js';
 
 const health = z.object({
   status: z.enum(['healthy', 'removed']).describe('`removed` if an operator has removed the node from its cluster.'),

@@ -2,11 +2,18 @@ import { HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
 import { SESSION_PATH } from '../../client/session-format.js';
 import { TOPOLOGY_PATH } from '../envelope/paths.js';
 import { NODE_EVENT_KINDS } from '../events/node-event.js';
-import { LIVE_PATH, METRICS_PATH, OPENAPI_PATH, STATUS_PATH } from '../routes/control-routes.js';
-import { EVENTS_PATH } from '../routes/event-routes.js';
-import { MCP_PATH } from '../routes/mcp-routes.js';
-import { OVERVIEW_PATH, PAGE_PATH } from '../routes/page-routes.js';
-import { type ApiOperation, type Json, json, optional, type Paths, stream, text } from './elements.js';
+import {
+  EVENTS_PATH,
+  LIVE_PATH,
+  MCP_PATH,
+  METRICS_PATH,
+  OPENAPI_PATH,
+  OVERVIEW_PATH,
+  PAGE_PATH,
+  STATUS_PATH,
+} from '../routes/paths.js';
+import { type ApiOperation, json, optional, type Paths, stream, text } from './elements.js';
+import type { Json } from './json.js';
 import { POSITION } from './values.js';
 
 /** Only the presence of the parameter matters, not its value. */

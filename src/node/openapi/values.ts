@@ -1,16 +1,14 @@
 import { DATA_PREFIX } from '../../client/http-api.js';
-import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
+import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../config/value-types.js';
 import { CONSISTENCIES, DEFAULT_TTL_SECONDS, WAIT_FORM } from '../routes/data-routes.js';
-import { KEYS_PATH } from '../routes/key-routes.js';
-import { WATCH_PATH } from '../routes/watch-routes.js';
+import { KEYS_PATH, WATCH_PATH } from '../routes/paths.js';
 import {
   type ApiOperation,
   type ApiResponse,
   FLAG,
   inPath,
-  type Json,
   json,
   optional,
   type Paths,
@@ -18,6 +16,7 @@ import {
   text,
   withHeaders,
 } from './elements.js';
+import type { Json } from './json.js';
 
 const inWords = (seconds: number): string => formatDuration(seconds * 1000);
 

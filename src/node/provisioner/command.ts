@@ -4,7 +4,7 @@ import type {
   Provisioner,
   ProvisionerAnswer,
   ProvisionerVerb,
-} from '../../operations/healing/provisioning.js';
+} from '../../operations/healing/provisioner.js';
 import { formatDuration } from '../config/value-types.js';
 import { signalTree } from '../runtime/process-tree.js';
 import { reasonOf } from '../text.js';

@@ -1,4 +1,4 @@
-import type { ManagerOrder, Provisioner } from '../../operations/healing/provisioning.js';
+import type { ManagerOrder, Provisioner } from '../../operations/healing/provisioner.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { HEAL_TIMEOUT_MS, OPTIONS } from '../config/options.js';
 import { type Option, type OptionValues, type SettingName, textOf, variableOf } from '../config/value-types.js';

@@ -1,12 +1,12 @@
 import type { Readable } from 'node:stream';
 import type { Dispatcher } from 'undici';
-import { formatHostPort } from '../../gossip/address.js';
+import { formatHostPort } from '../../gossip/basics/address.js';
 import type {
   ManagerOrder,
   Provisioner,
   ProvisionerAnswer,
   ProvisionerVerb,
-} from '../../operations/healing/provisioning.js';
+} from '../../operations/healing/provisioner.js';
 import { formatDuration } from '../config/value-types.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { connectOptions, mayDial } from '../transport/dialing.js';

@@ -8,10 +8,8 @@ import { type AccessRefusal, shownToken, unauthorized } from '../http/admin-acce
 import type { ClientTokens, TokenHolder } from '../http/client-tokens.js';
 import { onceClosed } from '../http/connections.js';
 import { isRead, replyText } from '../http/replies.js';
-import { MCP_PATH } from '../routes/mcp-routes.js';
-import { PAGE_PATH } from '../routes/page-routes.js';
 import { quoted } from '../text.js';
-import { METRICS_PATH } from './control-routes.js';
+import { MCP_PATH, METRICS_PATH, PAGE_PATH } from './paths.js';
 
 /**
  * Paths that need no token because they reveal nothing about the cluster. These are the health check, the status page

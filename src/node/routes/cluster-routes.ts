@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { MAX_ID_BYTES } from '../../gossip/basics/limits.js';
+import { isName } from '../../gossip/basics/text.js';
 import type { Metrics } from '../../gossip/ports/ports.js';
-import { isName } from '../../gossip/wire/fields.js';
-import { MAX_ID_BYTES } from '../../gossip/wire/limits.js';
 import type { Task } from '../../gossip/wire/message.js';
 import type { NodeReport, Operations, RemovalAnswer } from '../../operations/operations.js';
 import type { ClusterNode } from '../api-client/answers.js';

@@ -1,15 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { HEALTH_PATH, READY_PATH } from '../../client/http-api.js';
 import type { Gossip } from '../../gossip/gossip.js';
+import type { Self } from '../../gossip/peers/self.js';
 import type { Clock } from '../../gossip/ports/ports.js';
-import type { Self } from '../../gossip/self.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
-import type { Problems } from '../../operations/assessment.js';
-import type { AskNode } from '../../operations/removal.js';
+import type { AskNode } from '../../operations/node-answer.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
 import type { Topology, TopologyPeer } from '../api-client/answers.js';
 import type { NodeConfig } from '../config/node-config.js';
-import type { Core, DataPlane } from '../core.js';
+import type { Core } from '../core.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../envelope/paths.js';
 import {
   isRead,
@@ -24,14 +23,10 @@ import { rateLimitFor } from '../http/request-admission.js';
 import type { RequestTarget } from '../http/request-target.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { type ClusterView, viewOf } from '../status/cluster-view.js';
-import { readinessOf, waitingOf } from '../status/readiness.js';
+import { problemsOf, readinessOf } from '../status/readiness.js';
 import { parentJson, statusOf, storageOf } from '../status/status-fields.js';
 import { Survey } from '../status/survey.js';
-
-export const LIVE_PATH = '/livez';
-export const METRICS_PATH = '/v1/metrics';
-export const STATUS_PATH = '/v1/status';
-export const OPENAPI_PATH = '/v1/openapi.json';
+import { LIVE_PATH, METRICS_PATH, OPENAPI_PATH, STATUS_PATH } from './paths.js';
 
 const JSON_TYPE: RawHeaders = ['Content-Type', 'application/json'];
 
@@ -138,19 +133,6 @@ function decodedPath(path: string): string {
 
 function isVerbose(query: string): boolean {
   return new URLSearchParams(query).has('verbose');
-}
-
-/** Returns what this node reports about itself for the assessment. */
-export function problemsOf(core: DataPlane): Problems {
-  const stalled = core.gossip.repair.stalls.report;
-  const { blocked } = core.gossip.voters;
-  return {
-    ...waitingOf(core),
-    ...(stalled !== undefined && { stalled }),
-    ...(core.store.isFull && { full: true }),
-    ...(core.gossip.voters.cannotSave && { unwritable: true }),
-    ...(blocked && { blocked }),
-  };
 }
 
 function topology(gossip: Gossip, verbose: boolean): TopologyPeer[] {

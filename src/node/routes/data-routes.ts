@@ -1,12 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { DATA_PREFIX, parseDuration } from '../../client/http-api.js';
+import type { Entry } from '../../gossip/basics/entry.js';
+import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
-import type { Entry } from '../../gossip/ports/store.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
-import { type ChangeOutcome, type Condition, KEEP_TTL } from '../../gossip/voting/outcomes.js';
+import { type ChangeOutcome, type Condition, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { isKey } from '../../gossip/wire/fields.js';
-import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
 import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
 import type { Core } from '../core.js';
 import type { AnswerWriter, UnreadAnswers } from '../http/answers.js';

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { MemberTable } from '../../gossip/membership/member-table.js';
+import type { MemberTable } from '../../gossip/peers/member-table.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { itemsOf } from '../config/value-types.js';
 import type { EventLog } from '../events/event-log.js';
@@ -22,8 +22,6 @@ export const MAX_EVENT_STREAMS = 64;
 
 /** Maximum number of concurrent streams from one address. */
 export const MAX_EVENT_STREAMS_PER_ADDRESS = 16;
-
-export const EVENTS_PATH = '/v1/events';
 
 type ValidEventQuery = Extract<EventQuery, { readonly ok: true }>;
 

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/wire/limits.js';
+import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/basics/limits.js';
 import type { Invitations, JoinAnswer, TokenAnswer } from '../../operations/invitations.js';
 import type { JoinToken } from '../api-client/answers.js';
 import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';

@@ -8,8 +8,6 @@ import { factsOf } from '../store/entry-facts.js';
 import type { EntryFacts } from '../store/key-json.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 
-export const KEYS_PATH = '/v1/keys';
-
 const ALLOW = 'GET, HEAD, OPTIONS';
 const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
 

@@ -1,16 +1,15 @@
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Repram } from '../../client/index.js';
+import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { Log } from '../../gossip/ports/ports.js';
-import { MAX_VALUE_BYTES } from '../../gossip/wire/limits.js';
 import { shownToken, whyForeignPage } from '../http/admin-access.js';
 import type { BodyReader } from '../http/bodies.js';
 import { BASE_HEADERS, pairsOf, reply, replyText } from '../http/replies.js';
 import type { McpHttp } from '../mcp/http-handler.js';
 import type { ClientAccess } from './client-access.js';
 import { replyToBadBody } from './data-routes.js';
-
-export const MCP_PATH = '/mcp';
+import { MCP_PATH } from './paths.js';
 
 /**
  * Maximum size of an MCP message. It has room for the largest value, even if JSON escapes every character as six bytes.

@@ -1,7 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { ClusterClock } from '../../gossip/cluster-clock.js';
-import { isName, type JsonObject, parseJsonObject } from '../../gossip/wire/fields.js';
-import { MAX_ID_BYTES } from '../../gossip/wire/limits.js';
+import { MAX_ID_BYTES } from '../../gossip/basics/limits.js';
+import { isName } from '../../gossip/basics/text.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import { type JsonObject, parseJsonObject } from '../../gossip/wire/fields.js';
 import type { Task } from '../../gossip/wire/message.js';
 import type { CancelAnswer, MoveAnswer, Moves, MoveWish } from '../../operations/migration/moves.js';
 import type { ClusterMigration, ClusterTask } from '../api-client/answers.js';

@@ -11,9 +11,7 @@ import {
   replyMethodNotAllowed,
 } from '../http/replies.js';
 import { ClusterOverview, type OverviewParts } from '../status/overview.js';
-
-export const PAGE_PATH = '/';
-export const OVERVIEW_PATH = '/v1/overview';
+import { OVERVIEW_PATH, PAGE_PATH } from './paths.js';
 
 /**
  * This relative path works from the source, the compiled output and the CLI bundle, because all are three folders deep.

@@ -1,9 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/basics/limits.js';
 import { counters, type Metrics } from '../../gossip/ports/ports.js';
 import type { ReplicaReceipt } from '../../gossip/replication/replica-handler.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
 import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
-import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
 import type { BootstrapAnswer, DecodedMessage, Receipt } from '../../gossip/wire/message.js';
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../gossip/wire/message-codec.js';
 import { decodeBootstrapRequest, encodeBootstrapAnswer, isDialable } from '../../gossip/wire/node-info.js';
@@ -57,7 +57,7 @@ const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connecti
 const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {
   'retry-after': '10',
 });
-// Don't change the next three texts: joining nodes look for them (see refusals.ts).
+// Don't change the next three texts: joining nodes look for them (see `refusalFor`).
 const SIGNED = textAnswer(403, NO_SECRET);
 const MISSING_SIGNATURE = textAnswer(403, 'Missing signature');
 const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');

@@ -2,9 +2,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { DATA_PREFIX, READY_PATH } from '../../client/http-api.js';
 import type { Repram } from '../../client/index.js';
 import { SESSION_PATH } from '../../client/session-format.js';
+import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Log } from '../../gossip/ports/ports.js';
-import type { Self } from '../../gossip/self.js';
-import type { AskNode } from '../../operations/removal.js';
+import type { AskNode } from '../../operations/node-answer.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
 import { BOOTSTRAP_PATH, CLUSTER_PREFIX, MESSAGE_PATH, REPLICA_PATH, TOPOLOGY_PATH } from '../envelope/paths.js';
@@ -32,29 +32,32 @@ import { readinessOf } from '../status/readiness.js';
 import { MuxServer } from '../transport/mux-server.js';
 import { ClientAccess } from './client-access.js';
 import { ClusterRoutes } from './cluster-routes.js';
-import {
-  type ControlRoutes,
-  controlRoutes,
-  type Handler,
-  LIVE_PATH,
-  METRICS_PATH,
-  STATUS_PATH,
-} from './control-routes.js';
+import { type ControlRoutes, controlRoutes, type Handler } from './control-routes.js';
 import { DataRoutes, PlainRoutes } from './data-routes.js';
 import { descriptionRoute } from './description-route.js';
-import { EVENTS_PATH, EventRoutes } from './event-routes.js';
+import { EventRoutes } from './event-routes.js';
 import { GroupRoutes } from './group-routes.js';
 import { InvitationRoutes } from './invitation-routes.js';
-import { KEYS_PATH, KeyRoutes } from './key-routes.js';
-import { MCP_PATH, McpRoutes } from './mcp-routes.js';
+import { KeyRoutes } from './key-routes.js';
+import { McpRoutes } from './mcp-routes.js';
 import { MigrationRoutes } from './migration-routes.js';
-import { OVERVIEW_PATH, PAGE_PATH, PageRoutes, wantsHtml } from './page-routes.js';
+import { PageRoutes, wantsHtml } from './page-routes.js';
+import {
+  EVENTS_PATH,
+  isSharedPath,
+  KEYS_PATH,
+  MCP_PATH,
+  MEANT,
+  METRICS_PATH,
+  OVERVIEW_PATH,
+  PAGE_PATH,
+  PROBES,
+  STATUS_PATH,
+  WATCH_PATH,
+} from './paths.js';
 import { PeerHandler, PeerRoutes } from './peer-handler.js';
 import { RolloutRoutes } from './rollout-routes.js';
-import { WATCH_PATH, WatchRoutes } from './watch-routes.js';
-
-/** Liveness and readiness probes. They bypass the rate limit and are still served during a drain. */
-export const PROBES: ReadonlySet<string> = new Set([LIVE_PATH, READY_PATH]);
+import { WatchRoutes } from './watch-routes.js';
 
 /** What Prometheus, `status` and the status page read. Like the admin routes, these use the operators' rate limit. */
 const MONITORING: ReadonlySet<string> = new Set([METRICS_PATH, STATUS_PATH, TOPOLOGY_PATH, OVERVIEW_PATH, PAGE_PATH]);
@@ -63,25 +66,10 @@ function allowanceOf(path: string): Allowance {
   return MONITORING.has(path) ? 'operators' : 'clients';
 }
 
-/**
- * Aliases for the paths that load balancers, Prometheus and some MCP clients request by default. Each alias has the
- * same access rules as the path it maps to.
- */
-export const MEANT: ReadonlyMap<string, string> = new Map([
-  ['/metrics', METRICS_PATH],
-  [PAGE_PATH, READY_PATH],
-  [`${MCP_PATH}/`, MCP_PATH],
-]);
-
 /** Resolves an alias. Browsers that request `/` get the status page instead. */
 function meantBy(req: IncomingMessage, target: RequestTarget): RequestTarget {
   const path = MEANT.get(target.path);
   return path === undefined || (target.path === PAGE_PATH && wantsHtml(req)) ? target : { ...target, path };
-}
-
-/** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */
-export function isSharedPath(path: string): boolean {
-  return path.startsWith(DATA_PREFIX) || [KEYS_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path);
 }
 
 export interface RouterPorts {

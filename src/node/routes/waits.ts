@@ -1,6 +1,6 @@
+import { textBytes } from '../../gossip/basics/text.js';
 import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
-import { textBytes } from '../../gossip/text.js';
-import { Ticker } from '../../gossip/timers.js';
+import { Ticker } from '../../gossip/ports/timers.js';
 import type { MemoryStore } from '../store/memory-store.js';
 
 /** Maximum number of requests that can wait for a value at once. */

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Ports, Timer } from '../../gossip/ports/ports.js';
-import { Ticker } from '../../gossip/timers.js';
+import { Ticker } from '../../gossip/ports/timers.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import type { Core } from '../core.js';
 import type { GapEvent } from '../events/node-event.js';
@@ -18,8 +18,6 @@ import { countMalformed, flagIn } from '../http/request-target.js';
 import { KeyChanges } from '../store/key-changes.js';
 import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS, type StreamOptions } from './event-streams.js';
 import { CUT_OFF_NOTICE_MS } from './waits.js';
-
-export const WATCH_PATH = '/v1/watch';
 
 /** Changes are batched for this long after the first change or the previous batch, in milliseconds. */
 const GATHER_MS = 10;

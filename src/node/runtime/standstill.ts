@@ -1,5 +1,5 @@
 import type { Clock, Log, Ports } from '../../gossip/ports/ports.js';
-import { Ticker } from '../../gossip/timers.js';
+import { Ticker } from '../../gossip/ports/timers.js';
 
 const BEAT_MS = 1000;
 const BUCKETS_S = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5] as const;

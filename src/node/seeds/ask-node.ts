@@ -1,7 +1,7 @@
-import { DEFAULT_ENCLAVE, type NodeInfo } from '../../gossip/wire/message.js';
+import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
+import type { NodeInfo } from '../../gossip/wire/message.js';
 import type { Problems } from '../../operations/assessment.js';
-import type { Storage } from '../../operations/operations.js';
-import type { AskNode } from '../../operations/removal.js';
+import type { AskNode, Storage } from '../../operations/node-answer.js';
 import type { Topology, TopologyPeer } from '../api-client/answers.js';
 import { nodeTokensOf } from '../envelope/authentication.js';
 import { TOPOLOGY_PATH } from '../envelope/paths.js';

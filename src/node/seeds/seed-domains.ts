@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises';
-import { formatHostPort, type HostPort, isPort, normaliseHost } from '../../gossip/address.js';
+import { formatHostPort, type HostPort, isPort, normaliseHost } from '../../gossip/basics/address.js';
 import {
   type Clock,
   counters,

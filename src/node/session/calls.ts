@@ -1,15 +1,15 @@
 import { BY_HTTP, IF_ABSENT, MAX_BODY_BYTES, MAX_HELD_S, OPERATIONS } from '../../client/session-format.js';
-import { faultOf } from '../../gossip/error.js';
+import type { Entry } from '../../gossip/basics/entry.js';
+import { faultOf } from '../../gossip/basics/error.js';
+import { MAX_KEY_BYTES } from '../../gossip/basics/limits.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
-import type { Entry } from '../../gossip/ports/store.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
 import {
   type ChangeOutcome,
   type Condition,
   KEEP_TTL,
   IF_ABSENT as NOTHING_THERE,
-} from '../../gossip/voting/outcomes.js';
-import { MAX_KEY_BYTES } from '../../gossip/wire/limits.js';
+} from '../../gossip/wire/conditional-change.js';
 import type { Core } from '../core.js';
 import { answerToChange, ifMatching, KEEP_NEEDS_MATCH, WRITE_ANSWERS } from '../http/conditions.js';
 import type { InFlight } from '../http/connections.js';

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { ANSWER, CALL, CUT_OFF_BIT, MODES } from '../../client/session-format.js';
-import type { Entry } from '../../gossip/ports/store.js';
-import type { PresentValue } from '../../gossip/voting/outcomes.js';
+import type { Entry } from '../../gossip/basics/entry.js';
+import type { PresentValue } from '../../gossip/wire/conditional-change.js';
 import { isKey } from '../../gossip/wire/fields.js';
 import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
 import { entityTag, remainingSeconds } from '../store/entry-facts.js';

@@ -1,4 +1,4 @@
-import type { Member } from '../../gossip/membership/member.js';
+import type { Member } from '../../gossip/peers/member.js';
 import { type Assessment, assess, type NodeFacts, standingOf, withVoters } from '../../operations/assessment.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import type { Core } from '../core.js';

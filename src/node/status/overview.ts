@@ -1,18 +1,16 @@
-import { formatHostPort } from '../../gossip/address.js';
-import { lastSignMs, type Member } from '../../gossip/membership/member.js';
-import type { Self } from '../../gossip/self.js';
+import { formatHostPort } from '../../gossip/basics/address.js';
+import { lastSignMs, type Member } from '../../gossip/peers/member.js';
+import type { Self } from '../../gossip/peers/self.js';
 import { enclavesOf } from '../../operations/assessment.js';
-import type { NodeAnswer } from '../../operations/operations.js';
-import type { AskNode } from '../../operations/removal.js';
+import type { AskNode, NodeAnswer } from '../../operations/node-answer.js';
 import type { Candidate } from '../../tree/frame.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
-import { problemsOf } from '../routes/control-routes.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { VERSION } from '../version.js';
 import { byId, viewOf } from './cluster-view.js';
 import type { Overview, OverviewNode } from './overview-json.js';
-import { readinessOf } from './readiness.js';
+import { problemsOf, readinessOf } from './readiness.js';
 import { storageOf } from './status-fields.js';
 import { Survey } from './survey.js';
 

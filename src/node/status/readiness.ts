@@ -1,8 +1,9 @@
-import { formatHostPort } from '../../gossip/address.js';
+import { formatHostPort } from '../../gossip/basics/address.js';
 import { sightingText } from '../../gossip/belonging/sightings.js';
 import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
-import { BRANCHES } from '../../gossip/replication/repair/key-space.js';
-import type { DataPlane } from '../core.js';
+import { BRANCHES } from '../../gossip/wire/key-space.js';
+import type { Problems } from '../../operations/assessment.js';
+import type { DataPlane } from '../data-plane.js';
 
 /** One condition for readiness. */
 export interface ReadinessCheck {
@@ -159,4 +160,17 @@ function repairLine(status: RepairStatus): string {
     case 'equal':
       return `in sync with ${status.memberId} as of ${Math.floor(status.ageMs / 1000)} s ago`;
   }
+}
+
+/** Returns what this node reports about itself for the assessment. */
+export function problemsOf(core: DataPlane): Problems {
+  const stalled = core.gossip.repair.stalls.report;
+  const { blocked } = core.gossip.voters;
+  return {
+    ...waitingOf(core),
+    ...(stalled !== undefined && { stalled }),
+    ...(core.store.isFull && { full: true }),
+    ...(core.gossip.voters.cannotSave && { unwritable: true }),
+    ...(blocked && { blocked }),
+  };
 }

@@ -1,5 +1,5 @@
 import type { z } from 'zod';
-import { isLive } from '../../gossip/membership/member.js';
+import { isLive } from '../../gossip/peers/member.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
 import { ASSESSMENT_STATES, enclavesOf } from '../../operations/assessment.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';

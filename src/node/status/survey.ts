@@ -1,8 +1,7 @@
-import type { HostPort } from '../../gossip/address.js';
+import type { HostPort } from '../../gossip/basics/address.js';
 import type { Clock } from '../../gossip/ports/ports.js';
-import { within } from '../../gossip/timers.js';
-import type { NodeAnswer } from '../../operations/operations.js';
-import type { AskNode } from '../../operations/removal.js';
+import { within } from '../../gossip/ports/timers.js';
+import type { AskNode, NodeAnswer } from '../../operations/node-answer.js';
 
 /** Minimum time between the starts of two polling rounds, in milliseconds. */
 const ROUND_MS = 2000;

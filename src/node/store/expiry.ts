@@ -1,6 +1,6 @@
+import type { Entry, ExpiredVersion } from '../../gossip/basics/entry.js';
+import { textBytes } from '../../gossip/basics/text.js';
 import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
-import type { Entry, ExpiredVersion } from '../../gossip/ports/store.js';
-import { textBytes } from '../../gossip/text.js';
 import { BTree } from './btree.js';
 import { NONE, SlotLists } from './slot-lists.js';
 import type { Slots } from './slots.js';

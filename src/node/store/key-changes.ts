@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
-import type { ClusterClock } from '../../gossip/cluster-clock.js';
+import { textBytes } from '../../gossip/basics/text.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
-import { textBytes } from '../../gossip/text.js';
 import { RecentEvents, type Replay } from '../events/event-log.js';
 import { jsonLine } from '../text.js';
 import { factsOf } from './entry-facts.js';

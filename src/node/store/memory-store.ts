@@ -1,18 +1,9 @@
+import { type Entry, type ExpiredVersion, endOf, expiredEntry } from '../../gossip/basics/entry.js';
+import { ownedText } from '../../gossip/basics/text.js';
+import { compareVersions, type Version } from '../../gossip/basics/version.js';
 import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
-import {
-  type Entry,
-  type ExpiredVersion,
-  endOf,
-  expiredEntry,
-  type Inventory,
-  type KeyPage,
-  type KeyQuery,
-  type PutOutcome,
-  type Store,
-} from '../../gossip/ports/store.js';
-import { Ticker } from '../../gossip/timers.js';
-import { compareVersions, type Version } from '../../gossip/version.js';
-import { ownedText } from '../../gossip/wire/fields.js';
+import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store } from '../../gossip/ports/store.js';
+import { Ticker } from '../../gossip/ports/timers.js';
 import { ExpiredVersions, ExpiryIndex } from './expiry.js';
 import { KeyIndex } from './key-index.js';
 import { RangeIndex } from './range-index.js';

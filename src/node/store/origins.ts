@@ -1,4 +1,4 @@
-import { ownedText } from '../../gossip/wire/fields.js';
+import { ownedText } from '../../gossip/basics/text.js';
 
 interface Origin {
   readonly id: number;

@@ -1,14 +1,8 @@
+import type { Entry } from '../../gossip/basics/entry.js';
+import { ownedText } from '../../gossip/basics/text.js';
 import type { Clock, Ports } from '../../gossip/ports/ports.js';
-import type { Entry, Inventory } from '../../gossip/ports/store.js';
-import {
-  BRANCHES,
-  branchOf,
-  DIGEST_BYTES,
-  EntryHash,
-  LEAVES,
-  LEAVES_PER_BRANCH,
-} from '../../gossip/replication/repair/key-space.js';
-import { ownedText } from '../../gossip/wire/fields.js';
+import type { Inventory } from '../../gossip/ports/store.js';
+import { BRANCHES, branchOf, DIGEST_BYTES, EntryHash, LEAVES, LEAVES_PER_BRANCH } from '../../gossip/wire/key-space.js';
 import { BTree } from './btree.js';
 import { NONE, SlotLists } from './slot-lists.js';
 import type { KeyedSlot, Slots } from './slots.js';

@@ -1,6 +1,6 @@
-import { type Entry, endOf } from '../../gossip/ports/store.js';
-import type { EntryHash } from '../../gossip/replication/repair/key-space.js';
-import { isDeletion, type Version } from '../../gossip/version.js';
+import { type Entry, endOf } from '../../gossip/basics/entry.js';
+import { isDeletion, type Version } from '../../gossip/basics/version.js';
+import type { EntryHash } from '../../gossip/wire/key-space.js';
 import { EncodedKey } from './encoded-key.js';
 import { HashIndex } from './hash-index.js';
 import { Origins } from './origins.js';

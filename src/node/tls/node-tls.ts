@@ -1,5 +1,5 @@
 import { checkServerIdentity } from 'node:tls';
-import { errorText } from '../../gossip/error.js';
+import { errorText } from '../../gossip/basics/error.js';
 import type { Clock, Log, Metrics, Timer } from '../../gossip/ports/ports.js';
 import type { Files } from '../../omega/ports.js';
 import type { NodeConfig, TlsMode } from '../config/node-config.js';

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type SecureContext, TLSSocket } from 'node:tls';
-import { formatHostPort, type HostPort } from '../../gossip/address.js';
+import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import { type Clock, counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import { TLS_HEADER } from '../envelope/paths.js';
 import { quoted } from '../text.js';

@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { BlockList, isIP } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { LRUCache } from 'lru-cache';
-import { type HostPort, normaliseHost, type Seed } from '../../gossip/address.js';
+import { type HostPort, normaliseHost, type Seed } from '../../gossip/basics/address.js';
 import { platformCode } from '../runtime/platform-code.js';
 
 export type Resolve = (hostname: string, options: LookupOptions) => Promise<readonly LookupAddress[]>;

@@ -1,7 +1,7 @@
 import { isIP, type Socket } from 'node:net';
-import { formatHostPort, type HostPort, type Seed } from '../../gossip/address.js';
+import { formatHostPort, type HostPort, type Seed } from '../../gossip/basics/address.js';
 import type { Ports } from '../../gossip/ports/ports.js';
-import { within } from '../../gossip/timers.js';
+import { within } from '../../gossip/ports/timers.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { addressesOf, mayDial } from './dialing.js';
 import { type Environment, isLoopback, type ProxyServer, type ProxySetting, proxyFor } from './proxy-variables.js';

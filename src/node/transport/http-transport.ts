@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache';
-import { formatHostPort, formatSeed, type HostPort, type Seed } from '../../gossip/address.js';
+import { formatHostPort, formatSeed, type HostPort, type Seed } from '../../gossip/basics/address.js';
+import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_REPLICA_BYTES } from '../../gossip/basics/limits.js';
 import { counters, type Metrics } from '../../gossip/ports/ports.js';
 import type {
   AnswerTimeout,
@@ -9,14 +10,13 @@ import type {
   Transport,
 } from '../../gossip/ports/transport.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
-import type { ReplicaOp, ReplicaQuestion, ReplicaRequest } from '../../gossip/replication/requests.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
-import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_REPLICA_BYTES } from '../../gossip/wire/limits.js';
 import type { BootstrapRequest, Message, PutsMessage } from '../../gossip/wire/message.js';
 import { decodeAnswer, decodeNodesAnswer, encodeMessage, MAX_ANSWER_BYTES } from '../../gossip/wire/message-codec.js';
 import { decodeBootstrapAnswer, encodeBootstrapRequest } from '../../gossip/wire/node-info.js';
 import { decodeAckCbor, encodePutsCbor } from '../../gossip/wire/puts-cbor.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
+import type { ReplicaOp, ReplicaQuestion, ReplicaRequest } from '../../gossip/wire/requests.js';
 import type { TlsMode } from '../config/node-config.js';
 import type { ClusterKeys } from '../envelope/authentication.js';
 import { type AgeBound, NO_SECRET, SIGNATURE_HEADER, TIME_HEADER } from '../envelope/authentication.js';

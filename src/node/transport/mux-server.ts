@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { RawData, WebSocket } from 'ws';
-import { faultOf } from '../../gossip/error.js';
+import { faultOf } from '../../gossip/basics/error.js';
 import { counters, type Log, type Ports } from '../../gossip/ports/ports.js';
 import { SIGNATURE_HEADER } from '../envelope/authentication.js';
 import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/paths.js';

@@ -1,4 +1,4 @@
-import type { HostPort } from '../../gossip/address.js';
+import type { HostPort } from '../../gossip/basics/address.js';
 import type { ProfileName } from '../../gossip/membership/timing.js';
 import { FULL_BUDGETS } from '../../gossip/ports/budgets.js';
 import type { AnswerTimeout, SendOutcome } from '../../gossip/ports/transport.js';

@@ -1,7 +1,7 @@
-import { formatSeed, type Seed } from '../../gossip/address.js';
+import { formatSeed, type Seed } from '../../gossip/basics/address.js';
 import { DIAL_AGAIN_MS, type Reachability } from '../../gossip/belonging/reachability.js';
 import type { Ports } from '../../gossip/ports/ports.js';
-import { within } from '../../gossip/timers.js';
+import { within } from '../../gossip/ports/timers.js';
 import { DIAL_TIMEOUT_MS } from '../../tree/transient/parent-search.js';
 import { DIRECT_FIRST_MS } from './forward-proxy.js';
 import type { PeerLink, PeerResult } from './peer-link.js';

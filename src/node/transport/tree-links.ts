@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
-import { faultOf } from '../../gossip/error.js';
+import { faultOf } from '../../gossip/basics/error.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import { counters, type Log, type Ports } from '../../gossip/ports/ports.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { type ClientOptions, WebSocket } from 'ws';
-import { formatHostPort, type Seed } from '../../gossip/address.js';
+import { formatHostPort, type Seed } from '../../gossip/basics/address.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type DialOutcome, type LinkDialer } from '../../tree/ports.js';
 import { TREE_PATH } from '../envelope/paths.js';

@@ -1,5 +1,5 @@
-import { majorityOf } from '../../gossip/membership/majority.js';
-import { isGone, type Member } from '../../gossip/membership/member.js';
+import { majorityOf } from '../../gossip/basics/majority.js';
+import { isGone, type Member } from '../../gossip/peers/member.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import type { Task } from '../../gossip/wire/message.js';
 import { type StepResult, taskIdOf } from '../task-runner.js';
@@ -12,7 +12,7 @@ import {
   targetOf,
 } from './cluster-groups.js';
 import { bySeniority, isLiveManager, logicalIdOf, type Manager, replacedIn } from './managers.js';
-import type { ProvisionerAnswer } from './provisioning.js';
+import type { ProvisionerAnswer } from './provisioner.js';
 
 const DESTROY = 'destroy';
 /** A well-formed start id that no provisioner has seen. */

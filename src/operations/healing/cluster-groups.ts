@@ -1,8 +1,8 @@
-import type { ClusterClock } from '../../gossip/cluster-clock.js';
+import { majorityOf } from '../../gossip/basics/majority.js';
 import type { Gossip } from '../../gossip/gossip.js';
-import { majorityOf } from '../../gossip/membership/majority.js';
-import { isLive, type MemberState } from '../../gossip/membership/member.js';
-import type { Self } from '../../gossip/self.js';
+import { isLive, type MemberState } from '../../gossip/peers/member.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Task } from '../../gossip/wire/message.js';
 import { type TaskRunner, taskIdOf } from '../task-runner.js';
 import {

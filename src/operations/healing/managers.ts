@@ -1,6 +1,6 @@
-import type { HostPort } from '../../gossip/address.js';
-import { isLive, type Member } from '../../gossip/membership/member.js';
-import type { Self } from '../../gossip/self.js';
+import type { HostPort } from '../../gossip/basics/address.js';
+import { isLive, type Member } from '../../gossip/peers/member.js';
+import type { Self } from '../../gossip/peers/self.js';
 import type { Seat } from '../../gossip/wire/message.js';
 
 /** A node that holds or held a slot in a manager group. */

@@ -1,4 +1,4 @@
-import { majorityOf } from '../../gossip/membership/majority.js';
+import { majorityOf } from '../../gossip/basics/majority.js';
 import type { TaskState } from '../../gossip/wire/message.js';
 
 export const HOUR_MS: number = 60 * 60 * 1000;

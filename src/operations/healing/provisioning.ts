@@ -1,5 +1,5 @@
-import { distinctHostPorts, type HostPort } from '../../gossip/address.js';
-import { isAvailableFor, isLive } from '../../gossip/membership/member.js';
+import { distinctHostPorts, type HostPort } from '../../gossip/basics/address.js';
+import { isAvailableFor, isLive } from '../../gossip/peers/member.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { Seeds } from '../../omega/seeds.js';
 import type { Invitations } from '../invitations.js';
@@ -7,6 +7,7 @@ import { type RunnableStep, type StepResult, taskIdOf } from '../task-runner.js'
 import { Cleanup } from './cleanup.js';
 import { type ClusterGroups, type GroupNow, type GroupsParts, START, targetOf } from './cluster-groups.js';
 import { logicalIdOf } from './managers.js';
+import type { ManagerOrder, Provisioner, ProvisionerAnswer, ProvisionerVerb } from './provisioner.js';
 
 /** Polling interval while waiting for a new manager to take its slot. */
 const LOOK_MS = 500;
@@ -154,46 +155,3 @@ const NO_PROVISIONER: ProvisionerAnswer = {
   kind: 'failed',
   detail: 'this node has no provisioner; set --heal-command',
 };
-
-/**
- * The provisioner's operations:
- *
- * - `start`: start a manager for the slot. Also succeeds if the provisioner already has one running.
- * - `describe`: report whether the node from this start is running.
- * - `destroy`: stop that node and delete its resources. The node has left the cluster or never joined it. May be
- *   repeated.
- */
-export type ProvisionerVerb = 'start' | 'describe' | 'destroy';
-
-/** A manager's slot, and the settings that a new manager needs to join. */
-export interface ManagerOrder {
-  readonly group: string;
-  readonly size: number;
-  /** The slot's name, from `L1` to `L15`. */
-  readonly logicalId: string;
-  /** Members to join through. */
-  readonly peers: readonly HostPort[];
-  /** Set if the cluster has a secret. Don't log it. */
-  readonly joinToken?: string;
-  /**
-   * Identifies this attempt to start a manager. Contains only letters, digits and hyphens. The new manager announces it
-   * together with its slot, optionally with a suffix that names its machine. `destroy` passes that longer id back.
-   */
-  readonly start: string;
-}
-
-/**
- * - `done`: the node was started, is running, or was destroyed, depending on the verb.
- * - `absent`: the node isn't running. Only `describe` returns this.
- * - `failed`: the operation failed, or its outcome is unknown.
- */
-export interface ProvisionerAnswer {
-  readonly kind: 'done' | 'absent' | 'failed';
-  /** Human-readable outcome, with the last part of the provisioner's output. */
-  readonly detail: string;
-}
-
-/** Starts and stops managers. Responds within `--heal-timeout` and never rejects. */
-export interface Provisioner {
-  run(verb: ProvisionerVerb, order: ManagerOrder): Promise<ProvisionerAnswer>;
-}

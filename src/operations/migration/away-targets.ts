@@ -1,8 +1,8 @@
-import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Gossip } from '../../gossip/gossip.js';
-import { isLive } from '../../gossip/membership/member.js';
+import { isLive } from '../../gossip/peers/member.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
-import type { Self } from '../../gossip/self.js';
 import type { Task } from '../../gossip/wire/message.js';
 import type { TaskRunner } from '../task-runner.js';
 import { MOVE } from './record.js';

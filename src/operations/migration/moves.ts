@@ -1,16 +1,12 @@
-import type { ClusterClock } from '../../gossip/cluster-clock.js';
-import type { Gossip } from '../../gossip/gossip.js';
-import { majorityOf } from '../../gossip/membership/majority.js';
-import { isLive } from '../../gossip/membership/member.js';
-import { type Log, type Metrics, type Rng, randomHex } from '../../gossip/ports/ports.js';
-import type { Self } from '../../gossip/self.js';
-import { isAlive } from '../../gossip/voting/voter-table.js';
+import { majorityOf } from '../../gossip/basics/majority.js';
+import { isLive } from '../../gossip/peers/member.js';
+import { isAlive } from '../../gossip/peers/voter-table.js';
+import { randomHex } from '../../gossip/ports/ports.js';
 import type { MoveMessage, Seat, Task, TaskStep } from '../../gossip/wire/message.js';
-import type { Healer } from '../healing/healer.js';
-import type { NodeAnswer, Storage } from '../operations.js';
-import { ASK_MS, type AskNode } from '../removal.js';
-import type { TaskRunner } from '../task-runner.js';
+import type { Storage } from '../node-answer.js';
+import { ASK_MS } from '../removal.js';
 import { AwayTargets } from './away-targets.js';
+import type { MoveParts } from './parts.js';
 import { sizeText } from './progress.js';
 import {
   MOVE,
@@ -19,7 +15,6 @@ import {
   type MoveRecord,
   OwnRecord,
   phaseAfter,
-  type Reached,
   type Remembered,
   RULES,
   STEPS,
@@ -34,30 +29,6 @@ const MAX_MOVES = 3;
  * it was unreachable.
  */
 const MAX_UNHEARD = 10_000;
-
-export interface MoveParts {
-  readonly clock: ClusterClock;
-  readonly rng: Rng;
-  readonly log: Log;
-  readonly metrics: Metrics;
-  readonly self: Self;
-  readonly gossip: Gossip;
-  readonly store: { readonly held: { readonly values: number; readonly bytes: number } };
-  readonly runner: TaskRunner;
-  readonly healer: Healer | undefined;
-  readonly memory: OwnRecord;
-  readonly reached: Reached;
-  readonly askNode: AskNode;
-  /** Returns this node's own status, as `askNode` would. */
-  readonly answer: () => NodeAnswer;
-  /**
-   * How long the other node may be down before the migration is aborted. Also the maximum age of a migration that can
-   * be resumed after a restart.
-   */
-  readonly abortAfterMs: number;
-  /** Stops this node gracefully. */
-  readonly stop: (why: string) => void;
-}
 
 /** A migration request. */
 export interface MoveWish {

@@ -1,8 +1,8 @@
-import type { HostPort } from '../../gossip/address.js';
+import type { HostPort } from '../../gossip/basics/address.js';
+import { hashOfText } from '../../gossip/basics/hash.js';
+import { MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS } from '../../gossip/basics/limits.js';
 import type { Clock, Log } from '../../gossip/ports/ports.js';
-import { hashOfText } from '../../gossip/topology/view.js';
 import { FieldReader, type JsonObject, parseJsonText } from '../../gossip/wire/fields.js';
-import { MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS } from '../../gossip/wire/limits.js';
 import type { Seat } from '../../gossip/wire/message.js';
 import { readSeat } from '../../gossip/wire/node-info.js';
 

@@ -1,7 +1,7 @@
-import { isLive } from '../../gossip/membership/member.js';
+import { isLive } from '../../gossip/peers/member.js';
 import type { MoveAsk } from '../../gossip/wire/message.js';
 import { handedOver } from '../healing/managers.js';
-import type { MoveParts } from './moves.js';
+import type { MoveParts } from './parts.js';
 import type { MoveNode, MoveRecord } from './record.js';
 
 /** How long the source redirects clients to the target before it leaves. */

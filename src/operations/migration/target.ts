@@ -1,9 +1,9 @@
-import { holdsForMajority } from '../../gossip/membership/majority.js';
-import { isLive, type Member } from '../../gossip/membership/member.js';
-import { isAlive } from '../../gossip/voting/voter-table.js';
+import { holdsForMajority } from '../../gossip/basics/majority.js';
+import { isLive, type Member } from '../../gossip/peers/member.js';
+import { isAlive } from '../../gossip/peers/voter-table.js';
 import { ASK_MS } from '../removal.js';
 import type { RunnableStep, StepResult } from '../task-runner.js';
-import type { MoveParts } from './moves.js';
+import type { MoveParts } from './parts.js';
 import { CatchUpProgress, sizeText } from './progress.js';
 import { type Compensation, type MigrationPhase, MOVE, type MoveRecord, PHASES, RULES, STEPS } from './record.js';
 

@@ -1,7 +1,7 @@
+import { MAX_MESSAGE_VALUES } from '../../gossip/basics/limits.js';
 import { cborFields, decodeCbor, encodeCbor, textFields } from '../../gossip/wire/cbor.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import { encodeBase64, isJsonObject, type JsonObject, parseJsonText, textOf } from '../../gossip/wire/fields.js';
-import { MAX_MESSAGE_VALUES } from '../../gossip/wire/limits.js';
 import { encodeMessage } from '../../gossip/wire/message-codec.js';
 import type { Frame } from '../frame.js';
 import type { LinkCodec, Signer } from '../ports.js';

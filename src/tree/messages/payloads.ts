@@ -1,10 +1,10 @@
-import { FieldReader, isJsonObject, type JsonObject } from '../../gossip/wire/fields.js';
 import {
   MAX_INSTANCE_BYTES,
   MAX_MESSAGE_VALUES,
   MAX_REPLICA_BYTES,
   MAX_TIMESTAMP_MS,
-} from '../../gossip/wire/limits.js';
+} from '../../gossip/basics/limits.js';
+import { FieldReader, isJsonObject, type JsonObject } from '../../gossip/wire/fields.js';
 import type { DecodedMessage, Message, NodeInfo } from '../../gossip/wire/message.js';
 import { messageFields, messageOf } from '../../gossip/wire/message-codec.js';
 import { hostOnTheWire, isDialable, readCluster } from '../../gossip/wire/node-info.js';

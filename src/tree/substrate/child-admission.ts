@@ -1,6 +1,6 @@
 import type { Gossip } from '../../gossip/gossip.js';
+import { isForeign, type Self } from '../../gossip/peers/self.js';
 import type { Clock, Rng, Timer } from '../../gossip/ports/ports.js';
-import { isForeign, type Self } from '../../gossip/self.js';
 import type { Candidate, HelloFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { chooseAlternatives, chooseUnreached, LoadBalancer, majorityFor, memberCandidates } from './alternatives.js';

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../gossip/ports/ports.js';
-import type { Silence } from '../../gossip/questions.js';
-import { fullBucket, type TokenBucket, takeToken } from '../../gossip/timers.js';
+import type { Silence } from '../../gossip/ports/questions.js';
+import { fullBucket, type TokenBucket, takeToken } from '../../gossip/ports/timers.js';
 import type { Candidate, DecodedFrame, Frame, HelloFrame } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
 import type { FrameCodec } from '../messages/payloads.js';

@@ -1,5 +1,7 @@
-import type { Composer } from '../../gossip/composer.js';
+import { versionOf } from '../../gossip/basics/version.js';
 import type { Gossip } from '../../gossip/gossip.js';
+import type { Composer } from '../../gossip/peers/composer.js';
+import type { Self } from '../../gossip/peers/self.js';
 import {
   type Clock,
   type Counter,
@@ -10,10 +12,8 @@ import {
   type Timer,
 } from '../../gossip/ports/ports.js';
 import { Dedup } from '../../gossip/replication/writes/dedup.js';
-import { withRemark } from '../../gossip/replication/writes/receiver.js';
-import type { Self } from '../../gossip/self.js';
-import { versionOf } from '../../gossip/version.js';
 import type { AckMessage, PutMessage } from '../../gossip/wire/message.js';
+import { withRemark } from '../../gossip/wire/remarks.js';
 import { costOf, MAX_QUEUED_UP_BYTES, type PutFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { isAliveMember } from './child-admission.js';

@@ -1,9 +1,9 @@
-import type { Composer } from '../../gossip/composer.js';
 import type { Gossip } from '../../gossip/gossip.js';
-import { type MemberEvent, type MemberEventKind, memberInfo } from '../../gossip/membership/member.js';
+import type { Composer } from '../../gossip/peers/composer.js';
+import { type MemberEvent, type MemberEventKind, memberInfo } from '../../gossip/peers/member.js';
+import { type Self, selfInfo } from '../../gossip/peers/self.js';
 import { type Clock, type Ports, type Rng, shuffled, type Timer } from '../../gossip/ports/ports.js';
-import { type Self, selfInfo } from '../../gossip/self.js';
-import { Ticker, Turns } from '../../gossip/timers.js';
+import { Ticker, Turns } from '../../gossip/ports/timers.js';
 import type { NodeInfo } from '../../gossip/wire/message.js';
 import { type Candidate, candidateOf, MAX_VIEW_MEMBERS, type TopologySyncFrame, type ViewFrame } from '../frame.js';
 import { chooseUnreached, majorityFor, memberCandidates } from './alternatives.js';

@@ -1,11 +1,11 @@
-import type { ClusterClock } from '../../gossip/cluster-clock.js';
 import type { Gossip } from '../../gossip/gossip.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import { counters, countersBy } from '../../gossip/ports/ports.js';
-import type { ReplicaReply, ReplicaRequest } from '../../gossip/replication/requests.js';
-import type { Self } from '../../gossip/self.js';
-import { Turns } from '../../gossip/timers.js';
-import type { ConditionalChange } from '../../gossip/voting/outcomes.js';
+import { Turns } from '../../gossip/ports/timers.js';
+import type { ConditionalChange } from '../../gossip/wire/conditional-change.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
+import type { ReplicaReply, ReplicaRequest } from '../../gossip/wire/requests.js';
 import { ANSWER_STATUSES, type AnswerStatus, type AskFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import type { ChildSocket } from './child-socket.js';

@@ -1,9 +1,9 @@
-import { Composer } from '../../gossip/composer.js';
 import type { Gossip } from '../../gossip/gossip.js';
-import { type MemberEvent, memberInfo } from '../../gossip/membership/member.js';
+import { Composer } from '../../gossip/peers/composer.js';
+import { type MemberEvent, memberInfo } from '../../gossip/peers/member.js';
+import { type Self, selfInfo } from '../../gossip/peers/self.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
-import { type Self, selfInfo } from '../../gossip/self.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
 import type { DecodedFrame, HelloFrame, WelcomeFrame } from '../frame.js';
 import { type ChildLink, CLOSE, type TreePorts } from '../ports.js';

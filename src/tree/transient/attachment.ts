@@ -1,7 +1,7 @@
 import type { RosterEntry } from '../../gossip/belonging/roster.js';
+import type { Self } from '../../gossip/peers/self.js';
 import type { Timer } from '../../gossip/ports/ports.js';
-import type { Self } from '../../gossip/self.js';
-import { fullJitterMs } from '../../gossip/timers.js';
+import { fullJitterMs } from '../../gossip/ports/timers.js';
 import {
   type Candidate,
   candidateOf,

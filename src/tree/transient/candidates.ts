@@ -1,6 +1,6 @@
-import { formatSeed, type HostPort, type Seed, sameHostPort, seedIsAt } from '../../gossip/address.js';
+import { formatSeed, type HostPort, type Seed, sameHostPort, seedIsAt } from '../../gossip/basics/address.js';
+import type { Self } from '../../gossip/peers/self.js';
 import { counters, type Ports, type Rng, shuffledByWeight } from '../../gossip/ports/ports.js';
-import type { Self } from '../../gossip/self.js';
 import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js';
 import type { SeedList } from '../ports.js';
 import type { ParentTarget } from './parent.js';

@@ -1,6 +1,6 @@
-import { distinctHostPorts, isIp, type Seed, seedIsAt } from '../../gossip/address.js';
-import { addressOf } from '../../gossip/membership/transitions.js';
-import type { Self } from '../../gossip/self.js';
+import { distinctHostPorts, isIp, type Seed, seedIsAt } from '../../gossip/basics/address.js';
+import type { Self } from '../../gossip/peers/self.js';
+import { addressOf } from '../../gossip/peers/transitions.js';
 import type { ClusterIdentity } from '../../gossip/wire/message.js';
 import type { WelcomeFrame } from '../frame.js';
 import type { Candidates } from './candidates.js';

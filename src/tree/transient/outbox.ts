@@ -1,11 +1,12 @@
-import type { ClusterClock } from '../../gossip/cluster-clock.js';
+import { quorumSize } from '../../gossip/peers/quorum.js';
+import type { Self } from '../../gossip/peers/self.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
-import { type Clock, type Counter, counters, type Timer, type UplinkWrite } from '../../gossip/ports/ports.js';
-import { quorumSize } from '../../gossip/replication/quorum.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import { type Clock, type Counter, counters, type Timer } from '../../gossip/ports/ports.js';
+import type { UplinkWrite } from '../../gossip/ports/uplink.js';
 import { Bandwidth } from '../../gossip/replication/repair/bandwidth.js';
-import type { Remark } from '../../gossip/replication/writes/receiver.js';
-import type { Self } from '../../gossip/self.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
+import type { Remark } from '../../gossip/wire/remarks.js';
 import { costOf, MAX_QUEUED_UP_BYTES, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
 import type { TreePorts } from '../ports.js';
 import type { Parent, ParentInfo } from './parent.js';

@@ -1,6 +1,6 @@
-import { formatSeed, type HostPort, sameHostPort } from '../../gossip/address.js';
+import { formatSeed, type HostPort, sameHostPort } from '../../gossip/basics/address.js';
+import { type Self, UNIQUE_IDS } from '../../gossip/peers/self.js';
 import { counters, type Log, type Timer } from '../../gossip/ports/ports.js';
-import { type Self, UNIQUE_IDS } from '../../gossip/self.js';
 import {
   type Frame,
   type GoodbyeFrame,

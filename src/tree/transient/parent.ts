@@ -1,8 +1,8 @@
-import type { HostPort, Seed } from '../../gossip/address.js';
+import type { HostPort, Seed } from '../../gossip/basics/address.js';
+import type { Self } from '../../gossip/peers/self.js';
 import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
-import { type Question, Questions, type Silence } from '../../gossip/questions.js';
+import { type Question, Questions, type Silence } from '../../gossip/ports/questions.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
-import type { Self } from '../../gossip/self.js';
 import type { PingMessage } from '../../gossip/wire/message.js';
 import type { AnswerFrame, AskKind, Frame, WelcomeFrame } from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';

@@ -1,24 +1,17 @@
+import type { Entry } from '../../gossip/basics/entry.js';
+import type { Version } from '../../gossip/basics/version.js';
 import type { Gossip } from '../../gossip/gossip.js';
-import {
-  type Clock,
-  counters,
-  type Histogram,
-  type Ports,
-  type Uplink,
-  type UplinkRead,
-  type UplinkWrite,
-} from '../../gossip/ports/ports.js';
-import type { Entry } from '../../gossip/ports/store.js';
+import type { Self } from '../../gossip/peers/self.js';
+import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
+import { type Clock, counters, type Histogram, type Ports } from '../../gossip/ports/ports.js';
+import { Ticker } from '../../gossip/ports/timers.js';
+import type { Uplink, UplinkRead, UplinkWrite } from '../../gossip/ports/uplink.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
-import type { QuestionOf } from '../../gossip/replication/requests.js';
-import { type Remark, remarkIn } from '../../gossip/replication/writes/receiver.js';
-import type { Self } from '../../gossip/self.js';
-import { SEND_TIMEOUT_MS } from '../../gossip/sender.js';
-import { Ticker } from '../../gossip/timers.js';
-import type { Version } from '../../gossip/version.js';
-import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/voting/outcomes.js';
+import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
+import { type Remark, remarkIn } from '../../gossip/wire/remarks.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
+import type { QuestionOf } from '../../gossip/wire/requests.js';
 import type { Candidate, Frame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';

@@ -1,4 +1,6 @@
 import type { Gossip } from '../../gossip/gossip.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { Stalls } from '../../gossip/peers/stalls.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import {
   AntiEntropy,
@@ -9,10 +11,8 @@ import {
 import type { SessionOutcome } from '../../gossip/replication/repair/anti-entropy-session.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication/repair/local-replica.js';
-import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/replication/requests.js';
-import type { Stalls } from '../../gossip/replication/stalls.js';
-import type { Self } from '../../gossip/self.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
+import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/wire/requests.js';
 import type { TreePorts } from '../ports.js';
 import type { Parent } from './parent.js';
 

@@ -1,4 +1,4 @@
-import { type HostPort, sameHostPort } from '../../../src/gossip/address.js';
+import { type HostPort, sameHostPort } from '../../../src/gossip/basics/address.js';
 import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
 import {
   BOOTSTRAP_PATH,

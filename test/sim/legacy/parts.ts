@@ -1,4 +1,4 @@
-import type { HostPort } from '../../../src/gossip/address.js';
+import type { HostPort } from '../../../src/gossip/basics/address.js';
 import type { Clock, Rng, Timer } from '../../../src/gossip/ports/ports.js';
 import {
   type Composer,

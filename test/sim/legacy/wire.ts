@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import type { HostPort } from '../../../src/gossip/address.js';
+import type { HostPort } from '../../../src/gossip/basics/address.js';
 import { type Clock, type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 
 /** The two older implementations. They differ in field order, message ids and handling of bad input. */

@@ -1,4 +1,4 @@
-import type { MemberEvent } from '../../../src/gossip/membership/member.js';
+import type { MemberEvent } from '../../../src/gossip/peers/member.js';
 import { sample } from '../../../src/gossip/ports/ports.js';
 import type { SimConfig, SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';

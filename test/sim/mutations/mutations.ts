@@ -1,20 +1,20 @@
 // Deliberate bugs. The patched classes are imported from `src`, so renaming one breaks this file at compile time.
 
+import type { Entry } from '../../../src/gossip/basics/entry.js';
 import { Belonging } from '../../../src/gossip/belonging/belonging.js';
 import { SeedBook } from '../../../src/gossip/belonging/seed-book.js';
-import { ClusterClock } from '../../../src/gossip/cluster-clock.js';
 import { FailureDetector } from '../../../src/gossip/membership/failure-detector.js';
-import type { Member } from '../../../src/gossip/membership/member.js';
-import { MemberTable } from '../../../src/gossip/membership/member-table.js';
-import { Tombstones } from '../../../src/gossip/membership/tombstones.js';
-import type { Entry } from '../../../src/gossip/ports/store.js';
+import type { Member } from '../../../src/gossip/peers/member.js';
+import { MemberTable } from '../../../src/gossip/peers/member-table.js';
+import type { Self } from '../../../src/gossip/peers/self.js';
+import { Sender } from '../../../src/gossip/peers/sender.js';
+import { Tombstones } from '../../../src/gossip/peers/tombstones.js';
+import { ClusterClock } from '../../../src/gossip/ports/cluster-clock.js';
 import { QuorumReader } from '../../../src/gossip/replication/quorum-reader.js';
 import { HandOver } from '../../../src/gossip/replication/repair/hand-over.js';
 import { Dedup } from '../../../src/gossip/replication/writes/dedup.js';
 import { Applier, Receiver } from '../../../src/gossip/replication/writes/receiver.js';
 import { Writer } from '../../../src/gossip/replication/writes/writer.js';
-import type { Self } from '../../../src/gossip/self.js';
-import { Sender } from '../../../src/gossip/sender.js';
 import { Joiner } from '../../../src/gossip/topology/joiner.js';
 import { ClusterKeys } from '../../../src/node/envelope/authentication.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';

@@ -1,7 +1,7 @@
-import { formatHostPort } from '../../../src/gossip/address.js';
+import { formatHostPort } from '../../../src/gossip/basics/address.js';
 import { MAX_PROBES_IN_FLIGHT } from '../../../src/gossip/membership/failure-detector.js';
-import type { MemberEvent } from '../../../src/gossip/membership/member.js';
-import { MAX_MEMBERS } from '../../../src/gossip/membership/member-table.js';
+import type { MemberEvent } from '../../../src/gossip/peers/member.js';
+import { MAX_MEMBERS } from '../../../src/gossip/peers/member-table.js';
 import { MAX_DEDUP_IDS } from '../../../src/gossip/replication/writes/dedup.js';
 import { MAX_PENDING_WRITES } from '../../../src/gossip/replication/writes/writer.js';
 import { footprint } from '../../../src/node/store/storage-use.js';

@@ -1,5 +1,5 @@
-import { type HostPort, sameHostPort } from '../../../src/gossip/address.js';
-import { isGone, type MemberEvent, mayBeProcessOf } from '../../../src/gossip/membership/member.js';
+import { type HostPort, sameHostPort } from '../../../src/gossip/basics/address.js';
+import { isGone, type MemberEvent, mayBeProcessOf } from '../../../src/gossip/peers/member.js';
 import type { SimHost } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';
 import type { Post, PostResult, RequestInTransit } from '../world/network.js';

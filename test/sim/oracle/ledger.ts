@@ -1,5 +1,6 @@
-import type { Entry, PutOutcome } from '../../../src/gossip/ports/store.js';
-import { isDeletion, type Version } from '../../../src/gossip/version.js';
+import type { Entry } from '../../../src/gossip/basics/entry.js';
+import { isDeletion, type Version } from '../../../src/gossip/basics/version.js';
+import type { PutOutcome } from '../../../src/gossip/ports/store.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { SimHost, WriteOperation } from '../world/host.js';
 import { textOf } from '../world/host.js';

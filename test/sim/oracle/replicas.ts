@@ -1,4 +1,4 @@
-import type { Entry } from '../../../src/gossip/ports/store.js';
+import type { Entry } from '../../../src/gossip/basics/entry.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { ReadOperation, WriteOperation } from '../world/host.js';
 import { textOf } from '../world/host.js';

@@ -1,5 +1,5 @@
-import { formatHostPort, type HostPort, sameHostPort } from '../../../src/gossip/address.js';
-import type { Member, MemberEvent } from '../../../src/gossip/membership/member.js';
+import { formatHostPort, type HostPort, sameHostPort } from '../../../src/gossip/basics/address.js';
+import type { Member, MemberEvent } from '../../../src/gossip/peers/member.js';
 import { SKEW_MS } from '../../../src/omega/root-list.js';
 import type { SimHost } from '../world/host.js';
 import type { Machine } from '../world/links.js';

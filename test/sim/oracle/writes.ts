@@ -1,4 +1,4 @@
-import { isDeletion } from '../../../src/gossip/version.js';
+import { isDeletion } from '../../../src/gossip/basics/version.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { WriteOperation } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';

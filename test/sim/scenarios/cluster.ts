@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from '../../../src/gossip/address.js';
+import { formatHostPort, type HostPort } from '../../../src/gossip/basics/address.js';
 import type { Rng } from '../../../src/gossip/ports/ports.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import type { Machine } from '../world/links.js';

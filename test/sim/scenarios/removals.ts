@@ -1,4 +1,4 @@
-import { selfInfo } from '../../../src/gossip/self.js';
+import { selfInfo } from '../../../src/gossip/peers/self.js';
 import type { NodeInfo } from '../../../src/gossip/wire/message.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import type { Oracle } from '../oracle/oracle.js';

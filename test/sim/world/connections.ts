@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from '../../../src/gossip/address.js';
+import { formatHostPort, type HostPort } from '../../../src/gossip/basics/address.js';
 import type { Clock } from '../../../src/gossip/ports/ports.js';
 import type { SendOutcome } from '../../../src/gossip/ports/transport.js';
 import { mayDial } from '../../../src/node/transport/dialing.js';

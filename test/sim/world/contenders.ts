@@ -1,5 +1,5 @@
-import type { Entry } from '../../../src/gossip/ports/store.js';
-import type { ChangeOutcome, Condition } from '../../../src/gossip/voting/outcomes.js';
+import type { Entry } from '../../../src/gossip/basics/entry.js';
+import type { ChangeOutcome, Condition } from '../../../src/gossip/wire/conditional-change.js';
 import { entityTag } from '../../../src/node/store/entry-facts.js';
 import {
   type Needs,

@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from '../../../src/gossip/address.js';
+import { formatHostPort, type HostPort } from '../../../src/gossip/basics/address.js';
 import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
 import type { Resolver, TxtAnswer } from '../../../src/omega/ports.js';
 import { formatPublicKey } from '../../../src/omega/root-list.js';

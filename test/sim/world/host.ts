@@ -1,6 +1,6 @@
-import type { HostPort } from '../../../src/gossip/address.js';
-import type { Entry } from '../../../src/gossip/ports/store.js';
-import type { Version } from '../../../src/gossip/version.js';
+import type { HostPort } from '../../../src/gossip/basics/address.js';
+import type { Entry } from '../../../src/gossip/basics/entry.js';
+import type { Version } from '../../../src/gossip/basics/version.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import type { SimConnections } from './connections.js';

@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from '../../../src/gossip/address.js';
+import { formatHostPort, type HostPort } from '../../../src/gossip/basics/address.js';
 import type { Rng } from '../../../src/gossip/ports/ports.js';
 import { LegacyNode, type LegacyNodeOptions } from '../legacy/legacy-node.js';
 import type { LegacyPost } from '../legacy/parts.js';

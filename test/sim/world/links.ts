@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from '../../../src/gossip/address.js';
+import { formatHostPort, type HostPort } from '../../../src/gossip/basics/address.js';
 import type { Rng } from '../../../src/gossip/ports/ports.js';
 import type { ChildLink } from '../../../src/tree/ports.js';
 import type { SimProcess, WallClock } from './process.js';

@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort, type Seed } from '../../../src/gossip/address.js';
+import { formatHostPort, type HostPort, type Seed } from '../../../src/gossip/basics/address.js';
 import { type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 import type { SendOutcome } from '../../../src/gossip/ports/transport.js';
 import { isPutsCbor } from '../../../src/gossip/wire/puts-cbor.js';

@@ -1,17 +1,17 @@
-import type { HostPort } from '../../../src/gossip/address.js';
+import type { HostPort } from '../../../src/gossip/basics/address.js';
 import type { ClusterFile, ClusterRecord } from '../../../src/gossip/belonging/memory.js';
-import { memberInfo } from '../../../src/gossip/membership/member.js';
+import { memberInfo } from '../../../src/gossip/peers/member.js';
+import type { Self } from '../../../src/gossip/peers/self.js';
 import type { Clock, Rng } from '../../../src/gossip/ports/ports.js';
 import type { ReadOutcome } from '../../../src/gossip/replication/quorum-reader.js';
 import type { WriteOutcome } from '../../../src/gossip/replication/writes/writer.js';
-import type { Self } from '../../../src/gossip/self.js';
 import {
   type ClaimsFile,
   type ClaimsRecord,
   type Clocks,
   leftSince,
 } from '../../../src/gossip/voting/claims-memory.js';
-import type { ChangeOutcome, ConditionalChange } from '../../../src/gossip/voting/outcomes.js';
+import type { ChangeOutcome, ConditionalChange } from '../../../src/gossip/wire/conditional-change.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
@@ -27,10 +27,10 @@ import { PeerHandler } from '../../../src/node/routes/peer-handler.js';
 import type { StepListener } from '../../../src/node/shutdown.js';
 import { drainAndStop } from '../../../src/node/shutdown.js';
 import { waitingOf } from '../../../src/node/status/readiness.js';
-import type { Provisioner } from '../../../src/operations/healing/provisioning.js';
+import type { Provisioner } from '../../../src/operations/healing/provisioner.js';
 import type { MoveMemory, Reached, Remembered } from '../../../src/operations/migration/record.js';
 import { readRecord, recordText } from '../../../src/operations/migration/record.js';
-import type { NodeAnswer } from '../../../src/operations/operations.js';
+import type { NodeAnswer } from '../../../src/operations/node-answer.js';
 import { ReadableMetrics } from '../../support/ports.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import { SimConnections } from './connections.js';

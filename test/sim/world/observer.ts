@@ -1,9 +1,10 @@
 import { createHash, type Hash } from 'node:crypto';
-import { formatHostPort } from '../../../src/gossip/address.js';
-import type { MemberEvent } from '../../../src/gossip/membership/member.js';
+import { formatHostPort } from '../../../src/gossip/basics/address.js';
+import type { Entry } from '../../../src/gossip/basics/entry.js';
+import type { Version } from '../../../src/gossip/basics/version.js';
+import type { MemberEvent } from '../../../src/gossip/peers/member.js';
 import type { Log, LogFields } from '../../../src/gossip/ports/ports.js';
-import type { Entry, PutOutcome } from '../../../src/gossip/ports/store.js';
-import type { Version } from '../../../src/gossip/version.js';
+import type { PutOutcome } from '../../../src/gossip/ports/store.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import { VIRTUAL_START_MS } from '../../support/virtual-clock.js';
 import type { ReadOperation, SimHost, WriteOperation } from './host.js';

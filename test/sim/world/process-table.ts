@@ -1,4 +1,4 @@
-import { formatHostPort } from '../../../src/gossip/address.js';
+import { formatHostPort } from '../../../src/gossip/basics/address.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import type { SimHost } from './host.js';
 import type { Network } from './network.js';

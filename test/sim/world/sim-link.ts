@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from '../../../src/gossip/address.js';
+import { formatHostPort, type HostPort } from '../../../src/gossip/basics/address.js';
 import type { Clock } from '../../../src/gossip/ports/ports.js';
 import { mayDial } from '../../../src/node/transport/dialing.js';
 import { type ChildLink, CLOSE, type CloseCode, type DialOutcome, type LinkDialer } from '../../../src/tree/ports.js';

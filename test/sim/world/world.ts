@@ -1,4 +1,4 @@
-import type { HostPort } from '../../../src/gossip/address.js';
+import type { HostPort } from '../../../src/gossip/basics/address.js';
 import type { Rng } from '../../../src/gossip/ports/ports.js';
 import { SeededRng } from '../../support/ports.js';
 import { VIRTUAL_START_MS, VirtualClock } from '../../support/virtual-clock.js';

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Cipher } from '../../../src/client/cipher.js';
 import { connect, createSecret, NotReadable } from '../../../src/client/index.js';
 import { secretsFrom, secretsIn } from '../../../src/client/secrets.js';
-import { MAX_VALUE_BYTES } from '../../../src/gossip/wire/limits.js';
+import { MAX_VALUE_BYTES } from '../../../src/gossip/basics/limits.js';
 
 const VECTORS = JSON.parse(readFileSync('test/compat/encrypted-values-v1.json', 'utf8'));
 const [A, B] = [createSecret(), createSecret()];

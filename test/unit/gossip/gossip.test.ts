@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { REMOVAL_MEMORY_MS } from '../../../src/gossip/membership/tombstones.js';
+import { REMOVAL_MEMORY_MS } from '../../../src/gossip/peers/tombstones.js';
 import type { NodeInfo, PingMessage, Receipt, Tombstone } from '../../../src/gossip/wire/message.js';
 import { answerOf, GossipBench, infoOf, SELF } from '../../support/gossip-bench.js';
 

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { HostPort } from '../../../src/gossip/address.js';
+import type { HostPort } from '../../../src/gossip/basics/address.js';
 import type { SeedBook } from '../../../src/gossip/belonging/seed-book.js';
-import type { Member, MemberEvent } from '../../../src/gossip/membership/member.js';
+import type { Member, MemberEvent } from '../../../src/gossip/peers/member.js';
 import { type JoinOptions, NEXT_SEED_MS } from '../../../src/gossip/topology/joiner.js';
 import {
   LONGEST_PAUSE_ALONE_MS,

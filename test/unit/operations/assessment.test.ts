@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { MemberState } from '../../../src/gossip/membership/member.js';
+import type { MemberState } from '../../../src/gossip/peers/member.js';
 import { assess, type NodeFacts, stopWarning } from '../../../src/operations/assessment.js';
 
 type Other = MemberState | Partial<NodeFacts>;

@@ -1,11 +1,10 @@
-import type { ClusterClock } from '../../cluster-clock.js';
+import type { Entry } from '../../basics/entry.js';
+import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import { compareVersions, type Version } from '../../basics/version.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { type Rng, randomInt } from '../../ports/ports.js';
-import type { Entry, Store } from '../../ports/store.js';
-import { compareVersions, type Version } from '../../version.js';
-import { MAX_VALUE_BYTES } from '../../wire/limits.js';
-import type { ExpiredKey, HeldKey, KeyVersion, QuestionOf, ReplicaOp, ReplicaReply, Terms } from '../requests.js';
-import { LARGE_VALUE_BYTES } from './arrivals.js';
+import type { Store } from '../../ports/store.js';
 import {
   BRANCHES,
   DIGEST_BYTES,
@@ -14,9 +13,18 @@ import {
   LEAVES_PER_BRANCH,
   leadsOn,
   leafOf,
-  walkLeaves,
-} from './key-space.js';
-import { batches, costOf, entryCost, type LocalReplica, livesUnder } from './local-replica.js';
+} from '../../wire/key-space.js';
+import type {
+  ExpiredKey,
+  HeldKey,
+  KeyVersion,
+  QuestionOf,
+  ReplicaOp,
+  ReplicaReply,
+  Terms,
+} from '../../wire/requests.js';
+import { LARGE_VALUE_BYTES } from './arrivals.js';
+import { batches, costOf, entryCost, type LocalReplica, livesUnder, walkLeaves } from './local-replica.js';
 
 /**
  * - `equal`: nothing differs, except perhaps recent writes that are still in flight.

@@ -1,9 +1,9 @@
 import type { Belonging } from '../../belonging/belonging.js';
-import type { ClusterClock } from '../../cluster-clock.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { countersBy, type Log, type Timer } from '../../ports/ports.js';
+import { BRANCHES } from '../../wire/key-space.js';
 import { AntiEntropySession, type AskReplica, type OneWay, type SessionOutcome } from './anti-entropy-session.js';
-import { BRANCHES } from './key-space.js';
 import type { LocalReplica } from './local-replica.js';
 
 /** Normal interval between sessions. `HURRIED_PERIOD_MS` applies while writes may be missing. */

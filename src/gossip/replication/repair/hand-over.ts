@@ -1,15 +1,15 @@
-import { countsForQuorum, incarnationOf, isAvailableFor, type Member, supports } from '../../membership/member.js';
-import type { MemberTable } from '../../membership/member-table.js';
-import type { HintedHandoff } from '../../older/hinted-handoff.js';
-import type { Peers } from '../../peers.js';
+import type { Entry } from '../../basics/entry.js';
+import { countsForQuorum, incarnationOf, isAvailableFor, type Member, supports } from '../../peers/member.js';
+import type { MemberTable } from '../../peers/member-table.js';
+import type { Peers } from '../../peers/peers.js';
+import { quorumSize } from '../../peers/quorum.js';
+import { SEND_TIMEOUT_MS } from '../../peers/sender.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Ports } from '../../ports/ports.js';
-import type { Entry } from '../../ports/store.js';
-import { SEND_TIMEOUT_MS } from '../../sender.js';
-import { quorumSize } from '../quorum.js';
+import { LEAVES } from '../../wire/key-space.js';
+import type { HintedHandoff } from '../older/hinted-handoff.js';
 import type { ReplicaClient } from '../replica-client.js';
 import { AntiEntropySession, SETTLING_MS } from './anti-entropy-session.js';
-import { LEAVES } from './key-space.js';
 import { batches, costOf, type LocalReplica } from './local-replica.js';
 
 /** Number of members to send to in parallel, since some may not answer or may be missing everything. */

@@ -1,9 +1,11 @@
+import { type Entry, endOf } from '../../basics/entry.js';
+import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import { compareVersions } from '../../basics/version.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Clock, Counter, Metrics } from '../../ports/ports.js';
-import { type Entry, endOf, type PutOutcome, type Store } from '../../ports/store.js';
-import { compareVersions } from '../../version.js';
-import { MAX_VALUE_BYTES } from '../../wire/limits.js';
-import type { ExpiredKey, HeldKey, KeyVersion, Terms } from '../requests.js';
+import type { Inventory, PutOutcome, Store } from '../../ports/store.js';
+import { leafOf } from '../../wire/key-space.js';
+import type { ExpiredKey, HeldKey, KeyVersion, Terms } from '../../wire/requests.js';
 import type { TtlRange } from '../writes/receiver.js';
 import { Arrivals } from './arrivals.js';
 import { Bandwidth } from './bandwidth.js';
@@ -180,4 +182,20 @@ function flow(metrics: Metrics, direction: string): Flow {
 function count({ keys, bytes }: Flow, entries: readonly Entry[], lacking: number): void {
   keys.inc(lacking);
   bytes.inc(costOf(entries));
+}
+
+/**
+ * Yields the entries of `leaves` in the given leaf order, sorted by key within each leaf. With a cursor, it resumes
+ * after that key, even if the key's entry is gone. A cursor outside `leaves` starts from the beginning.
+ */
+export function* walkLeaves(
+  inventory: Inventory,
+  leaves: readonly number[],
+  cursor: string | undefined,
+): Generator<Entry, void, undefined> {
+  const start = cursor === undefined ? 0 : Math.max(0, leaves.indexOf(leafOf(cursor)));
+  const isResumed = cursor !== undefined && leaves[start] === leafOf(cursor);
+  for (const [at, leaf] of leaves.slice(start).entries()) {
+    yield* inventory.after(leaf, isResumed && at === 0 ? cursor : '');
+  }
 }

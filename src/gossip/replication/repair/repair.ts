@@ -1,3 +1,4 @@
+import type { Version } from '../../basics/version.js';
 import type { Belonging } from '../../belonging/belonging.js';
 import {
   incarnationOf,
@@ -8,16 +9,15 @@ import {
   type MemberEvent,
   type MemberEventKind,
   supports,
-} from '../../membership/member.js';
-import type { MemberTable } from '../../membership/member-table.js';
-import type { HintedHandoff } from '../../older/hinted-handoff.js';
-import type { Peers } from '../../peers.js';
+} from '../../peers/member.js';
+import type { MemberTable } from '../../peers/member-table.js';
+import type { Peers } from '../../peers/peers.js';
+import { FULL_FAN_OUT } from '../../peers/quorum.js';
+import type { Stalls } from '../../peers/stalls.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { type Clock, type Ports, type Rng, randomInt } from '../../ports/ports.js';
-import type { Version } from '../../version.js';
-import { FULL_FAN_OUT } from '../quorum.js';
+import type { HintedHandoff } from '../older/hinted-handoff.js';
 import type { ReplicaClient } from '../replica-client.js';
-import type { Stalls } from '../stalls.js';
 import {
   AntiEntropy,
   type CatchUpState,

@@ -1,6 +1,6 @@
+import { textBytes } from '../../basics/text.js';
 import { budgetsOf, FULL_BUDGETS } from '../../ports/budgets.js';
 import type { Clock, Ports } from '../../ports/ports.js';
-import { textBytes } from '../../text.js';
 
 /** Minimum time that a message id is remembered (wire v1). */
 export const DEDUP_WINDOW_MS = 60_000;

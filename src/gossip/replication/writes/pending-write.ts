@@ -1,11 +1,11 @@
-import { holdsForMajority, majorityOf } from '../../membership/majority.js';
-import { countsForQuorum, isAnotherProcess, type Member, type MemberEvent } from '../../membership/member.js';
-import type { Peers } from '../../peers.js';
-import { isIn, isLater, type Witness } from '../../voting/voter-list.js';
-import { type Counted, isUp } from '../../voting/voter-table.js';
+import { holdsForMajority, majorityOf } from '../../basics/majority.js';
+import { countsForQuorum, isAnotherProcess, type Member, type MemberEvent } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
+import { type Counted, isUp } from '../../peers/voter-table.js';
+import { bothRemarks, type Remark } from '../../wire/remarks.js';
+import { isIn, isLater, type Witness } from '../../wire/voter-list.js';
 import type { Quorums } from '../quorums.js';
-import { bothRemarks, type Remark } from './receiver.js';
-import type { AckWaiter } from './spreader.js';
+import type { AckWaiter } from './outgoing-write.js';
 
 /** What all pending writes of a node share. */
 export interface WriteContext {

@@ -1,15 +1,18 @@
-import { majorityOf } from '../../membership/majority.js';
-import { countsForQuorum, isGone, type Member } from '../../membership/member.js';
-import type { OlderNodes } from '../../older/older-nodes.js';
-import type { Peers } from '../../peers.js';
+import { majorityOf } from '../../basics/majority.js';
+import { textBytes } from '../../basics/text.js';
+import { countsForQuorum, isGone, type Member } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { counters, type OnAck, type Timer } from '../../ports/ports.js';
-import { textBytes } from '../../text.js';
+import { counters, type Timer } from '../../ports/ports.js';
+import type { OnAck } from '../../ports/uplink.js';
 import type { AckMessage, PutMessage } from '../../wire/message.js';
+import { bothRemarks, remarkIn, withRemark } from '../../wire/remarks.js';
+import type { OlderNodes } from '../older/older-nodes.js';
+import type { AckWaiter, OutgoingWrite } from './outgoing-write.js';
 import { PendingWrite, type WriteContext } from './pending-write.js';
-import { type Applier, bothRemarks, remarkIn, withRemark } from './receiver.js';
-import type { AckWaiter, OutgoingWrite, Spreader } from './spreader.js';
+import type { Applier } from './receiver.js';
+import type { Spreader } from './spreader.js';
 
 /** Maximum number of proxied writes that can be waiting for ACKs. */
 export const MAX_PROXIED_WRITES = 65_536;

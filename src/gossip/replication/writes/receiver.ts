@@ -1,16 +1,17 @@
-import type { ClusterClock } from '../../cluster-clock.js';
-import { EventQueue } from '../../event-queue.js';
-import { supports } from '../../membership/member.js';
-import { UnversionedWrites } from '../../older/unversioned-writes.js';
-import type { Peers } from '../../peers.js';
+import { type Entry, endOf, expiredEntry } from '../../basics/entry.js';
+import { compareVersions, type Version, versionOf, writeIdOf } from '../../basics/version.js';
+import { supports } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
+import { isForeign } from '../../peers/self.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
+import { EventQueue } from '../../ports/event-queue.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters } from '../../ports/ports.js';
-import { type Entry, endOf, expiredEntry, type PutOutcome, type Store } from '../../ports/store.js';
-import { isForeign } from '../../self.js';
-import { compareVersions, type Version, versionOf, writeIdOf } from '../../version.js';
-import type { Voters } from '../../voting/voters.js';
-import type { AckMessage, AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
-import type { ExpiredKey } from '../requests.js';
+import type { PutOutcome, Store } from '../../ports/store.js';
+import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
+import type { Remark } from '../../wire/remarks.js';
+import type { ExpiredKey } from '../../wire/requests.js';
+import { UnversionedWrites } from '../older/unversioned-writes.js';
 import { Dedup } from './dedup.js';
 
 /** The ACK of a write that looks older than this carries the cluster time. */
@@ -158,20 +159,20 @@ export class Applier {
  */
 export type ReceiveOutcome = 'applied' | 'outdated' | 'repeated' | 'ignored' | 'full';
 
+/** What a replica needs to know about conditional writes. `Voters` implements it. */
+interface Decisions {
+  mayOvertake(key: string, version: Version): boolean;
+}
+
 /** Applies each write from another node once, through `Applier`, and decides what its ACK says. */
 export class Receiver {
   readonly #ports: Pick<GossipPorts, 'clock' | 'metrics'>;
   readonly #peers: Peers;
   readonly #applier: Applier;
-  readonly #voters: Pick<Voters, 'mayOvertake'>;
+  readonly #voters: Decisions;
   readonly #counters;
 
-  constructor(
-    ports: Pick<GossipPorts, 'clock' | 'metrics'>,
-    peers: Peers,
-    applier: Applier,
-    voters: Pick<Voters, 'mayOvertake'>,
-  ) {
+  constructor(ports: Pick<GossipPorts, 'clock' | 'metrics'>, peers: Peers, applier: Applier, voters: Decisions) {
     this.#voters = voters;
     this.#ports = ports;
     this.#peers = peers;
@@ -272,44 +273,4 @@ export class Receiver {
     if (!isOurs) this.#counters.repram_writes_foreign_total.inc();
     return isOurs;
   }
-}
-
-/**
- * A warning in an ACK that the write may be lost.
- *
- * A replica acknowledges a write even if it already stores a higher version. That is usually correct, because the two
- * writes are concurrent and either may win. In two cases, however, the new write should have won:
- *
- * - A conditional write got a higher version without having seen this write.
- * - The writer's clock was behind cluster time, so an earlier write has the higher version, or the copy expires early.
- *
- * After a remark, the writer checks whether the write was lost, and if so repeats it under a new version.
- */
-export interface Remark {
-  /** True if a conditional write may have been ordered after this write without seeing it. */
-  readonly isOvertaken: boolean;
-  /** The cluster time reported by a replica that already has a higher version, or got the write late. Otherwise 0. */
-  readonly clusterMs: number;
-}
-
-/**
- * Extracts the remark for one write from an ACK.
- *
- * @param position the write's index in the acknowledged batch
- */
-export function remarkIn({ overtaken, clusterMs = 0 }: AckMessage, position = 0): Remark | undefined {
-  const isOvertaken = overtaken?.includes(position) === true;
-  return isOvertaken || clusterMs > 0 ? { isOvertaken, clusterMs } : undefined;
-}
-
-/** The inverse of `remarkIn`, for the ACK of a single write. */
-export function withRemark(ack: AckMessage, remark: Remark | undefined): AckMessage {
-  if (remark === undefined) return ack;
-  const { isOvertaken, clusterMs } = remark;
-  return { ...ack, ...(isOvertaken && { overtaken: [0] }), ...(clusterMs > 0 && { clusterMs }) };
-}
-
-export function bothRemarks(a: Remark | undefined, b: Remark | undefined): Remark | undefined {
-  if (a === undefined || b === undefined) return a ?? b;
-  return { isOvertaken: a.isOvertaken || b.isOvertaken, clusterMs: Math.max(a.clusterMs, b.clusterMs) };
 }

@@ -1,18 +1,19 @@
-import { majorityOf } from '../../membership/majority.js';
-import { isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../../membership/member.js';
-import type { OlderNodes } from '../../older/older-nodes.js';
-import type { Peers } from '../../peers.js';
+import { majorityOf } from '../../basics/majority.js';
+import { isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
+import { FULL_FAN_OUT } from '../../peers/quorum.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Ports, Timer } from '../../ports/ports.js';
+import { Ticker } from '../../ports/timers.js';
 import type { SendOutcome } from '../../ports/transport.js';
-import { Ticker } from '../../timers.js';
-import { isIn, MAX_VOTERS, type VoterList, type Witness } from '../../voting/voter-list.js';
 import type { AckMessage, Part, PutMessage, PutsMessage } from '../../wire/message.js';
-import { FULL_FAN_OUT } from '../quorum.js';
+import { remarkIn } from '../../wire/remarks.js';
+import { isIn, MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
+import type { OlderNodes } from '../older/older-nodes.js';
 import type { Quorums } from '../quorums.js';
 import type { Repair } from '../repair/repair.js';
 import { askTimeoutMs } from '../replica-client.js';
-import { type Remark, remarkIn } from './receiver.js';
+import type { OutgoingWrite } from './outgoing-write.js';
 
 /** How long a member that missed writes is skipped as a relay. */
 const PASSED_OVER_MS = 5000;
@@ -20,28 +21,6 @@ const PASSED_OVER_MS = 5000;
 const KEEP_MS = 20_000;
 /** Delay between the last membership change and refreshing the connections, since changes come in bursts. */
 const SETTLED_MS = 1000;
-
-/** Waits for the ACKs of a write. */
-export interface AckWaiter {
-  /** Whether more ACKs are needed. */
-  readonly isWaiting: boolean;
-  /** Called with each member's result. `isTaken` is true if the member accepted the write. */
-  settled(member: Member, isTaken: boolean, remark?: Remark, witness?: Witness): void;
-  /** Set by `OlderNodes` while it keeps this waiter. The waiter must call it when it no longer takes ACKs. */
-  onEnd?: (() => void) | undefined;
-}
-
-/** A write being sent to other members. */
-export interface OutgoingWrite {
-  readonly message: PutMessage;
-  readonly waiter?: AckWaiter;
-  /** Ids of the members that were asked for an ACK. Bounded by the size of the enclave. */
-  asked?: string[];
-  /** A cached message that contains only this write. It may be large, so it is built once for all members. */
-  alone?: PutsMessage;
-  /** For a large write, the ids of the members that it is on its way to. */
-  underWay?: Set<string>;
-}
 
 /**
  * Delivers each write to every member of the enclave, with few duplicates. `WriteBatcher` does the sending, and missed

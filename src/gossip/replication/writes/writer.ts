@@ -1,25 +1,26 @@
+import type { Entry } from '../../basics/entry.js';
+import { faultOf } from '../../basics/error.js';
+import { textBytes } from '../../basics/text.js';
+import { compareVersions } from '../../basics/version.js';
 import type { Belonging } from '../../belonging/belonging.js';
-import type { ClusterClock } from '../../cluster-clock.js';
-import { faultOf } from '../../error.js';
-import { countsForQuorum, type Member, type MemberEvent } from '../../membership/member.js';
-import type { Peers } from '../../peers.js';
+import { countsForQuorum, type Member, type MemberEvent } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
+import { forwards } from '../../peers/quorum.js';
 import { type Budgets, budgetsOf } from '../../ports/budgets.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { counters, countersBy, type Log, type Uplink } from '../../ports/ports.js';
-import type { Entry } from '../../ports/store.js';
-import { textBytes } from '../../text.js';
-import { Deadlines, within } from '../../timers.js';
-import { compareVersions, type Version } from '../../version.js';
-import type { ConditionalWriter } from '../../voting/conditional-writer.js';
-import { VOTE_TIMEOUT_MS } from '../../voting/polls.js';
-import { MAX_FORMER } from '../../voting/register.js';
+import { counters, countersBy, type Log } from '../../ports/ports.js';
+import { Deadlines, within } from '../../ports/timers.js';
+import type { Lineage, Uplink } from '../../ports/uplink.js';
 import type { PutMessage } from '../../wire/message.js';
-import { forwards } from '../quorum.js';
+import { bothRemarks, type Remark } from '../../wire/remarks.js';
+import { MAX_FORMER, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { LARGE_VALUE_BYTES } from '../repair/arrivals.js';
 import type { Repair } from '../repair/repair.js';
+import type { OutgoingWrite } from './outgoing-write.js';
 import { PendingWrite, type WriteContext } from './pending-write.js';
-import { type Applier, bothRemarks, type Remark } from './receiver.js';
-import type { OutgoingWrite, Spreader } from './spreader.js';
+import type { Applier } from './receiver.js';
+import type { Spreader } from './spreader.js';
 
 /**
  * The effect of removing a member: `waited` writes were waiting for a quorum, and `answered` of them finished as a
@@ -75,7 +76,7 @@ export class Writer {
   readonly #repair: Repair;
   readonly #spreader: Spreader;
   readonly #belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>;
-  readonly #decisions: Pick<ConditionalWriter, 'lineage'>;
+  readonly #decisions: { readonly lineage: Lineage };
   /** The writes that are waiting for a quorum. Bounded by `MAX_PENDING_WRITES`. */
   readonly #pending: Deadlines<SentWrite>;
   readonly #values: PendingValues;
@@ -99,7 +100,7 @@ export class Writer {
     repair: Repair,
     spreader: Spreader,
     belonging: Pick<Belonging, 'arrival' | 'mayBeAlone'>,
-    decisions: Pick<ConditionalWriter, 'lineage'>,
+    decisions: { readonly lineage: Lineage },
   ) {
     const { peers } = context;
     this.#context = context;
@@ -351,12 +352,6 @@ export class PendingValues {
 
 /** Clock differences up to this size are ignored, because they may come from rounding to milliseconds. */
 const ROUNDING_MS = 2;
-
-/**
- * Returns the versions that the voters have decided for a key, newest first, or `undefined` if they can't be
- * determined.
- */
-export type Lineage = (key: string) => Promise<readonly Version[] | undefined>;
 
 /**
  * - `stands`: the write is correctly ordered.

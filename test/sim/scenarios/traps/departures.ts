@@ -1,5 +1,5 @@
-import type { MemberEventKind } from '../../../../src/gossip/membership/member.js';
-import { selfInfo } from '../../../../src/gossip/self.js';
+import type { MemberEventKind } from '../../../../src/gossip/peers/member.js';
+import { selfInfo } from '../../../../src/gossip/peers/self.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
 import { reached, running, SimCluster } from '../cluster.js';

@@ -1,5 +1,5 @@
-import { formatHostPort } from '../../../../src/gossip/address.js';
-import type { MemberEventKind } from '../../../../src/gossip/membership/member.js';
+import { formatHostPort } from '../../../../src/gossip/basics/address.js';
+import type { MemberEventKind } from '../../../../src/gossip/peers/member.js';
 import type { MembershipUpdate, Message, NodeInfo, PutMessage } from '../../../../src/gossip/wire/message.js';
 import { decodeMessage, encodeMessage } from '../../../../src/gossip/wire/message-codec.js';
 import { decodePutsCbor, isPutsCbor } from '../../../../src/gossip/wire/puts-cbor.js';

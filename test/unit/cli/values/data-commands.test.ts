@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { NotReachable } from '../../../../src/client/errors.js';
 import type { Change, Entry, Repram } from '../../../../src/client/types.js';
-import { MAX_VALUE_BYTES } from '../../../../src/gossip/wire/limits.js';
+import { MAX_VALUE_BYTES } from '../../../../src/gossip/basics/limits.js';
 import type { HttpCall } from '../../../../src/node/api-client/http.js';
 import { answer, jsonAnswer, run } from '../harness.js';
 

@@ -1,7 +1,7 @@
 import { beforeEach, expect, it } from 'vitest';
-import { NO_IDENTITY } from '../../../../src/gossip/belonging/identity.js';
 import { ClusterMemory } from '../../../../src/gossip/belonging/memory.js';
-import type { Self } from '../../../../src/gossip/self.js';
+import { NO_IDENTITY } from '../../../../src/gossip/peers/identity.js';
+import type { Self } from '../../../../src/gossip/peers/self.js';
 import { entryOf, FakeClusterFile, FakeSeeds, meet } from '../../../support/belonging.js';
 import { GossipBench, IDENTITY, infoOf, SELF } from '../../../support/gossip-bench.js';
 import { RecordingLog } from '../../../support/ports.js';

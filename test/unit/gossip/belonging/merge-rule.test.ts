@@ -8,7 +8,7 @@ import {
 } from '../../../../src/gossip/belonging/merge-rule.js';
 import { SeedBook, type SeedFinding } from '../../../../src/gossip/belonging/seed-book.js';
 import { BELONGING_STATES, type BelongingState } from '../../../../src/gossip/belonging/state.js';
-import { MemberTable } from '../../../../src/gossip/membership/member-table.js';
+import { MemberTable } from '../../../../src/gossip/peers/member-table.js';
 import type { JoinerLinks, NodeInfo, OtherCluster } from '../../../../src/gossip/wire/message.js';
 import { FakeSeeds, foundOther, meet, otherCluster, seedOf } from '../../../support/belonging.js';
 import { IDENTITY, infoOf, SELF } from '../../../support/gossip-bench.js';

@@ -8,8 +8,8 @@ import {
   Reachability,
   UNREACHED_WARNING,
 } from '../../../../src/gossip/belonging/reachability.js';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { Peers } from '../../../../src/gossip/peers.js';
+import { Peers } from '../../../../src/gossip/peers/peers.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { ScriptedTransport } from '../../../support/scripted-transport.js';

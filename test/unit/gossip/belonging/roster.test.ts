@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Roster } from '../../../../src/gossip/belonging/roster.js';
-import { DEAD_MEMORY_MS, MemberTable } from '../../../../src/gossip/membership/member-table.js';
-import { tombstoneFor } from '../../../../src/gossip/membership/tombstones.js';
-import { newMember } from '../../../../src/gossip/membership/transitions.js';
-import { VoterTable } from '../../../../src/gossip/voting/voter-table.js';
+import { DEAD_MEMORY_MS, MemberTable } from '../../../../src/gossip/peers/member-table.js';
+import { tombstoneFor } from '../../../../src/gossip/peers/tombstones.js';
+import { newMember } from '../../../../src/gossip/peers/transitions.js';
+import { VoterTable } from '../../../../src/gossip/peers/voter-table.js';
 import { entryOf, evict, meet, seedOf } from '../../../support/belonging.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';

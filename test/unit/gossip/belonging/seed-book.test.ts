@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Seed } from '../../../../src/gossip/address.js';
+import type { Seed } from '../../../../src/gossip/basics/address.js';
 import type { SeedBook } from '../../../../src/gossip/belonging/seed-book.js';
 import type { BootstrapOutcome } from '../../../../src/gossip/ports/transport.js';
 import { evict, foundClosed, meet, otherCluster, seedOf } from '../../../support/belonging.js';

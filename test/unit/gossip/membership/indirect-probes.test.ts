@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { HostPort } from '../../../../src/gossip/address.js';
+import type { HostPort } from '../../../../src/gossip/basics/address.js';
 import { MAX_INDIRECT_PROBES } from '../../../../src/gossip/membership/indirect-probes.js';
 import type { SendOutcome } from '../../../../src/gossip/ports/transport.js';
 import type { Message, PingReqMessage } from '../../../../src/gossip/wire/message.js';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { DUPLICATE_ID_WARNING } from '../../../../src/gossip/self.js';
+import { DUPLICATE_ID_WARNING } from '../../../../src/gossip/peers/self.js';
 import type { PongMessage } from '../../../../src/gossip/wire/message.js';
 import { answerOf, GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
 

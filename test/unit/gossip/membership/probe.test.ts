@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
 import type { IndirectProbes, IndirectResult } from '../../../../src/gossip/membership/indirect-probes.js';
-import type { Member } from '../../../../src/gossip/membership/member.js';
-import type { MemberTable } from '../../../../src/gossip/membership/member-table.js';
 import { ProbeRound } from '../../../../src/gossip/membership/probe.js';
 import { LocalHealth, PROFILES } from '../../../../src/gossip/membership/timing.js';
 import type { UpdateSender } from '../../../../src/gossip/membership/update-sender.js';
-import { Peers } from '../../../../src/gossip/peers.js';
+import type { Member } from '../../../../src/gossip/peers/member.js';
+import type { MemberTable } from '../../../../src/gossip/peers/member-table.js';
+import { Peers } from '../../../../src/gossip/peers/peers.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import type { SendOutcome } from '../../../../src/gossip/ports/transport.js';
 import type { MembershipUpdate } from '../../../../src/gossip/wire/message.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';

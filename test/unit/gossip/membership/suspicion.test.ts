@@ -1,6 +1,4 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Member } from '../../../../src/gossip/membership/member.js';
-import { MemberTable } from '../../../../src/gossip/membership/member-table.js';
 import {
   type OwnEvidence,
   type ProbeFailure,
@@ -8,6 +6,8 @@ import {
   SuspicionWatch,
 } from '../../../../src/gossip/membership/suspicion.js';
 import { type DetectorTiming, LocalHealth, PROFILES } from '../../../../src/gossip/membership/timing.js';
+import type { Member } from '../../../../src/gossip/peers/member.js';
+import { MemberTable } from '../../../../src/gossip/peers/member-table.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { StallingClock } from '../../../support/stalling-clock.js';

@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
 import {
   CREATE_TOKENS,
   MAX_TASKS,
@@ -7,6 +6,7 @@ import {
   TASK_MEMORY_MS,
   TaskBook,
 } from '../../../../src/gossip/membership/task-book.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import type { MemberTable } from '../../../../src/gossip/membership/member-table.js';
+import { MAX_UPDATE_BYTES } from '../../../../src/gossip/basics/limits.js';
 import { RoomTable } from '../../../../src/gossip/membership/room.js';
 import { PROFILES } from '../../../../src/gossip/membership/timing.js';
 import {
@@ -12,8 +11,9 @@ import {
   UpdateQueue,
   UpdateSender,
 } from '../../../../src/gossip/membership/update-sender.js';
-import { Peers } from '../../../../src/gossip/peers.js';
-import { MAX_UPDATE_BYTES } from '../../../../src/gossip/wire/limits.js';
+import type { MemberTable } from '../../../../src/gossip/peers/member-table.js';
+import { Peers } from '../../../../src/gossip/peers/peers.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import type { MembershipUpdate } from '../../../../src/gossip/wire/message.js';
 import { updateBytes } from '../../../../src/gossip/wire/update-codec.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';

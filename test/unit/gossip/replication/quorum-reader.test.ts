@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Entry } from '../../../../src/gossip/ports/store.js';
+import type { Entry } from '../../../../src/gossip/basics/entry.js';
+import { DELETED, type Version } from '../../../../src/gossip/basics/version.js';
+import { readQuorumSize } from '../../../../src/gossip/peers/quorum.js';
 import type { ReplicaOutcome } from '../../../../src/gossip/ports/transport.js';
-import { readQuorumSize } from '../../../../src/gossip/replication/quorum.js';
 import { MAX_PENDING_READS, type ReadOutcome } from '../../../../src/gossip/replication/quorum-reader.js';
-import type { ReplicaReply, ReplicaRequest } from '../../../../src/gossip/replication/requests.js';
-import { DELETED, type Version } from '../../../../src/gossip/version.js';
+import type { ReplicaReply, ReplicaRequest } from '../../../../src/gossip/wire/requests.js';
 import { evict, FakeSeeds } from '../../../support/belonging.js';
 import { entry } from '../../../support/entries.js';
 import { GossipBench, infoOf } from '../../../support/gossip-bench.js';

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Entry } from '../../../../src/gossip/ports/store.js';
-import { LEAVES, leafOf } from '../../../../src/gossip/replication/repair/key-space.js';
+import type { Entry } from '../../../../src/gossip/basics/entry.js';
 import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
-import type { QuestionOf, ReplicaOp } from '../../../../src/gossip/replication/requests.js';
+import { LEAVES, leafOf } from '../../../../src/gossip/wire/key-space.js';
+import type { QuestionOf, ReplicaOp } from '../../../../src/gossip/wire/requests.js';
 import { MAX_UNORDERED } from '../../../../src/node/store/range-index.js';
 import { Slots } from '../../../../src/node/store/slots.js';
 import { keysOfLeafZero } from '../../../support/crafted-keys.js';

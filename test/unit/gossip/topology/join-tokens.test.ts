@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { MAX_JOIN_TOKEN_BYTES } from '../../../../src/gossip/basics/limits.js';
 import { type JoinTokens, MAX_USED_TOKENS } from '../../../../src/gossip/topology/join-tokens.js';
-import { MAX_JOIN_TOKEN_BYTES } from '../../../../src/gossip/wire/limits.js';
 import type { BootstrapRequest } from '../../../../src/gossip/wire/message.js';
 import { decodeMessage } from '../../../../src/gossip/wire/message-codec.js';
 import { ClusterKeys } from '../../../../src/node/envelope/authentication.js';

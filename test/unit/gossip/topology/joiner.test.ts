@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { HostPort } from '../../../../src/gossip/address.js';
+import type { HostPort } from '../../../../src/gossip/basics/address.js';
 import { DIAL_AGAIN_MS, LEAST_DOUBT_MS, type Reachability } from '../../../../src/gossip/belonging/reachability.js';
+import { selfInfo } from '../../../../src/gossip/peers/self.js';
 import type { BootstrapOutcome, Transport } from '../../../../src/gossip/ports/transport.js';
-import { selfInfo } from '../../../../src/gossip/self.js';
 import { ALIAS_REST_MS, NEXT_SEED_MS } from '../../../../src/gossip/topology/joiner.js';
 import { FakeSeeds } from '../../../support/belonging.js';
 import { GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
@@ -269,7 +269,14 @@ describe('Joiner', () => {
       bench.transport.onBootstrap = (_seed, { wantsReach }) => answer(wantsReach === true ? false : undefined);
       const joining = bench.gossip.joiner.join([seed('a')]);
       await bench.clock.run(DIAL_AGAIN_MS - 1);
-      bench.gossip.receive({ type: 'PING', from: 'late', timestampS: 1, messageId: 'p', to: 'self' });
+      bench.gossip.receive({
+        type: 'PING',
+        from: 'late',
+        timestampS: 1,
+        messageId: 'p',
+        to: 'self',
+        dialed: SELF.address,
+      });
       await bench.clock.run(1);
       expect([await joining, found()]).toEqual([true, 'reachable']);
       expect(bench.gossip.members.live().map(({ id }) => id)).toEqual(['a', 'x']);

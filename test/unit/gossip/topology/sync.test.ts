@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { newMember } from '../../../../src/gossip/membership/transitions.js';
+import { type Self, selfInfo } from '../../../../src/gossip/peers/self.js';
+import { newMember } from '../../../../src/gossip/peers/transitions.js';
 import type { SendOutcome } from '../../../../src/gossip/ports/transport.js';
-import { type Self, selfInfo } from '../../../../src/gossip/self.js';
 import { View } from '../../../../src/gossip/topology/view.js';
 import type { NodeInfo, Receipt, SyncMessage, Tombstone } from '../../../../src/gossip/wire/message.js';
 import { answerOf, GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';

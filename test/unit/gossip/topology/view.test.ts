@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { bucketCount, hashOfText, nodeEntry, tombstoneEntry } from '../../../../src/gossip/topology/view.js';
+import { hashOfText } from '../../../../src/gossip/basics/hash.js';
+import { bucketCount, nodeEntry, tombstoneEntry } from '../../../../src/gossip/topology/view.js';
 import type { NodeInfo } from '../../../../src/gossip/wire/message.js';
 import { infoOf } from '../../../support/gossip-bench.js';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { Blocks } from '../../../../src/gossip/voting/blocks.js';
 import { ClaimsMemory, leftSince } from '../../../../src/gossip/voting/claims-memory.js';
 import { RecordingLog } from '../../../support/ports.js';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ConditionalWriter } from '../../../../src/gossip/voting/conditional-writer.js';
-import { IF_ABSENT } from '../../../../src/gossip/voting/outcomes.js';
+import { IF_ABSENT } from '../../../../src/gossip/wire/conditional-change.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 

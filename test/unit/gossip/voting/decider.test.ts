@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { isDeletion } from '../../../../src/gossip/version.js';
+import { isDeletion } from '../../../../src/gossip/basics/version.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { Decider } from '../../../../src/gossip/voting/decider.js';
-import { MAX_FORMER } from '../../../../src/gossip/voting/register.js';
+import { MAX_FORMER } from '../../../../src/gossip/wire/votes.js';
 import { SeededRng } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 

@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { MAX_VALUE_BYTES } from '../../../../src/gossip/basics/limits.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { ConditionalWriter } from '../../../../src/gossip/voting/conditional-writer.js';
 import { Decider } from '../../../../src/gossip/voting/decider.js';
 import { Polls } from '../../../../src/gossip/voting/polls.js';
 import { Registers } from '../../../../src/gossip/voting/registers.js';
 import { decodeCbor, encodeCbor } from '../../../../src/gossip/wire/cbor.js';
-import { MAX_VALUE_BYTES } from '../../../../src/gossip/wire/limits.js';
 import { LEAST_BUDGETS } from '../../../../src/node/runtime/memory-plan.js';
 import { ReadableMetrics, SeededRng } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';

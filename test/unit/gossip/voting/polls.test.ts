@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { Polls } from '../../../../src/gossip/voting/polls.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { DELETED } from '../../../../src/gossip/version.js';
+import { DELETED } from '../../../../src/gossip/basics/version.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { Decider } from '../../../../src/gossip/voting/decider.js';
-import { entryOf } from '../../../../src/gossip/voting/register.js';
 import { Registers } from '../../../../src/gossip/voting/registers.js';
+import { entryOf } from '../../../../src/gossip/wire/votes.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { DEAD_MEMORY_MS } from '../../../../src/gossip/membership/member-table.js';
+import { DEAD_MEMORY_MS } from '../../../../src/gossip/peers/member-table.js';
+import { VoterTable } from '../../../../src/gossip/peers/voter-table.js';
 import { VoterChoice } from '../../../../src/gossip/voting/voter-choice.js';
-import { VoterTable } from '../../../../src/gossip/voting/voter-table.js';
 import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';

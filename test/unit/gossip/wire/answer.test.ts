@@ -1,6 +1,6 @@
 import { fc, it } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_BOOTSTRAP_PEERS, MAX_UPDATES } from '../../../../src/gossip/wire/limits.js';
+import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_BOOTSTRAP_PEERS, MAX_UPDATES } from '../../../../src/gossip/basics/limits.js';
 import type { NodeInfo, ReplyMessage } from '../../../../src/gossip/wire/message.js';
 import {
   decodeAnswer,

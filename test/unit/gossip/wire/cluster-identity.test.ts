@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { MAX_HASH, MAX_INSTANCE_BYTES, MAX_SEED_DIGESTS } from '../../../../src/gossip/wire/limits.js';
+import { MAX_HASH, MAX_INSTANCE_BYTES, MAX_SEED_DIGESTS } from '../../../../src/gossip/basics/limits.js';
 import type { BootstrapRequest, NodeExtension } from '../../../../src/gossip/wire/message.js';
 import {
   decodeBootstrapAnswer,

@@ -7,7 +7,7 @@ import {
   MAX_TIMESTAMP_S,
   MAX_VALUE_BYTES,
   MAX_WIRE_TTL_S,
-} from '../../../../src/gossip/wire/limits.js';
+} from '../../../../src/gossip/basics/limits.js';
 import type { Message, NodeInfo } from '../../../../src/gossip/wire/message.js';
 import { decodeMessage, encodeMessage } from '../../../../src/gossip/wire/message-codec.js';
 import { isDialable } from '../../../../src/gossip/wire/node-info.js';

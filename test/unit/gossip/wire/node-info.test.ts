@@ -1,6 +1,6 @@
 import { fc, it } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
-import { MAX_BOOTSTRAP_PEERS } from '../../../../src/gossip/wire/limits.js';
+import { MAX_BOOTSTRAP_PEERS } from '../../../../src/gossip/basics/limits.js';
 import {
   decodeBootstrapAnswer,
   decodeBootstrapRequest,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { MemberTable } from '../../../../src/gossip/membership/member-table.js';
-import { selfInfo } from '../../../../src/gossip/self.js';
+import { MemberTable } from '../../../../src/gossip/peers/member-table.js';
+import { selfInfo } from '../../../../src/gossip/peers/self.js';
 import { FieldReader, type JsonObject } from '../../../../src/gossip/wire/fields.js';
 import type { NodeInfo } from '../../../../src/gossip/wire/message.js';
 import { nodeInfoJson, readNodeInfo } from '../../../../src/gossip/wire/node-info.js';

@@ -1,15 +1,15 @@
 import { Encoder } from 'cbor-x/index-no-eval';
 import { describe, expect, test } from 'vitest';
-import type { Entry } from '../../../../src/gossip/ports/store.js';
-import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
-import { decodeCbor, encodeCbor } from '../../../../src/gossip/wire/cbor.js';
+import type { Entry } from '../../../../src/gossip/basics/entry.js';
 import {
   MAX_KEY_BYTES,
   MAX_REPLICA_BYTES,
   MAX_REPLICA_ITEMS,
   MAX_REPLICA_VALUES,
   MAX_VALUE_BYTES,
-} from '../../../../src/gossip/wire/limits.js';
+} from '../../../../src/gossip/basics/limits.js';
+import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
+import { decodeCbor, encodeCbor } from '../../../../src/gossip/wire/cbor.js';
 import {
   decodeReplicaAnswer,
   decodeReplicaRequest,

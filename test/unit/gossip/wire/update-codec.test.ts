@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { MAX_TIMESTAMP_MS, MAX_UPDATE_BYTES, MAX_UPDATES } from '../../../../src/gossip/wire/limits.js';
+import { MAX_TIMESTAMP_MS, MAX_UPDATE_BYTES, MAX_UPDATES } from '../../../../src/gossip/basics/limits.js';
 import type { MembershipUpdate, NodeInfo } from '../../../../src/gossip/wire/message.js';
 import { readUpdate, readUpdates, updateBytes, updateJson } from '../../../../src/gossip/wire/update-codec.js';
 

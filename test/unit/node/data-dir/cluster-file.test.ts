@@ -2,9 +2,9 @@ import { mkdir, mkdtemp, readdir, readFile, rm, rmdir, writeFile } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { MAX_ID_BYTES } from '../../../../src/gossip/basics/limits.js';
 import type { ClusterRecord } from '../../../../src/gossip/belonging/memory.js';
-import { MAX_MEMBERS } from '../../../../src/gossip/membership/member-table.js';
-import { MAX_ID_BYTES } from '../../../../src/gossip/wire/limits.js';
+import { MAX_MEMBERS } from '../../../../src/gossip/peers/member-table.js';
 import {
   clusterFileText,
   MAX_CLUSTER_FILE_BYTES,

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import type { Message } from '../../../../src/gossip/wire/message.js';
 import { AgeBound, TIME_HEADER } from '../../../../src/node/envelope/authentication.js';
 import { infoOf, putOf } from '../../../support/gossip-bench.js';

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
-import type { Member, MemberEvent } from '../../../../src/gossip/membership/member.js';
-import { newMember } from '../../../../src/gossip/membership/transitions.js';
+import type { Member, MemberEvent } from '../../../../src/gossip/peers/member.js';
+import { newMember } from '../../../../src/gossip/peers/transitions.js';
 import type { Task } from '../../../../src/gossip/wire/message.js';
 import { HealingEvents, memberEvents } from '../../../../src/node/events/member-events.js';
 import { infoOf } from '../../../support/gossip-bench.js';

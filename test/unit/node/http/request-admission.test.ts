@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { TokenLimit } from '../../../../src/gossip/timers.js';
+import type { TokenLimit } from '../../../../src/gossip/ports/timers.js';
 import {
   clientAddress,
   MAX_TRACKED_ADDRESSES,

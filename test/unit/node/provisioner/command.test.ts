@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import type { NodeConfig } from '../../../../src/node/config/node-config.js';
 import { createProvisioner, environmentFor } from '../../../../src/node/provisioner/create-provisioner.js';
-import type { ManagerOrder, ProvisionerVerb } from '../../../../src/operations/healing/provisioning.js';
+import type { ManagerOrder, ProvisionerVerb } from '../../../../src/operations/healing/provisioner.js';
 import { configOf } from '../config/input.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'repram-command-'));

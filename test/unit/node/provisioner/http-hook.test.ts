@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { createProvisioner } from '../../../../src/node/provisioner/create-provisioner.js';
-import type { ManagerOrder, ProvisionerVerb } from '../../../../src/operations/healing/provisioning.js';
+import type { ManagerOrder, ProvisionerVerb } from '../../../../src/operations/healing/provisioner.js';
 import { listening } from '../../../support/listening.js';
 import { configOf } from '../config/input.js';
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { selfBootstrapRequest } from '../../../../src/gossip/self.js';
+import { selfBootstrapRequest } from '../../../../src/gossip/peers/self.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { decodeNodesAnswer, encodeMessage } from '../../../../src/gossip/wire/message-codec.js';
 import { encodeBootstrapRequest } from '../../../../src/gossip/wire/node-info.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../../../src/gossip/wire/replica-codec.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import type { Core } from '../../../../src/node/core.js';
 import { WatchRoutes } from '../../../../src/node/routes/watch-routes.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { AgeBound } from '../../../../src/node/envelope/authentication.js';
 import { Standstill } from '../../../../src/node/runtime/standstill.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';

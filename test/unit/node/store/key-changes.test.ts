@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import { DELETED } from '../../../../src/gossip/version.js';
+import { DELETED } from '../../../../src/gossip/basics/version.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { KeyChanges, LINGER_MS, MAX_KEPT_CHANGES } from '../../../../src/node/store/key-changes.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { entry } from '../../../support/entries.js';

@@ -6,7 +6,7 @@ import {
   LEAVES,
   LEAVES_PER_BRANCH,
   leafOf,
-} from '../../../../src/gossip/replication/repair/key-space.js';
+} from '../../../../src/gossip/wire/key-space.js';
 import { MemoryStore } from '../../../../src/node/store/memory-store.js';
 import { RangeIndex } from '../../../../src/node/store/range-index.js';
 import { Slots } from '../../../../src/node/store/slots.js';

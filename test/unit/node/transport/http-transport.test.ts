@@ -1,6 +1,6 @@
 import { request } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { formatMessageId } from '../../../../src/gossip/version.js';
+import { formatMessageId } from '../../../../src/gossip/basics/version.js';
 import type { Message } from '../../../../src/gossip/wire/message.js';
 import { encodeAnswer } from '../../../../src/gossip/wire/message-codec.js';
 import { encodeAckCbor, isPutsCbor } from '../../../../src/gossip/wire/puts-cbor.js';

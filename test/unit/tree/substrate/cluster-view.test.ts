@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Member, MemberEvent, MemberEventKind } from '../../../../src/gossip/membership/member.js';
+import type { Member, MemberEvent, MemberEventKind } from '../../../../src/gossip/peers/member.js';
 import { MAX_VIEW_MEMBERS } from '../../../../src/tree/frame.js';
 import type { FakeLink } from '../../../support/fake-link-substrate.js';
 import { infoOf } from '../../../support/gossip-bench.js';

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import type { ReadOutcome } from '../../../../src/gossip/replication/quorum-reader.js';
-import type { ReplicaRequest } from '../../../../src/gossip/replication/requests.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../../../src/gossip/wire/replica-codec.js';
+import type { ReplicaRequest } from '../../../../src/gossip/wire/requests.js';
 import type { AskKind } from '../../../../src/tree/frame.js';
 import { MAX_QUESTIONS_UNDER_WAY } from '../../../../src/tree/substrate/question-handler.js';
 import { entry } from '../../../support/entries.js';

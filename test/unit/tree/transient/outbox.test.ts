@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
 import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
 import { MAX_WELCOME_MEMBERS } from '../../../../src/tree/frame.js';
 import { MAX_OUTBOX_WRITES, Outbox, WRITES_PER_SECOND } from '../../../../src/tree/transient/outbox.js';
 import { putOf } from '../../../support/gossip-bench.js';

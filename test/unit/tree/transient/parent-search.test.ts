@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { UNIQUE_IDS } from '../../../../src/gossip/self.js';
+import { UNIQUE_IDS } from '../../../../src/gossip/peers/self.js';
 import { BACKOFF, LEAST_CAP_MS, longestPauseMs } from '../../../../src/tree/transient/attachment.js';
 import {
   DIAL_TIMEOUT_MS,

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ClusterClock } from '../../../../src/gossip/cluster-clock.js';
-import type { UplinkRead } from '../../../../src/gossip/ports/ports.js';
-import type { ReplicaReply } from '../../../../src/gossip/replication/requests.js';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
+import type { UplinkRead } from '../../../../src/gossip/ports/uplink.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../../../src/gossip/wire/replica-codec.js';
+import type { ReplicaReply } from '../../../../src/gossip/wire/requests.js';
 import type { AnswerStatus } from '../../../../src/tree/frame.js';
 import { CLOSE } from '../../../../src/tree/ports.js';
 import { MAX_QUESTIONS } from '../../../../src/tree/transient/parent.js';

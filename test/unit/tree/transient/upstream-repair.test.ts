@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { GIVE_UP_MS, HURRY_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
-import type { ReplicaQuestion, ReplicaReply } from '../../../../src/gossip/replication/requests.js';
 import { encodeReplicaAnswer } from '../../../../src/gossip/wire/replica-codec.js';
+import type { ReplicaQuestion, ReplicaReply } from '../../../../src/gossip/wire/requests.js';
 import { CATCHING_UP_MS } from '../../../../src/tree/transient/upstream-repair.js';
 import { Replica } from '../../../support/replica.js';
 import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';

@@ -5,7 +5,7 @@ import {
   MAX_SESSION_MS,
 } from '../../../../../src/gossip/replication/repair/anti-entropy-session.js';
 import { costOf, MAX_BATCH_BYTES } from '../../../../../src/gossip/replication/repair/local-replica.js';
-import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../../../../src/gossip/replication/requests.js';
+import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../../../../src/gossip/wire/requests.js';
 import { footprint } from '../../../../../src/node/store/storage-use.js';
 import { keysOfLeafZero } from '../../../../support/crafted-keys.js';
 import { type CompareOptions, Replica } from '../../../../support/replica.js';

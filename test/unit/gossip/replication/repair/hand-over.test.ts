@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { DELETED } from '../../../../../src/gossip/basics/version.js';
 import type { ReplicaOutcome } from '../../../../../src/gossip/ports/transport.js';
 import type { Copies } from '../../../../../src/gossip/replication/repair/hand-over.js';
-import { DELETED } from '../../../../../src/gossip/version.js';
 import { entry } from '../../../../support/entries.js';
 import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
 import { Replica } from '../../../../support/replica.js';

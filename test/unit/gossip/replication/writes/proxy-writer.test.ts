@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { formatMessageId } from '../../../../../src/gossip/basics/version.js';
 import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
 import { MAX_PROXIED_WRITES } from '../../../../../src/gossip/replication/writes/proxy-writer.js';
-import { formatMessageId } from '../../../../../src/gossip/version.js';
 import type { AckMessage, PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
 import { longestKey } from '../../../../support/retained.js';

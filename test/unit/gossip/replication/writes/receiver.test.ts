@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { DELETED, formatMessageId, versionOf } from '../../../../../src/gossip/version.js';
+import { DELETED, formatMessageId, versionOf } from '../../../../../src/gossip/basics/version.js';
 import { GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
 import { settle, VIRTUAL_START_MS } from '../../../../support/virtual-clock.js';
 import { currentInfoOf, ERA, listOf } from '../../../../support/voter-bench.js';

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { quorumSize } from '../../../../../src/gossip/peers/quorum.js';
+import { SEND_TIMEOUT_MS } from '../../../../../src/gossip/peers/sender.js';
 import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
 import type { SendOutcome } from '../../../../../src/gossip/ports/transport.js';
-import { quorumSize } from '../../../../../src/gossip/replication/quorum.js';
 import { MAX_PENDING_WRITES, type WriteOutcome } from '../../../../../src/gossip/replication/writes/writer.js';
-import { SEND_TIMEOUT_MS } from '../../../../../src/gossip/sender.js';
 import type { PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { FakeSeeds, meet } from '../../../../support/belonging.js';
 import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';

@@ -1,0 +1,103 @@
+import { type Member, supports } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { Peers } from '../peers/peers.js';
+import { type Rng, sample } from '../ports/ports.js';
+import type { SendOutcome } from '../ports/transport.js';
+import type { Message, MoveAsk, Seat, Task, Tombstone } from '../wire/message.js';
+import type { TaskBook } from './task-book.js';
+import type { UpdateSender } from './update-sender.js';
+import { wordToRemoved } from './word-to-removed.js';
+
+/** Timeout for delivering a notice to a member, in milliseconds. */
+const NOTICE_TIMEOUT_MS = 1000;
+/** How many members get a new task directly, before the operator's request is answered. */
+const TOLD_AT_ONCE = 3;
+
+/** The result of sending a notice to all members. */
+export interface Reach {
+  readonly taken: number;
+  /** Ids of the members that didn't accept the notice. */
+  readonly lacking: readonly string[];
+}
+
+/**
+ * Sends notices and requests directly to members when they are too important to leave to gossip. Older nodes don't
+ * understand these messages and are skipped.
+ */
+export class Notices {
+  readonly #rng: Rng;
+  readonly #peers: Peers;
+  readonly #members: MemberTable;
+  readonly #tasks: TaskBook;
+  readonly #updates: UpdateSender;
+
+  constructor(rng: Rng, peers: Peers, tasks: TaskBook, updates: UpdateSender) {
+    this.#rng = rng;
+    this.#peers = peers;
+    this.#members = peers.members;
+    this.#tasks = tasks;
+    this.#updates = updates;
+  }
+
+  /** Sends a message directly to every live member. */
+  async toAll(message: Message): Promise<Reach> {
+    const members = this.#members.live().filter((member) => supports(member, 'membership'));
+    const told = members.map(async (member) => {
+      const { kind } = await this.#peers.sender.once(member, message, NOTICE_TIMEOUT_MS);
+      return kind === 'ok' ? [] : [member.id];
+    });
+    const lacking = (await Promise.all(told)).flat();
+    return { taken: members.length - lacking.length, lacking };
+  }
+
+  /** Announces a removal directly to every live member, in addition to the usual gossip. */
+  announce(tombstone: Tombstone): Promise<Reach> {
+    return this.toAll(this.#peers.composer.news([{ kind: 'removed', tombstone }]));
+  }
+
+  /**
+   * Copies a task to other members so that it survives the loss of this node. Resolves when one member has it or all
+   * attempts have failed.
+   */
+  async share(task: Task): Promise<void> {
+    const { composer, sender } = this.#peers;
+    const members = this.#members.live().filter((member) => member.state === 'alive' && supports(member, 'membership'));
+    const message = composer.news(this.#tasks.updatesOf([task]));
+    const told = sample(this.#rng, members, TOLD_AT_ONCE).map(async (member) => {
+      const { kind } = await sender.once(member, message, NOTICE_TIMEOUT_MS);
+      if (kind !== 'ok') throw new Error(kind);
+    });
+    await Promise.any(told).catch(() => undefined);
+  }
+
+  /** Records the task's state and gossips it to all members. */
+  tell(task: Task): void {
+    if (!this.#tasks.set(task)) return;
+    for (const update of this.#tasks.updatesOf([task])) this.#updates.tell(update);
+  }
+
+  /**
+   * Notifies a member that it was removed. Only the node that received the removal request does this. Returns true if
+   * this node sent the notice.
+   */
+  async tellRemoved(member: Member): Promise<boolean> {
+    const { self, composer, sender } = this.#peers;
+    const tombstone = this.#members.tombstones.get(member.id);
+    if (!supports(member, 'membership') || tombstone?.by !== self.id) return false;
+    await sender.once(member, composer.news(wordToRemoved(this.#members, tombstone)), NOTICE_TIMEOUT_MS);
+    return true;
+  }
+
+  /** Requests a manager's consent to start a new manager. */
+  async askConsent(manager: Member, { group, place }: Pick<Seat, 'group' | 'place'>): Promise<boolean> {
+    const { composer, sender } = this.#peers;
+    const { kind } = await sender.once(manager, composer.consent(group, place), NOTICE_TIMEOUT_MS);
+    return kind === 'ok';
+  }
+
+  /** Asks a node to perform one step of a migration. */
+  async askMove(node: Member, ask: MoveAsk, move: string, source: string): Promise<SendOutcome> {
+    const { composer, sender } = this.#peers;
+    return sender.once(node, composer.move(ask, move, source), NOTICE_TIMEOUT_MS);
+  }
+}

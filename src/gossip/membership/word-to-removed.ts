@@ -1,0 +1,23 @@
+import { isAvailableFor, memberInfo } from '../peers/member.js';
+import type { MemberTable } from '../peers/member-table.js';
+import type { MembershipUpdate, Tombstone } from '../wire/message.js';
+
+/** A removed node is sent at most this many live members, and at most this many tombstones of other nodes. */
+const MAX_TOLD = 16;
+
+/**
+ * Builds the updates that notify a node of its removal. The node then has to hand off data that no other node stores.
+ * To help it choose targets, the updates also list the live members of its enclave and other removed nodes.
+ */
+export function wordToRemoved(members: MemberTable, tombstone: Tombstone): readonly MembershipUpdate[] {
+  const enclave = members.get(tombstone.id)?.enclave;
+  const there = members
+    .live()
+    .filter((member) => isAvailableFor(member, 'membership') && member.enclave === (enclave ?? member.enclave));
+  const others = members.tombstones.all().filter(({ id }) => id !== tombstone.id);
+  const latest = others.toSorted((a, b) => (b.leftMs ?? 0) - (a.leftMs ?? 0)).slice(0, MAX_TOLD);
+  return [
+    ...[...latest, tombstone].map((removed) => ({ kind: 'removed', tombstone: removed }) as const),
+    ...there.slice(0, MAX_TOLD).map((member) => ({ kind: 'alive', info: memberInfo(member) }) as const),
+  ];
+}

@@ -1,0 +1,154 @@
+import type { HostPort } from '../basics/address.js';
+import { formatMessageId, type Version } from '../basics/version.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
+import type {
+  AckMessage,
+  AckNotes,
+  ConsentMessage,
+  LeaveMessage,
+  MembershipUpdate,
+  MoveAsk,
+  MoveMessage,
+  NewsMessage,
+  NodeInfo,
+  Part,
+  PingAckMessage,
+  PingMessage,
+  PingReqMessage,
+  PongMessage,
+  PutMessage,
+  PutsMessage,
+  SyncMessage,
+  TaskUpdate,
+  ViewDigest,
+} from '../wire/message.js';
+import { type Self, selfInfo } from './self.js';
+
+/** Extracts the sender's instance from a message id created by `Composer`. Returns `undefined` for other ids. */
+export function instanceIn(messageId: string): string | undefined {
+  return /^([\da-f]{16})-\d+-\d+$/.exec(messageId)?.[1];
+}
+
+interface Addressee {
+  readonly id: string;
+  readonly address: HostPort;
+}
+
+/** Builds the messages that originate from this node. */
+export class Composer {
+  readonly #clock: Pick<ClusterClock, 'clusterMs'>;
+  readonly #self: Self;
+  #sequence = 0;
+
+  constructor(clock: Pick<ClusterClock, 'clusterMs'>, self: Self) {
+    this.#clock = clock;
+    this.#self = self;
+  }
+
+  put(key: string, data: Uint8Array, ttlSeconds: number, version: Version): PutMessage {
+    return {
+      type: 'PUT',
+      from: this.#self.id,
+      timestampS: Math.floor(version.ms / 1000),
+      messageId: formatMessageId(version, this.#self.instance),
+      writeId: { version, instance: this.#self.instance },
+      key,
+      data,
+      ttlSeconds,
+      enclave: this.#self.enclave,
+      ...(this.#self.cluster !== undefined && { cluster: this.#self.cluster }),
+      sentMs: this.#clock.clusterMs(),
+    };
+  }
+
+  /** @param part the range of nodes that the receiver should forward the writes to */
+  puts(puts: readonly PutMessage[], part?: Part): PutsMessage {
+    const sentMs = this.#clock.clusterMs();
+    return { type: 'PUTS', ...this.#envelope(), puts, sentMs, ...(part && { part }), wantsReply: true };
+  }
+
+  /** Acknowledges a batch of writes, reusing the batch's message id. */
+  ackAll({ from: to, messageId }: PutsMessage, notes: AckNotes): AckMessage {
+    return { type: 'ACK', from: this.#self.id, timestampS: this.#nowS(), messageId, to, key: '', ...notes };
+  }
+
+  /** Acknowledges a single write, reusing its message id. */
+  ack(put: PutMessage): AckMessage {
+    return {
+      type: 'ACK',
+      from: this.#self.id,
+      timestampS: this.#nowS(),
+      messageId: put.messageId,
+      to: put.from,
+      key: put.key,
+    };
+  }
+
+  /**
+   * @param along extra fields that older nodes don't support, such as the suspected incarnation and piggybacked updates
+   */
+  ping(to: Addressee, along: Pick<PingMessage, 'accused' | 'room' | 'updates'> = {}): PingMessage {
+    return { ...this.barePing(to.id), dialed: to.address, nodeInfo: selfInfo(this.#self), wantsReply: true, ...along };
+  }
+
+  /** Builds a PING in the format of older nodes, which doesn't introduce this node to the receiver. */
+  barePing(to: string): PingMessage {
+    return { type: 'PING', ...this.#envelope(), to };
+  }
+
+  /**
+   * @param along extra fields, such as piggybacked updates or a conflicting process that has the same id as the PING's
+   * sender
+   */
+  pong(to: string, along: Pick<PongMessage, 'known' | 'knownIsGone' | 'room' | 'updates'> = {}): PongMessage {
+    return { type: 'PONG', ...this.#envelope(), to, nodeInfo: selfInfo(this.#self), ...along };
+  }
+
+  /** Builds a request to probe the member `to` on this node's behalf. */
+  pingReq(to: string, timeoutMs: number): PingReqMessage {
+    return { type: 'PINGREQ', ...this.#envelope(), to, timeoutMs };
+  }
+
+  /** Reports the result of an indirect probe, reusing the request's message id. */
+  pingAck(request: PingReqMessage, acked: boolean): PingAckMessage {
+    return { type: 'PINGACK', ...this.#envelope(), messageId: request.messageId, to: request.from, acked };
+  }
+
+  /** Builds a request for a manager's consent to start a new manager. */
+  consent(group: string, place: number): ConsentMessage {
+    return { type: 'CONSENT', ...this.#envelope(), group, place };
+  }
+
+  move(ask: MoveAsk, move: string, source: string): MoveMessage {
+    return { type: 'MOVE', ...this.#envelope(), ask, move, source };
+  }
+
+  news(updates: readonly MembershipUpdate[]): NewsMessage {
+    return { type: 'NEWS', ...this.#envelope(), updates };
+  }
+
+  /** Introduces this node, or passes on what it knows about another node. */
+  sync(nodeInfo: NodeInfo = selfInfo(this.#self)): SyncMessage {
+    return { type: 'SYNC', ...this.#envelope(), nodeInfo };
+  }
+
+  /** Introduces this node and requests the receiver's member list. Older nodes don't support this. */
+  ask(digest: ViewDigest, tasks: number): SyncMessage {
+    return { ...this.sync(), wantsReply: true, digest, tasks };
+  }
+
+  /** @param updates the tasks that stop with this node. This is its last chance to report their progress. */
+  leave(updates: readonly TaskUpdate[] = []): LeaveMessage {
+    const { incarnation } = this.#self;
+    return { type: 'LEAVE', ...this.#envelope(), incarnation, ...(updates.length > 0 && { updates }) };
+  }
+
+  #envelope(): { readonly from: string; readonly timestampS: number; readonly messageId: string } {
+    const messageId = `${this.#self.instance}-${this.#clock.clusterMs()}-${++this.#sequence}`;
+    return { from: this.#self.id, timestampS: this.#nowS(), messageId };
+  }
+
+  #nowS(): number {
+    return Math.floor(this.#clock.clusterMs() / 1000);
+  }
+}

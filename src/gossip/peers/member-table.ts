@@ -1,0 +1,485 @@
+import { sameHostPort } from '../basics/address.js';
+import { EventQueue } from '../ports/event-queue.js';
+import type { Clock, Metrics, Ports } from '../ports/ports.js';
+import type { NodeInfo, Tombstone } from '../wire/message.js';
+import { isDialable } from '../wire/node-info.js';
+import { FlapDamping } from './flap-damping.js';
+import { Identity } from './identity.js';
+import type { JoinGate } from './join-gate.js';
+import {
+  countsForQuorum,
+  isGone,
+  isLive,
+  longestGone,
+  type Member,
+  type MemberEvent,
+  type MemberEventKind,
+  memberInfo,
+  verifiedByEnclave,
+} from './member.js';
+import { OtherClusters } from './other-clusters.js';
+import { isForeign, type Self } from './self.js';
+import { Tombstones } from './tombstones.js';
+import {
+  accused,
+  addressOf,
+  answered,
+  arrives,
+  compareIncarnations,
+  departed,
+  type Evidence,
+  introduced,
+  isFromBeforeGoodbye,
+  isSameProcess,
+  type MemberChange,
+  markedDead,
+  mentioned,
+  newMember,
+  probeFailed,
+  protested,
+  refuted,
+  removed,
+  renewed,
+  replaced,
+  restored,
+  spokeUp,
+  verification,
+  vouched,
+} from './transitions.js';
+
+/** Maximum number of nodes in the table, including dead and departed members. */
+export const MAX_MEMBERS = 10_000;
+
+/** How long a dead or departed member is remembered. */
+export const DEAD_MEMORY_MS: number = 24 * 60 * 60 * 1000;
+
+type MutableMember = { -readonly [Field in keyof Member]: Member[Field] };
+
+/**
+ * Stores every node that this node knows. The rules for state changes are in `transitions.ts`; the table applies them
+ * and notifies subscribers.
+ *
+ * When the table reaches `MAX_MEMBERS`, it drops the unverified member that died or left first. A node that introduces
+ * itself may also replace a member known only from other nodes' reports. Verified members are never dropped, even if
+ * dead, so that a flood of such reports can't shrink the quorum.
+ */
+export class MemberTable {
+  readonly tombstones: Tombstones;
+  readonly otherClusters: OtherClusters;
+  /** `undefined` if nodes of this cluster can join without a token. */
+  readonly gate: JoinGate | undefined;
+  readonly #clock: Clock;
+  readonly #self: Self;
+  readonly #identity: Identity;
+  readonly #members = new Map<string, MutableMember>();
+  /** Ids of the suspects that are overdue. An id is deleted when its member stops being a suspect. */
+  readonly #overdue = new Set<string>();
+  readonly #events: EventQueue<MemberEvent>;
+  readonly #metrics: MemberMetrics;
+  readonly #damping: FlapDamping;
+  #live: readonly Member[] | undefined;
+  #dead: readonly Member[] | undefined;
+  #enclavePeers: readonly Member[] | undefined;
+  #verified: ReadonlyMap<string, number> | undefined;
+  /**
+   * Set when the table had no room for a node reported by a peer. Avoids searching for room again until the table
+   * changes.
+   */
+  #isCrowded = false;
+  #arrivals = 0;
+  #revision = 0;
+
+  constructor(
+    ports: Pick<Ports, 'clock' | 'log' | 'metrics'>,
+    self: Self,
+    gate?: JoinGate,
+    identity: Identity = new Identity(ports.log, self),
+  ) {
+    this.#identity = identity;
+    this.#clock = ports.clock;
+    this.#events = new EventQueue(ports.log, 'members');
+    this.#self = self;
+    this.gate = gate;
+    this.otherClusters = new OtherClusters(ports.log, self);
+    this.tombstones = new Tombstones(ports);
+    this.#damping = new FlapDamping(ports.clock);
+    this.#metrics = new MemberMetrics(ports.metrics, this);
+  }
+
+  /** Calls `listener` for every change, after the call that made the change has returned. */
+  subscribe(listener: (event: MemberEvent) => void): void {
+    this.#events.subscribe(listener);
+  }
+
+  get(id: string): Member | undefined {
+    return this.#members.get(id);
+  }
+
+  /** Returns all members, including dead and departed ones. */
+  all(): Iterable<Member> {
+    return this.#members.values();
+  }
+
+  /** Returns the alive and suspect members. The array is shared, so don't modify it. */
+  live(): readonly Member[] {
+    this.#live ??= [...this.#members.values()].filter(isLive);
+    return this.#live;
+  }
+
+  dead(): readonly Member[] {
+    this.#dead ??= [...this.#members.values()].filter((member) => member.state === 'dead');
+    return this.#dead;
+  }
+
+  /** Returns the live members of this node's enclave. The array is shared, so don't modify it. */
+  enclavePeers(): readonly Member[] {
+    this.#enclavePeers ??= this.live().filter((member) => member.enclave === this.#self.enclave);
+    return this.#enclavePeers;
+  }
+
+  /**
+   * Returns the enclave size used to calculate the quorum. This counts verified members, even dead ones, and this node
+   * if it is in the enclave. The count drops when a member leaves or is removed, but not when it is evicted. Otherwise
+   * an isolated node could form a quorum by itself.
+   */
+  replicaCount(enclave: string = this.#self.enclave): number {
+    this.#verified ??= verifiedByEnclave(this.#members.values());
+    return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave);
+  }
+
+  /** Whether the member is alive, or a suspect that isn't overdue yet. */
+  isExpected(member: Member): boolean {
+    return isLive(member) && !this.#overdue.has(member.id);
+  }
+
+  /** Rises with every change that can affect a majority, so that callers can cache what they have counted. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** 1 if this node's own copy counts towards a quorum, or 0 while the node is a learner (see `countsForQuorum`). */
+  get ownCopies(): 0 | 1 {
+    return this.#self.learner ? 0 : 1;
+  }
+
+  /**
+   * Whether the node needs a join token to become a member. Known members don't, even if they are dead or have left.
+   * Removed nodes always do, even at a seed address.
+   */
+  needsToken(info: NodeInfo): boolean {
+    if (this.gate === undefined) return false;
+    return this.isShutOut(info.id) || (!this.#members.has(info.id) && !this.gate.isExempt(addressOf(info)));
+  }
+
+  /** Whether an operator removed the node and it can only return with a join token. */
+  isShutOut(id: string): boolean {
+    if (this.gate === undefined) return false;
+    const state = this.#members.get(id)?.state;
+    return state === undefined ? this.tombstones.get(id) !== undefined : state === 'removed';
+  }
+
+  /** Whether to trust what a node reports about other nodes. If join tokens are required, only members are trusted. */
+  believes(id: string): boolean {
+    if (this.gate === undefined) return true;
+    const teller = this.#members.get(id);
+    return teller !== undefined && !isGone(teller);
+  }
+
+  /** Whether the node must be rejected because it has a different cluster identity, or none yet. */
+  hasOtherIdentity(info: NodeInfo): boolean {
+    return this.#identity.excludes(info, this.#members.get(info.id));
+  }
+
+  /**
+   * Like `learn`, but skips the token check. Use it for a node that presented a valid join token, or that this node
+   * contacted itself.
+   */
+  admit(info: NodeInfo): boolean {
+    return this.#take(info, 'direct', true);
+  }
+
+  /**
+   * Adds or updates a member from a node's description. A member's incarnation never decreases.
+   *
+   * @returns whether the node is accepted: it is dialable, belongs to this cluster, doesn't have this node's id or
+   * address, and fits in the table
+   */
+  learn(info: NodeInfo, evidence: Evidence): boolean {
+    return this.#take(info, evidence, evidence === 'hearsay');
+  }
+
+  #take(info: NodeInfo, evidence: Evidence, isLetIn: boolean): boolean {
+    if (!isDialable(info)) return false;
+    if (isForeign(this.#self, info.extension)) return this.#keepOut(info);
+    if (info.id === this.#self.id || sameHostPort(addressOf(info), this.#self.address)) return false;
+    if (this.hasOtherIdentity(info)) return false;
+    if (this.tombstones.bars(info)) {
+      this.#metrics.barred.inc();
+      return false;
+    }
+    if (!isLetIn && this.needsToken(info)) {
+      this.gate?.refused();
+      return false;
+    }
+    this.#identity.seen(info.extension?.identity);
+    const known = this.#members.get(info.id);
+    if (known === undefined) return this.#add(info, evidence);
+    const age = compareIncarnations(info, known);
+    if (age === 'earlier' || isFromBeforeGoodbye(info, known)) return true;
+    if (age === 'later') this.#renew(known, info, evidence);
+    else if (evidence === 'direct') this.#introduce(known, info);
+    else this.#mention(known, info);
+    return true;
+  }
+
+  /** Records that the member sent a message to this node. */
+  heard(id: string): void {
+    const member = this.#members.get(id);
+    if (member === undefined || isGone(member)) return;
+    member.heardMs = this.#clock.monotonicMs();
+    if (member.state === 'alive' && member.introduced) return;
+    if (member.state === 'dead') this.#apply(member, { fields: { introduced: true }, kind: 'spoke' });
+    else if (!member.introduced) this.#apply(member, { fields: { introduced: true } });
+    else return void this.#apply(member, spokeUp(member));
+    this.#verify(member);
+  }
+
+  /** Records that a request to the member's current address was answered. Resets the count of failed probes. */
+  answered(id: string): void {
+    const member = this.#members.get(id);
+    if (member === undefined || isGone(member)) return;
+    member.signOfLifeMs = this.#clock.monotonicMs();
+    if (member.state === 'alive' && member.reachable && member.verified && member.strikes === 0) return;
+    this.#apply(member, answered(member));
+    this.#verify(member);
+  }
+
+  /** Records that the member answered an indirect probe. */
+  vouched(id: string): void {
+    const member = this.#members.get(id);
+    if (member === undefined || !isLive(member)) return;
+    member.signOfLifeMs = this.#clock.monotonicMs();
+    this.#apply(member, vouched(member));
+  }
+
+  /**
+   * Records a failed probe and returns the resulting event, if any. `certain` means the connection was refused or
+   * reset. Three such failures in a row evict the member.
+   */
+  probeFailed(id: string, certain: boolean): MemberEventKind | undefined {
+    const member = this.#members.get(id);
+    return member && this.#apply(member, probeFailed(member, certain, this.#clock.monotonicMs()));
+  }
+
+  /**
+   * Records another node's report that the member is unresponsive, and returns the resulting event, if any. A report
+   * alone can only make the member a suspect.
+   */
+  accuse(id: string): MemberEventKind | undefined {
+    const member = this.#members.get(id);
+    return member && this.#apply(member, accused(member));
+  }
+
+  /** Stops counting a suspect towards a majority until the suspicion is cleared. */
+  markOverdue(id: string): void {
+    const member = this.#members.get(id);
+    if (member?.state !== 'suspect' || !member.verified || this.#overdue.has(id)) return;
+    this.#overdue.add(id);
+    this.#emit({ kind: 'overdue', member, previous: { ...member } });
+  }
+
+  /** Marks a suspect as dead. The evidence must include a failed probe by this node. */
+  markDead(id: string): void {
+    const member = this.#members.get(id);
+    if (member !== undefined) this.#apply(member, markedDead(member));
+  }
+
+  /**
+   * Applies the removal of a node. Until the tombstone expires, it blocks the removed process, and any process whose
+   * incarnation isn't higher. Returns true if the tombstone is new to this node.
+   */
+  remove(tombstone: Tombstone): boolean {
+    const isNew = this.tombstones.set(tombstone) === 'new';
+    const member = this.#members.get(tombstone.id);
+    if (member === undefined || member.state === 'removed') return isNew;
+    if (isNew && this.tombstones.bars(memberInfo(member))) this.#apply(member, removed());
+    return isNew;
+  }
+
+  /** Undoes a removal. The member counts as dead until it answers. Returns false if the removal was already undone. */
+  restore(tombstone: Tombstone): boolean {
+    if (!this.tombstones.lift(tombstone)) return false;
+    const member = this.#members.get(tombstone.id);
+    if (member?.state === 'removed' && !this.tombstones.bars(memberInfo(member))) this.#apply(member, restored());
+    return true;
+  }
+
+  /**
+   * Records that the member left permanently. `incarnation` defaults to the known one. Only a later incarnation, or an
+   * older node with the same id, can rejoin.
+   */
+  leave(id: string, incarnation = 0): void {
+    const member = this.#members.get(id);
+    if (member !== undefined && !isGone(member)) this.#apply(member, departed(member, incarnation));
+  }
+
+  /**
+   * Records that another node has taken over the member's address. If that is wrong, the member can rejoin by
+   * introducing itself.
+   */
+  replaced(id: string): void {
+    const member = this.#members.get(id);
+    if (member !== undefined && !isGone(member)) this.#apply(member, replaced());
+  }
+
+  /** Reports that the member accepts requests but sends no messages of its own. */
+  mute(id: string): void {
+    const member = this.#members.get(id);
+    if (member !== undefined) this.#emit({ kind: 'mute', member });
+  }
+
+  /** Deletes expired tombstones, and members that have been dead or gone for `DEAD_MEMORY_MS`. */
+  forgetDead(): void {
+    this.tombstones.expire();
+    this.#damping.prune();
+    const horizonMs = this.#clock.monotonicMs() - DEAD_MEMORY_MS;
+    for (const member of this.#members.values()) {
+      if (isLive(member) || member.sinceMs > horizonMs) continue;
+      this.#members.delete(member.id);
+      this.#invalidate();
+    }
+  }
+
+  /** Rejects a node from another cluster. If it is a member whose cluster name has changed, it is marked as left. */
+  #keepOut(info: NodeInfo): false {
+    const known = this.#members.get(info.id);
+    const isMember = known !== undefined && sameHostPort(addressOf(info), known.address);
+    if (isMember && compareIncarnations(info, known) !== 'earlier') this.replaced(info.id);
+    this.otherClusters.keptOut(info);
+    return false;
+  }
+
+  #add(info: NodeInfo, evidence: Evidence): boolean {
+    if (this.#members.size >= MAX_MEMBERS && !this.#makeRoom(evidence)) {
+      this.#metrics.refusedFull.inc();
+      return false;
+    }
+    const member: MutableMember = newMember(info, evidence, this.#clock.monotonicMs(), ++this.#arrivals);
+    this.#members.set(member.id, member);
+    this.#invalidate();
+    this.#emit({ kind: 'joined', member });
+    return true;
+  }
+
+  #introduce(known: MutableMember, info: NodeInfo): void {
+    this.#apply(known, introduced(known, info, this.#clock.monotonicMs()));
+    this.#verify(known);
+  }
+
+  #mention(known: MutableMember, info: NodeInfo): void {
+    this.#apply(known, mentioned(known, info));
+    if (known.state === 'dead') this.#emit({ kind: 'mentioned', member: known });
+  }
+
+  /** Handles a later incarnation: either the same process refuted a suspicion, or a new process replaced it. */
+  #renew(known: MutableMember, info: NodeInfo, evidence: Evidence): void {
+    const isSame = isSameProcess(info, known);
+    const verdictOf = isSame ? (known.state === 'dead' ? protested : refuted) : renewed;
+    this.#apply(known, verdictOf(known, info, evidence, this.#clock.monotonicMs()));
+    this.#verify(known);
+  }
+
+  #verify(member: MutableMember): void {
+    const verdict = verification(member);
+    if (verdict?.kind === 'returned' && !this.#damping.admits(member.id, member.sinceMs)) return;
+    this.#apply(member, verdict);
+  }
+
+  /**
+   * Frees a table entry by dropping the unverified member that died or left first. If there is none, a node that
+   * contacted this node directly may replace a member known only from other nodes' reports.
+   */
+  #makeRoom(evidence: Evidence): boolean {
+    if (this.#isCrowded && evidence === 'hearsay') return false;
+    const unverified = [...this.#members.values()].filter((member) => !member.verified);
+    const gone = longestGone(unverified);
+    this.#isCrowded = gone === undefined;
+    const unheard = evidence === 'direct' ? unverified.find((member) => !member.introduced) : undefined;
+    const displaced = gone ?? unheard;
+    return displaced !== undefined && this.#members.delete(displaced.id);
+  }
+
+  /** Applies the changes in `verdict` to the member. Returns the kind of event emitted, if any. */
+  #apply(member: MutableMember, verdict: MemberChange | undefined): MemberEventKind | undefined {
+    if (verdict === undefined) return undefined;
+    const { fields, kind } = verdict;
+    const previous = kind && { ...member };
+    const entersState = fields.state !== undefined && fields.state !== member.state;
+    const { verified, enclave, protocol } = member;
+    const wasGone = isGone(member);
+    const wasVoter = countsForQuorum(member);
+    Object.assign(member, fields);
+    if (entersState) member.sinceMs = this.#clock.monotonicMs();
+    if (entersState) this.#overdue.delete(member.id);
+    if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
+    // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
+    const isOfOtherKind = countsForQuorum(member) !== wasVoter || member.protocol !== protocol;
+    if (entersState || isOfOtherKind || member.verified !== verified || member.enclave !== enclave) this.#invalidate();
+    if (kind === undefined || previous === undefined) return undefined;
+    if (arrives(kind, previous, member)) member.arrival = ++this.#arrivals;
+    this.#emit({ kind, member, previous });
+    return kind;
+  }
+
+  #invalidate(): void {
+    this.#live = undefined;
+    this.#dead = undefined;
+    this.#enclavePeers = undefined;
+    this.#revision++;
+    this.#verified = undefined;
+    this.#isCrowded = false;
+  }
+
+  #emit(event: MemberEvent): void {
+    this.#revision++;
+    if (event.kind === 'joined' || event.kind === 'returned') {
+      this.#metrics.joins.inc();
+      this.otherClusters.joined(event.member.extension?.cluster);
+    }
+    if (event.kind === 'evicted') this.#metrics.evictions.inc();
+    this.#events.add({ ...event, member: { ...event.member } });
+  }
+}
+
+class MemberMetrics {
+  readonly joins;
+  readonly evictions;
+  readonly refusedFull;
+  readonly barred;
+
+  constructor(metrics: Metrics, members: Pick<MemberTable, 'live' | 'dead' | 'replicaCount'>) {
+    this.joins = metrics.counter('repram_peer_joins_total', 'Nodes that joined or rejoined.');
+    this.evictions = metrics.counter('repram_peer_evictions_total', 'Members evicted.');
+    this.refusedFull = metrics.counter(
+      'repram_members_refused_total',
+      'Nodes rejected because the member table was full.',
+    );
+    this.barred = metrics.counter('repram_members_barred_total', 'Reports about removed nodes that were ignored.');
+    metrics.gauge('repram_peers_active', 'Members that are alive or suspect.', () => members.live().length);
+    metrics.gauge(
+      'repram_peers_suspect',
+      'Members that are suspected to have failed.',
+      () => members.live().filter((member) => member.state === 'suspect').length,
+    );
+    metrics.gauge(
+      'repram_quorum_basis',
+      'Nodes in the enclave that the quorum is calculated from, including this node.',
+      () => members.replicaCount(),
+    );
+    metrics.gauge(
+      'repram_peers_dead',
+      'Evicted members that are still in the member table.',
+      () => members.dead().length,
+    );
+  }
+}

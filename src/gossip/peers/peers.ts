@@ -1,0 +1,36 @@
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import { Composer } from './composer.js';
+import { Identity } from './identity.js';
+import type { JoinGate } from './join-gate.js';
+import { MemberTable } from './member-table.js';
+import type { Self } from './self.js';
+import { Sender } from './sender.js';
+import { Serving } from './serving.js';
+import { Stalls } from './stalls.js';
+import { VoterTable } from './voter-table.js';
+
+/**
+ * Bundles what most gossip components need: this node's identity, the member table, the voter list, and the objects
+ * that build and send messages.
+ */
+export class Peers {
+  readonly self: Self;
+  readonly identity: Identity;
+  readonly serving: Serving;
+  readonly members: MemberTable;
+  readonly voters: VoterTable;
+  readonly composer: Composer;
+  readonly sender: Sender;
+  readonly stalls: Stalls;
+
+  constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate) {
+    this.self = self;
+    this.identity = new Identity(ports.log, self);
+    this.serving = new Serving(ports.log);
+    this.members = new MemberTable(ports, self, gate, this.identity);
+    this.voters = new VoterTable(ports.log, self, this.members);
+    this.composer = new Composer(ports.clock, self);
+    this.stalls = new Stalls(ports);
+    this.sender = new Sender(ports, this.members, this.stalls);
+  }
+}

@@ -1,0 +1,209 @@
+import { MAX_TIMESTAMP_MS } from '../basics/limits.js';
+import { type Clock, counters, type Metrics } from '../ports/ports.js';
+import type { NodeInfo, Tombstone } from '../wire/message.js';
+import { incarnationOf, type Member, supports } from './member.js';
+
+/** How long a removal bars a node. */
+export const REMOVAL_MEMORY_MS: number = 24 * 60 * 60 * 1000;
+
+/** How far a removal's timestamp may be ahead of the local clock. */
+export const MAX_CLOCK_SKEW_MS = 60_000;
+
+export const MAX_TOMBSTONES = 10_000;
+
+/**
+ * - `new`: it bars more incarnations than the known tombstone, or lasts longer. Forward the result of `get`, which
+ *   always says how much time is left.
+ * - `known`: it adds nothing to the known tombstone.
+ * - `expired`: it has already expired.
+ * - `refused`: the table is full, and all other tombstones expire later.
+ */
+export type TombstoneOutcome = 'new' | 'known' | 'expired' | 'refused';
+
+interface StoredTombstone extends Tombstone {
+  /** When the tombstone expires, in local time. */
+  readonly untilMs: number;
+}
+
+/**
+ * Records deliberately removed nodes, so that stale gossip can't bring them back. Merging is commutative, associative
+ * and idempotent, so all members converge regardless of the order of updates.
+ *
+ * A tombstone travels with the time that it has left, and expires in local time.
+ */
+export class Tombstones {
+  readonly #clock: Clock;
+  readonly #counters;
+  /** Keyed by node id. Beyond `MAX_TOMBSTONES` entries, the tombstone closest to expiry is dropped. */
+  readonly #tombstones = new Map<string, StoredTombstone>();
+  /**
+   * Removals that were undone, keyed by node id and instance. Each is kept until its original expiry. Bounded by
+   * `MAX_TOMBSTONES`.
+   */
+  readonly #lifted = new Map<string, StoredTombstone>();
+
+  constructor(ports: { readonly clock: Clock; readonly metrics: Metrics }) {
+    this.#clock = ports.clock;
+    this.#counters = counters(ports.metrics, {
+      repram_tombstones_forgotten_early_total: 'Tombstones dropped before their expiry because the table was full.',
+    });
+    ports.metrics.gauge('repram_tombstones', 'Tombstones of removed nodes.', () => this.#tombstones.size);
+  }
+
+  /** Merges a removal. A copy of a known tombstone doesn't change its expiry. */
+  set(received: Tombstone): TombstoneOutcome {
+    const tombstone = this.#bounded(received);
+    if (this.#isOver(tombstone)) return 'expired';
+    if (this.isLifted(tombstone)) return 'known';
+    const known = this.get(tombstone.id);
+    if (known !== undefined && compareTombstones(tombstone, known) <= 0) return 'known';
+    this.#tombstones.set(tombstone.id, tombstone);
+    if (this.#tombstones.size > MAX_TOMBSTONES) this.#makeRoom();
+    return this.#tombstones.has(tombstone.id) ? 'new' : 'refused';
+  }
+
+  /** Undoes a removal and ignores it from then on. Returns false if it was already undone or has expired. */
+  lift(received: Tombstone): boolean {
+    const tombstone = this.#bounded(received);
+    if (this.#isOver(tombstone) || this.isLifted(tombstone) || this.#lifted.size >= MAX_TOMBSTONES) return false;
+    const former = this.#lifted.get(processOf(tombstone));
+    if (former !== undefined && former.incarnation >= tombstone.incarnation) return false;
+    this.#lifted.set(processOf(tombstone), tombstone);
+    const known = this.get(tombstone.id);
+    if (known !== undefined && this.isLifted(known)) this.#tombstones.delete(known.id);
+    return true;
+  }
+
+  isLifted(tombstone: Tombstone): boolean {
+    // Earlier releases drop the instance when they forward a tombstone.
+    if (tombstone.instance === undefined)
+      return [...this.#lifted.values()].some((lifted) => isSameRemoval(lifted, tombstone));
+    const lifted = this.#lifted.get(processOf(tombstone));
+    return lifted !== undefined && (isSameRemoval(lifted, tombstone) || tombstone.incarnation <= lifted.incarnation);
+  }
+
+  /**
+   * If an earlier removal of this process was undone, raises the new tombstone's incarnation above it. The new removal
+   * then takes effect even if the removing node's clock is behind.
+   */
+  aboveLifted(tombstone: Tombstone): Tombstone {
+    const lifted = this.#lifted.get(processOf(tombstone));
+    return lifted === undefined || !this.isLifted(tombstone)
+      ? tombstone
+      : { ...tombstone, incarnation: lifted.incarnation + 1 };
+  }
+
+  get(id: string): Tombstone | undefined {
+    const tombstone = this.#tombstones.get(id);
+    return tombstone === undefined || this.#isOver(tombstone) ? undefined : this.#current(tombstone);
+  }
+
+  hasExpired(received: Tombstone): boolean {
+    return this.#isOver(this.#bounded(received));
+  }
+
+  /**
+   * Whether a tombstone keeps the node from rejoining. A tombstone blocks:
+   *
+   * - the removed process, even if it has raised its incarnation since
+   * - every incarnation up to the removed one
+   * - any description without an incarnation, because it could be a stale report about an older node
+   */
+  bars({ id, extension }: NodeInfo): boolean {
+    const tombstone = this.get(id);
+    if (tombstone === undefined) return false;
+    if (extension !== undefined && extension.instance === tombstone.instance) return true;
+    return extension === undefined || extension.incarnation <= tombstone.incarnation;
+  }
+
+  all(): readonly Tombstone[] {
+    return [...this.#tombstones.values()].filter((held) => !this.#isOver(held)).map((held) => this.#current(held));
+  }
+
+  expire(): void {
+    for (const table of [this.#tombstones, this.#lifted]) {
+      for (const [key, tombstone] of table) if (this.#isOver(tombstone)) table.delete(key);
+    }
+  }
+
+  /** Caps the time that is left. Otherwise an earlier release with a wrong clock could ban a node for years. */
+  #bounded(received: Tombstone): StoredTombstone {
+    const nowMs = this.#clock.nowMs();
+    const leftMs = Math.min(received.leftMs ?? received.expiresAtMs - nowMs, REMOVAL_MEMORY_MS + MAX_CLOCK_SKEW_MS);
+    return { ...received, incarnation: highestBarred(received), untilMs: nowMs + leftMs };
+  }
+
+  #current({ untilMs, ...tombstone }: StoredTombstone): Tombstone {
+    return { ...tombstone, leftMs: Math.max(0, untilMs - this.#clock.nowMs()) };
+  }
+
+  #makeRoom(): void {
+    let first: StoredTombstone | undefined;
+    for (const tombstone of this.#tombstones.values()) {
+      if (first === undefined || expiresBefore(tombstone, first)) first = tombstone;
+    }
+    if (first === undefined) return;
+    this.#tombstones.delete(first.id);
+    if (!this.#isOver(first)) this.#counters.repram_tombstones_forgotten_early_total.inc();
+  }
+
+  #isOver({ untilMs }: StoredTombstone): boolean {
+    return this.#clock.nowMs() >= untilMs;
+  }
+}
+
+/** Creates the tombstone for a member that an operator removed through node `by`. */
+export function tombstoneFor(member: Member, removedAtMs: number, by: string): Tombstone {
+  return {
+    id: member.id,
+    // Some nodes compare only incarnations, so this value must cover any that the removed process can reach. The
+    // removal time is high enough, unless that process's clock was ahead: an incarnation starts at the process's start
+    // time and only grows by one per refutation.
+    incarnation: Math.max(incarnationOf(member), removedAtMs),
+    ...(supports(member, 'membership') && { instance: member.extension.instance }),
+    removedAtMs,
+    expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS,
+    leftMs: REMOVAL_MEMORY_MS,
+    by,
+  };
+}
+
+/**
+ * Orders two tombstones for the same node. The later incarnation wins, then the later expiry. Earlier releases drop the
+ * instance when they forward a tombstone, and such a copy loses to the original.
+ */
+export function compareTombstones(a: Tombstone, b: Tombstone): number {
+  return (
+    a.incarnation - b.incarnation ||
+    a.expiresAtMs - b.expiresAtMs ||
+    a.removedAtMs - b.removedAtMs ||
+    compareTexts(a.by, b.by) ||
+    compareTexts(a.instance ?? '', b.instance ?? '')
+  );
+}
+
+export function isSameRemoval(a: Tombstone, b: Tombstone): boolean {
+  return a.id === b.id && a.removedAtMs === b.removedAtMs;
+}
+
+/** Returns the map key for a process. A newline is a safe separator, because node ids contain no control characters. */
+function processOf({ id, instance = '' }: Tombstone): string {
+  return `${id}\n${instance}`;
+}
+
+function compareTexts(a: string, b: string): number {
+  return Number(a > b) - Number(a < b);
+}
+
+/**
+ * Returns the highest incarnation that a tombstone blocks. If the tombstone names an instance, that process is blocked
+ * in any case. The incarnation can then be capped, so that later processes can exceed it.
+ */
+function highestBarred({ incarnation, instance }: Tombstone): number {
+  return instance === undefined ? incarnation : Math.min(incarnation, MAX_TIMESTAMP_MS);
+}
+
+/** Uses the author's times and breaks ties by id, so that all members drop the same tombstone. */
+function expiresBefore(a: Tombstone, b: Tombstone): boolean {
+  return a.expiresAtMs < b.expiresAtMs || (a.expiresAtMs === b.expiresAtMs && a.id < b.id);
+}

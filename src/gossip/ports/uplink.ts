@@ -1,0 +1,37 @@
+import type { Entry } from '../basics/entry.js';
+import type { Version } from '../basics/version.js';
+import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
+import type { AckMessage, PutMessage } from '../wire/message.js';
+import type { Remark } from '../wire/remarks.js';
+
+/**
+ * Returns the versions that the voters have decided for a key, newest first, or `undefined` if they can't be
+ * determined.
+ */
+export type Lineage = (key: string) => Promise<readonly Version[] | undefined>;
+
+/** The result of a write that a transient forwards to the cluster. See `WriteOutcome`. */
+export type UplinkWrite = 'quorum' | 'pending' | 'overloaded';
+
+export type UplinkRead =
+  | { readonly kind: 'found'; readonly entry: Entry }
+  | { readonly kind: 'absent'; readonly version?: Version | undefined }
+  | { readonly kind: 'overloaded' }
+  | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number };
+
+/** A transient's connection to the cluster. Members don't have one, because they contact each other directly. */
+export interface Uplink {
+  /** Whether another write can be accepted. If not, the write isn't stored locally either. */
+  readonly hasCapacity: boolean;
+  /** Forwards a locally stored write to the cluster and waits for the quorum. Never rejects. */
+  write(message: PutMessage, entry: Entry, onRemark: (remark: Remark) => void): Promise<UplinkWrite>;
+  /** Asks the cluster what the voters have decided for a key. Never rejects. */
+  lineage: Lineage;
+  /** Reads the newest version known to a quorum. Never rejects. */
+  read(key: string): Promise<UplinkRead>;
+  /** Submits a conditional write to the cluster. Never rejects. */
+  change(change: ConditionalChange): Promise<ChangeOutcome>;
+}
+
+/** Called for each acknowledgement from a verified member. */
+export type OnAck = (ack: AckMessage) => void;

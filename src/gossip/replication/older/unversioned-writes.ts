@@ -1,0 +1,67 @@
+import type { Entry } from '../../basics/entry.js';
+import { compareVersions, RAISED, readingAfter, type Version } from '../../basics/version.js';
+import { supports } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import type { PutMessage } from '../../wire/message.js';
+
+/** The longest that a write from an older node can be in flight. Equals the request timeout of older nodes. */
+const ON_ITS_WAY_MS = 5000;
+
+/** Turns the writes of older nodes, which have neither a version nor a creation time, into entries. */
+export class UnversionedWrites {
+  readonly #ports: Pick<GossipPorts, 'clock' | 'store'>;
+  readonly #peers: Peers;
+
+  constructor(ports: Pick<GossipPorts, 'clock' | 'store'>, peers: Peers) {
+    this.#ports = ports;
+    this.#peers = peers;
+  }
+
+  /**
+   * Older nodes count the TTL from arrival, and this node does the same for their writes.
+   *
+   * @param derived the version that `versionOf` derived from the message's id and timestamp
+   */
+  entryOf(message: PutMessage, derived: Version, ttlSeconds: number): Entry {
+    const version = this.#versionOf(message, derived);
+    const createdMs = this.#ports.clock.nowMs();
+    const expiresAtMs = createdMs + ttlSeconds * 1000;
+    return { key: message.key, bytes: message.data, createdMs, ttlSeconds, expiresAtMs, version };
+  }
+
+  /**
+   * Older nodes keep whichever write arrives last. The write therefore beats the local value, unless that value was
+   * created while the write was in flight. The transit time is estimated from the write's timestamp, if that is
+   * plausible.
+   *
+   * Two writes sent directly by the same older node share a clock, so the later one wins regardless of arrival order.
+   */
+  #versionOf({ key, from, timestampS }: PutMessage, derived: Version): Version {
+    const { clock, store } = this.#ports;
+    const known = store.lastVersion(key);
+    if (known === undefined || compareVersions(derived, known) > 0) return derived;
+    const heldForMs = clock.nowMs() - (store.entry(key)?.createdMs ?? Number.NEGATIVE_INFINITY);
+    const isOwn = !this.#isProxy(from) && isStampedBy(derived, known);
+    // Timestamps have one-second resolution, so assume that the write was sent at the end of that second. The result
+    // may be negative.
+    const sinceMs = clock.wallMs() - (timestampS * 1000 + 999);
+    const onItsWayMs = isOwn ? ON_ITS_WAY_MS : sinceMs <= ON_ITS_WAY_MS ? sinceMs : 0;
+    return heldForMs < onItsWayMs ? derived : raisedAbove(known, derived);
+  }
+
+  /** Whether the sender runs repram-node, and so only passed the write on for an attached older node. */
+  #isProxy(from: string): boolean {
+    const sender = this.#peers.members.get(from);
+    return from === this.#peers.self.id || (sender !== undefined && supports(sender, 'membership'));
+  }
+}
+
+/** Whether both versions come from the same writer's clock, and so reflect the order of its writes. */
+function isStampedBy({ origin }: Version, known: Version): boolean {
+  return known.origin === origin && known.logical < RAISED;
+}
+
+function raisedAbove({ ms, logical }: Version, { origin }: Version): Version {
+  return { ...readingAfter({ ms, logical: Math.max(logical, RAISED - 1) }), origin };
+}

@@ -1,0 +1,55 @@
+import type { Entry } from '../basics/entry.js';
+
+/**
+ * The precondition of a write: `If-Match` and `If-None-Match`, in the syntax of RFC 9110 section 13.1. If both are set,
+ * both must hold.
+ */
+export interface Condition {
+  readonly ifMatch?: string | undefined;
+  readonly ifNoneMatch?: string | undefined;
+}
+
+/** Holds only if the key has no value. */
+export const IF_ABSENT: Condition = { ifNoneMatch: '*' };
+
+/** As a TTL, keeps the expiry of the value that is replaced. The write fails if the key has no value. */
+export const KEEP_TTL = 'keep';
+
+/** The value of a conditional write. */
+export interface NewValue {
+  readonly bytes: Uint8Array;
+  readonly ttlSeconds: number | typeof KEEP_TTL;
+}
+
+/** A conditional write, or a conditional delete if `value` is absent. */
+export interface ConditionalChange {
+  readonly key: string;
+  readonly condition: Condition;
+  readonly value?: NewValue | undefined;
+}
+
+/** Metadata of the current value, returned when a condition fails. */
+export interface PresentValue extends Pick<Entry, 'createdMs' | 'ttlSeconds' | 'expiresAtMs'> {
+  readonly tag: string;
+}
+
+/**
+ * The result of a conditional write or delete.
+ *
+ * - `written`: a majority of the voters accepted the write. `isNew` is true if the key had no value. The fencing number
+ *   is `entry.version.ms`, which increases with every conditional write of the key.
+ * - `deleted`: a majority accepted the delete. `entry` is the deletion.
+ * - `absent`: there was nothing to delete.
+ * - `unmet`: the condition failed. `present` describes the current value, if any.
+ * - `undecided`: no majority of the voters is available. Nothing has changed.
+ * - `unknown`: the voters were asked to accept the write, but no majority answered. It may have taken effect, or still
+ *   might.
+ * - `full`: there is no room for the value. Nothing has changed.
+ * - `overloaded`: too many writes are pending. Nothing has changed.
+ */
+export type ChangeOutcome =
+  | { readonly kind: 'written'; readonly entry: Entry; readonly isNew: boolean }
+  | { readonly kind: 'unmet'; readonly present?: PresentValue | undefined }
+  | { readonly kind: 'undecided'; readonly why: string }
+  | { readonly kind: 'deleted'; readonly entry: Entry }
+  | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' };

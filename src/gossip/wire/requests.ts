@@ -1,0 +1,216 @@
+import type { Entry } from '../basics/entry.js';
+import type { Version } from '../basics/version.js';
+import type { ChangeOutcome, ConditionalChange } from './conditional-change.js';
+import type { ListName, VoterList, Witness } from './voter-list.js';
+import type { Ballot, BlockedKey, RegisterPage, StepResult, VoteStep } from './votes.js';
+
+/**
+ * Types for the replica channel, a request-reply protocol between members of an enclave. It carries the traffic that
+ * keeps replicas in sync. Older nodes don't support it.
+ *
+ * Digests are eight bytes each, concatenated in the order of their key ranges.
+ */
+
+/**
+ * A replica's limits on the entries it accepts. It rejects values that are too large, or that are older than its
+ * maximum TTL.
+ */
+export interface Terms {
+  /** The largest value that fits, in bytes. Absent means no limit. */
+  readonly capacity?: number;
+  /** The replica's maximum TTL in seconds. Absent means no limit. */
+  readonly maxTtl?: number;
+  /**
+   * Set if the replica stores markers for expired keys. Earlier releases don't, so they get a marker only if it
+   * replaces an older value.
+   */
+  readonly markers?: true;
+}
+
+/** An expired version of a key, with its expiry time. */
+export interface ExpiredKey extends KeyVersion {
+  readonly expiresAtMs: number;
+}
+
+export interface KeyVersion {
+  readonly key: string;
+  readonly version: Version;
+}
+
+/** One item in a replica's listing of its keys. */
+export interface HeldKey extends KeyVersion {
+  /** Size of the value. */
+  readonly bytes: number;
+  /**
+   * Set if the entry is older than the requester's maximum TTL. The requester then needs it only to replace an older
+   * value.
+   */
+  readonly gone?: true;
+  /** How much longer the version is remembered, if the entry has a `keptUntilMs`. */
+  readonly keptMs?: number;
+}
+
+/**
+ * The requests that a member can send.
+ *
+ * - `read`: returns the receiver's copy of a key. `held` is the version that the sender already has. An attached node
+ *   can request the `lineage` instead; see `Lineage`.
+ * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
+ *   sender.
+ * - `digest`: checks whether both sides have the same data. `root` is the digest of all the sender's entries.
+ * - `leaves`: returns the leaf digests of the given branches.
+ * - `list`: lists the keys in the given leaves. With `maxTtl`, keys that would be expired on the sender are marked
+ *   `gone`.
+ * - `fetch`: returns the entries for the given keys.
+ * - `pull`: returns the entries in the given leaves that the sender's terms allow.
+ * - `vote`: runs steps of conditional writes on a voter of the named list.
+ * - `change`: makes a conditional write for the sender. Only attached nodes send it, because they can't contact the
+ *   voters.
+ * - `voters`: announces the latest voter list that the sender knows. `rival` is a list that the sender followed until
+ *   now. The receiver must learn from its voters before it votes again. `waitMs` is set while the sender waits for
+ *   old claims to expire.
+ * - `succeed`: proposes `next` as the list that follows `after`. Without `next`, it requests a promise to reject lower
+ *   ballots.
+ * - `learn`: returns past decisions to a new voter of `list`. With `isMerge`, they come from a rival list.
+ *   With `fromHash`, it returns the keys whose decisions the receiver doesn't know, starting at that hash.
+ *
+ * `cursor` comes from the previous reply, if that reply had more results.
+ */
+export type ReplicaQuestion =
+  | { readonly op: 'read'; readonly key: string; readonly held?: Version; readonly lineage?: true }
+  | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
+  | { readonly op: 'digest'; readonly root: Uint8Array }
+  | { readonly op: 'leaves'; readonly branches: readonly number[] }
+  | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'>)
+  | ({ readonly op: 'pull'; readonly leaves: readonly number[]; readonly cursor?: string } & Terms)
+  | { readonly op: 'fetch'; readonly keys: readonly string[] }
+  | ({ readonly op: 'vote'; readonly steps: readonly VoteStep[] } & ListName)
+  | ({ readonly op: 'change' } & ConditionalChange)
+  | {
+      readonly op: 'voters';
+      readonly list?: VoterList;
+      readonly gone: readonly string[];
+      readonly rival?: VoterList;
+      readonly waitMs?: number;
+    }
+  | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
+  | {
+      readonly op: 'learn';
+      readonly list: VoterList;
+      readonly position?: number;
+      readonly isMerge?: true;
+      readonly fromHash?: number;
+    };
+
+export type ReplicaOp = ReplicaQuestion['op'];
+
+export type QuestionOf<Op extends ReplicaOp> = ReplicaQuestion & { readonly op: Op };
+
+/** The time at which a request or reply was sent. */
+export interface Sent {
+  /** The send time on the sender's local clock, which all other times in the message use too. See `ClusterClock`. */
+  readonly sentMs: number;
+  /** The send time in cluster time. Earlier releases don't send it. */
+  readonly clusterMs: number | undefined;
+}
+
+/** A request together with its sender. */
+export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
+  Sent & {
+    readonly from: string;
+    /** The instance id of the sender's process. Earlier releases and transients don't send it. */
+    readonly instance?: string;
+    readonly enclave: string;
+    /** The sender's cluster name, if it has one. */
+    readonly cluster?: string;
+  };
+
+/** The reply to each request. */
+interface Replies {
+  /**
+   * If the responder has a newer value than the sender, it returns `entry`. Otherwise it returns only the `version`
+   * that it stores or that recently expired. A newer `version` without an entry has expired, at `expiredMs`.
+   */
+  readonly read: {
+    readonly entry?: Entry;
+    readonly version?: Version;
+    readonly expiredMs?: number;
+    /** The responder's replica count. It may include dead replicas that the sender has never met. */
+    readonly replicas?: number;
+    /** The responder has just started, and may be missing writes that it acknowledged before the restart. */
+    readonly isCatchingUp?: true;
+    readonly lineage?: readonly Version[];
+    readonly witness?: Witness;
+    /** The responder is a voter of the list in `witness`, and has the values written under earlier lists. */
+    readonly canRead?: true;
+  };
+  readonly give: {
+    /** Number of entries that the responder accepted or already had. The rest didn't fit in its store. */
+    readonly taken: number;
+    /** Number of entries that the responder was missing. */
+    readonly stored?: number;
+    /**
+     * Newer versions of the sent keys that recently expired on the responder. Both sides drop their entries for these
+     * keys.
+     */
+    readonly expired?: readonly ExpiredKey[];
+  };
+  /** `branches` holds the digests of all branches, and is only set if the roots differ. */
+  readonly digest: { readonly branches?: Uint8Array };
+  /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
+  readonly leaves: { readonly leaves: Uint8Array } & Terms;
+  readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string };
+  readonly fetch: { readonly entries: readonly Entry[] };
+  /** `longer` is set if values were omitted because they exceed the sender's capacity. */
+  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true };
+  /**
+   * One result per step, or the responder's voter list if it differs from the sender's. `waitMs` is set while the voter
+   * waits for claims that it couldn't learn to expire.
+   */
+  readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly waitMs?: number };
+  readonly change: { readonly outcome: ChangeOutcome };
+  readonly voters: {
+    /** A voter has finished learning, or another node could become a voter. A node without a list has asked for one. */
+    readonly isReady: boolean;
+    readonly list?: VoterList;
+    readonly gone: readonly string[];
+    readonly isLeaving?: true;
+    /** The responder has given up another list that may still decide, or has yet to tell the voters about it. */
+    readonly hasRival?: true;
+    readonly waitMs?: number;
+  };
+  /** The highest promised ballot and any previously accepted proposal, or the responder's current voter list. */
+  readonly succeed: {
+    readonly promised?: Ballot;
+    readonly accepted?: Ballot;
+    readonly next?: VoterList;
+    readonly list?: VoterList;
+    /** The responder runs in a voter's place, but doesn't know what that voter has promised. */
+    readonly hasForgotten?: true;
+  };
+  readonly learn: {
+    /** One page of past decisions. Absent if the responder can't tell anything about them. */
+    readonly page?: RegisterPage;
+    /** Answers `fromHash`: the next blocked keys, each with the time that is left. Empty if there are no more. */
+    readonly blocked?: readonly BlockedKey[];
+    /** Decisions that are missing from the pages expire within this time. With `blocked`, those of all other keys. */
+    readonly waitMs?: number;
+    readonly lacksValues?: true;
+  };
+}
+
+/** A reply without its sender. */
+export type ReplicaReply<Op extends ReplicaOp = ReplicaOp> = {
+  [Each in Op]: { readonly op: Each } & Replies[Each];
+}[Op];
+
+/**
+ * A reply together with the node and process that sent it, since a different node may have started at the requested
+ * address.
+ */
+export type ReplicaAnswer<Op extends ReplicaOp = ReplicaOp> = ReplicaReply<Op> & {
+  readonly from: string;
+  readonly instance: string;
+  readonly sentMs: Sent['sentMs'];
+  readonly clusterMs: Sent['clusterMs'];
+};

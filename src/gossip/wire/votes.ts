@@ -1,0 +1,108 @@
+import type { Entry } from '../basics/entry.js';
+import { isDeletion, type Version } from '../basics/version.js';
+
+/** Identifies and orders an attempt to decide a key. It consists of a cluster time and the proposer's instance. */
+export type Ballot = Version;
+
+/**
+ * Appended to a ballot's origin if the proposer won't create a new version. A separate field isn't an option, because
+ * earlier releases would reject it.
+ */
+export const NO_CHANGE_SUFFIX = '=';
+
+/** Number of previous versions that a decision records. */
+export const MAX_FORMER = 8;
+
+/** A decision for a key: a value or a deletion. Times are in this node's local time. */
+export interface Decided {
+  readonly version: Version;
+  /**
+   * Up to `MAX_FORMER` previous versions, newest first. They let a proposer find out that its own write was decided,
+   * even if other writes have followed.
+   */
+  readonly former: readonly Version[];
+  readonly ttlSeconds: number;
+  readonly expiresAtMs: number;
+  /** The latest time at which any replica may still have a value for the key. */
+  readonly untilMs: number;
+  /** The value. Omitted once it is in the sender's store. */
+  readonly bytes?: Uint8Array | undefined;
+}
+
+/**
+ * A request to a voter about one key.
+ *
+ * - `look`: return the last accepted value.
+ * - `prepare`: do the same, and promise to reject lower ballots. If the proposer may write a value, `decided` announces
+ *   its expiry, so that the voter can save that first.
+ * - `accept`: accept `decided`, or an empty state if `decided` is absent.
+ *
+ * With `withValue`, the reply includes the value's bytes.
+ */
+export interface VoteStep {
+  readonly kind: 'look' | 'prepare' | 'accept';
+  readonly key: string;
+  readonly ballot: Ballot;
+  readonly decided?: Decided | undefined;
+  readonly withValue?: boolean | undefined;
+  /**
+   * Set if `decided` expires together with the value that it replaces. A voter then keeps its own reading of that time,
+   * because each message would add its transit time.
+   */
+  readonly keepsExpiry?: true;
+}
+
+/**
+ * - `told`: the voter's last accepted value. `held` is the value in its store, if that is newer.
+ * - `accepted`: the voter accepted the value.
+ * - `refused`: the voter has promised a higher ballot.
+ * - `full`: the voter has no room for the value, or for the key's register.
+ * - `unsaved`: the voter can't write to its data directory. This only answers a `prepare` that announces a value.
+ *   Earlier releases don't know this result, and never send such a step.
+ * - `waiting`: the key is blocked for another `waitMs` (see `Blocks`). Earlier releases don't get this result.
+ */
+export type StepResult =
+  | {
+      readonly kind: 'told';
+      readonly accepted?: Ballot | undefined;
+      readonly decided?: Decided | undefined;
+      readonly held?: Decided | undefined;
+      /** Set if the voter knows that a majority has accepted `decided`. */
+      readonly isDecided?: boolean | undefined;
+    }
+  | { readonly kind: 'refused'; readonly promised: Ballot }
+  | { readonly kind: 'waiting'; readonly waitMs: number }
+  | { readonly kind: 'accepted' | 'full' | 'unsaved' };
+
+/** A voter's state for one key, as sent to a new voter. */
+export interface RegisterRecord {
+  readonly key: string;
+  readonly accepted?: Ballot | undefined;
+  readonly decided?: Decided | undefined;
+}
+
+/** Whether the decision is a value that hasn't expired by `nowMs`. */
+export function isLive({ version, expiresAtMs }: Pick<Decided, 'version' | 'expiresAtMs'>, nowMs: number): boolean {
+  return !isDeletion(version) && nowMs < expiresAtMs;
+}
+
+const EMPTY = new Uint8Array(0);
+
+/** Converts a decision to a store entry. */
+export function entryOf(key: string, { version, ttlSeconds, expiresAtMs, bytes = EMPTY }: Decided): Entry {
+  return { key, bytes, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
+}
+
+/** A key's hash, and the time until which that key is blocked. */
+export type BlockedKey = readonly [hash: number, untilMs: number];
+
+/** One page of a voter's state, as sent to a new voter. */
+export interface RegisterPage {
+  readonly records: readonly RegisterRecord[];
+  readonly floor: Ballot;
+  readonly next: number;
+  readonly isLast: boolean;
+}
+
+/** How long to wait for a voter's reply. */
+export const VOTE_TIMEOUT_MS = 1000;

@@ -1,0 +1,31 @@
+import type { Belonging } from '../gossip/belonging/belonging.js';
+import type { Gossip } from '../gossip/gossip.js';
+import type { Self } from '../gossip/peers/self.js';
+import type { Serving } from '../gossip/peers/serving.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
+import type { JoinTokens } from '../gossip/topology/join-tokens.js';
+import type { SeedSearch } from '../omega/seed-search.js';
+import type { Seeds } from '../omega/seeds.js';
+import type { TreeManager } from '../tree/tree-manager.js';
+import type { AgeBound, ClusterKeys } from './envelope/authentication.js';
+import type { MemoryStore } from './store/memory-store.js';
+import type { HttpTransport } from './transport/http-transport.js';
+
+/** The parts that store values and keep the node in its cluster. They don't depend on the control plane. */
+export interface DataPlane {
+  readonly self: Self;
+  /** Whether the operator configured the address that other nodes should dial. */
+  readonly hasOwnAddress: boolean;
+  readonly keys: ClusterKeys;
+  readonly tokens: JoinTokens;
+  readonly ageBound: AgeBound;
+  readonly clock: ClusterClock;
+  readonly store: MemoryStore;
+  readonly transport: HttpTransport;
+  readonly gossip: Gossip;
+  readonly serving: Serving;
+  readonly search: SeedSearch;
+  readonly tree: TreeManager;
+  readonly seeds: Seeds;
+  readonly belonging: Belonging;
+}

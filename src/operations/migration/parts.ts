@@ -1,0 +1,32 @@
+import type { Gossip } from '../../gossip/gossip.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import type { Log, Metrics, Rng } from '../../gossip/ports/ports.js';
+import type { Healer } from '../healing/healer.js';
+import type { AskNode, NodeAnswer } from '../node-answer.js';
+import type { TaskRunner } from '../task-runner.js';
+import type { OwnRecord, Reached } from './record.js';
+
+export interface MoveParts {
+  readonly clock: ClusterClock;
+  readonly rng: Rng;
+  readonly log: Log;
+  readonly metrics: Metrics;
+  readonly self: Self;
+  readonly gossip: Gossip;
+  readonly store: { readonly held: { readonly values: number; readonly bytes: number } };
+  readonly runner: TaskRunner;
+  readonly healer: Healer | undefined;
+  readonly memory: OwnRecord;
+  readonly reached: Reached;
+  readonly askNode: AskNode;
+  /** Returns this node's own status, as `askNode` would. */
+  readonly answer: () => NodeAnswer;
+  /**
+   * How long the other node may be down before the migration is aborted. Also the maximum age of a migration that can
+   * be resumed after a restart.
+   */
+  readonly abortAfterMs: number;
+  /** Stops this node gracefully. */
+  readonly stop: (why: string) => void;
+}

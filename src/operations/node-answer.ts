@@ -1,0 +1,31 @@
+import type { HostPort } from '../gossip/basics/address.js';
+import type { VotersReport } from '../gossip/voting/voter-keeper.js';
+import type { NodeInfo } from '../gossip/wire/message.js';
+import type { Problems } from './assessment.js';
+
+/** A node's storage usage and limit. `maxBytes` is Infinity if there is no limit. */
+export interface Storage {
+  readonly values: number;
+  readonly bytes: number;
+  readonly maxBytes: number;
+}
+
+/** The status that a node reports about itself. */
+export interface NodeAnswer extends Problems {
+  readonly role: 'substrate' | 'transient';
+  /** Ids of the nodes attached to the reporting node. */
+  readonly children: readonly string[];
+  /** Ids of the members that the reporting node knows. */
+  readonly peers: readonly string[];
+  /** Dead members that the node still counts towards the quorum. Absent for older versions. */
+  readonly dead?: readonly NodeInfo[];
+  /** Software version. Absent for older nodes. */
+  readonly version?: string;
+  /** The node's storage usage and limit. Older versions don't report it. */
+  readonly storage?: Storage;
+  /** The node's report on the voters. Earlier releases don't send it. */
+  readonly voters?: VotersReport;
+}
+
+/** Queries a node's status. Resolves to `undefined` on a timeout or an invalid response. Never rejects. */
+export type AskNode = (address: HostPort, timeoutMs: number) => Promise<NodeAnswer | undefined>;

@@ -1,0 +1,129 @@
+import { beforeEach, describe, expect, it } from 'vitest';
+import { MAX_HINTS, RESEND_TO_OLDER_MS } from '../../../../../src/gossip/replication/older/hinted-handoff.js';
+import { entry } from '../../../../support/entries.js';
+import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
+import { longestKey, MIB, retainedBytes } from '../../../../support/retained.js';
+
+let bench: GossipBench;
+/** Whether the older node refuses writes. */
+let isDeaf: boolean;
+
+beforeEach(async () => {
+  bench = new GossipBench();
+  isDeaf = true;
+  await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('old'));
+  bench.gossip.older.start();
+  bench.transport.onSend = (to, message) =>
+    isDeaf && to.host === 'old.test' && message.type === 'PUT' ? { kind: 'refused' } : answerOf(to, message);
+});
+
+async function write(key: string): Promise<void> {
+  void bench.gossip.writer.write(key, Uint8Array.of(1), 600);
+  await bench.clock.run(0);
+}
+
+const sent = () => bench.transport.of('PUT', 'old.test').map(({ message }) => message);
+const kept = () => bench.metrics.value('repram_hints');
+
+describe('hinted handoff to an older node', () => {
+  it('resends a missed write with the same id and TTL', async () => {
+    await write('k');
+    expect(kept()).toBe(1);
+    isDeaf = false;
+    await bench.clock.run(20_000);
+    const [first, second, ...more] = sent();
+    expect(second?.messageId).toBe(first?.messageId);
+    expect([second?.ttlSeconds, more, kept()]).toEqual([600, [], 0]);
+  });
+
+  it('flushes missed writes before this node stops', async () => {
+    await write('k');
+    await write('l');
+    expect(await bench.gossip.older.hints.flush()).toBe(2);
+    isDeaf = false;
+    expect(await bench.gossip.older.hints.flush()).toBe(0);
+  });
+
+  it('drops a hint once other nodes could mistake it for a new write', async () => {
+    await write('k');
+    await bench.clock.run(RESEND_TO_OLDER_MS + 1000);
+    const before = sent().length;
+    isDeaf = false;
+    await bench.clock.run(60_000);
+    expect([sent().length, kept(), bench.metrics.value('repram_hints_dropped_total')]).toEqual([before, 0, 1]);
+  });
+
+  it('does not resend an overwritten value, which the older node would keep', async () => {
+    await write('k');
+    const { clock, store } = bench;
+    store.put(entry(clock.nowMs(), { key: 'k', version: { ms: clock.nowMs() + 1, logical: 0, origin: 'a' } }));
+    const before = sent().length;
+    isDeaf = false;
+    await clock.run(20_000);
+    expect([sent().length, kept()]).toEqual([before, 0]);
+  });
+
+  it('resends writes to a newly joined node once it answers', async () => {
+    const { transport, gossip, clock } = bench;
+    transport.onSend = () => ({ kind: 'refused' });
+    gossip.members.learn(infoOf('joiner'), 'direct');
+    await write('sent in vain');
+    gossip.members.probeFailed('joiner', true);
+    await write('not sent');
+    transport.onSend = answerOf;
+    transport.sent.length = 0;
+    gossip.members.answered('joiner');
+    await clock.run(2000);
+    expect(transport.of('PUT', 'joiner.test').map(({ message }) => message.key)).toEqual(['sent in vain', 'not sent']);
+  });
+
+  it('drops all hints for a removed node, and stores no new ones', async () => {
+    const { gossip, clock } = bench;
+    await write('k');
+    const removed = bench.member('old');
+    gossip.remove('old');
+    await clock.run(0);
+    expect(gossip.older.hints.keptFor('old')).toBe(0);
+    gossip.repair.missed(removed, 'k');
+    expect(gossip.older.hints.keptFor('old')).toBe(0);
+  });
+
+  it('caps the number of hints, and gives unverified nodes only half', () => {
+    const { gossip, metrics } = bench;
+    bench.store.put(entry(bench.clock.nowMs(), { key: 'k' }));
+    const add = (count: number, verified: boolean): void => {
+      for (let i = 0; i < count; i++)
+        gossip.older.hints.add({ ...bench.member('old'), id: `${verified}${i}`, verified }, 'k');
+    };
+    add(MAX_HINTS, false);
+    expect(kept()).toBe(MAX_HINTS / 2);
+    add(MAX_HINTS, true);
+    expect([kept(), metrics.value('repram_hints_dropped_total')]).toEqual([MAX_HINTS, MAX_HINTS]);
+  });
+
+  it('limits the bytes of hints, and frees them when their node is removed', async () => {
+    const { gossip, clock } = bench;
+    const key = longestKey(0);
+    bench.store.put(entry(clock.nowMs(), { key }));
+    const addFor = (id: string) => gossip.older.hints.add({ ...bench.member('a'), id }, key);
+    addFor('old');
+    for (let i = 0; i < 5000; i++) addFor(`other${i}`);
+    addFor('last');
+    expect(kept()).toBeGreaterThan(4000);
+    expect(gossip.older.hints.keptFor('last')).toBe(0);
+    gossip.remove('old');
+    await clock.run(0);
+    addFor('last');
+    expect(gossip.older.hints.keptFor('last')).toBe(1);
+  });
+
+  it('limits the bytes of a hint whose key is a slice of a request', () => {
+    const keyOf = (index: number) => `${index}`.padEnd(20, 'k');
+    for (let i = 0; i < 500; i++) bench.store.put(entry(bench.clock.nowMs(), { key: keyOf(i) }));
+    const bytes = retainedBytes(() => {
+      for (let i = 0; i < 500; i++)
+        bench.gossip.older.hints.add(bench.member('old'), keyOf(i).padEnd(16_384).slice(0, 20));
+    });
+    expect([kept(), bytes < 2 * MIB]).toEqual([500, true]);
+  });
+});
