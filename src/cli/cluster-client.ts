@@ -1,8 +1,9 @@
 import type { Client } from '../client/client.js';
 import type { Exchange } from '../client/connection/exchange.js';
+import { TimeUp } from '../client/time.js';
 import type { ConnectOptions, WebSocketClass } from '../client/types.js';
 import { authorization, followRedirects, headerText, reasonOf } from '../node/api-client/exchange.js';
-import type { HttpOptions, HttpRequest } from '../node/api-client/http.js';
+import { type HttpOptions, type HttpRequest, isProxyError } from '../node/api-client/http.js';
 import {
   type ClientFlags,
   type ClientIo,
@@ -62,7 +63,9 @@ function exchangeOver(request: HttpRequest, token: string | undefined): Exchange
         return request({ ...call, ...place, ...content, headers, timeoutMs, maxBytes: MAX_BYTES });
       },
     ).catch((error: unknown) => {
-      throw call.signal.aborted ? call.signal.reason : explained(error);
+      if (!call.signal.aborted) throw explained(error);
+      // The client tries a node again after a `TimeUp`. That may help if the proxy was only slow.
+      throw isProxyError(error) ? explained(error, TimeUp) : call.signal.reason;
     });
     const get = (name: string): string | null => headerText(answer, name.toLowerCase()) ?? null;
     return {
@@ -76,6 +79,6 @@ function exchangeOver(request: HttpRequest, token: string | undefined): Exchange
 }
 
 /** The code tells the client whether the request may have been sent, and the command whether a CA is missing. */
-function explained(error: unknown): Error {
-  return Object.assign(new Error(reasonOf(error, MAX_TIMEOUT_MS)), { code: (error as { code?: string }).code });
+function explained(error: unknown, Kind: new (message: string) => Error = Error): Error {
+  return Object.assign(new Kind(reasonOf(error, MAX_TIMEOUT_MS)), { code: (error as { code?: string }).code });
 }

@@ -1,5 +1,6 @@
 import { BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused } from '../client/errors.js';
 import { callsOf, RepramError, type RepramErrorCode } from '../gossip/basics/error.js';
+import { isProxyError } from '../node/api-client/http.js';
 import { platformCode } from '../node/runtime/platform-code.js';
 import { inSource } from '../node/runtime/stack.js';
 import { printable } from '../node/text.js';
@@ -94,6 +95,7 @@ function bindAdvice({ code, host }: RepramError['meta']): string {
 /** Formats an error as one line for the user. Internal errors also get a stack trace. */
 export function messageOf(error: unknown): string {
   if (error instanceof RepramError && error.code === 'REQUEST_FAILED' && statusOf(error) === undefined) {
+    if (isProxyError(error.cause)) return printable(error.message);
     const isOfAnotherCa = isUntrusted(error.cause);
     const help = isOfAnotherCa
       ? 'set its CA with --ca-file or REPRAM_CA_FILE'

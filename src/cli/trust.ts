@@ -1,11 +1,5 @@
 import { RepramError } from '../gossip/basics/error.js';
-import {
-  createAgent,
-  createHttpRequest,
-  createHttpStreams,
-  fetchOver,
-  type HttpOptions,
-} from '../node/api-client/http.js';
+import { createFetch, createHttpRequest, createHttpStreams, type HttpOptions } from '../node/api-client/http.js';
 import { quoted, readTextFile, reasonOf } from '../node/text.js';
 import { certificatesIn } from '../node/tls/pem.js';
 import { type ClientFlags, type ClientIo, trustOf } from './client-options.js';
@@ -19,7 +13,7 @@ export function trusting(io: ClientIo, flags: Pick<ClientFlags, 'caFile'>): Clie
   if (settings === undefined) return io;
   const { ca: file, proxyEnv } = settings;
   const options = { ca: file && readCa(`${file.name} ${quoted(file.path)}`, file.path), proxyEnv };
-  const fetch = fetchOver(() => createAgent(options));
+  const fetch = createFetch(options);
   return {
     ...options,
     env: io.env,

@@ -169,7 +169,7 @@ export function isPassing(error: unknown): boolean {
 const UNCHANGED: readonly number[] = [501, 503, 507];
 
 /** Error codes that mean the request was never sent. */
-const UNSENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused)$/;
+const UNSENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ERR_PROXY_TUNNEL|ConnectionRefused)$/;
 
 /** Deno's errors have no code. This text means that it couldn't connect. */
 const UNSENT_IN_DENO = 'client error (Connect)';

@@ -1,11 +1,15 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { type AddressInfo, createConnection, type Socket } from 'node:net';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { type AddressInfo, createConnection, createServer as createTcpServer, type Socket } from 'node:net';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { freePort } from '../../scripts/lib/node-process.js';
 import { clientOf } from '../../src/cli/api-clients.js';
 import { clusterClient } from '../../src/cli/cluster-client.js';
-import { connect } from '../../src/client/index.js';
+import { messageOf } from '../../src/cli/errors.js';
+import { createClient } from '../../src/client/create-client.js';
+import { mayHaveHappened, NotReachable } from '../../src/client/errors.js';
 import type { RunningNode } from '../../src/node/node.js';
+import { listening } from '../support/listening.js';
 import { startTestNode } from './support/test-node.js';
 
 let node: RunningNode;
@@ -37,30 +41,103 @@ afterAll(async () => {
 
 const unused = () => Promise.reject(new Error('ignored NODE_USE_ENV_PROXY'));
 
-/** Reads the key with both clients that commands use: the one of `get` and `status`, and the one of `claim`. */
-async function read(url: string, HTTP_PROXY = `me:pw@127.0.0.1:${(proxy.address() as AddressInfo).port}`) {
+/** Returns both clients that commands use: the one of `status` and `events`, and the one of `get` and `watch`. */
+async function clients(url: string, HTTP_PROXY = `me:pw@127.0.0.1:${portOf(proxy)}`, timeout = 60_000) {
   const io: Parameters<typeof clientOf>[0] = {
     env: { NODE_USE_ENV_PROXY: '1', HTTP_PROXY },
     request: unused,
     openStream: unused,
     pause: unused,
-    connect: async (nodes, options) => connect(nodes, { fetch: unused, ...options }),
+    connect: async (nodes, options, exchange) => createClient(nodes, { fetch: unused, ...options }, exchange),
   };
-  const flags = { url, timeout: 5000 };
-  const value = await clientOf(io, flags).get('k');
-  return [Buffer.from(value?.bytes ?? []).toString(), await (await clusterClient(io, flags)).get('k')];
+  return { api: clientOf(io, { url, timeout }), client: await clusterClient(io, { url, timeout }) };
 }
 
-test('with NODE_USE_ENV_PROXY, all commands go through the proxy', async () => {
-  expect(await read('hidden.test')).toEqual(['v', 'v']);
+type Clients = Awaited<ReturnType<typeof clients>>;
+
+function portOf(server: typeof proxy): number {
+  return (server.address() as AddressInfo).port;
+}
+
+async function read({ api, client }: Clients): Promise<unknown[]> {
+  return [Buffer.from((await api.get('k'))?.bytes ?? []).toString(), await client.get('k')];
+}
+
+async function firstOf<T>(items: AsyncIterable<T>): Promise<T | undefined> {
+  for await (const item of items) return item;
+  return undefined;
+}
+
+/** One call for each way in which commands connect. */
+const CALLS: Readonly<Record<string, (clients: Clients) => Promise<unknown>>> = {
+  status: ({ api }) => api.status(),
+  events: ({ api }) => firstOf(api.events()),
+  get: ({ client }) => client.get('k'),
+  watch: ({ client }) => firstOf(client.watch('', { existing: true })),
+};
+
+test('with NODE_USE_ENV_PROXY, requests go through the proxy and reuse their tunnel', async () => {
+  const both = await clients('hidden.test');
+  expect([await read(both), await read(both)].flat()).toEqual(['v', 'v', 'v', 'v']);
   expect(tunnels).toEqual(Array(2).fill(`hidden.test:8080 Basic ${btoa('me:pw')}`));
 });
 
-test('no command sends loopback traffic to the proxy', async () => {
-  expect(await read(node.url)).toEqual(['v', 'v']);
+test.for(Object.entries(CALLS))('%s uses the proxy, except for loopback', async ([, call]) => {
+  expect(await call(await clients(node.url))).toBeDefined();
   expect(tunnels).toEqual([]);
+  expect(await call(await clients('hidden.test'))).toBeDefined();
+  expect(tunnels).not.toEqual([]);
 });
 
-test('a malformed proxy URL is reported without its password', async () => {
-  await expect(read('hidden.test', 'me:s3cret@')).rejects.toThrow(/:8080: HTTP_PROXY is not a valid proxy URL$/);
+/** A proxy that sends `reply` and hangs up. Without a reply, it stays silent. */
+async function faultyProxy(reply?: string) {
+  const closes: Promise<unknown>[] = [];
+  const server = createTcpServer((socket) => {
+    closes.push(new Promise((resolve) => socket.on('error', () => undefined).on('close', resolve)));
+    socket.once('data', () => reply === undefined || socket.end(reply));
+  });
+  onTestFinished(() => void server.close());
+  return { url: `me:s3cret@127.0.0.1:${await listening(server)}`, closes };
+}
+
+describe.for(Object.entries(CALLS))('the error of %s', ([, call]) => {
+  const failure = async (proxyUrl: string, timeout?: number): Promise<string> => {
+    const error = await call(await clients('hidden.test', proxyUrl, timeout)).catch((thrown: unknown) => thrown);
+    return error instanceof NotReachable ? error.message : messageOf(error);
+  };
+  const START = 'cannot reach http://hidden.test:8080: the proxy in HTTP_PROXY';
+
+  test.for([
+    ['closed the connection without a response', ''],
+    ['forbids the connection (403); it must allow CONNECT to this host and port', 'HTTP/1.1 403 No\r\n\r\n'],
+    ['wants a valid login (407); put user:password@ in its URL', 'HTTP/1.1 407 No\r\n\r\n'],
+    ['did not connect to the target (status 502)', 'HTTP/1.1 502 No\r\n\r\n'],
+    ['does not speak HTTP; check its URL', 'SSH-2.0\r\n'],
+  ])('says after one attempt that the proxy %s', async ([fault, reply]) => {
+    const { url, closes } = await faultyProxy(reply);
+    expect(await failure(url)).toBe(`${START} ${fault}`);
+    await Promise.all(closes);
+    expect(closes).toHaveLength(1);
+  });
+
+  test('names a silent proxy, and the connection ends with the call', async () => {
+    const { url, closes } = await faultyProxy();
+    // On a busy machine, a call may time out before it reaches the proxy.
+    await expect.poll(() => failure(url, 100)).toBe(`${START} did not respond in time`);
+    await Promise.all(closes);
+  });
+
+  test('names an unreachable proxy', async () => {
+    expect(await failure(`127.0.0.1:${await freePort()}`)).toContain(`${START} is unreachable (ECONNREFUSED)`);
+  });
+
+  test('names a malformed variable, but not its password', async () => {
+    expect(await failure('me:s3cret@')).toMatch(/^(?!.*s3cret).*:8080: HTTP_PROXY is malformed/);
+  });
+});
+
+test('a request that got no tunnel counts as unsent, so a conditional write may try another node', async () => {
+  const { client } = await clients('hidden.test', (await faultyProxy('')).url);
+  const { cause } = (await client.get('k').catch((thrown: unknown) => thrown)) as NotReachable;
+  expect(mayHaveHappened(cause)).toBe(false);
 });

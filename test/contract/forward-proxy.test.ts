@@ -57,7 +57,7 @@ async function serve(listener?: RequestListener) {
 async function mockProxy(status: number | 'silent' | 'hangs up') {
   const asked: string[] = [];
   const { server, port } = await serve((req, res) => {
-    asked.push(`GET ${req.url}`);
+    asked.push(`GET ${req.url} ${req.headers['cache-control']}`);
     if (status === 'hangs up') return void req.socket.end();
     res.writeHead(req.headers['proxy-authorization'] === LOGIN ? Number(status) : 407).end('list');
   });
@@ -177,7 +177,7 @@ describe('a tunnel', () => {
 
   it('times out if the proxy is silent', async () => {
     expect((await ask('hidden.test', true, 'silent', 50)).result).toEqual({
-      fault: expect.stringContaining('ETIMEDOUT'),
+      fault: expect.stringContaining('did not respond in time'),
     });
   });
 });
@@ -189,10 +189,10 @@ describe('a root list behind a forward proxy', () => {
     return { answer, asked, logged: log.lines.map(({ message }) => message).join() };
   }
 
-  it('is fetched through the proxy', async () => {
+  it('is fetched through the proxy, but not from its cache', async () => {
     expect(await get('http://hidden.test/omega', 200)).toEqual({
       answer: { kind: 'ok', text: 'list' },
-      asked: ['GET http://hidden.test/omega'],
+      asked: ['GET http://hidden.test/omega no-cache'],
       logged: '',
     });
   });
@@ -200,7 +200,15 @@ describe('a root list behind a forward proxy', () => {
   it.each(['http', 'https'])('asks a proxy that hangs up only once for %s', async (scheme) => {
     const { answer, asked, logged } = await get(`${scheme}://hidden.test/omega`, 'hangs up');
     expect([answer.kind, asked.length]).toEqual(['failed', 1]);
-    expect(logged).toContain('the proxy in HTTPS_PROXY failed');
+    expect(logged).toContain('the proxy in HTTPS_PROXY closed the connection without a response');
+  });
+
+  it.each(['http', 'https'])('names a proxy that refuses for %s', async (scheme) => {
+    for (const status of [403, 502]) {
+      const { asked, logged } = await get(`${scheme}://hidden.test/omega`, status);
+      expect(logged).toMatch(new RegExp(`the proxy in HTTPS_PROXY .*${status}`));
+      expect(asked).toHaveLength(1);
+    }
   });
 
   it.each(['http', 'https'])('explains a missing login for %s', async (scheme) => {

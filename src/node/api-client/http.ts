@@ -75,38 +75,67 @@ export interface HttpOptions {
   readonly proxyEnv?: Environment | undefined;
 }
 
+export interface AgentOptions extends Pick<HttpOptions, 'ca'> {
+  readonly rejectUnauthorized?: boolean;
+}
+
+/** The code of an error that a forward proxy caused. The request never reached the node. */
+export const PROXY_FAILED = 'ERR_PROXY_TUNNEL';
+
+export function isProxyError(error: unknown): error is Error {
+  return error instanceof Error && 'code' in error && error.code === PROXY_FAILED;
+}
+
 /** Timeout for connecting to each of a name's addresses. The node may be far away, so 250 ms wouldn't do. */
 export const ATTEMPT_MS = 1200;
 
 /** Loads undici, which takes longer than most commands. */
-export async function createAgent(
-  options: HttpOptions & { readonly rejectUnauthorized?: boolean },
-): Promise<Dispatcher> {
+export async function createAgent(options: AgentOptions): Promise<Dispatcher> {
   return (await import('./agent.js')).createAgent(options);
 }
 
-/**
- * Returns a `fetch` that uses a lazily created dispatcher. It calls undici's `fetch` because the built-in one bundles
- * its own copy of undici and, since Node.js 26, rejects dispatchers from ours.
- */
-export function fetchOver(create: () => Promise<Dispatcher>): typeof fetch {
+/** Runs a call on a dispatcher. `signal` is the call's own. */
+type Dispatch = <T>(signal: AbortSignal, call: (dispatcher: Dispatcher) => Promise<T>) => Promise<T>;
+
+function dispatchOver(create: () => Promise<Dispatcher>): Dispatch {
   let dispatcher: Promise<Dispatcher> | undefined;
-  return (async (input: string, init: object) => {
+  return async (_, call) => {
     dispatcher ??= create();
+    return call(await dispatcher);
+  };
+}
+
+function dispatchWith({ ca, proxyEnv }: HttpOptions): Dispatch {
+  if (proxyEnv === undefined) return dispatchOver(() => createAgent({ ca }));
+  return async (signal, call) => (await import('./proxied.js')).callThroughProxy({ ca, proxyEnv }, signal, call);
+}
+
+/** Calls undici's `fetch`, because the built-in one has its own undici and, since Node.js 26, rejects our dispatchers. */
+function fetchWith(dispatch: Dispatch): typeof fetch {
+  return (async (input: string, init?: { readonly signal?: AbortSignal }) => {
     const undici = await import('undici');
-    return undici.fetch(input, { ...init, dispatcher: await dispatcher });
+    const signal = init?.signal ?? new AbortController().signal;
+    return dispatch(signal, (dispatcher) => undici.fetch(input, { ...init, dispatcher }));
   }) as typeof fetch;
 }
 
-/** Returns a function that starts requests on a lazily created dispatcher. */
-function beginOver(create: () => Promise<Dispatcher>) {
-  let dispatcher: Promise<Dispatcher> | undefined;
-  return async (call: Dispatcher.RequestOptions, signal: AbortSignal): Promise<Required<HttpStream>> => {
-    dispatcher ??= create();
-    const answer = (await dispatcher).request({ ...call, signal });
-    const { statusCode: status, headers, body } = await unlessAborted(answer, signal);
-    return { status, headers, body };
-  };
+/** Returns a `fetch` that uses a lazily created dispatcher. */
+export function fetchOver(create: () => Promise<Dispatcher>): typeof fetch {
+  return fetchWith(dispatchOver(create));
+}
+
+/** Returns a `fetch` for streams. Through a proxy, it doesn't reuse connections. */
+export function createFetch(options: HttpOptions): typeof fetch {
+  return fetchWith(dispatchWith(options));
+}
+
+async function begin(
+  dispatch: Dispatch,
+  call: Dispatcher.RequestOptions,
+  signal: AbortSignal,
+): Promise<Required<HttpStream>> {
+  const answer = await dispatch(signal, (dispatcher) => unlessAborted(dispatcher.request({ ...call, signal }), signal));
+  return { status: answer.statusCode, headers: answer.headers, body: answer.body };
 }
 
 /** undici notices an abort only after the connection attempt finishes, which takes ten seconds if the host is down. */
@@ -121,31 +150,32 @@ function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T> {
 
 /** Returns a request function that uses a lazily created dispatcher. */
 export function requestOver(create: () => Promise<Dispatcher>): HttpRequest {
-  const begin = beginOver(create);
+  const dispatch = dispatchOver(create);
   return async ({ timeoutMs, maxBytes, signal, ...call }) => {
     const timeout = AbortSignal.timeout(timeoutMs);
-    const answer = await begin(call, signal === undefined ? timeout : AbortSignal.any([signal, timeout]));
+    const answer = await begin(dispatch, call, signal === undefined ? timeout : AbortSignal.any([signal, timeout]));
     return { ...answer, body: await readBody(answer.body, maxBytes) };
   };
 }
 
 /** Sends requests over keep-alive connections, which don't keep the process alive. */
 export function createHttpRequest(options: HttpOptions = {}): HttpRequest {
-  if (options.proxyEnv !== undefined) return requestOver(() => createAgent(options));
   let request: Promise<HttpRequest> | undefined;
   return async (call) => {
-    request ??= import('./direct-request.js').then(({ directRequests }) => directRequests(options.ca));
+    request ??= import('./requests.js').then(({ keptRequests }) => keptRequests(options));
     return (await request)(call);
   };
 }
 
 /** Opens each stream on its own connection. Loads undici on the first call. */
 export function createHttpStreams(options: HttpOptions = {}): OpenHttpStream {
-  const begin = beginOver(() => createAgent(options));
+  const dispatch = dispatchWith(options);
   return async ({ timeoutMs, silenceMs, signal, ...call }) => {
     const timeout = new AbortController();
     const timer = setTimeout(() => timeout.abort(new DOMException('request timed out', 'TimeoutError')), timeoutMs);
     const ended = AbortSignal.any([signal, timeout.signal]);
-    return begin({ method: 'GET', ...call, bodyTimeout: silenceMs }, ended).finally(() => clearTimeout(timer));
+    return begin(dispatch, { method: 'GET', ...call, bodyTimeout: silenceMs }, ended).finally(() =>
+      clearTimeout(timer),
+    );
   };
 }

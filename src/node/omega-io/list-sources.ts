@@ -8,7 +8,8 @@ import { connectOptions, mayDial } from '../transport/dialing.js';
 import { withFallback } from '../transport/fallback.js';
 import { DIRECT_FIRST_MS, type ForwardProxy } from '../transport/forward-proxy.js';
 import { ATTEMPT_MS } from '../transport/peer-link.js';
-import type { ProxySetting } from '../transport/proxy-variables.js';
+import { type ProxySetting, targetOf } from '../transport/proxy-variables.js';
+import { clientOfProxy, ProxyError, proxyError } from '../transport/tunnel.js';
 import { lookUp, TXT } from './dns-lookup.js';
 
 /**
@@ -40,6 +41,11 @@ export class DnsResolver implements Resolver {
 /** Timeout for a whole HTTP request, in milliseconds. It is shorter than the overall timeout for a root list source. */
 const CALL_MS = 8000;
 
+/** A cache on the way must ask the server, or it could return a list that is days old (RFC 9111 section 5.2.1.4). */
+const UNCACHED = { 'cache-control': 'no-cache', pragma: 'no-cache' } as const;
+
+const NOT_ASKED: HttpGetAnswer = { kind: 'failed', reason: 'EACCES' };
+
 /**
  * Fetches a document and closes the connection, since the next request won't come for days. Never dials forbidden
  * addresses or follows redirects, so only the configured URL is contacted. Uses `proxy` if the direct request fails.
@@ -50,14 +56,14 @@ export function createHttpGet(proxy?: ForwardProxy): HttpGet {
       if (!URL.canParse(text)) return { kind: 'failed', reason: 'ERR_INVALID_URL' };
       const url = new URL(text);
       const isTls = url.protocol === 'https:';
-      const to = { host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || (isTls ? 443 : 80)) };
-      if (!mayDial(to.host)) return { kind: 'failed', reason: 'EACCES' };
+      const to = targetOf(url);
+      if (!mayDial(to.host)) return NOT_ASKED;
       const call = { url, to, maxBytes, timeout: AbortSignal.timeout(CALL_MS), endMs: performance.now() + CALL_MS };
       const setting = proxy?.settingFor(to, isTls);
       if (proxy === undefined || setting === undefined) return getDirectly(call);
       return withFallback(
         (lost) => getDirectly(call, lost),
-        (lost) => getThrough(proxy, setting, call, lost),
+        (lost) => (isTls ? getThroughTunnel : getFromProxy)(proxy, setting, call, lost),
         {
           headStartMs: DIRECT_FIRST_MS,
           isFinal: ({ kind }) => kind === 'ok' || kind === 'too-long',
@@ -82,46 +88,66 @@ interface ListRequest {
 async function getDirectly(call: ListRequest, lost?: AbortSignal): Promise<HttpGetAnswer> {
   const { Agent } = await import('undici');
   const agent = new Agent({ connect: { timeout: CALL_MS, ...connectOptions(ATTEMPT_MS.wan) } });
-  return getWith(agent, call, lost).catch((error) => ({ kind: 'failed', reason: platformCode(error) }));
+  return getWith(agent, call, lost).catch(failure);
 }
 
-async function getThrough(
+async function getThroughTunnel(
   proxy: ForwardProxy,
   setting: ProxySetting,
   call: ListRequest,
   lost: AbortSignal,
 ): Promise<HttpGetAnswer> {
-  const { buildConnector, Client, ProxyAgent } = await import('undici');
-  // Proxies rarely allow a tunnel to port 80, so an http: URL is fetched with an ordinary request. `ProxyAgent` doesn't
-  // get to open tunnels, because it reconnects in a tight loop if the proxy hangs up on CONNECT.
-  const way = await (call.url.protocol === 'https:'
-    ? proxy.tunnel(setting, call.to, Math.max(1, call.endMs - performance.now()), lost, true)
-    : proxy.route(setting, call.to, true));
-  if (way === undefined || 'fault' in way) return { kind: 'failed', reason: 'EACCES' };
-  const agent =
-    'socket' in way
-      ? new Client(call.url.origin, {
-          connect: (options, done) => buildConnector({})({ ...options, httpSocket: way.socket }, done),
-        })
-      : new ProxyAgent({ uri: way.origin, headers: { ...way.headers }, proxyTunnel: false });
+  const { buildConnector, Client } = await import('undici');
+  const tunnel = await proxy.tunnel(setting, call.to, Math.max(1, call.endMs - performance.now()), lost, true);
+  if (tunnel === undefined || 'fault' in tunnel) return NOT_ASKED;
+  const client = new Client(call.url.origin, {
+    connect: (options, done) => buildConnector({})({ ...options, httpSocket: tunnel.socket }, done),
+  });
+  return getWith(client, call, lost)
+    .catch(failure)
+    .finally(() => tunnel.socket.destroy());
+}
+
+/** Proxies rarely allow a tunnel to port 80, so an http: URL is fetched with an ordinary request. */
+async function getFromProxy(
+  proxy: ForwardProxy,
+  setting: ProxySetting,
+  call: ListRequest,
+  lost: AbortSignal,
+): Promise<HttpGetAnswer> {
+  const route = await proxy.route(setting, call.to, true);
+  if (route === undefined || 'fault' in route) return NOT_ASKED;
   try {
-    return await getWith(agent, call, lost);
+    const client = await clientOfProxy(route, AbortSignal.any([call.timeout, lost]));
+    const answer = await getWith(client, call, lost, route.headers);
+    if (answer.kind === 'status') proxy.failed(statusError(setting, answer.status), call.to);
+    return answer;
   } catch (error) {
-    const reason = call.timeout.aborted ? 'ETIMEDOUT' : platformCode(error);
-    // undici reports the proxy's status only in its message.
-    const [, status] = /Proxy .*\((\d{3})\)/.exec(String(error)) ?? [];
-    if (!lost.aborted) proxy.failed(setting, call.to, status === undefined ? reason : Number(status));
-    return { kind: 'failed', reason };
-  } finally {
-    if ('socket' in way) way.socket.destroy();
+    if (!lost.aborted) proxy.failed(proxyError(setting, call.timeout.reason ?? error), call.to);
+    return failure(error);
   }
 }
 
-/** Sends the request and destroys the agent. */
+/** Only a 407 is certainly the proxy's own response. Any other status may come from the server. */
+function statusError(setting: ProxySetting, status: number): ProxyError {
+  if (status === 407) return proxyError(setting, status);
+  return new ProxyError(`the proxy in ${setting.variable} returned status ${status} for the root list`);
+}
+
+function failure(error: unknown): HttpGetAnswer {
+  return { kind: 'failed', reason: platformCode(error) };
+}
+
+/**
+ * Sends the request and destroys the agent.
+ *
+ * @param proxyHeaders set if the agent talks to a proxy, which needs the whole URL
+ */
 async function getWith(
   agent: Dispatcher,
   { url, maxBytes, timeout }: ListRequest,
   lost?: AbortSignal,
+  proxyHeaders?: Readonly<Record<string, string>>,
 ): Promise<HttpGetAnswer> {
   // While it is still connecting, undici ignores the request's signal.
   const stop = (): void => void agent.destroy(timeout.reason ?? null);
@@ -130,7 +156,9 @@ async function getWith(
   try {
     timeout.throwIfAborted();
     lost?.throwIfAborted();
-    const answer = await agent.request({ method: 'GET', origin: url.origin, path: url.pathname + url.search });
+    const path = (proxyHeaders === undefined ? '' : url.origin) + url.pathname + url.search;
+    const headers = { ...UNCACHED, ...proxyHeaders, host: url.host };
+    const answer = await agent.request({ method: 'GET', origin: url.origin, path, headers });
     if (answer.statusCode !== 200) {
       // Destroying the agent below makes the unread body emit an error.
       answer.body.on('error', () => undefined);

@@ -1,10 +1,10 @@
 import { isIP, type Socket } from 'node:net';
-import { formatHostPort, type HostPort, type Seed } from '../../gossip/basics/address.js';
+import type { HostPort, Seed } from '../../gossip/basics/address.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { within } from '../../gossip/ports/timers.js';
-import { platformCode } from '../runtime/platform-code.js';
 import { addressesOf, mayDial } from './dialing.js';
 import { type Environment, isLoopback, type ProxyServer, type ProxySetting, proxyFor } from './proxy-variables.js';
+import { malformed, openTunnel, ProxyError, proxyError } from './tunnel.js';
 
 /** How long a direct connection is tried alone before the proxy is tried too, in milliseconds. */
 export const DIRECT_FIRST_MS = 1000;
@@ -25,9 +25,6 @@ interface Route extends ProxyServer {
 /**
  * The forward proxy that `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` describe. Callers always try a direct connection
  * first, so a wrong variable can't cut off a node that needs no proxy.
- *
- * undici speaks to the proxy, and is loaded on first use. Its `EnvHttpProxyAgent` doesn't fit: it can't hand a tunnel to
- * the WebSocket library, and it ignores address ranges in `NO_PROXY`.
  */
 export class ForwardProxy {
   readonly #ports: Pick<Ports, 'clock' | 'log'>;
@@ -56,15 +53,13 @@ export class ForwardProxy {
    * @returns `undefined` if the target is forbidden
    */
   async route(
-    { variable, server }: ProxySetting,
+    setting: ProxySetting,
     to: Seed,
     isOperators: boolean = this.#isSeed(to.host),
   ): Promise<Route | ProxyFault | undefined> {
     const host = to.ip ?? to.host;
-    if (server === undefined) {
-      const expected = 'expected http://[user:password@]host:port or https://, with special characters percent-encoded';
-      return this.#report('warn', `${variable} is malformed: ${expected}`, to);
-    }
+    const { server } = setting;
+    if (server === undefined) return this.failed(malformed(setting), to);
     const addresses =
       isIP(host) === 0 ? ((await within(this.#ports.clock, addressesOf(host), LOOKUP_MS)) ?? []) : [host];
     if (addresses.some((ip) => !mayDial(ip) || isLoopback(ip))) return undefined;
@@ -86,65 +81,33 @@ export class ForwardProxy {
     isOperators?: boolean,
   ): Promise<{ readonly socket: Socket } | ProxyFault | undefined> {
     if (signal.aborted) return undefined;
-    // The socket obeys its signal for life, so it gets one that can't abort after this call.
     const opening = new AbortController();
+    const timer = setTimeout(() => opening.abort(new DOMException('timed out', 'TimeoutError')), timeoutMs).unref();
     const abort = (): void => opening.abort();
-    const timer = setTimeout(abort, timeoutMs).unref();
     signal.addEventListener('abort', abort);
     try {
       const route = await this.route(setting, to, isOperators);
       if (route === undefined || 'fault' in route) return route;
-      const { statusCode, socket } = await connect(route, to.port, opening.signal);
-      if (statusCode >= 200 && statusCode < 300) {
-        this.#logged.clear();
-        return { socket };
-      }
-      socket.destroy();
-      return this.failed(setting, to, statusCode);
+      const socket = await openTunnel(setting, { host: route.host, port: to.port }, opening.signal);
+      this.#logged.clear();
+      return { socket };
     } catch (error) {
       if (signal.aborted) return undefined;
-      return this.failed(setting, to, opening.signal.aborted ? 'ETIMEDOUT' : platformCode(error));
+      return this.failed(error instanceof ProxyError ? error : proxyError(setting, error), to);
     } finally {
       clearTimeout(timer);
       signal.removeEventListener('abort', abort);
     }
   }
 
-  /** Logs and explains the proxy's HTTP status, or the error code of the connection to it. */
-  failed({ variable }: ProxySetting, to: HostPort, cause: number | string): ProxyFault {
-    return this.#report('warn', `the proxy in ${variable} ${meaningOf(cause)}`, to);
+  /** Logs a fault of the proxy. */
+  failed({ message }: ProxyError, to: HostPort): ProxyFault {
+    return this.#report('warn', message, to);
   }
 
   #report(level: 'info' | 'warn', fault: string, { host, port }: HostPort): ProxyFault {
     if (!this.#logged.has(fault)) this.#ports.log[level](`no direct connection, and ${fault}`, { host, port });
     this.#logged.add(fault);
     return { fault };
-  }
-}
-
-function meaningOf(cause: number | string): string {
-  if (typeof cause === 'string') return `failed (${cause}); check its address`;
-  if (cause === 407) return 'wants a valid login (407); put user:password@ in its URL';
-  if (cause === 401) return 'rejected the login (401); check user:password@ in its URL';
-  if (cause === 403) return 'forbids the connection (403); it must allow CONNECT to this host and port';
-  return `did not connect to the target (status ${cause})`;
-}
-
-async function connect(
-  { origin, headers, host }: Route,
-  port: number,
-  signal: AbortSignal,
-): Promise<{ readonly statusCode: number; readonly socket: Socket }> {
-  const { buildConnector, Client } = await import('undici');
-  signal.throwIfAborted();
-  const connector = buildConnector({ signal } as Parameters<typeof buildConnector>[0]);
-  // undici would take the server name from the Host header, and expect the target's certificate from an HTTPS proxy.
-  const client = new Client(origin, { connect: (options, done) => connector({ ...options, servername: '' }, done) });
-  const path = formatHostPort({ host, port });
-  try {
-    const { statusCode, socket } = await client.connect({ path, headers: { ...headers, host: path }, signal });
-    return { statusCode, socket: socket.on('error', () => undefined) as Socket };
-  } finally {
-    void client.destroy();
   }
 }

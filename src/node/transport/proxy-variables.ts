@@ -33,6 +33,11 @@ export function proxyFor(env: Environment, to: HostPort, isTls: boolean): ProxyS
   return { variable, server: parseProxy(env[variable]?.trim() ?? '') };
 }
 
+/** The host and port that an `http:` or `https:` URL leads to. */
+export function targetOf({ protocol, hostname, port }: URL): HostPort {
+  return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port || (protocol === 'https:' ? 443 : 80)) };
+}
+
 function parseProxy(text: string): ProxyServer | undefined {
   try {
     const url = new URL(text.includes('://') ? text : `http://${text}`);

@@ -121,6 +121,11 @@ describe('HTTP', () => {
     expect(await httpGet.get(`${origin}/l?a=b`, 100)).toEqual({ kind: 'ok', text: 'GET /l?a=b' });
   });
 
+  it('asks caches on the way for a fresh copy', async () => {
+    handler = ({ headers }, response) => response.end(headers['cache-control']);
+    expect(await httpGet.get(origin, 100)).toEqual({ kind: 'ok', text: 'no-cache' });
+  });
+
   it.each([301, 404, 500, 204])('reports status %i, and follows no redirect', async (status) => {
     let asked = 0;
     handler = (_, response) => {

@@ -1,28 +1,34 @@
 import http, { type Agent, type IncomingMessage } from 'node:http';
 import { FAILURES } from '../../client/http-api.js';
-import { ATTEMPT_MS, type HttpRequest, readBody } from './http.js';
+import { ATTEMPT_MS, type HttpOptions, type HttpRequest, isProxyError, readBody } from './http.js';
+import type { TunnelOptions } from './proxied.js';
 
 /** Idle connections close after this long, or sooner if the server's `Keep-Alive` header says so. */
 const IDLE_MS = 4000;
 
 /** Sends requests with node:http, which starts much faster than undici. */
-export function directRequests(ca: string | undefined): HttpRequest {
+export function keptRequests({ ca, proxyEnv }: HttpOptions): HttpRequest {
   const options = { keepAlive: true, timeout: IDLE_MS, autoSelectFamilyAttemptTimeout: ATTEMPT_MS };
-  const plain = new http.Agent(options);
-  let secure: Promise<Agent> | undefined;
-  const agentFor = (protocol: string): Agent | Promise<Agent> => {
-    if (protocol !== 'https:') return plain;
-    secure ??= import('node:https').then((https) => new https.Agent({ ...options, ...(ca !== undefined && { ca }) }));
-    return secure;
+  const createAgent = async (protocol: string): Promise<Agent> => {
+    const agent =
+      protocol === 'https:'
+        ? new (await import('node:https')).Agent({ ...options, ...(ca !== undefined && { ca }) })
+        : new http.Agent(options);
+    return proxyEnv === undefined ? agent : (await import('./proxied.js')).proxied(agent, proxyEnv);
   };
+  const agents: Record<string, Promise<Agent>> = {};
   return async ({ origin, path, method, headers, body, timeoutMs, maxBytes, signal }) => {
     const url = new URL(origin);
-    const agent = await agentFor(url.protocol);
+    agents[url.protocol] ??= createAgent(url.protocol);
+    const agent = await agents[url.protocol];
     signal?.throwIfAborted();
-    const request = http.request(url, { agent, method, path, headers });
+    const opening = proxyEnv && new AbortController();
+    const tunnel: TunnelOptions | undefined = opening && { url, opening: opening.signal };
+    const request = http.request(url, { agent, method, path, headers, ...tunnel });
     let reason: unknown;
     const end = (why: unknown): void => {
       reason = why;
+      opening?.abort(why);
       request.destroy();
     };
     const abort = (): void => end(signal?.reason);
@@ -35,7 +41,7 @@ export function directRequests(ca: string | undefined): HttpRequest {
       const content = await readBody(response, maxBytes).catch(explainCut);
       return { status: response.statusCode ?? 0, headers: response.headers, body: content };
     } catch (error) {
-      throw reason ?? error;
+      throw isProxyError(error) ? error : (reason ?? error);
     } finally {
       clearTimeout(timer);
       signal?.removeEventListener('abort', abort);
