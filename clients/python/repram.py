@@ -181,6 +181,9 @@ class _Ended(ClientError):
     """The caller cancelled the call, or the caller's deadline passed."""
 
 
+_LOGIN_HELP = " (put a valid user:password@ in the proxy's URL)"
+
+
 def _route_to(url: str) -> str:
     """Names a node in an error message, along with the proxy if there is one. Leaves out the proxy's password."""
     proxy = _proxy_for(urllib.parse.urlsplit(url))
@@ -189,13 +192,16 @@ def _route_to(url: str) -> str:
     return f"{url} through the proxy {proxy.netloc.rpartition('@')[2]} (to bypass it, add the node to no_proxy)"
 
 
+def _reason_of(error: BaseException) -> str:
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"{error.verify_message} (set REPRAM_CA_FILE to the CA that signed the certificate)"
+    return getattr(error, "strerror", None) or str(error) or type(error).__name__
+
+
 def _unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
-    route = _route_to(url)
-    reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
+    route, reason = _route_to(url), _reason_of(error)
     if isinstance(error, ConnectionRefusedError):
         reason = f"connection refused; is {'a node' if route == url else 'the proxy'} running there?"
-    elif isinstance(error, ssl.SSLCertVerificationError):
-        reason = f"{error.verify_message} (set REPRAM_CA_FILE to the CA that signed the certificate)"
     fault = NotReachable(f"cannot reach {route}: {reason}")
     fault._may_have_happened = is_sent
     return fault
@@ -217,6 +223,8 @@ def _refusal(url: str, answer: _Answer) -> ClientError:
         return NotReachable(message)
     if status in (401, 403) and is_from_node:
         message += " (set REPRAM_CLIENT_TOKEN to a valid token)"
+    elif status == 407 and route != url:
+        message += _LOGIN_HELP
     elif status < 500 and not is_from_node:
         message += " (the response may come from a proxy)"
     kinds = {413: TooLarge, 429: Busy, 503: Busy, 507: Full}
@@ -1282,12 +1290,17 @@ async def _dial(url: str, tls: Callable[[], ssl.SSLContext], lines: str, attempt
         for_proxy = f"Proxy-Authorization: Basic {base64.b64encode(pair.encode()).decode()}\r\n"
     try:
         if first.scheme == "https":
-            connection.wire = await _TlsWire(connection.wire, tls(), first.hostname or "").shake_hands(opening)
+            try:
+                connection.wire = await _TlsWire(connection.wire, tls(), first.hostname or "").shake_hands(opening)
+            except ssl.SSLError as error:
+                if proxy is None:
+                    raise
+                raise OSError(f"the TLS handshake with the proxy failed: {_reason_of(error)}") from error
         if proxy is not None and place.scheme == "https":
             connection.lines, for_proxy = f"Host: {address}\r\n{for_proxy}", ""
             answer = await connection.request(_Call("CONNECT", address, attempt.call.limits), opening)
             if answer.status != 200:
-                raise OSError(f"Tunnel connection failed: {answer.status}")
+                raise OSError(f"the proxy returned {answer.status}{_LOGIN_HELP if answer.status == 407 else ''}")
             connection.wire = await _TlsWire(connection.wire, tls(), place.hostname or "").shake_hands(opening)
     except BaseException:
         connection.wire.close()

@@ -9,8 +9,10 @@ import json
 import os
 import pickle
 import posixpath
+import select
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -46,12 +48,14 @@ class Silent(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def served(handler):
-    """Runs a server on loopback for the duration of the block."""
+def served(handler, tls=None):
+    """Runs a server on loopback for the duration of the block. `tls` is its `SSLContext`, if any."""
     server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
+    if tls is not None:
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
     threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
     try:
-        yield f"http://127.0.0.1:{server.server_port}"
+        yield f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
     finally:
         server.shutdown()
         server.server_close()
@@ -64,6 +68,34 @@ def through(proxy, variable):
     environment = {variable: proxy.replace("//", "//me:secret@"), "no_proxy": ""}
     with mock.patch.dict(os.environ, environment), mock.patch("socket.getaddrinfo", return_value=found):
         yield
+
+
+def get_blocking(url, **options):
+    with connect(url, **options) as client:
+        return client.get("proxied")
+
+
+def get_async(url, **options):
+    async def get():
+        async with connect_async(url, **options) as client:
+            return await client.get("proxied")
+
+    return asyncio.run(get())
+
+
+def raw_proxy(reply, received):
+    """Returns a handler that records a connection's first bytes, sends `reply` and hangs up. `None` keeps it silent."""
+
+    class Raw(Silent):
+        def handle(self):
+            with suppress(OSError):
+                received.append(self.connection.recv(65536))
+                if reply is None:
+                    self.rfile.read()
+                else:
+                    self.connection.sendall(reply)
+
+    return Raw
 
 
 def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda etag: etag):
@@ -497,24 +529,34 @@ class Proxies(unittest.TestCase):
                     proxy = repram._proxy_for(urllib.parse.urlsplit(f"http://{node}"))
                     self.assertEqual(proxy is None, entry in direct)
 
+    def assert_blames(self, proxy, pattern, **options):
+        """Checks the error of both clients, for a node with TLS and one without."""
+        for scheme in ("http", "https"):
+            for get in (get_blocking, get_async):
+                with self.subTest(pattern, scheme=scheme, get=get.__name__), through(proxy, f"{scheme}_proxy"):
+                    with self.assertRaisesRegex(repram.ClientError, pattern) as caught:
+                        get(f"{scheme}://node.invalid", token="client-token", **options)
+                    self.assertIn(f"through the proxy {proxy.partition('//')[2]} ", str(caught.exception))
+                    self.assertNotRegex(str(caught.exception), "secret|TOKEN|not a REPRAM node")
+
     def test_names_the_proxy_in_errors(self):
-        class Forbidding(Silent):
-            def do_GET(self):
-                self.send_error(403)
+        refusals = {403: "returned 403", 407: "returned 407.*user:password@", 502: "returned 502"}
+        replies = {b"HTTP/1.1 %d No\r\n\r\n" % status: pattern for status, pattern in refusals.items()}
+        for reply, pattern in {**replies, b"": "connection closed"}.items():
+            received = []
+            with served(raw_proxy(reply, received)) as url:
+                self.assert_blames(url, pattern)
+            self.assertEqual(len(received), 4)
+        self.assert_blames(url, "is the proxy running")
+        with served(raw_proxy(None, [])) as url:
+            self.assert_blames(url, "no response within|timed out", timeout=0.2)
 
-            do_CONNECT = do_GET
-
-        def message(scheme):
-            with through(url, f"{scheme}_proxy"), self.assertRaises(repram.ClientError) as caught:
-                connect(f"{scheme}://node.invalid").get("a")
-            self.assertIn(f"through the proxy {url[len('http://') :]} ", str(caught.exception))
-            self.assertNotRegex(str(caught.exception), "secret|TOKEN|not a REPRAM node")
-            return str(caught.exception)
-
-        with served(Forbidding) as url:
-            self.assertIn("403", message("http"))
-            self.assertIn("403", message("https"))
-        self.assertIn("is the proxy running", message("http"))
+    def test_sends_no_plaintext_to_an_https_proxy(self):
+        received = []
+        with served(raw_proxy(b"HTTP/1.1 400 No\r\n\r\n", received)) as url:
+            self.assert_blames(url.replace("http:", "https:"), "the TLS handshake with the proxy failed")
+        # 0x16 starts a TLS handshake.
+        self.assertEqual([data[0] for data in received], [0x16] * 4)
 
     def test_explains_an_invalid_proxy(self):
         for proxy in ("socks5://proxy.invalid:1", "http://proxy.invalid:port", "http://[", "http://"):
@@ -1204,24 +1246,33 @@ class Https(unittest.TestCase):
                 self.send_response(200)
                 self.end_headers()
                 self.wfile.flush()
-                node = socket.socket()
-                node.connect(("127.0.0.1", int(URLS[0].split(":")[2])))
-                threading.Thread(target=pass_on, args=(node, self.connection), daemon=True).start()
-                pass_on(self.connection, node)
+                with socket.socket() as node:
+                    node.connect(("127.0.0.1", int(URLS[0].split(":")[2])))
+                    relay(self.connection, node)
                 self.close_connection = True
 
-        with served(Proxy) as url, through(url, "https_proxy"):
-            with connect("https://node.invalid", ca_file=os.environ["CA_FILE"]) as client:
-                client.put("proxied", ODD)
-                self.assertEqual(client.get("proxied"), ODD)
-        self.assertEqual(seen, [("node.invalid:443", "Basic bWU6c2VjcmV0")])
+        with connect(URLS, ca_file=os.environ["CA_FILE"]) as client:
+            client.put("proxied", ODD)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(os.environ["CERT_FILE"], os.environ["KEY_FILE"])
+        for proxy_tls in (None, tls):
+            with served(Proxy, proxy_tls) as url, through(url, "https_proxy"):
+                for get in (get_blocking, get_async):
+                    self.assertEqual(get("https://node.invalid", ca_file=os.environ["CA_FILE"]), ODD)
+                    if proxy_tls is not None:
+                        with self.assertRaisesRegex(repram.NotReachable, "with the proxy failed.*REPRAM_CA_FILE"):
+                            get("https://node.invalid")
+        self.assertEqual(seen, [("node.invalid:443", "Basic bWU6c2VjcmV0")] * 4)
 
 
-def pass_on(source, target):
+def relay(client, node):
+    """Copies data both ways until one side closes. It uses one thread, because a TLS socket isn't thread-safe."""
     with suppress(OSError):
-        while data := source.recv(65536):
-            target.sendall(data)
-        target.shutdown(socket.SHUT_WR)
+        while True:
+            source = select.select([client, node], [], [])[0][0]
+            if not (data := source.recv(65536)):
+                return
+            (node if source is client else client).sendall(data)
 
 
 if __name__ == "__main__":

@@ -61,7 +61,11 @@ test.concurrent('the Python client sends a token and trusts a custom CA', async 
   try {
     await Promise.all([
       runTests('Token', [nodes[0]], { TOKEN }),
-      runTests('Https', [nodes[1]], { CA_FILE: files.tlsCaFile }),
+      runTests('Https', [nodes[1]], {
+        CA_FILE: files.tlsCaFile,
+        CERT_FILE: files.tlsCertFile,
+        KEY_FILE: files.tlsKeyFile,
+      }),
     ]);
   } finally {
     await Promise.all(nodes.map((node) => node.stop()));
