@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
-import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
-import { eventually, freePort, startGroup } from '../../scripts/lib/node-process.js';
+import { eventually, freePort, signalGroup, startGroup } from '../../scripts/lib/node-process.js';
 import { connect, type Repram, TooLarge } from '../../src/client/index.js';
 import { MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
 import { createAgent, fetchOver } from '../../src/node/api-client/http.js';
@@ -14,6 +14,7 @@ import type { NodeConfig } from '../../src/node/config/node-config.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { startTestNode } from '../contract/support/test-node.js';
 import { Certificates } from '../support/certificates.js';
+import { listening } from '../support/listening.js';
 import { PROXIES, type ReverseProxy } from './support/proxies.js';
 
 const KEYS = ['a//b', '/a/', 'inbox%2F1', 'inbox/1', 'a/./b', 'a/../b', '../cluster/nodes', '100%', 'ü ?#+;&\\.txt'];
@@ -82,7 +83,7 @@ async function ask(...call: Parameters<typeof open>) {
   return { status: answer.statusCode, headers: answer.headers, text: await text(answer) };
 }
 
-async function launch(proxy: ReverseProxy, nodes: readonly RunningNode[], letsNodesAttach = false) {
+async function launch(proxy: ReverseProxy, nodes: readonly { readonly port: number }[], letsNodesAttach = false) {
   const [port, folder] = [await freePort(), certificates.directory];
   const site = { folder, port, nodes: nodes.map((each) => `127.0.0.1:${each.port}`), letsNodesAttach };
   const child = startGroup(proxy.prepare(site), { ...proxy.env, HOME: folder });
@@ -92,7 +93,34 @@ async function launch(proxy: ReverseProxy, nodes: readonly RunningNode[], letsNo
     child.exitCode !== null || (await ask(port, '/livez')).status !== undefined;
   await eventually(isOver, `${proxy.name} to listen`, 60_000);
   expect(child.exitCode, log).toBeNull();
-  return { port, stop: async () => void (child.kill('SIGKILL') && (await once(child, 'exit'))) };
+  return {
+    port,
+    stop: async () => void (child.pid && signalGroup(child.pid, 'SIGKILL') && (await once(child, 'exit'))),
+  };
+}
+
+/** A stand-in for a node, which a test can kill. It answers with its port and the body, and hangs up on the key `lost`. */
+async function standIn() {
+  const lost: string[] = [];
+  const server = createServer(async (req, res) => {
+    const body = await text(req);
+    // Without keep-alive, a write can't race with the end of an idle connection.
+    res.setHeader('connection', 'close');
+    if (req.url !== '/v1/data/lost') return void res.end(`${port} ${body}`);
+    lost.push(req.method ?? '');
+    res.destroy();
+  });
+  const port: number = await listening(server);
+  const kill = (): void => server.close().closeAllConnections();
+  onTestFinished(kill);
+  return { port, lost, kill };
+}
+
+async function launchWithStandIns(proxy: ReverseProxy) {
+  const nodes = await Promise.all([standIn(), standIn(), standIn()]);
+  const { port, stop } = await launch(proxy, nodes);
+  onTestFinished(stop);
+  return { port, nodes };
 }
 
 async function callsEverything(client: Repram, prefix: string): Promise<void> {
@@ -219,6 +247,29 @@ for (const proxy of PROXIES) {
       expect(await laptop.client.put(`up/${port}`, 'from the laptop')).toMatchObject({ quorum: true });
       expect(await node.client.get(`up/${port}`)).toBe('from the laptop');
       await laptop.stop();
+    });
+
+    // Only nginx treats reads and writes differently.
+    it.for(proxy.name === 'nginx' ? ['GET', 'PUT'] : ['PUT'])('sends each %s past a dead node', async (method) => {
+      const { port, nodes } = await launchWithStandIns(proxy);
+      const { text: mine } = await ask(port, '/v1/data/k');
+      nodes.find((each) => mine === `${each.port} `)?.kill();
+      if (!proxy.retries) await eventually(async () => (await ask(port, '/livez')).status === 200, 'the next check');
+      // The value is too large to arrive together with the headers.
+      const value = method === 'PUT' ? 'v'.repeat(200_000) : undefined;
+      const answers = await Promise.all(Array.from({ length: 12 }, () => ask(port, '/v1/data/k', method, {}, value)));
+      expect(answers.map(({ status }) => status)).toEqual(Array(12).fill(200));
+      for (const { text } of answers) {
+        expect(text.startsWith(mine)).toBe(false);
+        expect(text.split(' ')[1]?.length).toBe(value?.length ?? 0);
+      }
+    });
+
+    it('never repeats a write that a node has received', async () => {
+      const { port, nodes } = await launchWithStandIns(proxy);
+      expect((await ask(port, '/v1/data/lost', 'PUT', {}, 'v')).status).toBe(502);
+      expect((await ask(port, '/v1/data/lost', 'DELETE')).status).toBe(502);
+      expect(nodes.flatMap(({ lost }) => lost).sort()).toEqual(['DELETE', 'PUT']);
     });
 
     it.runIf(proxy.checksReadiness)('sends no clients to a node that is not ready', async () => {

@@ -16,6 +16,8 @@ export interface ReverseProxy {
   /** The environment that finds the program. Undefined if it is unavailable. */
   readonly env: NodeJS.ProcessEnv | undefined;
   readonly checksReadiness: boolean;
+  /** Whether it tries another node if it can't connect. */
+  readonly retries: boolean;
   /** Writes the shipped configuration, adapted to listen on loopback and write only to the folder. Returns the command. */
   prepare(site: ProxySite): readonly string[];
 }
@@ -43,15 +45,16 @@ export const PROXIES: readonly ReverseProxy[] = [
     name: 'nginx',
     env: findServer('nginx'),
     checksReadiness: false,
+    retries: true,
     prepare(site) {
       const { folder, port } = site;
       const shipped = filledIn('nginx.conf', site, [
-        ['listen 443', `listen 127.0.0.1:${port}`],
+        ['listen 443', `listen 127.0.0.1:${port} reuseport`],
         ['/etc/repram', folder],
       ]);
       const temp = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((kind) => `${kind}_temp_path ${kind};`);
-      // A single process never switches user, but nginx fails if its default group does not exist.
-      const main = `daemon off; master_process off; user root; pid ${port}.pid; error_log stderr; events {}`;
+      // `reuseport` spreads connections over the workers. Without `user`, nginx fails if its default group is missing.
+      const main = `daemon off; worker_processes 4; user root; pid ${port}.pid; error_log stderr; events {}`;
       const file = written(site, `${main}\nhttp { access_log off; ${temp.join(' ')}\n${shipped} }`);
       return ['nginx', '-e', 'stderr', '-p', folder, '-c', file];
     },
@@ -60,6 +63,7 @@ export const PROXIES: readonly ReverseProxy[] = [
     name: 'Caddy',
     env: findServer('caddy'),
     checksReadiness: true,
+    retries: false,
     prepare(site) {
       const { folder, port } = site;
       const own = `https://:${port} {\nbind 127.0.0.1\ntls ${folder}/proxy.crt ${folder}/proxy.key`;
@@ -72,6 +76,7 @@ export const PROXIES: readonly ReverseProxy[] = [
     name: 'HAProxy',
     env: findServer('haproxy', ['liblua5.3-0', 'libopentracing-c-wrapper0', 'libopentracing1']),
     checksReadiness: true,
+    retries: true,
     prepare(site) {
       const shipped = filledIn('haproxy.cfg', site, [
         ['bind :443', `bind 127.0.0.1:${site.port}`],
