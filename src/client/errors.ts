@@ -147,7 +147,18 @@ function pathHelp(who: string, status: number): string {
   return status === 404 && /\/v1\b/.test(who) ? ' (leave /v1 out of the node URL)' : '';
 }
 
+/**
+ * Whether a framework threw this from its own `fetch` to interrupt a render, and expects to catch it again. Next.js
+ * marks such errors with `digest`, and React with `$$typeof`. We can't recognize network failures instead: Bun,
+ * Workers, Electron and many libraries report them as plain errors.
+ */
+export function isInterruption(error: unknown): boolean {
+  return typeof error === 'object' && error !== null && ('digest' in error || '$$typeof' in error);
+}
+
+/** Wraps an error from `fetch` or a session. Rethrows an interruption, which says nothing about the node. */
 export function unreachable(url: string, error: unknown): NotReachable {
+  if (isInterruption(error)) throw error;
   return new NotReachable(`cannot reach ${url}: ${reasonOf(error)}`, { cause: error });
 }
 

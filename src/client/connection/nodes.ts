@@ -4,6 +4,7 @@ import {
   BadUsage,
   Busy,
   isFromNode,
+  isInterruption,
   isPassing,
   mayHaveHappened,
   NotReachable,
@@ -22,6 +23,7 @@ import { noAnswerWithin, pause, TimeUp, within } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { type Exchange, type ExchangeRequest, exchangeOver, type Fetch, fetchOf, type HttpReply } from './exchange.js';
 import { MajoritySearch } from './majority.js';
+import { mustUseFetch } from './platform.js';
 import { Pulse } from './pulse.js';
 import type { SessionAnswer } from './session-frames.js';
 import { answerOf, Sessions } from './sessions.js';
@@ -100,7 +102,7 @@ export class Nodes {
   /** Sends a single request to one node, without failover. Only streams need it. */
   readonly fetch: Fetch;
   readonly #exchange: Exchange;
-  readonly #sessions: Sessions | undefined;
+  readonly #allSessions: Sessions | undefined;
   readonly #pulse: Pulse;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(url));
   readonly #keyPaths = new KeyPaths();
@@ -124,7 +126,13 @@ export class Nodes {
     this.fetch = fetchOf(send, token);
     this.#exchange = exchange ?? exchangeOver(this.fetch);
     this.#pulse = new Pulse((url, signal) => this.#exchange(url, HEALTH_PATH, { method: 'GET', signal }));
-    this.#sessions = Socket && new Sessions(Socket, token, (url, onHung) => this.#pulse.watch(url, HANGS_MS, onHung));
+    this.#allSessions =
+      Socket && new Sessions(Socket, token, (url, onHung) => this.#pulse.watch(url, HANGS_MS, onHung));
+  }
+
+  /** Checked for each call, because a client may be created before its framework replaces `fetch`. */
+  get #sessions(): Sessions | undefined {
+    return mustUseFetch() ? undefined : this.#allSessions;
   }
 
   get urls(): readonly string[] {
@@ -251,7 +259,7 @@ export class Nodes {
     return second;
   }
 
-  /** Returns errors instead of throwing them. Throws only if the caller aborted. */
+  /** Returns errors instead of throwing them. Throws only if the caller or its framework stopped the call. */
   async #askOne(url: string, call: NodeRequest, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     try {
       return await this.#send({ url, call, startMs: performance.now(), ms, hangsMs }, ms);
@@ -343,7 +351,7 @@ export class Nodes {
     } catch (error) {
       // Retry once, because a keep-alive connection goes stale when its node restarts and we only find out by using it.
       const mayRepeat = attempt.call.value?.condition === undefined && !(error instanceof TimeUp);
-      if (!mayRepeat || !this.#pulse.hasHeard(attempt.url)) throw error;
+      if (!mayRepeat || isInterruption(error) || !this.#pulse.hasHeard(attempt.url)) throw error;
       return await this.#request(attempt);
     } finally {
       if (sessions !== undefined) sessions.requests--;

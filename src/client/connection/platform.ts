@@ -6,3 +6,13 @@
 export function canShareWork(): boolean {
   return !('WebSocketPair' in globalThis);
 }
+
+const NEXT_PATCH = Symbol.for('next-patch');
+
+/**
+ * Whether every call must go through `fetch`. Next.js watches `fetch` to learn which pages have changing data. It can't
+ * see a read over a session, so it would freeze the value into a static page.
+ */
+export function mustUseFetch(): boolean {
+  return NEXT_PATCH in globalThis;
+}

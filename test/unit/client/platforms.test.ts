@@ -4,8 +4,8 @@ import { Turns } from '../../../src/client/calls/turns.js';
 import { MajoritySearch } from '../../../src/client/connection/majority.js';
 import type { Nodes } from '../../../src/client/connection/nodes.js';
 import { Pulse } from '../../../src/client/connection/pulse.js';
-import { connect, OutcomeUnknown } from '../../../src/client/index.js';
-import { answerWith, useScriptedFetch } from './scripted-fetch.js';
+import { connect, OutcomeUnknown, type Repram } from '../../../src/client/index.js';
+import { answerWith, asked, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -18,6 +18,59 @@ test('uses a fetch that was replaced after connect', async () => {
 test('the public types avoid the generic Uint8Array of TypeScript 5.7', () => {
   const types = readFileSync(new URL('../../../src/client/types.ts', import.meta.url), 'utf8');
   expect(types.replace(/\/\*.*?\*\//gs, '')).not.toContain('Uint8Array<');
+});
+
+test.each([
+  ['Workers', new Error('Network connection lost.')],
+  ['Electron', new Error('net::ERR_CONNECTION_REFUSED')],
+  ['Bun', Object.assign(new Error('Unable to connect'), { code: 'ConnectionRefused' })],
+  ['a fetch that throws text', 'error sending request'],
+])('a read fails over after a network failure as %s reports it', async (_, error) => {
+  answerWith(({ host }) => (host === 'a:8080' ? Promise.reject(error) : new Response('x')));
+  expect(await connect(['a', 'b']).get('k')).toBe('x');
+});
+
+describe('in Next.js', () => {
+  const CALLS: Readonly<Record<string, (repram: Repram) => PromiseLike<unknown>>> = {
+    get: (repram) => repram.get('k'),
+    put: (repram) => repram.put('k', 'v'),
+    create: (repram) => repram.create('k', 'v'),
+    delete: (repram) => repram.delete('k'),
+    update: (repram) => repram.update('k', () => 'v'),
+    claim: (repram) => repram.claim('k', { wait: '1m' }),
+    keep: (repram) => repram.keep('k', 'v'),
+    wait: (repram) => repram.wait('k', { for: '1m' }),
+    keys: (repram) => repram.keys(''),
+    watch: (repram) => repram.watch('')[Symbol.asyncIterator]().next(),
+  };
+
+  describe.each([
+    ['digest', 'DYNAMIC_SERVER_USAGE'],
+    ['$$typeof', Symbol.for('react.postpone')],
+  ])('an error from fetch that has %s', (mark, value) => {
+    const interruption = Object.assign(new Error('this page is dynamic'), { [mark]: value });
+
+    test.each(Object.keys(CALLS))('passes through %s, with no retry and no failover', async (name) => {
+      const repram = connect(['a', 'b']);
+      answerWith(() => new Response('x'));
+      await repram.get('earlier');
+      answerWith(() => Promise.reject(interruption));
+      await expect(CALLS[name]?.(repram)).rejects.toBe(interruption);
+      answerWith(() => new Response('x'));
+      await repram.get('later');
+      expect(asked.map(({ host }) => host)).toEqual(['a:8080', 'a:8080', 'a:8080']);
+    });
+  });
+
+  test('a busy client opens no session, even if it was created before fetch was patched', async () => {
+    const Socket = vi.fn();
+    vi.stubGlobal('WebSocket', Socket);
+    const repram = connect('a');
+    vi.stubGlobal(Symbol.for('next-patch'), true);
+    answerWith(() => new Response('x'));
+    await Promise.all(Array.from({ length: 20 }, () => repram.get('k')));
+    expect(Socket).not.toHaveBeenCalled();
+  });
 });
 
 describe('on Deno', () => {
