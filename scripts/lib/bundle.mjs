@@ -1,9 +1,11 @@
 // Bundles the CLI and its imports into a few files, because loading hundreds of files makes startup four times slower.
-// The library is not bundled: it keeps one file per module and loads its dependencies from node_modules.
+// If Node.js imports the library, it gets one file per module, and the dependencies come from node_modules. `require`
+// and other programs' bundlers get the library from this bundle.
 import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { rolldown } from 'rolldown';
 import { CLI, ROOT } from './prepare.mjs';
+import { selfContained } from './self-contained.mjs';
 
 const { version: VERSION } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 /**
@@ -11,15 +13,6 @@ const { version: VERSION } = JSON.parse(readFileSync(join(ROOT, 'package.json'),
  * with them.
  */
 const PACKAGES = realpathSync(join(ROOT, 'node_modules')) + sep;
-
-/**
- * Inlines the version. The CLI folder has its own package.json, so the bundle can't import the root package.json by
- * package name.
- */
-const VERSION_MODULE = {
-  name: 'version',
-  load: (id) => (id === join(ROOT, 'src', 'node', 'version.ts') ? `export const VERSION = '${VERSION}';` : undefined),
-};
 
 /**
  * Replaces the compiled CLI in dist/cli with a bundle in dist/node/cli, the path that installations rely on. Adds the
@@ -34,7 +27,7 @@ export async function bundleCli() {
       // These two entry points are imported by `failing-node.mjs`.
       program: source('cli', 'program.ts'),
       'process-io': source('cli', 'process-io.ts'),
-      // For programs that load the library with `require`.
+      // For programs that bundle the library or load it with `require`.
       library: source('node', 'index.ts'),
       // The library loads its MCP server from this entry.
       mcp: source('node', 'mcp', 'http-handler.ts'),
@@ -43,7 +36,7 @@ export async function bundleCli() {
     // Some modules are deliberately imported both statically and dynamically.
     checks: { ineffectiveDynamicImport: false },
     resolve: { extensionAlias: { '.js': ['.ts', '.js'] } },
-    plugins: [VERSION_MODULE],
+    plugins: [selfContained(VERSION)],
   });
   rmSync(join(ROOT, 'dist', 'cli'), { recursive: true });
   const { output } = await bundle.write({
@@ -62,6 +55,12 @@ export async function bundleCli() {
   writeFileSync(join(folder, 'LICENSES.txt'), packages.map(licenceOf).join(`\n${'-'.repeat(80)}\n\n`));
   writeFileSync(join(ROOT, 'dist', 'bundled.cdx.json'), sbomOf(packages));
   writeFileSync(join(folder, 'package.json'), '{ "type": "commonjs" }\n');
+  // The package exports this file unless the `node-addons` condition is set. Node.js sets it, and bundlers don't.
+  const { exports } = output.find(({ fileName }) => fileName === 'library.js');
+  writeFileSync(
+    join(ROOT, 'dist', 'node', 'bundled.js'),
+    `export { ${exports.join(', ')} } from './cli/library.js';\n`,
+  );
   // The library uses the bundled MCP server, so the MCP packages needn't be installed.
   const mcp = join(ROOT, 'dist', 'node', 'mcp');
   for (const name of readdirSync(mcp)) rmSync(join(mcp, name));

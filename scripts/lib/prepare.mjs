@@ -36,6 +36,7 @@ const SOURCES = [
   'package.json',
   'scripts/build.mjs',
   'scripts/lib/bundle.mjs',
+  'scripts/lib/self-contained.mjs',
   'scripts/lib/web-page.mjs',
 ];
 

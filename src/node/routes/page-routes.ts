@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   BASE_HEADERS,
@@ -12,11 +11,6 @@ import {
 } from '../http/replies.js';
 import { ClusterOverview, type OverviewParts } from '../status/overview.js';
 import { OVERVIEW_PATH, PAGE_PATH } from './paths.js';
-
-/**
- * This relative path works from the source, the compiled output and the CLI bundle, because all are three folders deep.
- */
-const PAGE_FILE: URL = new URL('../../../dist/page/index.html', import.meta.url);
 
 interface PageAsset {
   readonly bytes: Buffer;
@@ -70,8 +64,8 @@ export function wantsHtml({ headers }: IncomingMessage): boolean {
 }
 
 async function loadPage(): Promise<PageAsset> {
-  const bytes = await readFile(PAGE_FILE);
-  const html = bytes.toString();
+  const { PAGE_HTML: html } = await import('./page-html.js');
+  const bytes = Buffer.from(html);
   const policy = [
     "default-src 'none'",
     `script-src ${hashOf(html, 'script')}`,
