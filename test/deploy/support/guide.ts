@@ -33,7 +33,7 @@ export class GuideFolder {
 
   async run(script: string, variables: NodeJS.ProcessEnv = {}): Promise<{ code: number; output: string }> {
     const env = { PATH: `${this.path}:${process.env['PATH']}`, HOME: this.path, ...variables };
-    const shell = spawn('bash', ['-c', script], { cwd: this.path, env, stdio: ['ignore', 'pipe', 'pipe'] });
+    const shell = spawn('sh', ['-c', script], { cwd: this.path, env, stdio: ['ignore', 'pipe', 'pipe'] });
     let output = '';
     for (const stream of [shell.stdout, shell.stderr]) stream.on('data', (chunk) => (output += chunk));
     const [code] = await once(shell, 'close');

@@ -71,6 +71,14 @@ export function findServer(name: string, libraries: readonly string[] = []): Nod
   return { PATH: `${unpacked}/usr/sbin:${unpacked}/usr/bin:${PATH}`, LD_LIBRARY_PATH: [...new Set(folders)].join(':') };
 }
 
+/** Returns the path of BusyBox, which is the shell and the basic tools of Alpine Linux. */
+export function findBusybox(): string | undefined {
+  if (isThere('busybox')) return pathOf('busybox');
+  const unpacked = unpack('busybox');
+  if (unpacked === undefined) return missing('BusyBox');
+  return ['bin', 'usr/bin'].map((bin) => join(unpacked, bin, 'busybox')).find(existsSync);
+}
+
 export function findSystemdAnalyze(): string | undefined {
   const program = 'systemd-analyze';
   if (isThere(program)) return program;
