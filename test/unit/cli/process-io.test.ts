@@ -53,7 +53,7 @@ describe('an output', () => {
     const stream = new PassThrough();
     const output = outputOf(stream);
     await Promise.all([output.write('a'), output.write(Uint8Array.from([98])), output.write('')]);
-    expect(stream.read().toString()).toBe('ab');
+    expect(stream.read(2).toString()).toBe('ab');
     expect([output.isTty, output.columns, output.isClosed]).toEqual([false, undefined, false]);
   });
 });
