@@ -3,7 +3,8 @@ import type { Exchange } from '../client/connection/exchange.js';
 import { TimeUp } from '../client/time.js';
 import type { ConnectOptions, WebSocketClass } from '../client/types.js';
 import { authorization, followRedirects, headerText, reasonOf } from '../node/api-client/exchange.js';
-import { type HttpOptions, type HttpRequest, isProxyError } from '../node/api-client/http.js';
+import type { HttpOptions, HttpRequest } from '../node/api-client/http-call.js';
+import { isProxyError } from '../node/transport/proxy-error.js';
 import {
   type ClientFlags,
   type ClientIo,

@@ -1,10 +1,10 @@
 import { BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused } from '../client/errors.js';
 import { callsOf, RepramError, type RepramErrorCode } from '../gossip/basics/error.js';
-import { isProxyError } from '../node/api-client/http.js';
 import { platformCode } from '../node/runtime/platform-code.js';
 import { inSource } from '../node/runtime/stack.js';
 import { printable } from '../node/text.js';
 import { isUntrusted } from '../node/tls/certificate-faults.js';
+import { isProxyError } from '../node/transport/proxy-error.js';
 import { faultText } from '../omega/ports.js';
 import { type CliIo, say } from './io.js';
 

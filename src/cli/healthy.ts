@@ -3,7 +3,7 @@ import { get as getHttp, type IncomingMessage } from 'node:http';
 import { get as getHttps } from 'node:https';
 import { NODE_HEADER } from '../client/http-api.js';
 import { RepramError } from '../gossip/basics/error.js';
-import { readBody } from '../node/api-client/http.js';
+import { readBody } from '../node/api-client/http-call.js';
 import { resolveConfig } from '../node/config/resolve.js';
 import type { ConfigInput } from '../node/config/sources.js';
 import { ownUrl } from '../node/own-url.js';

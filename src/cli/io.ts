@@ -2,7 +2,7 @@ import type { Client } from '../client/client.js';
 import type { Exchange } from '../client/connection/exchange.js';
 import type { ConnectOptions, Repram } from '../client/types.js';
 import { RepramError } from '../gossip/basics/error.js';
-import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../node/api-client/http.js';
+import { BodyTooLong, type HttpRequest, type OpenHttpStream, readBody } from '../node/api-client/http-call.js';
 import type { NodeConfig } from '../node/config/node-config.js';
 import { printable } from '../node/text.js';
 import { colored, columnsOf, widthOf, wrapped } from './terminal.js';

@@ -1,5 +1,6 @@
 import { RepramError } from '../gossip/basics/error.js';
-import { createFetch, createHttpRequest, createHttpStreams, type HttpOptions } from '../node/api-client/http.js';
+import { createFetch, createHttpRequest, createHttpStreams } from '../node/api-client/http.js';
+import type { HttpOptions } from '../node/api-client/http-call.js';
 import { quoted, readTextFile, reasonOf } from '../node/text.js';
 import { certificatesIn } from '../node/tls/pem.js';
 import { type ClientFlags, type ClientIo, trustOf } from './client-options.js';

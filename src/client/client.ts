@@ -20,7 +20,8 @@ import { waitFor } from './calls/wait.js';
 import { watch } from './calls/watch.js';
 import { WriteOrder } from './calls/write-order.js';
 import type { Cipher } from './cipher.js';
-import type { NodeRequest, Nodes } from './connection/nodes.js';
+import type { NodeRequest } from './connection/node-request.js';
+import type { Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { IF_ABSENT } from './session-format.js';
 import type {

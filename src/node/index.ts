@@ -32,17 +32,16 @@ export type {
   PutResult,
   StoredValue,
 } from './api-client/calls.js';
-export {
-  createHttpRequest,
-  createHttpStreams,
-  type HttpAnswer,
-  type HttpCall,
-  type HttpOptions,
-  type HttpRequest,
-  type HttpStream,
-  type OpenHttpStream,
-  type StreamCall,
-} from './api-client/http.js';
+export { createHttpRequest, createHttpStreams } from './api-client/http.js';
+export type {
+  HttpAnswer,
+  HttpCall,
+  HttpOptions,
+  HttpRequest,
+  HttpStream,
+  OpenHttpStream,
+  StreamCall,
+} from './api-client/http-call.js';
 export type { NodeConfig } from './config/node-config.js';
 export { defaultConfig } from './config/resolve.js';
 export type { EventManager, EventMember } from './events/event-json.js';

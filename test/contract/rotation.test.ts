@@ -1,7 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { freePorts } from '../../scripts/lib/node-process.js';
-import { createAgent, type HttpAnswer, requestOver } from '../../src/node/api-client/http.js';
+import { createAgent, requestOver } from '../../src/node/api-client/http.js';
+import type { HttpAnswer } from '../../src/node/api-client/http-call.js';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { Certificates, type TlsFiles } from '../support/certificates.js';

@@ -1,6 +1,7 @@
 import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { AskedTtl, RequestBody } from '../arguments.js';
-import type { NodeRequest, Nodes } from '../connection/nodes.js';
+import type { NodeRequest } from '../connection/node-request.js';
+import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { OutcomeUnknown, Refused } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';

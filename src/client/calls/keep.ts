@@ -1,5 +1,5 @@
 import type { RequestBody } from '../arguments.js';
-import type { NodeRequest } from '../connection/nodes.js';
+import type { NodeRequest } from '../connection/node-request.js';
 import { isPassing } from '../errors.js';
 import { laterOn, onAbort, stopwatch, TimeUp, within } from '../time.js';
 import type { Presence } from '../types.js';

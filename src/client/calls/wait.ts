@@ -1,4 +1,5 @@
-import type { NodeRequest, Nodes } from '../connection/nodes.js';
+import type { NodeRequest } from '../connection/node-request.js';
+import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { isPassing } from '../errors.js';
 import { pause, TimeUp, within } from '../time.js';

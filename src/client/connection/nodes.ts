@@ -1,4 +1,3 @@
-import type { AskedTtl, RequestBody } from '../arguments.js';
 import { type ClientAnswer, factsIn } from '../entry.js';
 import {
   BadUsage,
@@ -23,40 +22,11 @@ import { noAnswerWithin, pause, TimeUp, within } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { type Exchange, type ExchangeRequest, exchangeOver, type Fetch, fetchOf, type HttpReply } from './exchange.js';
 import { MajoritySearch } from './majority.js';
+import type { NodeRequest } from './node-request.js';
 import { mustUseFetch } from './platform.js';
 import { Pulse } from './pulse.js';
 import type { SessionAnswer } from './session-frames.js';
 import { answerOf, Sessions } from './sessions.js';
-
-export interface NodeRequest {
-  readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';
-  /** Includes the query string. */
-  readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: RequestBody | undefined;
-  /** The same call in the form that a session needs. Set only for calls that read or write a value. */
-  readonly value?: ValueCall;
-  readonly signal?: AbortSignal | undefined;
-  /** Overrides the client's timeout. */
-  readonly timeoutMs?: number | undefined;
-  /** How long the node may hold a long poll. This time doesn't count toward the timeout. */
-  readonly waitsMs?: number;
-}
-
-interface ValueCall {
-  readonly key: string;
-  readonly ttl?: AskedTtl;
-  readonly isQuorum?: boolean;
-  /** The version the caller already has. */
-  readonly known?: string | undefined;
-  /** How long to wait for a new version, in seconds. */
-  readonly waitS?: number;
-  /**
-   * The condition of a conditional write or a delete, in session format. These calls must not be applied twice, so they
-   * fail over to another node only if the first attempt certainly had no effect.
-   */
-  readonly condition?: string;
-}
 
 /** Long-poll duration for changes, in seconds. Proxies may close connections that stay idle for longer. */
 const WATCH_S = 20;

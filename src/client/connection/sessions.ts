@@ -5,7 +5,7 @@ import { type ClientAnswer, whole } from '../entry.js';
 import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
 import { noAnswerWithin, onAbort, pause, platformClock } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
-import type { NodeRequest } from './nodes.js';
+import type { NodeRequest } from './node-request.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
 
 /** Interval between checks for an idle session. */

@@ -68,7 +68,7 @@ import {
   ttlQuery,
   unreachable,
 } from './exchange.js';
-import { type HttpAnswer, type HttpCall, type HttpStream, readBody } from './http.js';
+import { type HttpAnswer, type HttpCall, type HttpStream, readBody } from './http-call.js';
 
 /** Maximum size of a JSON response. Far larger than a full page of maximum-length keys. */
 const MAX_JSON_BYTES = 256 * 1024 * 1024;

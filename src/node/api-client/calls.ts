@@ -1,5 +1,5 @@
 import type { NodeEventKind } from '../events/node-event.js';
-import type { HttpRequest, OpenHttpStream } from './http.js';
+import type { HttpRequest, OpenHttpStream } from './http-call.js';
 
 export interface ApiClientPorts {
   readonly request: HttpRequest;

@@ -17,7 +17,7 @@ import { pathSegment } from '../envelope/paths.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { printable, quoted } from '../text.js';
 import { certificateFault, isTlsFault } from '../tls/certificate-faults.js';
-import type { HttpAnswer, HttpCall, HttpStream } from './http.js';
+import type { HttpAnswer, HttpCall, HttpStream } from './http-call.js';
 
 /** The status and headers of a response. Its body may still be unread. */
 type Head = Pick<HttpStream, 'status' | 'headers'>;

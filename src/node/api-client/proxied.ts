@@ -5,7 +5,7 @@ import { Agent, buildConnector, type Dispatcher } from 'undici';
 import { type Environment, proxyFor, targetOf } from '../transport/proxy-variables.js';
 import { openTunnel } from '../transport/tunnel.js';
 import { connectOptions } from './agent.js';
-import type { HttpOptions } from './http.js';
+import type { HttpOptions } from './http-call.js';
 
 /** Returns `undefined` if the connection should be direct. */
 async function tunnelTo(env: Environment, url: URL, signal: AbortSignal): Promise<Socket | undefined> {

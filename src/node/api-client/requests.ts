@@ -1,6 +1,7 @@
 import http, { type Agent, type IncomingMessage } from 'node:http';
 import { FAILURES } from '../../client/http-api.js';
-import { ATTEMPT_MS, type HttpOptions, type HttpRequest, isProxyError, readBody } from './http.js';
+import { isProxyError } from '../transport/proxy-error.js';
+import { ATTEMPT_MS, type HttpOptions, type HttpRequest, readBody } from './http-call.js';
 import type { TunnelOptions } from './proxied.js';
 
 /** Idle connections close after this long, or sooner if the server's `Keep-Alive` header says so. */

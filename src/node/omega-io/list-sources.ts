@@ -1,7 +1,7 @@
 import type { Dispatcher } from 'undici';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import type { HttpGet, HttpGetAnswer, Resolver, TxtAnswer } from '../../omega/ports.js';
-import { BodyTooLong, readBody } from '../api-client/http.js';
+import { BodyTooLong, readBody } from '../api-client/http-call.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { decodeText } from '../text.js';
 import { connectOptions, mayDial } from '../transport/dialing.js';

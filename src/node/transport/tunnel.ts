@@ -1,9 +1,9 @@
 import type { Socket } from 'node:net';
 import type { Client } from 'undici';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
-import { PROXY_FAILED } from '../api-client/http.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { certificateFault, isTlsFault, isUntrusted } from '../tls/certificate-faults.js';
+import { PROXY_FAILED } from './proxy-error.js';
 import type { ProxyServer, ProxySetting } from './proxy-variables.js';
 
 const SILENT = 'did not respond in time';

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import type { Shell } from '../../../../src/cli/help/completion.js';
-import type { HttpCall } from '../../../../src/node/api-client/http.js';
+import type { HttpCall } from '../../../../src/node/api-client/http-call.js';
 import { OPTIONS, SETTING_NAMES } from '../../../../src/node/config/options.js';
 import { flagOf } from '../../../../src/node/config/value-types.js';
 import { COMMANDS, jsonAnswer, run } from '../harness.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { HttpStream } from '../../../../src/node/api-client/http.js';
+import type { HttpStream } from '../../../../src/node/api-client/http-call.js';
 import type { StreamEvent } from '../../../../src/node/events/node-event.js';
 import { formatEvent } from '../../../../src/node/http/replies.js';
 import { FakeWorld, failing, jsonAnswer, run } from '../harness.js';

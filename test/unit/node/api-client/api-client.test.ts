@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { RepramError } from '../../../../src/gossip/basics/error.js';
 import { ApiClient } from '../../../../src/node/api-client/api-client.js';
 import type { ApiClientOptions } from '../../../../src/node/api-client/calls.js';
-import type { HttpAnswer, HttpCall } from '../../../../src/node/api-client/http.js';
+import type { HttpAnswer, HttpCall } from '../../../../src/node/api-client/http-call.js';
 
 /** The header by which a client recognizes a node. */
 const NAMED = { 'x-repram-node': '1.0.0' };
