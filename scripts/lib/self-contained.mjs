@@ -1,5 +1,5 @@
 // A rolldown plugin that lets other programs bundle our bundle again, as CommonJS or as an ES module. The result must
-// run without the package's files and without node_modules. An ES module also has no `require` and no `__filename`.
+// run without the package's files and without node_modules. An ES module also has no `require`.
 import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
@@ -22,8 +22,6 @@ export function selfContained(version) {
     transform(code, id) {
       // Rolldown doesn't follow `createRequire`, so it would leave those packages out.
       if (id.startsWith(SOURCE)) return replaced(code, 'createRequire(import.meta.url)', 'require');
-      // This package only hashes its own file name into the names of temporary files.
-      if (id.includes('write-file-atomic')) return replaced(code, '__filename', '""');
     },
     // Loads built-in modules without `require` if the runtime can. No line moves, so the source maps still apply.
     renderChunk(code) {

@@ -41,7 +41,7 @@ import { Voting, type VotingOptions } from './voting/voting.js';
 import type {
   ConsentMessage,
   Message,
-  MoveMessage,
+  MigrationMessage,
   NodeInfo,
   PutMessage,
   PutsMessage,
@@ -123,7 +123,7 @@ export class Gossip {
   /** Set on managers. Returns true to consent to starting a new manager. */
   onConsent: ((message: ConsentMessage) => boolean) | undefined;
   /** Set on nodes that support migration. Returns true to accept the request. */
-  onMove: ((message: MoveMessage) => boolean) | undefined;
+  onMigration: ((message: MigrationMessage) => boolean) | undefined;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #membership: Membership;
@@ -251,7 +251,7 @@ export class Gossip {
   }
 
   /** Changes this node's role and announces the change with a higher incarnation. */
-  become(change: Pick<Self, 'seat' | 'learner'>): void {
+  become(change: Pick<Self, 'heldSlot' | 'learner'>): void {
     const { self } = this.#peers;
     Object.assign(self, change);
     refute(self, self.incarnation);
@@ -346,7 +346,7 @@ export class Gossip {
         return this.onConsent?.(message) ? OK : { kind: 'declined' };
       case 'MOVE':
         this.members.heard(message.from);
-        return this.onMove?.(message) ? OK : { kind: 'declined' };
+        return this.onMigration?.(message) ? OK : { kind: 'declined' };
       default:
         return this.#membership.receive(message);
     }

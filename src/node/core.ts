@@ -55,7 +55,7 @@ export function createCore(config: NodeConfig, self: Self, platform: CorePorts, 
     platform,
     { ...dataPlane, answer: () => answerOf(dataPlane) },
     {
-      place: placeOf(config),
+      slot: slotOf(config),
       healAfterMs: config.healAfterMs ?? HEAL_AFTER_MS,
       healTimeoutMs: config.healTimeoutMs ?? HEAL_TIMEOUT_MS,
       abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS,
@@ -150,11 +150,6 @@ function answerOf(dataPlane: DataPlane): NodeAnswer {
 }
 
 /** Returns the slot in a manager group that the node is configured to fill, if any. */
-function placeOf({
-  group,
-  groupSize: size,
-  logicalId: place,
-  healStart: start,
-}: NodeConfig): ConfiguredSlot | undefined {
-  return group === undefined || size === undefined ? undefined : { group, size, place: place ?? SPARE, start };
+function slotOf({ group, groupSize: size, logicalId: slot, healStart: start }: NodeConfig): ConfiguredSlot | undefined {
+  return group === undefined || size === undefined ? undefined : { group, size, slot: slot ?? SPARE, start };
 }

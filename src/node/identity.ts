@@ -24,7 +24,7 @@ export function createSelf(config: NodeConfig, boundPort: number, ports: Pick<Po
     identity: NO_IDENTITY,
     incarnation: ports.clock.nowMs(),
     instance: randomHex(ports.rng, 16),
-    ...(config.dataDir !== undefined && { moves: true }),
+    ...(config.dataDir !== undefined && { canMigrate: true }),
     conflicts: new Map(),
   };
 }

@@ -185,7 +185,7 @@ function assemble(
     'repram_move_records_unreadable_total',
     'Unusable migration records that were set aside at startup.',
   );
-  if (dataDir?.moves.remembered?.ok === false) unreadable.inc();
+  if (dataDir?.migrations.remembered?.ok === false) unreadable.inc();
   const { unlocked: reason } = dataDir ?? {};
   if (reason !== undefined)
     log.warn('cannot lock the data directory; make sure that no other node uses it', { reason });
@@ -198,7 +198,7 @@ function assemble(
     {
       ...ports,
       ...platform,
-      moves: dataDir?.moves,
+      migrations: dataDir?.migrations,
       claimsFile: dataDir?.claims,
       clusterFile: dataDir?.cluster,
       ...(reached && { reached }),

@@ -10,9 +10,9 @@ import { Healer } from './healing/healer.js';
 import type { Provisioner } from './healing/provisioner.js';
 import type { ConfiguredSlot } from './healing/provisioning.js';
 import { Invitations } from './invitations.js';
-import { Moves } from './migration/moves.js';
-import type { MoveParts } from './migration/parts.js';
-import type { MoveMemory, Reached, Remembered } from './migration/record.js';
+import { Migrations } from './migration/migrations.js';
+import type { MigrationParts } from './migration/parts.js';
+import type { MigrationMemory, Reached, Remembered } from './migration/record.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
 import { ClusterOperations, type Operations } from './operations.js';
 import { TaskRunner } from './task-runner.js';
@@ -22,7 +22,7 @@ export interface OperationsPorts extends Ports {
   /** Starts managers. Only set if a provisioner is configured. */
   readonly provisioner?: Provisioner | undefined;
   /** Storage for the migration record, and the record found at startup. */
-  readonly moves?: { readonly memory: MoveMemory; readonly remembered: Remembered } | undefined;
+  readonly migrations?: { readonly memory: MigrationMemory; readonly remembered: Remembered } | undefined;
   readonly reached?: Reached;
 }
 
@@ -31,7 +31,7 @@ interface Layers {
   readonly clock: ClusterClock;
   readonly self: Self;
   readonly tokens: JoinTokens;
-  readonly store: MoveParts['store'];
+  readonly store: MigrationParts['store'];
   readonly gossip: Gossip;
   readonly seeds: Seeds;
   readonly tree: TreeManager;
@@ -39,9 +39,9 @@ interface Layers {
   readonly answer: () => NodeAnswer;
 }
 
-interface Options extends Pick<MoveParts, 'abortAfterMs'> {
+interface Options extends Pick<MigrationParts, 'abortAfterMs'> {
   /** Only set if this node is a manager. */
-  readonly place: ConfiguredSlot | undefined;
+  readonly slot: ConfiguredSlot | undefined;
   readonly healAfterMs: number;
   readonly healTimeoutMs: number;
 }
@@ -51,7 +51,7 @@ export interface ControlPlane {
   readonly operations: Operations & Pick<ClusterOperations, 'stopBy'>;
   readonly invitations: Invitations;
   readonly groups: Groups;
-  readonly moves: Pick<Moves, 'all' | 'get' | 'begin' | 'cancel'>;
+  readonly migrations: Pick<Migrations, 'all' | 'get' | 'begin' | 'cancel'>;
   /** Only set if this node is a manager. */
   readonly healer: Healer | undefined;
 }
@@ -68,8 +68,8 @@ export function buildOperations(ports: OperationsPorts, layers: Layers, options:
   const stop = (why: string) => void operations.drain(why);
   const { provisioner, reached = () => Promise.resolve() } = ports;
   const healer =
-    options.place && new Healer({ ...parts, groups, invitations, provisioner, remove, stepDown: stop }, options.place);
-  const moves = new Moves({ ...parts, healer, memory: ports.moves?.memory, reached, stop });
-  moves.resume(ports.moves?.remembered);
-  return { operations, invitations, groups, moves, healer };
+    options.slot && new Healer({ ...parts, groups, invitations, provisioner, remove, stepDown: stop }, options.slot);
+  const migrations = new Migrations({ ...parts, healer, memory: ports.migrations?.memory, reached, stop });
+  migrations.resume(ports.migrations?.remembered);
+  return { operations, invitations, groups, migrations, healer };
 }

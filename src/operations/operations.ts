@@ -18,7 +18,7 @@ import type { Log } from '../gossip/ports/ports.js';
 import type { NodeInfo, Task, TaskStep } from '../gossip/wire/message.js';
 import { type NodeFacts, standingOf, withVoters } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
-import { MOVE } from './migration/record.js';
+import { MIGRATION } from './migration/record.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
 import { ASK_MS, Removal } from './removal.js';
 import { outcomeOf, type TaskRunner, taskIdOf } from './task-runner.js';
@@ -277,7 +277,7 @@ export class ClusterOperations implements Operations {
     const { log, gossip } = this.#parts;
     // A migration's target resumes the migration after a restart, unless the target was removed.
     const mayReturn = task.by !== this.#parts.self.id && gossip.members.tombstones.get(task.by) === undefined;
-    if (task.kind === MOVE && mayReturn) return;
+    if (task.kind === MIGRATION && mayReturn) return;
     log.info('taking over a task', { task: task.id, from: task.by });
     if (task.kind === 'remove') {
       const isForced = gossip.members.tombstones.get(task.target) !== undefined;

@@ -105,8 +105,8 @@ function votersObjection({ id, enclave, answer }: NodeReport, here: readonly Nod
   const spares = reporting.filter((node) => !running.includes(node.id));
   // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
   const isMixed = here.some((node) => node.enclave === enclave && node.isEarlier);
-  const hasFreeSeat = running.length < Math.max(seats, votersFor(running.length + spares.length, isMixed));
-  const awaited = learning ?? (hasFreeSeat ? spares[0] : undefined);
+  const hasVacancy = running.length < Math.max(seats, votersFor(running.length + spares.length, isMixed));
+  const awaited = learning ?? (hasVacancy ? spares[0] : undefined);
   return awaited && `${awaited.id} cannot vote on conditional writes yet`;
 }
 

@@ -6,7 +6,7 @@ import { isLive } from '../gossip/peers/member.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Task, TaskState, TaskStep } from '../gossip/wire/message.js';
 import { updateBytes } from '../gossip/wire/update-codec.js';
-import { MOVE } from './migration/record.js';
+import { MIGRATION } from './migration/record.js';
 
 export type StepResult = Pick<TaskStep, 'state' | 'detail'>;
 
@@ -74,7 +74,7 @@ export class TaskRunner {
     const { beganMs } = task.revision === 0 ? task : (known ?? task);
     const ended = state === 'running' ? steps : steps.map(closed);
     // A migration's `by` always identifies the target, no matter which node updates the task.
-    const by = task.kind === MOVE ? task.by : this.#selfId;
+    const by = task.kind === MIGRATION ? task.by : this.#selfId;
     const noted = { ...task, by, steps: ended, state, revision, beganMs, changedMs: this.#clock.clusterMs() };
     const told = fitting(noted);
     this.#gossip.notices.tell(told);

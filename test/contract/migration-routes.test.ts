@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ApiClient } from '../../src/node/api-client/api-client.js';
 import { createHttpRequest } from '../../src/node/api-client/http.js';
-import { moveTask } from '../support/scripted-moves.js';
+import { moveTask } from '../support/scripted-migrations.js';
 import { ask, json } from './support/ask.js';
 import { type ScriptedNode, startScriptedNode } from './support/scripted-node.js';
 
@@ -18,7 +18,7 @@ let node: ScriptedNode;
 let client: ApiClient;
 beforeEach(async () => {
   node = await startScriptedNode();
-  node.moves.known = [moveTask('move-1', { steps: STEPS })];
+  node.migrations.known = [moveTask('move-1', { steps: STEPS })];
   client = new ApiClient({ request: createHttpRequest() }, { url: `127.0.0.1:${node.port}`, timeoutMs: 10_000 });
 });
 afterEach(() => node.stop());
@@ -37,26 +37,26 @@ test('migrations report their progress', async () => {
   expect(json(await askLocally('GET', `${PATH}/move-1`))).toEqual({ ...MIGRATION, ...times });
   expect(await client.migrations()).toMatchObject([MIGRATION]);
   expect(await client.migration('move-1')).toMatchObject(MIGRATION);
-  node.moves.known = [moveTask('move-2')];
+  node.migrations.known = [moveTask('move-2')];
   expect(await client.migration('move-2')).toMatchObject({ phase: 'AddLearner', progress: null, steps: [] });
   expect(await client.migration('move-1')).toBeUndefined();
 });
 
 test('an accepted migration returns 202 and its location', async () => {
-  node.moves.answer = { kind: 'accepted', task: moveTask('move 3') };
+  node.migrations.answer = { kind: 'accepted', task: moveTask('move 3') };
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH));
   expect(answer).toMatchObject({ status: 202, headers: { location: `${PATH}/move%203` } });
   expect(json(answer)).toMatchObject({ id: 'move 3', ...WISH, phase: 'AddLearner', state: 'running' });
   expect(await client.migrate(WISH)).toMatchObject({ id: 'move 3' });
-  expect(node.moves.asked).toEqual([1, 2].map(() => ({ ...WISH, dryRun: false })));
+  expect(node.migrations.asked).toEqual([1, 2].map(() => ({ ...WISH, dryRun: false })));
 });
 
 test('a dry run reports that the migration is possible', async () => {
-  node.moves.answer = { kind: 'possible' };
+  node.migrations.answer = { kind: 'possible' };
   const answer = await askLocally('POST', PATH, JSON.stringify({ ...WISH, dry_run: true }));
   expect([answer.status, json(answer)]).toEqual([200, { status: 'possible', ...WISH }]);
   expect(await client.migrate({ ...WISH, dryRun: true })).toBe('possible');
-  expect(node.moves.asked).toEqual([1, 2].map(() => ({ ...WISH, dryRun: true })));
+  expect(node.migrations.asked).toEqual([1, 2].map(() => ({ ...WISH, dryRun: true })));
 });
 
 test.each([
@@ -64,7 +64,7 @@ test.each([
   ['refused', 409],
   ['no-answer', 504],
 ])('the outcome %s returns %i with the reason', async (kind, status) => {
-  node.moves.answer = { kind, reason: 'b is dead' };
+  node.migrations.answer = { kind, reason: 'b is dead' };
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH));
   expect([answer.status, answer.body.toString()]).toEqual([status, 'Cannot migrate: b is dead']);
   await expect(client.migrate(WISH)).rejects.toMatchObject({ meta: { status } });
@@ -88,7 +88,7 @@ test.each([
 ])('rejects the body %s', async (body, text) => {
   const answer = await askLocally('POST', PATH, body);
   expect([answer.status, answer.body.toString()]).toEqual([400, expect.stringContaining(text)]);
-  expect(node.moves.asked).toEqual([]);
+  expect(node.migrations.asked).toEqual([]);
 });
 
 test('rejects an oversized body', async () => {
@@ -98,18 +98,18 @@ test('rejects an oversized body', async () => {
 test('cancels a migration, or explains why it cannot', async () => {
   expect(json(await askLocally('POST', `${PATH}/move-1/cancel`))).toMatchObject(MIGRATION);
   expect(await client.cancelMigration('move-1')).toMatchObject(MIGRATION);
-  expect(node.moves.asked).toEqual(['move-1', 'move-1']);
+  expect(node.migrations.asked).toEqual(['move-1', 'move-1']);
   const answers = async () => {
     const { status, body } = await askLocally('POST', `${PATH}/move-1/cancel`);
     return [status, body.toString()];
   };
-  node.moves.cancelled = 'unreachable';
+  node.migrations.cancelled = 'unreachable';
   expect(await answers()).toEqual([504, expect.stringContaining('The migration target "c" is not responding')]);
-  node.moves.cancelled = 'too-late';
+  node.migrations.cancelled = 'too-late';
   expect(await answers()).toEqual([409, expect.stringContaining('it has already reached the cutover')]);
-  node.moves.known = [moveTask('move-1', { state: 'done' })];
+  node.migrations.known = [moveTask('move-1', { state: 'done' })];
   expect(await answers()).toEqual([409, 'Cannot cancel the migration: it has already finished (done)']);
-  node.moves.known = [];
+  node.migrations.known = [];
   expect(await answers()).toEqual([404, 'Migration "move-1" not found']);
 });
 
@@ -119,11 +119,11 @@ test.each([
   ['/move-1/cancel', 'GET', 'POST, OPTIONS'],
 ])('%j does not allow %s', async (path, method, allow) => {
   expect(await askLocally(method, PATH + path)).toMatchObject({ status: 405, headers: { allow } });
-  expect(node.moves.asked).toEqual([]);
+  expect(node.migrations.asked).toEqual([]);
 });
 
 test('a web page cannot start a migration', async () => {
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH), ['Origin: https://page.example']);
   expect(answer.status).toBe(401);
-  expect(node.moves.asked).toEqual([]);
+  expect(node.migrations.asked).toEqual([]);
 });

@@ -14,7 +14,7 @@ import { Invitations } from '../../src/operations/invitations.js';
 import type { RemovalAnswer } from '../../src/operations/operations.js';
 import { DAY_S, KEYS, signedLine } from '../support/root-lists.js';
 import { groupReport } from '../support/scripted-groups.js';
-import { moveTask } from '../support/scripted-moves.js';
+import { moveTask } from '../support/scripted-migrations.js';
 import { report, task } from '../support/scripted-operations.js';
 import { ask, json, metric } from './support/ask.js';
 import { DescribedApi, type Given } from './support/described-api.js';
@@ -240,7 +240,7 @@ describe('responses match the description for', () => {
   });
 
   test('every outcome of removals, joins, groups, tasks and migrations', async () => {
-    const { port, operations, groups, moves } = scripted;
+    const { port, operations, groups, migrations } = scripted;
     const removals: readonly (readonly [RemovalAnswer, number])[] = [
       [{ kind: 'accepted', task: task('t') }, 202],
       [{ kind: 'already-removed' }, 200],
@@ -274,10 +274,10 @@ describe('responses match the description for', () => {
       [{ kind: 'no-answer', reason: 'it is silent' }, 504],
     ] as const;
     for (const [answer, status] of beginnings) {
-      moves.answer = answer;
+      migrations.answer = answer;
       await api.call(port, 'beginMigration', status);
     }
-    moves.known = [move];
+    migrations.known = [move];
     for (const id of ['listMigrations', 'getMigration'])
       await api.call(port, id, 200, id === 'getMigration' ? { with: { id: 'm' } } : {});
     for (const [answer, status] of [
@@ -285,7 +285,7 @@ describe('responses match the description for', () => {
       ['too-late', 409],
       ['unreachable', 504],
     ] as const) {
-      moves.cancelled = answer;
+      migrations.cancelled = answer;
       await api.call(port, 'cancelMigration', status, { with: { id: 'm' } });
     }
   });

@@ -11,7 +11,8 @@ async function signing(offMs: readonly number[], lines: string[] = []): Promise<
   const onEvent = ({ text }: { readonly text: string }): void => void lines.push(text);
   const world = new World(7, { secret: 'of five nodes', onEvent });
   const cluster = new SimCluster(world);
-  for (const [at, seat] of cluster.add(offMs.length).entries()) cluster.machine(seat).wall.offsetMs = offMs[at] ?? 0;
+  for (const [at, heldSlot] of cluster.add(offMs.length).entries())
+    cluster.machine(heldSlot).wall.offsetMs = offMs[at] ?? 0;
   await cluster.startAll();
   await cluster.allKnowAllWithin(15_000);
   return cluster;
@@ -43,12 +44,12 @@ describe.each([HOUR_MS, -YEAR_MS])('a node whose clock is off by %i ms', (offMs)
     const [first] = cluster.nodes;
     if (first === undefined) throw new Error('no node');
     for (let i = 0; i < 50; i++) world.clients.put(first, `default/${i}`, 3600);
-    const [seat] = cluster.add(1);
-    if (seat === undefined) throw new Error('no seat');
-    cluster.machine(seat).wall.offsetMs = offMs;
-    cluster.start(seat);
+    const [heldSlot] = cluster.add(1);
+    if (heldSlot === undefined) throw new Error('no slot');
+    cluster.machine(heldSlot).wall.offsetMs = offMs;
+    cluster.start(heldSlot);
     await world.run(20_000);
-    expect(seat.node?.core.store.keys({}).keys).toHaveLength(50);
+    expect(heldSlot.node?.core.store.keys({}).keys).toHaveLength(50);
     expect(lines.some((line) => line.includes('clock skew with a peer') && line.includes('peer=n3'))).toBe(true);
   });
 });

@@ -81,14 +81,14 @@ test('a migration waits its full time for a target that is down, even if cluster
   const seeds = [first.address];
   const [source, target] = [1, 2].map(() => world.startNode({ seeds, disk: new SimDisk(), config }));
   await world.run(5 * SECOND_MS);
-  void first.core.moves.begin({ source: source.id, target: target.id });
-  await world.runUntil(() => first.core.moves.all().length > 0, SECOND_MS);
+  void first.core.migrations.begin({ source: source.id, target: target.id });
+  await world.runUntil(() => first.core.migrations.all().length > 0, SECOND_MS);
   world.kill(target);
   startOff(2, { seeds, config });
   await world.run(50 * SECOND_MS);
-  expect(first.core.moves.all()).toMatchObject([{ state: 'running' }]);
+  expect(first.core.migrations.all()).toMatchObject([{ state: 'running' }]);
   await world.run(30 * SECOND_MS);
-  expect(first.core.moves.all()).toMatchObject([{ state: 'failed' }]);
+  expect(first.core.migrations.all()).toMatchObject([{ state: 'failed' }]);
 });
 
 describe('a removal', () => {

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { startLegacy } from './world/legacy-host.js';
-import { placeOf, SimManagers } from './world/managers.js';
+import { SimManagers, slotOf } from './world/managers.js';
 import { World } from './world/world.js';
 
 const SECOND_MS = 1000;
@@ -20,33 +20,33 @@ const started = async (size, config = {}) => {
   return { managers, nodes };
 };
 
-const killAllBut = (nodes, places) => {
-  for (const node of nodes) if (!places.includes(placeOf(node))) world.kill(node);
+const killAllBut = (nodes, slots) => {
+  for (const node of nodes) if (!slots.includes(slotOf(node))) world.kill(node);
 };
 
 const completeWithin = (managers, ms) => world.runUntil(() => managers.isComplete, ms);
-const startedPlaces = ({ starts }) => starts.map(({ place }) => place).sort();
+const startedPlaces = ({ starts }) => starts.map(({ slot }) => slot).sort();
 
 /** Every non-empty proper subset of the slots. */
 const survivorsOf = (size) =>
   Array.from({ length: 2 ** size - 2 }, (_, i) =>
-    Array.from({ length: size }, (_, at) => at + 1).filter((place) => (i + 1) & (1 << (place - 1))),
+    Array.from({ length: size }, (_, at) => at + 1).filter((slot) => (i + 1) & (1 << (slot - 1))),
   );
 
 const FIVE = [1, 2, 3, 4, 5];
 const SURVIVORS = [
-  ...[2, 3].flatMap((size) => survivorsOf(size).map((places) => [size, places])),
-  ...[1, 2, 3, 4].flatMap((count) => [FIVE.slice(0, count), FIVE.slice(-count)].map((places) => [5, places])),
+  ...[2, 3].flatMap((size) => survivorsOf(size).map((slots) => [size, slots])),
+  ...[1, 2, 3, 4].flatMap((count) => [FIVE.slice(0, count), FIVE.slice(-count)].map((slots) => [5, slots])),
 ];
 
 describe('a group that has lost managers', () => {
-  test.each(SURVIVORS.map(([size, places]) => [places.join(' and '), size, places]))(
+  test.each(SURVIVORS.map(([size, slots]) => [slots.join(' and '), size, slots]))(
     'recovers with survivors L%s out of %i, starting each missing manager once',
-    async (_, size, places) => {
+    async (_, size, slots) => {
       const { managers, nodes } = await started(size);
-      killAllBut(nodes, places);
+      killAllBut(nodes, slots);
       expect(await completeWithin(managers, 2 * MINUTE_MS)).toBe(true);
-      const missing = nodes.map(placeOf).filter((place) => !places.includes(place));
+      const missing = nodes.map(slotOf).filter((slot) => !slots.includes(slot));
       expect(startedPlaces(managers)).toEqual(missing);
       await world.run(MINUTE_MS);
       expect(startedPlaces(managers)).toEqual(missing);

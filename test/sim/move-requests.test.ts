@@ -22,7 +22,7 @@ beforeEach(async () => {
   await world.run(5 * SECOND_MS);
 });
 
-const movesAt = (id) => nodes.get(id).core.moves;
+const movesAt = (id) => nodes.get(id).core.migrations;
 
 /** Waits up to five simulated seconds for a node's answer. */
 const answered = async (question) => {

@@ -25,13 +25,13 @@ test('a migration succeeds with an older node in the enclave, but is refused if 
     { source: 'c', target: 'old' },
   ]) {
     const reason = 'old does not support migrations: it has no --data-dir or runs an older version';
-    expect(await a.core.moves.begin(wish)).toEqual({ kind: 'refused', reason });
+    expect(await a.core.migrations.begin(wish)).toEqual({ kind: 'refused', reason });
   }
 
-  void a.core.moves.begin({ source: 'c', target: 'd' });
+  void a.core.migrations.begin({ source: 'c', target: 'd' });
   expect(await world.runUntil(() => c.process.hasEnded, MINUTE_MS)).toBe(true);
   await world.run(10 * SECOND_MS);
-  expect(a.core.moves.all()).toMatchObject([{ target: 'c', by: 'd', state: 'done' }]);
+  expect(a.core.migrations.all()).toMatchObject([{ target: 'c', by: 'd', state: 'done' }]);
   for (const node of [a, b, d]) expect(writes.filter(({ key }) => node.get(key) === undefined)).toEqual([]);
   const later = world.clients.put(old, 'default/later', 3600, 100);
   await world.run(5 * SECOND_MS);

@@ -11,22 +11,22 @@ let seats = new Map();
 
 /** Starts a node with its own disk, or restarts it with the same disk. */
 const start = (id, seeds = []) => {
-  const seat = seats.get(id) ?? { disk: new SimDisk(), seeds };
-  const address = seat.node?.address;
-  seat.node = world.startNode({
+  const heldSlot = seats.get(id) ?? { disk: new SimDisk(), seeds };
+  const address = heldSlot.node?.address;
+  heldSlot.node = world.startNode({
     id,
     address,
-    seeds: seat.seeds,
-    disk: seat.disk,
-    reached: (point) => seat.reached?.(point),
+    seeds: heldSlot.seeds,
+    disk: heldSlot.disk,
+    reached: (point) => heldSlot.reached?.(point),
     config: { migrationAbortAfterMs: 10 * MINUTE_MS },
   });
-  seats.set(id, seat);
-  return seat.node;
+  seats.set(id, heldSlot);
+  return heldSlot.node;
 };
 
 const nodeOf = (id) => seats.get(id).node;
-const taskAt = (id) => nodeOf(id).core.moves.all()[0];
+const taskAt = (id) => nodeOf(id).core.migrations.all()[0];
 
 beforeEach(async () => {
   world = new World(7);
@@ -37,7 +37,7 @@ beforeEach(async () => {
 });
 
 const begin = async (source, target, at = 'a') => {
-  const answer = nodeOf(at).core.moves.begin({ source, target });
+  const answer = nodeOf(at).core.migrations.begin({ source, target });
   await world.run(SECOND_MS);
   // The node may have exited before it could answer.
   return Promise.race([answer, { kind: 'no answer' }]);
@@ -140,19 +140,19 @@ test.each(CASES)('recovers if %s is killed when %s reaches "%s"', async (victim,
 test('a manager hands its slot to a spare, and no replacement is started', async () => {
   const managers = new SimManagers(world, { size: 3, seeds: [nodeOf('a').address] });
   const config = { group: managers.name, groupSize: 3 };
-  for (const place of [1, 2, 3]) managers.startOne(place, [], undefined, new SimDisk());
+  for (const slot of [1, 2, 3]) managers.startOne(slot, [], undefined, new SimDisk());
   const spare = world.startNode({ id: 'spare', seeds: [nodeOf('a').address], disk: new SimDisk(), config });
   await world.run(10 * SECOND_MS);
   const second = managers.live.find(({ config }) => config.logicalId === 2);
-  void nodeOf('a').core.moves.begin({ source: second.id, target: 'd' });
+  void nodeOf('a').core.migrations.begin({ source: second.id, target: 'd' });
   await world.run(SECOND_MS);
   expect(taskAt('a')).toBeUndefined();
   expect(
-    await Promise.race([nodeOf('a').core.moves.begin({ source: second.id, target: 'd' }), undefined]),
+    await Promise.race([nodeOf('a').core.migrations.begin({ source: second.id, target: 'd' }), undefined]),
   ).toMatchObject({
     reason: expect.stringContaining('without --logical-id'),
   });
-  void nodeOf('a').core.moves.begin({ source: second.id, target: 'spare' });
+  void nodeOf('a').core.migrations.begin({ source: second.id, target: 'spare' });
   await world.run(SECOND_MS);
   expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
   await world.run(MINUTE_MS);
@@ -162,24 +162,24 @@ test('a manager hands its slot to a spare, and no replacement is started', async
       .core.groups.all()[0]
       .members.map(({ nodeId }) => nodeId),
   ).toContain('spare');
-  expect(spare.self.seat).toMatchObject({ place: 2 });
+  expect(spare.self.heldSlot).toMatchObject({ slot: 2 });
   expect(managers.starts).toEqual([]);
 });
 
 test('a manager that is killed after the cutover gets its new slot back on restart', async () => {
   const seeds = [nodeOf('a').address];
   const managers = new SimManagers(world, { size: 3, seeds });
-  for (const place of [1, 2, 3]) managers.startOne(place, [], undefined, new SimDisk());
+  for (const slot of [1, 2, 3]) managers.startOne(slot, [], undefined, new SimDisk());
   const spare = { id: 'spare', seeds, disk: new SimDisk(), config: { group: managers.name, groupSize: 3 } };
   const points = [];
   const killed = world.startNode({ ...spare, reached: async (point) => points.push(point) });
   await world.run(10 * SECOND_MS);
-  void nodeOf('a').core.moves.begin({ source: managers.live[1].id, target: 'spare' });
+  void nodeOf('a').core.migrations.begin({ source: managers.live[1].id, target: 'spare' });
   expect(await world.runUntil(() => points.includes('after checkpoint Cutover'), MINUTE_MS)).toBe(true);
   world.kill(killed);
   await world.run(5 * SECOND_MS);
   const again = world.startNode({ ...spare, address: killed.address });
-  expect(await world.runUntil(() => again.self.seat?.place === 2 && isOver(), 30 * SECOND_MS)).toBe(true);
+  expect(await world.runUntil(() => again.self.heldSlot?.slot === 2 && isOver(), 30 * SECOND_MS)).toBe(true);
   expect(taskAt('a').state).toBe('done');
   expect(managers.starts).toEqual([]);
 });
@@ -208,7 +208,7 @@ test('a migration can be cancelled while its target is down, and the target abor
   };
   await begin('c', 'd');
   await world.run(MINUTE_MS);
-  void nodeOf('b').core.moves.cancel(taskAt('b').id);
+  void nodeOf('b').core.migrations.cancel(taskAt('b').id);
   await world.run(SECOND_MS);
   expect(taskAt('a').state).toBe('failed');
   seats.get('d').reached = undefined;

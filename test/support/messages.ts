@@ -15,11 +15,11 @@ import {
 import { fitsUtf8, isName } from '../../src/gossip/basics/text.js';
 import type {
   ClusterIdentity,
+  HeldSlot,
   MembershipUpdate,
   Message,
   NodeExtension,
   NodeInfo,
-  Seat,
   Tombstone,
 } from '../../src/gossip/wire/message.js';
 import { witnesses } from './vote-messages.js';
@@ -54,20 +54,20 @@ export const extensions: fc.Arbitrary<NodeExtension> = fc.record(
 );
 
 const groups = text(MAX_GROUP_BYTES).filter((s) => isName(s));
-const places = fc.integer({ min: 1, max: MAX_GROUP_SIZE });
+const slots = fc.integer({ min: 1, max: MAX_GROUP_SIZE });
 
-const seats: fc.Arbitrary<Seat> = fc
-  .record({ group: groups, size: places, place: places, since: fc.integer({ min: 0, max: MAX_TIMESTAMP_MS }) })
-  .filter(({ place, size }) => place <= size);
+const heldSlots: fc.Arbitrary<HeldSlot> = fc
+  .record({ group: groups, size: slots, slot: slots, since: fc.integer({ min: 0, max: MAX_TIMESTAMP_MS }) })
+  .filter(({ slot, size }) => slot <= size);
 
 /** Extensions with the extra fields that a node announces about itself. */
 const ownExtensions: fc.Arbitrary<NodeExtension> = fc
-  .tuple(extensions, fc.integer({ min: 1, max: 5 }), fc.boolean(), fc.option(seats, { nil: undefined }))
-  .map(([extension, protocol, returning, seat]) => ({
+  .tuple(extensions, fc.integer({ min: 1, max: 5 }), fc.boolean(), fc.option(heldSlots, { nil: undefined }))
+  .map(([extension, protocol, returning, heldSlot]) => ({
     ...extension,
     ...(protocol > 1 && { protocol }),
     ...(returning && { returning }),
-    ...(seat && { seat }),
+    ...(heldSlot && { heldSlot }),
   }));
 
 export const nodeInfos: fc.Arbitrary<NodeInfo> = fc.record(
@@ -226,5 +226,5 @@ export const messages: fc.Arbitrary<Message> = fc.oneof(
     to: optionalName,
     acked: fc.boolean(),
   }),
-  fc.record({ type: fc.constant('CONSENT' as const), ...base, messageId: optionalId, group: groups, place: places }),
+  fc.record({ type: fc.constant('CONSENT' as const), ...base, messageId: optionalId, group: groups, slot: slots }),
 );

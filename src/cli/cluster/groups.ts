@@ -30,11 +30,11 @@ export async function runGroupStatus(io: CliIo, name: string | undefined, flags:
   });
   const header = ['GROUP', 'ID', 'NODE', 'STATE', 'LEADER', 'QUORUM', 'HEALING'];
   const none = groups.length === 0 ? 'no manager groups found' : undefined;
-  return print(io, flags, groups, header, groups.flatMap(placeRows), none);
+  return print(io, flags, groups, header, groups.flatMap(slotRows), none);
 }
 
 /** Repeats the group's own columns in every row, so that each row stands alone. */
-function placeRows({ name, size, quorum, leader, paused, members }: ClusterGroup): string[][] {
+function slotRows({ name, size, quorum, leader, paused, members }: ClusterGroup): string[][] {
   const common = [leader ?? 'none', `${quorum} of ${size}`, paused ? 'paused' : 'on'];
   return members.map(({ logical_id, node_id, state }) => [name, logical_id, node_id ?? '-', state, ...common]);
 }

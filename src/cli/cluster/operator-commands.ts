@@ -6,7 +6,7 @@ import type { ChangeFlags } from './following.js';
 import type { NextFlags, TokenFlags } from './joining.js';
 import type { RemoveFlags } from './nodes.js';
 import { addOperatorOptions, FORCE_HINT, unlessRefused } from './operator-options.js';
-import type { MoveFlags } from './tasks.js';
+import type { MigrationFlags } from './tasks.js';
 
 /** Runs a lazily loaded command. `ifConflict` is a hint appended to the error if the node responds with 409. */
 type CommandRunner = (command: () => Promise<number>, ifConflict?: string) => Promise<void>;
@@ -88,7 +88,7 @@ function addMigrations(program: Command, io: CliIo, run: CommandRunner): void {
   start.argument('<source>', 'ID of the node to replace and stop');
   start.argument('<target>', 'ID of the replacement node');
   start.option('-n, --dry-run', 'Only check whether the migration is possible');
-  addChangeOptions(start).action((source: string, target: string, flags: MoveFlags) =>
+  addChangeOptions(start).action((source: string, target: string, flags: MigrationFlags) =>
     run(async () => (await load()).runMigrateStart(io, source, target, flags)),
   );
 

@@ -3,7 +3,7 @@ import type { ClusterMigration, ClusterTask } from '../../node/api-client/answer
 import type { ApiClient } from '../../node/api-client/api-client.js';
 import { migrationOf } from '../../node/api-client/migration.js';
 import { quoted } from '../../node/text.js';
-import { MOVE } from '../../operations/migration/record.js';
+import { MIGRATION } from '../../operations/migration/record.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
@@ -78,12 +78,17 @@ async function watchAll(io: CliIo, clients: NodeClients, flags: ClientFlags): Pr
   return EXIT.ok;
 }
 
-export interface MoveFlags extends ChangeFlags {
+export interface MigrationFlags extends ChangeFlags {
   readonly dryRun?: true;
 }
 
 /** `migrate start`: replaces a node with another node and waits for the migration to finish. */
-export async function runMigrateStart(io: CliIo, source: string, target: string, flags: MoveFlags): Promise<number> {
+export async function runMigrateStart(
+  io: CliIo,
+  source: string,
+  target: string,
+  flags: MigrationFlags,
+): Promise<number> {
   const clients = operatorClients(io, flags);
   const [client] = clients;
   if (flags.dryRun) {
@@ -100,7 +105,8 @@ export async function runMigrateStart(io: CliIo, source: string, target: string,
 /** `migrate status`: prints the progress of one migration or all migrations. */
 export async function runMigrateStatus(io: CliIo, id: string | undefined, flags: ClientFlags): Promise<number> {
   const clients = operatorClients(io, flags);
-  if (id !== undefined) return printWithSteps(io, flags, MOVE, await askAny(clients, (client) => known(client, id)));
+  if (id !== undefined)
+    return printWithSteps(io, flags, MIGRATION, await askAny(clients, (client) => known(client, id)));
   const migrations = await askAny(clients, (client) => client.migrations());
   const header = ['ID', 'SOURCE', 'TARGET', 'STATE', 'PHASE', 'PROGRESS'];
   return print(io, flags, { migrations }, header, migrations.map(rowOf), 'no migrations found');

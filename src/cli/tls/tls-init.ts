@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { normaliseHost } from '../../gossip/basics/address.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import { itemsOf } from '../../node/config/value-types.js';
-import { makeDirectory, type NewFile, writeNew } from '../../node/omega-io/files.js';
+import { makeDirectory, type NewFile, writeNew } from '../../node/runtime/file-writes.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
 import { printable, quoted, readTextFile, reasonOf } from '../../node/text.js';
 import { unwritable } from '../../omega/ports.js';

@@ -1,6 +1,6 @@
 import { SECRET_FILE_VARIABLE, SECRET_VARIABLE } from '../../client/http-api.js';
 import { createSecret } from '../../client/secrets.js';
-import { writeNew } from '../../node/omega-io/files.js';
+import { writeNew } from '../../node/runtime/file-writes.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
 import { quoted } from '../../node/text.js';
 import { unwritable } from '../../omega/ports.js';

@@ -3,7 +3,7 @@ import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
 import { type Rng, sample } from '../ports/ports.js';
 import type { SendOutcome } from '../ports/transport.js';
-import type { Message, MoveAsk, Seat, Task, Tombstone } from '../wire/message.js';
+import type { HeldSlot, Message, MigrationAsk, Task, Tombstone } from '../wire/message.js';
 import type { TaskBook } from './task-book.js';
 import type { UpdateSender } from './update-sender.js';
 import { wordToRemoved } from './word-to-removed.js';
@@ -89,14 +89,14 @@ export class Notices {
   }
 
   /** Requests a manager's consent to start a new manager. */
-  async askConsent(manager: Member, { group, place }: Pick<Seat, 'group' | 'place'>): Promise<boolean> {
+  async askConsent(manager: Member, { group, slot }: Pick<HeldSlot, 'group' | 'slot'>): Promise<boolean> {
     const { composer, sender } = this.#peers;
-    const { kind } = await sender.once(manager, composer.consent(group, place), NOTICE_TIMEOUT_MS);
+    const { kind } = await sender.once(manager, composer.consent(group, slot), NOTICE_TIMEOUT_MS);
     return kind === 'ok';
   }
 
   /** Asks a node to perform one step of a migration. */
-  async askMove(node: Member, ask: MoveAsk, move: string, source: string): Promise<SendOutcome> {
+  async askMigration(node: Member, ask: MigrationAsk, move: string, source: string): Promise<SendOutcome> {
     const { composer, sender } = this.#peers;
     return sender.once(node, composer.move(ask, move, source), NOTICE_TIMEOUT_MS);
   }

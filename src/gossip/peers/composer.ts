@@ -7,8 +7,8 @@ import type {
   ConsentMessage,
   LeaveMessage,
   MembershipUpdate,
-  MoveAsk,
-  MoveMessage,
+  MigrationAsk,
+  MigrationMessage,
   NewsMessage,
   NodeInfo,
   Part,
@@ -115,11 +115,11 @@ export class Composer {
   }
 
   /** Builds a request for a manager's consent to start a new manager. */
-  consent(group: string, place: number): ConsentMessage {
-    return { type: 'CONSENT', ...this.#envelope(), group, place };
+  consent(group: string, slot: number): ConsentMessage {
+    return { type: 'CONSENT', ...this.#envelope(), group, slot };
   }
 
-  move(ask: MoveAsk, move: string, source: string): MoveMessage {
+  move(ask: MigrationAsk, move: string, source: string): MigrationMessage {
     return { type: 'MOVE', ...this.#envelope(), ask, move, source };
   }
 

@@ -1,5 +1,5 @@
 import type { HostPort } from '../basics/address.js';
-import type { BootstrapRequest, ClusterIdentity, NodeExtension, NodeInfo, Seat } from '../wire/message.js';
+import type { BootstrapRequest, ClusterIdentity, HeldSlot, NodeExtension, NodeInfo } from '../wire/message.js';
 import { PROTOCOL } from '../wire/protocol.js';
 
 /** The state that this node advertises about itself. */
@@ -19,11 +19,11 @@ export interface Self {
   leaving?: true;
   readonly instance: string;
   /** This node's slot in a manager group, if it has one. */
-  seat?: Seat | undefined;
+  heldSlot?: HeldSlot | undefined;
   /** Neither this node nor its copy of a value counts towards a quorum. */
   learner?: true | undefined;
   /** This node supports migration. */
-  readonly moves?: true;
+  readonly canMigrate?: true;
   /** A copy of `Belonging`'s state, for sending to peers. Local code should query `Belonging` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
@@ -132,16 +132,16 @@ export function selfInfo(self: Self): NodeInfo {
 }
 
 function selfExtension(self: Self): NodeExtension {
-  const { incarnation, instance, cluster, identity, seat, learner, moves, seeking, returning } = self;
+  const { incarnation, instance, cluster, identity, heldSlot, learner, canMigrate, seeking, returning } = self;
   return {
     incarnation,
     instance,
     ...(cluster !== undefined && { cluster }),
     identity,
     protocol: PROTOCOL,
-    ...(seat && { seat }),
+    ...(heldSlot && { heldSlot }),
     ...(learner && { learner }),
-    ...(moves && { moves }),
+    ...(canMigrate && { canMigrate }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),
   };

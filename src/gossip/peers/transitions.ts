@@ -256,17 +256,17 @@ function detailsOf(info: NodeInfo, known: Member): MemberDetails {
 }
 
 /**
- * Returns the extension data to store. Earlier releases drop `seat` and `protocol` when they forward a description, so
- * the known values are kept for the same process. An older node that replaces a manager doesn't inherit its seat.
+ * Returns the extension data to store. Earlier releases drop `heldSlot` and `protocol` when they forward a description, so
+ * the known values are kept for the same process. An older node that replaces a manager doesn't inherit its slot.
  */
 function extensionOf({ extension }: NodeInfo, { extension: known }: Member): NodeExtension | undefined {
   if (known === undefined) return extension;
-  const { seat, ...bound } = known;
+  const { heldSlot, ...bound } = known;
   if (extension === undefined) return bound;
   if (extension.instance !== known.instance) return extension;
   return {
     ...extension,
-    ...(seat && extension.seat === undefined && { seat }),
+    ...(heldSlot && extension.heldSlot === undefined && { heldSlot }),
     ...(protocolOf(known) > protocolOf(extension) && { protocol: protocolOf(known) }),
   };
 }

@@ -36,7 +36,7 @@ export class Knowledge {
   #learning = new AbortController();
   #running = new AbortController();
   /** Cluster time at which this node last had to start learning. */
-  #seatedMs = Number.NEGATIVE_INFINITY;
+  #votingSinceMs = Number.NEGATIVE_INFINITY;
   /** Number of rival voters that this node has yet to learn from. They are asked one after another. */
   #merges = 0;
   #merging: Promise<void> = Promise.resolve();
@@ -114,8 +114,8 @@ export class Knowledge {
   }
 
   /** Conditional writes up to this cluster time may have been decided without this node. */
-  get seatedMs(): number {
-    return this.#seatedMs;
+  get votingSinceMs(): number {
+    return this.#votingSinceMs;
   }
 
   /** The longest TTL of the claims that came from a rival list. */
@@ -160,7 +160,7 @@ export class Knowledge {
     if (term !== undefined) this.#terms = [term, ...this.#terms.slice(0, 1)];
     this.#current = isVoter ? term : undefined;
     if (term?.isLearning) {
-      if (!term.keepsVoting) this.#seatedMs = clock.clusterMs();
+      if (!term.keepsVoting) this.#votingSinceMs = clock.clusterMs();
       this.#learn(term);
     }
     this.#save();
@@ -217,7 +217,7 @@ export class Knowledge {
       this.#merging = this.#merging.then(async () => {
         await this.#mergeFrom(voter, rival, sinceMs);
         this.#merges--;
-        this.#seatedMs = this.#ports.clock.clusterMs();
+        this.#votingSinceMs = this.#ports.clock.clusterMs();
         this.#progressed();
       });
     }

@@ -54,7 +54,7 @@ export interface VotersView {
 }
 
 /** A voter that a poll can ask: this node, or a `VoteSender` for another node. */
-interface Seat {
+interface Acceptor {
   readonly isSelf: boolean;
   /** Whether the voter has recently answered late or not at all. */
   readonly isSilent: boolean;
@@ -76,10 +76,10 @@ interface Seat {
 class Poll {
   readonly step: VoteStep;
   /** All voters, in the order in which they are asked. The first is the lead. */
-  readonly #seats: readonly Seat[];
+  readonly #acceptors: readonly Acceptor[];
   #asked = 0;
   /** The voters that were asked and haven't answered. */
-  readonly #pending: Seat[] = [];
+  readonly #pending: Acceptor[] = [];
   readonly #needed: number;
   readonly #told: PollAnswer[] = [];
   #taken = 0;
@@ -97,12 +97,17 @@ class Poll {
   #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
 
-  constructor(step: VoteStep, seats: readonly Seat[], countsWaiting: boolean, settle: (outcome: PollOutcome) => void) {
+  constructor(
+    step: VoteStep,
+    acceptors: readonly Acceptor[],
+    countsWaiting: boolean,
+    settle: (outcome: PollOutcome) => void,
+  ) {
     this.#countsWaiting = countsWaiting;
     this.step = step;
-    this.#seats = seats;
-    this.#needed = majorityOf(seats.length);
-    this.#able = seats.length;
+    this.#acceptors = acceptors;
+    this.#needed = majorityOf(acceptors.length);
+    this.#able = acceptors.length;
     this.#waitsForLead = step.kind === 'prepare';
     this.#settle = settle;
   }
@@ -113,18 +118,18 @@ class Poll {
 
   /** Ends the poll if its outcome is certain. Otherwise asks as many more voters as it needs. */
   advance(): void {
-    const open = this.#seats.length - this.#asked + this.#pending.length;
+    const open = this.#acceptors.length - this.#asked + this.#pending.length;
     if (this.#taken >= this.#needed) this.#end({ kind: 'majority', told: this.#told });
     else if (this.#taken + open < this.#needed) this.#end(this.#failure);
     while (!this.isOver && this.#wantsNextVoter()) {
-      const seat = this.#seats[this.#asked++] as Seat;
-      this.#pending.push(seat);
-      seat.ask(this);
+      const acceptor = this.#acceptors[this.#asked++] as Acceptor;
+      this.#pending.push(acceptor);
+      acceptor.ask(this);
     }
   }
 
   #wantsNextVoter(): boolean {
-    const next = this.#seats[this.#asked];
+    const next = this.#acceptors[this.#asked];
     if (next === undefined) return false;
     // This node's own vote needs no round trip, so it can wait for the lead at no cost.
     if (this.#waitsForLead) return this.#asked === 0 || (this.#asked < this.#needed && !next.isSelf);
@@ -133,23 +138,24 @@ class Poll {
 
   /** Called when `LATE_MS` has passed without a result. */
   late(): void {
-    for (const seat of this.#pending) seat.markSilent();
+    for (const acceptor of this.#pending) acceptor.markSilent();
     this.#isLate = true;
     this.#waitsForLead = false;
     this.advance();
   }
 
   /** @param result `undefined` if the voter didn't vote */
-  add(seat: Seat, result: StepResult | undefined): void {
+  add(acceptor: Acceptor, result: StepResult | undefined): void {
     if (this.isOver) return;
-    this.#pending.splice(this.#pending.indexOf(seat), 1);
-    if (result?.kind === 'waiting' || (result === undefined && seat.waitMs > 0)) this.#addWaiting(seat, result?.waitMs);
+    this.#pending.splice(this.#pending.indexOf(acceptor), 1);
+    if (result?.kind === 'waiting' || (result === undefined && acceptor.waitMs > 0))
+      this.#addWaiting(acceptor, result?.waitMs);
     if (result?.kind === 'told' || result?.kind === 'accepted') this.#taken++;
     if (result?.kind === 'told') this.#told.push(result);
     if (result?.kind === 'full') this.#isFull = true;
     if (result?.kind === 'unsaved') this.#able--;
     if (result?.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
-    if (this.#waitsForLead && seat === this.#seats[0]) {
+    if (this.#waitsForLead && acceptor === this.#acceptors[0]) {
       this.#waitsForLead = false;
       if (result?.kind === 'refused') this.#end(this.#failure);
     }
@@ -157,9 +163,9 @@ class Poll {
   }
 
   /** @param keyWaitMs set if the voter waits only for this key */
-  #addWaiting(seat: Seat, keyWaitMs: number | undefined): void {
+  #addWaiting(acceptor: Acceptor, keyWaitMs: number | undefined): void {
     this.#waiting++;
-    if (keyWaitMs === undefined) this.#waitMs = Math.max(this.#waitMs, seat.waitMs);
+    if (keyWaitMs === undefined) this.#waitMs = Math.max(this.#waitMs, acceptor.waitMs);
     else this.#keyWaitMs = Math.max(this.#keyWaitMs, keyWaitMs);
     if (!this.#countsWaiting) return;
     this.#taken++;
@@ -174,7 +180,7 @@ class Poll {
       kind: 'waiting',
       waitMs: Math.max(this.#waitMs, this.#keyWaitMs),
       ...(this.#keyWaitMs > this.#waitMs && { isOneKey: true }),
-      ...(this.#seats.length - this.#waiting >= this.#needed && { isMinority: true }),
+      ...(this.#acceptors.length - this.#waiting >= this.#needed && { isMinority: true }),
     };
   }
 
@@ -199,8 +205,8 @@ export class Polls {
   readonly #voters: VotersView;
   /** Running polls, which ask more voters after `LATE_MS`. Bounded by the number of decisions in progress. */
   readonly #late: Deadlines<Poll>;
-  /** One seat for each voter in `#list`. */
-  #seats: readonly Seat[] = [];
+  /** One acceptor for each voter in `#list`. */
+  #acceptors: readonly Acceptor[] = [];
   #list: VoterList | undefined;
 
   constructor(clock: ClusterClock, peers: Peers, voters: VotersView) {
@@ -224,7 +230,7 @@ export class Polls {
     const { list, mayUseList } = this.#voters;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     return new Promise((resolve) => {
-      const poll = new Poll(step, askingOrder(this.#seatsOf(list)), countsWaiting, (outcome) => {
+      const poll = new Poll(step, askingOrder(this.#acceptorsOf(list)), countsWaiting, (outcome) => {
         if (deadline !== undefined) this.#late.delete(deadline);
         resolve(outcome);
       });
@@ -234,16 +240,16 @@ export class Polls {
     });
   }
 
-  #seatsOf(list: VoterList): readonly Seat[] {
+  #acceptorsOf(list: VoterList): readonly Acceptor[] {
     if (list !== this.#list) {
       this.#list = list;
-      this.#seats = list.voters.map((voter) =>
+      this.#acceptors = list.voters.map((voter) =>
         voter.instance === this.#peers.self.instance
-          ? new OwnSeat(this.#voters, list)
+          ? new OwnAcceptor(this.#voters, list)
           : new VoteSender(this.#clock, this.#voters, list, voter),
       );
     }
-    return this.#seats;
+    return this.#acceptors;
   }
 }
 
@@ -251,15 +257,15 @@ export class Polls {
  * Returns the voters in list order, with two exceptions. Silent voters go last. And unless this node is the lead, it
  * takes the last place of the first majority, because its own vote needs no round trip.
  */
-function askingOrder(seats: readonly Seat[]): readonly Seat[] {
-  const order = seats.toSorted((a, b) => Number(a.isSilent) - Number(b.isSilent));
+function askingOrder(acceptors: readonly Acceptor[]): readonly Acceptor[] {
+  const order = acceptors.toSorted((a, b) => Number(a.isSilent) - Number(b.isSilent));
   const own = order.findIndex(({ isSelf }) => isSelf);
   if (own > 0) order.splice(majorityOf(order.length) - 1, 0, ...order.splice(own, 1));
   return order;
 }
 
 /** Casts this node's own votes. */
-class OwnSeat implements Seat {
+class OwnAcceptor implements Acceptor {
   readonly isSelf = true;
   readonly isSilent = false;
   readonly #voters: VotersView;
@@ -287,7 +293,7 @@ class OwnSeat implements Seat {
 }
 
 /** Sends steps to one voter in batches. */
-class VoteSender implements Seat {
+class VoteSender implements Acceptor {
   readonly isSelf = false;
   waitMs = 0;
   readonly #clock: ClusterClock;

@@ -265,7 +265,7 @@ export class Voters implements VotersView, ElectorView {
 
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
   mayOvertake(key: string, version: Version): boolean {
-    return version.ms <= this.knowledge.seatedMs || this.#registers.mayOvertake(key, version);
+    return version.ms <= this.knowledge.votingSinceMs || this.#registers.mayOvertake(key, version);
   }
 
   /** Adopts a decided list, if it supersedes the current one. */

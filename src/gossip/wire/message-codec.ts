@@ -21,8 +21,8 @@ import {
   type DecodedMessage,
   type MembershipUpdate,
   type Message,
-  MOVE_ASKS,
-  type MoveMessage,
+  MIGRATION_ASKS,
+  type MigrationMessage,
   type NodeInfo,
   type Part,
   type PingMessage,
@@ -108,7 +108,7 @@ function otherFields(
     case 'PINGACK':
       return { ...base, to: message.to || undefined, x: { acked: message.acked } };
     case 'CONSENT':
-      return { ...base, x: { group: message.group, place: message.place } };
+      return { ...base, x: { group: message.group, place: message.slot } };
     case 'MOVE':
       return { ...base, x: { ask: message.ask, move: message.move, source: message.source } };
   }
@@ -235,13 +235,13 @@ const READERS = {
     const base = readBase(fields);
     const wish = fields.required('x', (x) => ({
       group: x.id('group', MAX_GROUP_BYTES),
-      place: x.count('place', MAX_GROUP_SIZE),
+      slot: x.count('place', MAX_GROUP_SIZE),
     }));
     return wish && { type: 'CONSENT', ...base, ...wish };
   },
   MOVE: (fields) => {
     const base = readBase(fields);
-    const wish = fields.required('x', readMove);
+    const wish = fields.required('x', readMigration);
     return wish && { type: 'MOVE', ...base, ...wish };
   },
 } as const satisfies Record<Message['type'], MessageDecoder>;
@@ -250,8 +250,8 @@ function isKnown(type: string): type is keyof typeof READERS {
   return Object.hasOwn(READERS, type);
 }
 
-function readMove(x: FieldReader): Pick<MoveMessage, 'ask' | 'move' | 'source'> {
-  const ask = x.certain('ask', (value) => MOVE_ASKS.find((known) => known === value)) ?? 'cancel';
+function readMigration(x: FieldReader): Pick<MigrationMessage, 'ask' | 'move' | 'source'> {
+  const ask = x.certain('ask', (value) => MIGRATION_ASKS.find((known) => known === value)) ?? 'cancel';
   return { ask, move: x.id('move', MAX_INSTANCE_BYTES), source: x.id('source') };
 }
 

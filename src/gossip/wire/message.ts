@@ -39,14 +39,14 @@ export interface NodeExtension {
   /** The node's protocol version, which determines its features (see `protocol.ts`). Absent for version 1. */
   readonly protocol?: number;
   /** The node's slot in a manager group, if it has one. */
-  readonly seat?: Seat;
+  readonly heldSlot?: HeldSlot;
   /**
    * The node receives every write but doesn't count towards quorums. It is about to replace another node, or has been
    * replaced.
    */
   readonly learner?: true;
   /** The node supports migration, which requires keeping the migration state across restarts. */
-  readonly moves?: true;
+  readonly canMigrate?: true;
   /** The node is still looking for a cluster. Other nodes that meet it must not conclude that they have found one. */
   readonly seeking?: true;
   /** The node is looking for its cluster, and is waiting for the members recorded in its data directory. */
@@ -62,12 +62,12 @@ export interface ClusterIdentity {
 }
 
 /** A node's slot in a manager group. */
-export interface Seat {
+export interface HeldSlot {
   readonly group: string;
   /** The number of slots in the group. */
   readonly size: number;
   /** The slot number, from 1 to `size`, or 0 if the node has given up its slot. */
-  readonly place: number;
+  readonly slot: number;
   /**
    * When the node took the slot, in milliseconds of cluster time. If two nodes claim the same slot, the node that took
    * it first keeps it.
@@ -338,7 +338,7 @@ export interface PingAckMessage extends MessageBase {
 export interface ConsentMessage extends MessageBase {
   readonly type: 'CONSENT';
   readonly group: string;
-  readonly place: number;
+  readonly slot: number;
 }
 
 /**
@@ -350,17 +350,17 @@ export interface ConsentMessage extends MessageBase {
  * - `give-seat`: the source gives up its slot in a manager group.
  * - `cut-over`: the source stops counting towards quorums, redirects clients to the sender, and leaves.
  */
-export interface MoveMessage extends MessageBase {
+export interface MigrationMessage extends MessageBase {
   readonly type: 'MOVE';
-  readonly ask: MoveAsk;
+  readonly ask: MigrationAsk;
   /** Id of the migration. */
   readonly move: string;
   /** Id of the node being replaced. */
   readonly source: string;
 }
 
-export const MOVE_ASKS = ['begin', 'cancel', 'give-seat', 'cut-over'] as const;
-export type MoveAsk = (typeof MOVE_ASKS)[number];
+export const MIGRATION_ASKS = ['begin', 'cancel', 'give-seat', 'cut-over'] as const;
+export type MigrationAsk = (typeof MIGRATION_ASKS)[number];
 
 /** A message of an unknown or reserved (GET) type. It gets a success response and is otherwise ignored. */
 export interface UnknownMessage {
@@ -379,7 +379,7 @@ export type Message =
   | PingReqMessage
   | PingAckMessage
   | ConsentMessage
-  | MoveMessage;
+  | MigrationMessage;
 
 /** The messages that an HTTP response can carry. */
 export type ReplyMessage = AckMessage | PongMessage;

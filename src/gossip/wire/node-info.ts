@@ -26,12 +26,12 @@ import type {
   BootstrapAnswer,
   BootstrapRequest,
   ClusterIdentity,
+  HeldSlot,
   JoinerLinks,
   MembershipUpdate,
   NodeExtension,
   NodeInfo,
   OtherCluster,
-  Seat,
   ViewDigest,
 } from './message.js';
 import { protocolJson, readProtocol } from './protocol.js';
@@ -77,9 +77,9 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     ...readCluster(fields),
     ...readIdentity(fields),
     ...readProtocol(fields),
-    ...readSeatOf(fields),
+    ...readHeldSlotOf(fields),
     ...(fields.flag('learner') && { learner: true }),
-    ...(fields.flag('moves') && { moves: true }),
+    ...(fields.flag('moves') && { canMigrate: true }),
     ...(fields.flag('seeking') && { seeking: true }),
     ...(fields.flag('returning') && { returning: true }),
   };
@@ -98,23 +98,27 @@ function identityJson({ id, epoch }: ClusterIdentity): JsonObject {
 }
 
 /** Reads the node's manager slot. An invalid slot is ignored, because it may be in a later release's format. */
-function readSeatOf(fields: FieldReader): { readonly seat?: Seat } {
-  const seat = fields.parsed('seat', (value) =>
-    isJsonObject(value) ? { seat: readSeat(new FieldReader(value)) } : {},
+function readHeldSlotOf(fields: FieldReader): { readonly heldSlot?: HeldSlot } {
+  const read = fields.parsed('seat', (value) =>
+    isJsonObject(value) ? { heldSlot: readHeldSlot(new FieldReader(value)) } : {},
   );
-  return seat?.seat === undefined ? {} : { seat: seat.seat };
+  return read?.heldSlot === undefined ? {} : { heldSlot: read.heldSlot };
 }
 
-export function readSeat(fields: FieldReader): Seat | undefined {
+export function heldSlotJson({ group, size, slot, since, start }: HeldSlot): JsonObject {
+  return { group, size, place: slot, since, ...(start !== undefined && { start }) };
+}
+
+export function readHeldSlot(fields: FieldReader): HeldSlot | undefined {
   const start = fields.optionalId('start');
-  const seat = {
+  const heldSlot = {
     group: fields.id('group', MAX_GROUP_BYTES),
     size: fields.count('size', MAX_GROUP_SIZE),
-    place: fields.count('place', MAX_GROUP_SIZE),
+    slot: fields.count('place', MAX_GROUP_SIZE),
     since: fields.count('since', MAX_TIMESTAMP_MS),
     ...(START_ID.test(start) && { start }),
   };
-  return fields.wrongField !== undefined || seat.place > seat.size ? undefined : seat;
+  return fields.wrongField !== undefined || heldSlot.slot > heldSlot.size ? undefined : heldSlot;
 }
 
 export function readCluster(fields: FieldReader): { readonly cluster?: string } {
@@ -135,16 +139,16 @@ export function nodeInfoJson(info: NodeInfo): NodeInfoJson {
 
 export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObject | undefined {
   if (extension === undefined) return undefined;
-  const { incarnation, instance, cluster, identity, seat, learner, moves, seeking, returning } = extension;
+  const { incarnation, instance, cluster, identity, heldSlot, learner, canMigrate, seeking, returning } = extension;
   return {
     incarnation,
     instance,
     ...(cluster !== undefined && { cluster }),
     ...(identity && identityJson(identity)),
     ...protocolJson(extension),
-    ...(seat && { seat }),
+    ...(heldSlot && { seat: heldSlotJson(heldSlot) }),
     ...(learner && { learner }),
-    ...(moves && { moves }),
+    ...(canMigrate && { moves: true }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),
   };

@@ -9,26 +9,27 @@ import type { ClaimsFile, ClaimsRecord, Clocks } from '../../gossip/voting/claim
 import { type FileRead, faultText, unwritable } from '../../omega/ports.js';
 import {
   MAX_RECORD_BYTES,
-  type MoveMemory,
+  type MigrationMemory,
   type Remembered,
   readRecord,
   recordText,
 } from '../../operations/migration/record.js';
 import { OPTIONS } from '../config/options.js';
-import { makeDirectory, systemFiles } from '../omega-io/files.js';
+import { systemFiles } from '../omega-io/files.js';
+import { makeDirectory, replaceFile, syncDirectory } from '../runtime/file-writes.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { cannotStart, isTemporaryCode } from '../runtime/start-faults.js';
 import { quoted } from '../text.js';
 import { claimsFileText, MAX_CLAIMS_BYTES, readClaimsFile } from './claims-file.js';
 import { clusterFileText, MAX_CLUSTER_FILE_BYTES, readClusterFile } from './cluster-file.js';
-import { DataFiles, nameOf, replace, syncDirectory } from './data-files.js';
+import { DataFiles, nameOf } from './data-files.js';
 import { type DataLock, lockDirectory } from './data-lock.js';
 import { keysFileText, MAX_KEYS_BYTES, readKeysFile } from './keys-file.js';
 
 /** Contains the node id on a single line. */
 const ID_FILE = 'node-id';
 /** The migration that the node takes part in. Absent if there is none. */
-const MOVE_FILE = 'move.json';
+const MIGRATION_FILE = 'move.json';
 /** The voter list and the expiry of this node's votes. Absent until the node has heard of a list. */
 const CLAIMS_FILE = 'claims.json';
 /** The hashes of the keys whose votes last long. It belongs to `claims.json`. */
@@ -44,7 +45,7 @@ const MAX_ID_FILE_BYTES = 4096;
 /** The state that a node keeps across restarts. */
 export interface DataDir {
   readonly nodeId: string;
-  readonly moves: { readonly memory: MoveMemory; readonly remembered: Remembered };
+  readonly migrations: { readonly memory: MigrationMemory; readonly remembered: Remembered };
   /** Stores the voter list and the expiry of this node's votes. */
   readonly claims: ClaimsFile;
   readonly cluster: ClusterFile;
@@ -85,14 +86,14 @@ export async function openDataDir(path: string, identity: Identity): Promise<Dat
     await orRefuse(directory, removeUnfinished(directory));
     const nodeId = identity.given ?? (await keptId(directory, identity.create));
     const files = new DataFiles(directory, (await stat(directory)).dev);
-    const moves = { memory: new MoveFile(files), remembered: await remembered(directory, nodeId) };
+    const migrations = { memory: new MigrationFile(files), remembered: await remembered(directory, nodeId) };
     const unlocked = lock.kind === 'impossible' ? faultText(lock.reason) : undefined;
     const cluster: ClusterFile = {
       former: await readCluster(directory),
       write: (record) => files.write(CLUSTER_FILE, clusterFileText(record)),
     };
     const close = (): Promise<void> => files.close().then(() => release(lock));
-    return { nodeId, moves, claims: await openClaims(directory, files), cluster, unlocked, close };
+    return { nodeId, migrations, claims: await openClaims(directory, files), cluster, unlocked, close };
   } catch (error) {
     await release(lock);
     throw error;
@@ -155,7 +156,7 @@ async function keptId(directory: string, create: () => string): Promise<string> 
   const kept = await readId(path);
   if (kept !== undefined) return kept;
   const id = create();
-  await orRefuse(directory, replace(directory, ID_FILE, `${id}\n`));
+  await orRefuse(directory, replaceFile(join(directory, ID_FILE), `${id}\n`));
   await orRefuse(directory, syncDirectory(dirname(directory)));
   return id;
 }
@@ -176,7 +177,7 @@ async function readId(path: string): Promise<string | undefined> {
 
 /** Reads the migration record. An unusable record is renamed to a unique name, so that it is never overwritten. */
 async function remembered(directory: string, nodeId: string): Promise<Remembered> {
-  const path = join(directory, MOVE_FILE);
+  const path = join(directory, MIGRATION_FILE);
   const file = await systemFiles.read(path, MAX_RECORD_BYTES);
   if (file.kind === 'failed' && file.reason === 'ENOENT') return undefined;
   if (file.kind === 'failed' && isDiskFault(file.reason)) {
@@ -239,7 +240,7 @@ function clocks(): Clocks {
 }
 
 /** Keeps the migration record in `move.json`. */
-class MoveFile implements MoveMemory {
+class MigrationFile implements MigrationMemory {
   fault: string | undefined;
   readonly #files: DataFiles;
 
@@ -247,12 +248,12 @@ class MoveFile implements MoveMemory {
     this.#files = files;
   }
 
-  async write(record: Parameters<MoveMemory['write']>[0]): Promise<boolean> {
-    return this.#isDone(await this.#files.write(MOVE_FILE, recordText(record)));
+  async write(record: Parameters<MigrationMemory['write']>[0]): Promise<boolean> {
+    return this.#isDone(await this.#files.write(MIGRATION_FILE, recordText(record)));
   }
 
   async clear(): Promise<boolean> {
-    return this.#isDone(await this.#files.delete(MOVE_FILE));
+    return this.#isDone(await this.#files.delete(MIGRATION_FILE));
   }
 
   #isDone(fault: string | undefined): boolean {

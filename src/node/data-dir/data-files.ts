@@ -1,14 +1,9 @@
-import { constants, open, rename, stat, unlink } from 'node:fs/promises';
+import { constants, open, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { unwritable } from '../../omega/ports.js';
-import { writeNew } from '../omega-io/files.js';
+import { replaceFile, syncDirectory } from '../runtime/file-writes.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { quoted } from '../text.js';
-
-/**
- * Error codes from file systems that can't sync a directory. They are ignored, because there is nothing more we can do.
- */
-const NO_SYNC = ['EINVAL', 'ENOTSUP', 'EISDIR', 'EPERM', 'EACCES'];
 
 /** Names the directory in messages. */
 export function nameOf(directory: string): string {
@@ -33,7 +28,7 @@ export class DataFiles {
   }
 
   write(name: string, text: string): Promise<string | undefined> {
-    return this.#queue(() => replace(this.#directory, name, text));
+    return this.#queue(() => replaceFile(join(this.#directory, name), text));
   }
 
   /** Adds to the end of a file, which must exist. A failure may leave a part of the text there. */
@@ -81,31 +76,5 @@ export class DataFiles {
       const code = platformCode(error);
       return unwritable(name, code, code === 'ENOENT' ? 'the directory no longer exists' : undefined);
     }
-  }
-}
-
-/**
- * Replaces a file atomically and syncs it, so that it survives a machine crash. `write-file-atomic` won't do: it
- * ignores a short write, so a nearly full disk would leave a truncated file.
- */
-export async function replace(directory: string, name: string, text: string): Promise<void> {
-  const path = join(directory, name);
-  const unfinished = `${path}.${process.pid}`;
-  // A failing disk may have kept the last attempt's file.
-  await unlink(unfinished).catch(() => undefined);
-  await writeNew([{ path: unfinished, text, mode: 0o600 }]);
-  await rename(unfinished, path).catch(async (error: unknown) => {
-    await unlink(unfinished).catch(() => undefined);
-    throw error;
-  });
-  await syncDirectory(directory);
-}
-
-export async function syncDirectory(path: string): Promise<void> {
-  try {
-    const directory = await open(path, 'r');
-    await directory.sync().finally(() => directory.close());
-  } catch (error) {
-    if (!NO_SYNC.includes(platformCode(error))) throw error;
   }
 }

@@ -9,7 +9,7 @@ import {
 } from '../../gossip/peers/member.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Task } from '../../gossip/wire/message.js';
-import { startedPlace } from '../../operations/healing/cluster-groups.js';
+import { startedSlot } from '../../operations/healing/cluster-groups.js';
 import type { Core } from '../core.js';
 import type { EventMember } from './event-json.js';
 import type { EventLog } from './event-log.js';
@@ -130,10 +130,10 @@ export class HealingEvents {
 
   /** Returns the event for a new or changed task, or `undefined` if there is nothing to report. */
   of(task: Task): NodeEventDraft | undefined {
-    const place = startedPlace(task);
-    if (place === undefined || this.#isHistory(task) || !this.#isNews(task)) return undefined;
+    const slot = startedSlot(task);
+    if (slot === undefined || this.#isHistory(task) || !this.#isNews(task)) return undefined;
     const cause = task.steps.findLast(({ state }) => state === task.state)?.detail;
-    const manager = { group: place.group, logical_id: place.logicalId };
+    const manager = { group: slot.group, logical_id: slot.logicalId };
     return { kind: KINDS[task.state], manager, by: task.by, ...(cause && task.state !== 'running' && { cause }) };
   }
 

@@ -1,65 +1,13 @@
-import { mkdir, open, unlink } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { open } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import writeFileAtomic from 'write-file-atomic';
 import { CACHE_FILE } from '../../omega/cache.js';
 import type { FileRead, Files, FileWrite } from '../../omega/ports.js';
 import type { NodeConfig } from '../config/node-config.js';
+import { makeDirectory, replaceFile } from '../runtime/file-writes.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { decodeText } from '../text.js';
-
-/**
- * Creates a directory and any missing parents, readable only by the owner. Node's recursive `mkdir` is avoided because
- * it hangs if creating a parent fails with ENOENT, as it does in /proc.
- */
-export async function makeDirectory(path: string): Promise<void> {
-  const isMade = await tryMake(path);
-  if (isMade) return;
-  const above = dirname(path);
-  if (above !== path) await makeDirectory(above);
-  if (!(await tryMake(path))) throw Object.assign(new Error(`cannot create ${path}`), { code: 'ENOENT' });
-}
-
-/** Returns true if the directory was created or already exists, and false if its parent is missing. */
-async function tryMake(path: string): Promise<boolean> {
-  try {
-    await mkdir(path, { mode: 0o700 });
-    return true;
-  } catch (error) {
-    const code = platformCode(error);
-    if (code === 'EEXIST') return true;
-    if (code === 'ENOENT') return false;
-    throw error;
-  }
-}
-
-/** A file that must not exist yet. */
-export interface NewFile {
-  readonly path: string;
-  readonly text: string;
-  readonly mode: number;
-}
-
-/** Writes all files or none, because a truncated file could be mistaken for a key. Never overwrites. */
-export async function writeNew(files: readonly NewFile[]): Promise<void> {
-  const written: string[] = [];
-  try {
-    for (const { path, text, mode } of files) {
-      const file = await open(path, 'wx', mode);
-      written.push(path);
-      try {
-        await file.writeFile(text);
-        // Some file systems report a full disk only on sync.
-        await file.sync();
-      } finally {
-        await file.close();
-      }
-    }
-  } catch (error) {
-    await Promise.all(written.map((path) => unlink(path).catch(() => undefined)));
-    throw error;
-  }
-}
 
 const SYSTEM_CACHE_DIR = '/var/cache/repram';
 
@@ -103,7 +51,8 @@ export const systemFiles: Files = {
   async writeAtomic(path: string, text: string): Promise<FileWrite> {
     try {
       await makeDirectory(dirname(path));
-      await writeFileAtomic(path, text, { mode: 0o600 });
+      // Nodes share this directory, and may have the same pid: in one program, or in separate containers.
+      await replaceFile(path, text, randomUUID());
       return { kind: 'written' };
     } catch (error) {
       return { kind: 'failed', reason: platformCode(error) };

@@ -4,7 +4,12 @@ import { isName } from '../../gossip/basics/text.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import { type JsonObject, parseJsonObject } from '../../gossip/wire/fields.js';
 import type { Task } from '../../gossip/wire/message.js';
-import type { CancelAnswer, MoveAnswer, Moves, MoveWish } from '../../operations/migration/moves.js';
+import type {
+  CancelAnswer,
+  MigrationAnswer,
+  Migrations,
+  MigrationWish,
+} from '../../operations/migration/migrations.js';
 import type { ClusterMigration, ClusterTask } from '../api-client/answers.js';
 import { migrationOf } from '../api-client/migration.js';
 import { didYouMean } from '../config/similar-names.js';
@@ -39,14 +44,14 @@ function isoTime(clock: TaskClock, clusterMs: number): string {
 }
 
 /** The migration operations that the admin API uses. */
-export type Migrations = Pick<Moves, 'all' | 'get' | 'begin' | 'cancel'>;
+export type MigrationControl = Pick<Migrations, 'all' | 'get' | 'begin' | 'cancel'>;
 
 /** Maximum request body size. It fits two ids even if every character is escaped. */
 const MAX_WISH_BYTES = 4096;
 const FIELDS = ['source', 'target', 'dry_run'] as const;
 const FORM = '{ "source": ID, "target": ID, "dry_run": false }';
 
-const REFUSAL_STATUS: Readonly<Record<Exclude<MoveAnswer['kind'], 'accepted' | 'possible'>, number>> = {
+const REFUSAL_STATUS: Readonly<Record<Exclude<MigrationAnswer['kind'], 'accepted' | 'possible'>, number>> = {
   unknown: 404,
   refused: 409,
   'no-answer': 504,
@@ -55,24 +60,24 @@ const REFUSAL_STATUS: Readonly<Record<Exclude<MoveAnswer['kind'], 'accepted' | '
 /** Admin routes for migrations, in which one node replaces another. `ClusterRoutes` has already checked access. */
 export class MigrationRoutes {
   readonly #clock: TaskClock;
-  readonly #moves: Migrations;
+  readonly #migrations: MigrationControl;
   readonly #bodies: Pick<BodyReader, 'read'>;
 
-  constructor(clock: TaskClock, moves: Migrations, bodies: Pick<BodyReader, 'read'>) {
+  constructor(clock: TaskClock, migrations: MigrationControl, bodies: Pick<BodyReader, 'read'>) {
     this.#clock = clock;
-    this.#moves = moves;
+    this.#migrations = migrations;
     this.#bodies = bodies;
   }
 
   async all(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (req.method === 'POST') return this.#begin(req, res);
     if (!isRead(req)) return replyMethodNotAllowed(req, res, 'GET, HEAD, POST, OPTIONS');
-    replyJson(req, res, 200, { migrations: this.#moves.all().map((task) => this.#json(task)) });
+    replyJson(req, res, 200, { migrations: this.#migrations.all().map((task) => this.#json(task)) });
   }
 
   one(req: IncomingMessage, res: ServerResponse, id: string): void {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    const task = this.#moves.get(id);
+    const task = this.#migrations.get(id);
     if (task === undefined) return replyText(req, res, 404, unknownMigration(id));
     replyJson(req, res, 200, this.#json(task));
   }
@@ -83,7 +88,7 @@ export class MigrationRoutes {
     const wish = wishIn(body.bytes);
     if (!wish.ok) return replyText(req, res, 400, wish.detail ?? 'Bad request');
     const { source, target, dryRun } = wish.value;
-    const answer = await this.#moves.begin({ source, target }, { dryRun });
+    const answer = await this.#migrations.begin({ source, target }, { dryRun });
     if (answer.kind === 'possible') return replyJson(req, res, 200, { status: 'possible', source, target });
     if (answer.kind !== 'accepted')
       return replyText(req, res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
@@ -93,8 +98,8 @@ export class MigrationRoutes {
 
   async cancel(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
-    const answer = await this.#moves.cancel(id);
-    const task = this.#moves.get(id);
+    const answer = await this.#migrations.cancel(id);
+    const task = this.#migrations.get(id);
     if (answer === 'unknown' || task === undefined) return replyText(req, res, 404, unknownMigration(id));
     if (answer === 'cancelled') return replyJson(req, res, 202, this.#json(task));
     const [status, text] = cancelRefusal(answer, task);
@@ -119,7 +124,7 @@ function cancelRefusal(
   return [409, `Cannot cancel the migration: ${why}`];
 }
 
-function wishIn(bytes: Uint8Array): Parsed<MoveWish & { readonly dryRun: boolean }> {
+function wishIn(bytes: Uint8Array): Parsed<MigrationWish & { readonly dryRun: boolean }> {
   const wish = parseJsonObject(bytes, { maxBytes: MAX_WISH_BYTES, maxValues: MAX_WISH_BYTES });
   if (wish === undefined) return refuse(`The body must be a JSON object: ${FORM}`);
   const unknown = Object.keys(wish).find((name) => !FIELDS.some((known) => known === name));

@@ -164,7 +164,7 @@ export class Router {
     const { clock, operations } = core;
     const invitations = new InvitationRoutes(core.invitations, this.#bodies);
     const groups = new GroupRoutes(core.groups);
-    const migrations = new MigrationRoutes(clock, core.moves, this.#bodies);
+    const migrations = new MigrationRoutes(clock, core.migrations, this.#bodies);
     const rollout = new RolloutRoutes(core);
     const routes = { invitations, groups, migrations, rollout };
     this.#cluster = new ClusterRoutes({ ...ports, clock }, config, operations, routes);

@@ -3,14 +3,7 @@ import { isGone, type Member } from '../../gossip/peers/member.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import type { Task } from '../../gossip/wire/message.js';
 import { type StepResult, taskIdOf } from '../task-runner.js';
-import {
-  type ClusterGroups,
-  type GroupNow,
-  type GroupsParts,
-  START,
-  startedPlace,
-  targetOf,
-} from './cluster-groups.js';
+import { type ClusterGroups, type GroupNow, type GroupsParts, START, startedSlot, targetOf } from './cluster-groups.js';
 import { bySeniority, isLiveManager, logicalIdOf, type Manager, replacedIn } from './managers.js';
 import type { ProvisionerAnswer } from './provisioner.js';
 
@@ -24,7 +17,7 @@ export interface CleanupParts extends GroupsParts {
   readonly healTimeoutMs: number;
 }
 
-type AskProvisioner = (verb: 'describe' | 'destroy', place: number, start: string) => Promise<ProvisionerAnswer>;
+type AskProvisioner = (verb: 'describe' | 'destroy', slot: number, start: string) => Promise<ProvisionerAnswer>;
 
 /** A machine that may have to be destroyed. */
 interface Leftover {
@@ -76,8 +69,8 @@ export class Cleanup {
   }
 
   /** Destroys every machine of a start, unless one of them is a live member. */
-  abandon(place: number, start: string): void {
-    if (!this.#hits(start, this.#parts.gossip.members.live())) this.#destroy(taskIdOf(DESTROY, start), place, start);
+  abandon(slot: number, start: string): void {
+    if (!this.#hits(start, this.#parts.gossip.members.live())) this.#destroy(taskIdOf(DESTROY, start), slot, start);
   }
 
   /**
@@ -89,8 +82,8 @@ export class Cleanup {
     const isDone = (id: string): boolean => this.#done.has(id) || gossip.tasks.get(id)?.state === 'done';
     this.#done = new Set(group.managers.map(destroyIdOf).filter(isDone));
     return group.managers.flatMap((manager) => {
-      const { place, start } = manager.seat;
-      const holder = group.holders.get(place);
+      const { slot, start } = manager.heldSlot;
+      const holder = group.holders.get(slot);
       if (start === undefined || isLiveManager(manager) || holder === undefined) return [];
       const id = destroyIdOf(manager);
       if (this.#done.has(id) || (gossip.tasks.get(id) === undefined && bySeniority(holder, manager) > 0)) return [];
@@ -98,97 +91,99 @@ export class Cleanup {
       const starter = group.managers.find((other) => other.nodeId === by && isLiveManager(other));
       if ((starter ?? holder).nodeId !== self.id) return [];
       const needed = [...gossip.members.live(), ...deadElders(group, holder)];
-      if (!this.#hits(start, needed)) return [{ id, cleanUp: () => this.#destroy(id, place, start) }];
-      return holder.seat.start === start ? [{ id, cleanUp: () => this.#reportShared(manager, holder) }] : [];
+      if (!this.#hits(start, needed)) return [{ id, cleanUp: () => this.#destroy(id, slot, start) }];
+      return holder.heldSlot.start === start ? [{ id, cleanUp: () => this.#reportShared(manager, holder) }] : [];
     });
   }
 
   /** Tells the operator, once, about a machine that can't be destroyed without the slot's holder. */
-  #reportShared({ nodeId, address, seat }: Manager, holder: Manager): void {
+  #reportShared({ nodeId, address, heldSlot }: Manager, holder: Manager): void {
     const { gossip, log } = this.#parts;
     // One task per machine, because a machine may restart its surplus manager again and again.
-    const id = taskIdOf(DESTROY, `${seat.start} on ${address.host}`);
+    const id = taskIdOf(DESTROY, `${heldSlot.start} on ${address.host}`);
     if (gossip.tasks.get(id) !== undefined) return;
     const detail = `remove the machine of ${nodeId} by hand: it has the same start id as the slot's holder`;
     log.warn('not destroying a surplus manager; the provisioner must give each machine its own start id', {
       peer: nodeId,
       holder: holder.nodeId,
-      start: seat.start,
+      start: heldSlot.start,
     });
-    this.#begin(id, seat.place, () => Promise.resolve({ state: 'failed', detail }));
+    this.#begin(id, heldSlot.slot, () => Promise.resolve({ state: 'failed', detail }));
   }
 
   /** A failed start may still create a machine. If that machine never joins, only the provisioner knows about it. */
   #strays(group: GroupNow): readonly Leftover[] {
     return this.#parts.gossip.tasks.all().flatMap((task) => {
-      const place = this.#strayPlace(task, group);
-      if (place === undefined) return [];
-      return [{ id: taskIdOf(DESTROY, task.id), cleanUp: () => this.#destroyIfRunning(task, place) }];
+      const slot = this.#straySlot(task, group);
+      if (slot === undefined) return [];
+      return [{ id: taskIdOf(DESTROY, task.id), cleanUp: () => this.#destroyIfRunning(task, slot) }];
     });
   }
 
   /** Returns the slot of a failed start, if this node is responsible for it and is sure that no manager came of it. */
-  #strayPlace(task: Task, group: GroupNow): number | undefined {
+  #straySlot(task: Task, group: GroupNow): number | undefined {
     const { clock, gossip, self } = this.#parts;
     const { size, holders } = group;
-    const started = task.state === 'failed' ? startedPlace(task) : undefined;
+    const started = task.state === 'failed' ? startedSlot(task) : undefined;
     if (started?.group !== this.#group || this.#hits(task.id, gossip.members.all())) return undefined;
     // A minority, or a node that is younger than the start, may have missed the manager.
     if (size === undefined || holders.size < majorityOf(size)) return undefined;
     if (clock.sinceMs(task.beganMs) > clock.monotonicMs() - this.#createdMs) return undefined;
     // A cut-off minority fills its empty slots too, but it can't remove the managers that it replaced.
     if (replacedIn(group, self.enclave).length > 0) return undefined;
-    const place = Number(started.logicalId.slice(1));
+    const slot = Number(started.logicalId.slice(1));
     // The provisioner may not pass the start id on, so a holder without one could be that manager.
-    if (holders.has(place) && holders.get(place)?.seat.start === undefined) return undefined;
+    if (holders.has(slot) && holders.get(slot)?.heldSlot.start === undefined) return undefined;
     // A starter that is only marked dead may be cut off together with its new manager.
     const starter = gossip.members.get(task.by);
     const by = starter !== undefined && isGone(starter) ? [...holders.values()].sort(bySeniority)[0]?.nodeId : task.by;
-    return by === self.id ? place : undefined;
+    return by === self.id ? slot : undefined;
   }
 
-  async #destroyIfRunning(task: Task, place: number): Promise<void> {
+  async #destroyIfRunning(task: Task, slot: number): Promise<void> {
     const { clock, groups, healTimeoutMs } = this.#parts;
     const isStray = (): boolean => {
       const group = groups.now(this.#group);
-      return group !== undefined && this.#strayPlace(task, group) !== undefined;
+      return group !== undefined && this.#straySlot(task, group) !== undefined;
     };
-    const describe = async (start: string) => (await this.#ask('describe', place, start)).kind;
+    const describe = async (start: string) => (await this.#ask('describe', slot, start)).kind;
     if ((await describe(task.id)) !== 'done') return;
     // Like any new manager, it gets time to take its slot.
     await clock.sleep(healTimeoutMs);
     if (!isStray() || (await describe(task.id)) !== 'done') return;
     // A provisioner that ignores the start id is describing the slot's holder, and would destroy it.
-    if ((await describe(UNUSED_START)) === 'absent' && isStray()) this.abandon(place, task.id);
+    if ((await describe(UNUSED_START)) === 'absent' && isStray()) this.abandon(slot, task.id);
   }
 
   /** Whether `destroy` with this start id would hit this node or one of `members`. */
   #hits(start: string, members: Iterable<Member>): boolean {
-    const seats = [this.#parts.self.seat, ...[...members].map(({ extension }) => extension?.seat)];
-    return seats.some((seat) => seat?.start !== undefined && `${seat.start}-`.startsWith(`${start}-`));
+    const heldSlots = [this.#parts.self.heldSlot, ...[...members].map(({ extension }) => extension?.heldSlot)];
+    return heldSlots.some((heldSlot) => heldSlot?.start !== undefined && `${heldSlot.start}-`.startsWith(`${start}-`));
   }
 
-  #destroy(id: string, place: number, start: string): void {
-    this.#begin(id, place, async () => {
-      const { kind, detail } = await this.#ask('destroy', place, start);
+  #destroy(id: string, slot: number, start: string): void {
+    this.#begin(id, slot, async () => {
+      const { kind, detail } = await this.#ask('destroy', slot, start);
       return { state: kind === 'failed' ? 'failed' : 'done', detail };
     });
   }
 
-  #begin(id: string, place: number, run: () => Promise<StepResult>): void {
-    const target = targetOf(this.#group, logicalIdOf(place));
+  #begin(id: string, slot: number, run: () => Promise<StepResult>): void {
+    const target = targetOf(this.#group, logicalIdOf(slot));
     this.#parts.runner.begin({ id, kind: DESTROY, target }, [{ name: DESTROY, run }]);
   }
 }
 
 /** There is one task per process, because a machine can appear after its start was destroyed. */
-function destroyIdOf({ seat, member }: Manager): string {
-  return taskIdOf(DESTROY, `${seat.start} ${member?.extension?.instance}`);
+function destroyIdOf({ heldSlot, member }: Manager): string {
+  return taskIdOf(DESTROY, `${heldSlot.start} ${member?.extension?.instance}`);
 }
 
 /** Returns the dead managers that would get the holder's slot back if they were only cut off. */
 function deadElders({ managers }: GroupNow, holder: Manager): readonly Member[] {
-  const elders = managers.filter((other) => other.seat.place === holder.seat.place && bySeniority(other, holder) < 0);
+  const elders = managers.filter(
+    (other) => other.heldSlot.slot === holder.heldSlot.slot && bySeniority(other, holder) < 0,
+  );
   return elders.flatMap(({ member }) => (member?.state === 'dead' ? [member] : []));
 }
 

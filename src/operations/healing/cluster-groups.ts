@@ -55,9 +55,9 @@ export class ClusterGroups implements Groups {
     // Track changes from the start, so that a later plan knows how long the group has been stable.
     parts.gossip.members.subscribe(({ member }) => {
       this.#hasMetOthers ||= member.verified;
-      const name = member.extension?.seat?.group;
+      const name = member.extension?.heldSlot?.group;
       const group = name === undefined ? undefined : this.now(name);
-      if (group !== undefined) this.#sinceMs(group.name, livePlaces(group));
+      if (group !== undefined) this.#sinceMs(group.name, liveSlots(group));
     });
   }
 
@@ -73,8 +73,8 @@ export class ClusterGroups implements Groups {
     if (group === undefined) return undefined;
     const nowMs = this.#parts.clock.monotonicMs();
     const acts = this.acts(group);
-    const starts = acts.map(({ by, place, needsConsent, atMs }) => ({
-      logicalId: logicalIdOf(place),
+    const starts = acts.map(({ by, slot, needsConsent, atMs }) => ({
+      logicalId: logicalIdOf(slot),
       by: logicalIdOf(by),
       nodeId: group.holders.get(by)?.nodeId ?? '',
       needsConsent,
@@ -94,9 +94,9 @@ export class ClusterGroups implements Groups {
   /** Returns `undefined` if the group has no known live manager. */
   now(name: string): GroupNow | undefined {
     const { self, gossip } = this.#parts;
-    const managers = managersOf(self, gossip.members.all()).filter(({ seat }) => seat.group === name);
+    const managers = managersOf(self, gossip.members.all()).filter(({ heldSlot }) => heldSlot.group === name);
     const live = managers.filter(isLiveManager);
-    const sizes = new Set(live.map(({ seat }) => seat.size));
+    const sizes = new Set(live.map(({ heldSlot }) => heldSlot.size));
     if (sizes.size === 0) {
       this.#standing.delete(name);
       return undefined;
@@ -109,7 +109,7 @@ export class ClusterGroups implements Groups {
   acts(group: GroupNow): readonly Act[] {
     const { clock, healAfterMs } = this.#parts;
     if (group.size === undefined || this.isPaused(group.name) || this.#mayBeLost(group.name)) return [];
-    const live = livePlaces(group);
+    const live = liveSlots(group);
     const view = { live, sinceMs: this.#sinceMs(group.name, live) };
     return plan(view, { size: group.size, healAfterMs }, this.#starts(group.name), clock.monotonicMs());
   }
@@ -131,12 +131,12 @@ export class ClusterGroups implements Groups {
     const order = this.#orderOf(name);
     const sinceMs = order?.kind === RESUME ? order.changedMs : 0;
     const isCounted = ({ state, beganMs }: Task): boolean => state === 'running' || beganMs >= sinceMs;
-    return this.#parts.gossip.tasks.all().filter((task) => startedPlace(task)?.group === name && isCounted(task));
+    return this.#parts.gossip.tasks.all().filter((task) => startedSlot(task)?.group === name && isCounted(task));
   }
 
   /** Returns when this node last saw the set of live slots change. */
-  #sinceMs(name: string, places: readonly number[]): number {
-    const live = places.join();
+  #sinceMs(name: string, slots: readonly number[]): number {
+    const live = slots.join();
     const known = this.#standing.get(name);
     if (known?.live === live) return known.sinceMs;
     const sinceMs = this.#parts.clock.monotonicMs();
@@ -157,8 +157,8 @@ export class ClusterGroups implements Groups {
       const member = gossip.members.get(by);
       const isOver = state === 'running' && by !== self.id && (member === undefined || !isLive(member));
       return {
-        place: placeIn(target),
-        by: (by === self.id ? self.seat : member?.extension?.seat)?.place,
+        slot: slotIn(target),
+        by: (by === self.id ? self.heldSlot : member?.extension?.heldSlot)?.slot,
         state: isOver ? 'failed' : state,
         beganMs: nowMs - clock.sinceMs(beganMs),
         changedMs: nowMs - clock.sinceMs(changedMs),
@@ -168,25 +168,24 @@ export class ClusterGroups implements Groups {
 
   #names(): readonly string[] {
     const { self, gossip } = this.#parts;
-    return [...new Set(managersOf(self, gossip.members.live()).map(({ seat }) => seat.group))].sort();
+    return [...new Set(managersOf(self, gossip.members.live()).map(({ heldSlot }) => heldSlot.group))].sort();
   }
 
   #reportOf(group: GroupNow): GroupReport {
     const { name, holders } = group;
-    const size = group.size ?? Math.max(...[...holders.values()].map(({ seat }) => seat.size));
+    const size = group.size ?? Math.max(...[...holders.values()].map(({ heldSlot }) => heldSlot.size));
     const quorum = majorityOf(size);
     const leader = holders.size < quorum ? undefined : logicalIdOf(Math.min(...holders.keys()));
-    const members = Array.from({ length: size }, (_, i) => this.#placeReport(group, i + 1));
+    const members = Array.from({ length: size }, (_, i) => this.#slotReport(group, i + 1));
     return { name, size, quorum, leader, isPaused: this.isPaused(name), members };
   }
 
-  #placeReport({ name, managers, holders }: GroupNow, place: number): PlaceReport {
-    const logicalId = logicalIdOf(place);
-    const former = managers.filter(({ seat }) => seat.place === place).sort(bySeniority);
-    const manager = holders.get(place) ?? former.at(-1);
-    const isHeld = holders.has(place);
-    const isStarting =
-      !isHeld && this.#starts(name).some((start) => start.place === place && start.state === 'running');
+  #slotReport({ name, managers, holders }: GroupNow, slot: number): SlotReport {
+    const logicalId = logicalIdOf(slot);
+    const former = managers.filter(({ heldSlot }) => heldSlot.slot === slot).sort(bySeniority);
+    const manager = holders.get(slot) ?? former.at(-1);
+    const isHeld = holders.has(slot);
+    const isStarting = !isHeld && this.#starts(name).some((start) => start.slot === slot && start.state === 'running');
     if (isStarting) return { logicalId, nodeId: undefined, state: 'starting' };
     if (manager === undefined) return { logicalId, nodeId: undefined, state: 'missing' };
     return { logicalId, nodeId: manager.nodeId, state: manager.member?.state ?? 'alive' };
@@ -216,7 +215,7 @@ export class ClusterGroups implements Groups {
     const [last] = this.#startTasks(name);
     if (last?.state !== 'failed') return '';
     const reason = last.steps.find(({ state }) => state === 'failed')?.detail;
-    return `; the last attempt to start ${logicalIdOf(placeIn(last.target))} failed${reason ? `: ${reason}` : ''}`;
+    return `; the last attempt to start ${logicalIdOf(slotIn(last.target))} failed${reason ? `: ${reason}` : ''}`;
   }
 
   /**
@@ -239,7 +238,7 @@ export class ClusterGroups implements Groups {
   }
 }
 
-function livePlaces({ holders }: GroupNow): readonly number[] {
+function liveSlots({ holders }: GroupNow): readonly number[] {
   return [...holders.keys()].sort((a, b) => a - b);
 }
 
@@ -253,7 +252,7 @@ export function targetOf(group: string, logicalId: string): string {
 }
 
 /** Returns the slot that a start task fills, or `undefined` for other tasks. */
-export function startedPlace({
+export function startedSlot({
   kind,
   target,
 }: Pick<Task, 'kind' | 'target'>): { readonly group: string; readonly logicalId: string } | undefined {
@@ -261,7 +260,7 @@ export function startedPlace({
   return group === undefined || logicalId === undefined ? undefined : { group, logicalId };
 }
 
-function placeIn(target: string): number {
+function slotIn(target: string): number {
   return Number(target.slice(target.lastIndexOf('/') + 2));
 }
 
@@ -269,15 +268,15 @@ function placeIn(target: string): number {
  * The state of a slot. This is the member state of its current or last holder, `starting` while a new manager is being
  * started, or `missing` if no holder is known.
  */
-export type PlaceState = MemberState | 'starting' | 'missing';
+export type SlotState = MemberState | 'starting' | 'missing';
 
 /** One slot of a group. */
-export interface PlaceReport {
+export interface SlotReport {
   /** The slot's name, from `L1` to `L15`. */
   readonly logicalId: string;
   /** The current or last holder. */
   readonly nodeId: string | undefined;
-  readonly state: PlaceState;
+  readonly state: SlotState;
 }
 
 export interface GroupReport {
@@ -289,7 +288,7 @@ export interface GroupReport {
   readonly leader: string | undefined;
   readonly isPaused: boolean;
   /** The group's slots, sorted by logical id. */
-  readonly members: readonly PlaceReport[];
+  readonly members: readonly SlotReport[];
 }
 
 /** A manager that will be started unless something changes. */

@@ -6,7 +6,7 @@ import { type Counted, isAlive } from '../../gossip/peers/voter-table.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import { type Clock, type Log, type Rng, randomInt } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
-import type { ConsentMessage, Seat } from '../../gossip/wire/message.js';
+import type { ConsentMessage, HeldSlot } from '../../gossip/wire/message.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
 import type { AskNode } from '../node-answer.js';
 import type { RemovalAnswer } from '../operations.js';
@@ -67,8 +67,8 @@ export class Healer {
   /** Starts the loop that takes this node's slot once the node has joined its cluster. */
   start(): void {
     const { clock, gossip } = this.#parts;
-    const { group, size, place } = this.#own;
-    if (place === SPARE) gossip.become({ seat: { group, size, place, since: clock.clusterMs() } });
+    const { group, size, slot } = this.#own;
+    if (slot === SPARE) gossip.become({ heldSlot: { group, size, slot, since: clock.clusterMs() } });
     this.#ticker.start();
   }
 
@@ -87,22 +87,22 @@ export class Healer {
     this.#provisioning.stop();
   }
 
-  /** Takes a slot that another node has released. `seat` is that node's seat. */
-  takeOver(seat: Seat): void {
-    this.#own = { ...this.#own, place: seat.place };
-    this.#parts.gossip.become({ seat: handedOver(seat) });
+  /** Takes a slot that another node has released. `heldSlot` is that node's. */
+  takeOver(heldSlot: HeldSlot): void {
+    this.#own = { ...this.#own, slot: heldSlot.slot };
+    this.#parts.gossip.become({ heldSlot: handedOver(heldSlot) });
   }
 
   /** Reclaims the slot that this node held before a restart. */
-  hold(place: number): void {
-    this.#own = { ...this.#own, place };
+  hold(slot: number): void {
+    this.#own = { ...this.#own, slot };
   }
 
   /** Releases the slot and becomes a spare. */
   giveUp(): void {
-    this.#own = { ...this.#own, place: SPARE };
+    this.#own = { ...this.#own, slot: SPARE };
     const { gossip, self } = this.#parts;
-    if (self.seat !== undefined) gossip.become({ seat: { ...self.seat, place: SPARE } });
+    if (self.heldSlot !== undefined) gossip.become({ heldSlot: { ...self.heldSlot, slot: SPARE } });
   }
 
   get #group(): GroupNow | undefined {
@@ -111,7 +111,7 @@ export class Healer {
 
   #tick(): void {
     const { tree, gossip } = this.#parts;
-    if (this.#own.place === SPARE || this.#isLooking || tree.role !== 'substrate') return;
+    if (this.#own.slot === SPARE || this.#isLooking || tree.role !== 'substrate') return;
     if (gossip.serving.removal !== undefined) return this.#wasRemoved(gossip.serving.removal.by);
     this.#isLooking = true;
     void this.#look().finally(() => {
@@ -124,10 +124,10 @@ export class Healer {
     const group = this.#group;
     // Advance the clock past the times at which all known managers took their slots. A later manager then always ranks
     // below earlier ones, even if its wall clock is behind.
-    for (const { seat } of group?.managers ?? []) clock.follow({ ms: seat.since, logical: 0 });
+    for (const { heldSlot } of group?.managers ?? []) clock.follow({ ms: heldSlot.since, logical: 0 });
     // Announce our slot even if another node already holds it, so that other managers learn which task started this
     // node.
-    if (self.seat === undefined) return this.#isLetIn ? this.#takePlace() : undefined;
+    if (self.heldSlot === undefined) return this.#isLetIn ? this.#takeSlot() : undefined;
     const elder = group && this.#elderIn(group);
     const isHeld = elder?.member !== undefined && (await this.#isThere(elder.member));
     if (this.#isLeaving || isHeld === undefined) return;
@@ -150,16 +150,16 @@ export class Healer {
 
   /** Returns the other node that took this node's slot first, if any. */
   #elderIn({ holders }: GroupNow): Manager | undefined {
-    const holder = holders.get(this.#own.place);
+    const holder = holders.get(this.#own.slot);
     return holder?.member === undefined ? undefined : holder;
   }
 
-  #takePlace(): void {
+  #takeSlot(): void {
     const { clock, gossip, log } = this.#parts;
-    const { group, size, place, start } = this.#own;
+    const { group, size, slot, start } = this.#own;
     const since = clock.clusterMs();
-    gossip.become({ seat: { group, size, place, since, ...(start !== undefined && { start }) } });
-    log.info('this node became a manager', { group, size, logicalId: logicalIdOf(place) });
+    gossip.become({ heldSlot: { group, size, slot, since, ...(start !== undefined && { start }) } });
+    log.info('this node became a manager', { group, size, logicalId: logicalIdOf(slot) });
   }
 
   #yieldTo({ nodeId }: Manager): void {
@@ -183,7 +183,7 @@ export class Healer {
   }
 
   get #title(): string {
-    return `${logicalIdOf(this.#own.place)} of ${this.#own.group}`;
+    return `${logicalIdOf(this.#own.slot)} of ${this.#own.group}`;
   }
 
   #compareSizes({ size, managers }: GroupNow): void {
@@ -191,36 +191,36 @@ export class Healer {
     if (agree === this.#sizesAgree) return;
     this.#sizesAgree = agree;
     if (agree) return this.#parts.log.info('the managers agree on the group size again', { size });
-    const sizes = managers.filter(isLiveManager).map(({ nodeId, seat }) => `${nodeId}: ${seat.size}`);
+    const sizes = managers.filter(isLiveManager).map(({ nodeId, heldSlot }) => `${nodeId}: ${heldSlot.size}`);
     const text = 'the managers disagree about the group size; healing is suspended until they agree';
     this.#parts.log.error(text, { group: this.#own.group, sizes: sizes.join(', ') });
   }
 
   async #heal(group: GroupNow): Promise<void> {
     const { clock, groups, self } = this.#parts;
-    const { place: own } = this.#own;
+    const { slot: own } = this.#own;
     const act = groups.acts(group).find(({ by }) => by === own);
     const nowMs = clock.monotonicMs();
     if (act === undefined || group.holders.get(own)?.nodeId !== self.id) return;
     if (nowMs < Math.max(act.atMs, this.#notBeforeMs)) return;
-    const isAgreed = (await this.#areGone(group)) && (!act.needsConsent || (await this.#isAgreed(group, act.place)));
+    const isAgreed = (await this.#areGone(group)) && (!act.needsConsent || (await this.#isAgreed(group, act.slot)));
     if (this.#isLeaving) return;
-    if (isAgreed) return this.#isPlanned(act) ? this.#provisioning.start(act.place) : undefined;
+    if (isAgreed) return this.#isPlanned(act) ? this.#provisioning.start(act.slot) : undefined;
     const { healAfterMs, log, rng } = this.#parts;
-    log.info('not starting a manager: could not confirm that it is missing', { logicalId: logicalIdOf(act.place) });
+    log.info('not starting a manager: could not confirm that it is missing', { logicalId: logicalIdOf(act.slot) });
     this.#notBeforeMs = clock.monotonicMs() + healAfterMs + randomInt(rng, Math.ceil(healAfterMs / 4));
   }
 
   /** Checks the plan again after asking for consent. Meanwhile, healing may have been paused or the slot filled. */
-  #isPlanned({ by, place }: Act): boolean {
+  #isPlanned({ by, slot }: Act): boolean {
     const group = this.#group;
-    return group !== undefined && this.#parts.groups.acts(group).some((act) => act.by === by && act.place === place);
+    return group !== undefined && this.#parts.groups.acts(group).some((act) => act.by === by && act.slot === slot);
   }
 
   /** Probes the dead holders of the empty slots, and returns true if none of them answers. */
   async #areGone({ managers, holders }: GroupNow): Promise<boolean> {
-    const dead = managers.flatMap(({ member, seat }) =>
-      member?.state === 'dead' && !holders.has(seat.place) ? [member] : [],
+    const dead = managers.flatMap(({ member, heldSlot }) =>
+      member?.state === 'dead' && !holders.has(heldSlot.slot) ? [member] : [],
     );
     const found = await Promise.all(dead.map((member) => this.#isThere(member)));
     return !found.includes(true);
@@ -234,25 +234,25 @@ export class Healer {
     return presence === 'unknown' || isRejected ? undefined : presence !== 'unavailable';
   }
 
-  async #isAgreed({ holders, size = 0 }: GroupNow, place: number): Promise<boolean> {
+  async #isAgreed({ holders, size = 0 }: GroupNow, slot: number): Promise<boolean> {
     const { clock, gossip } = this.#parts;
-    if (!this.#consents.give(place)) return false;
+    if (!this.#consents.give(slot)) return false;
     const askedMs = clock.monotonicMs();
     const others = [...holders.values()].flatMap(({ member }) => (member === undefined ? [] : [member]));
-    const wish = { group: this.#own.group, place };
+    const wish = { group: this.#own.group, slot };
     const answers = await Promise.all(others.map((member) => gossip.notices.askConsent(member, wish)));
     const consents = answers.filter((isGiven) => isGiven).length + 1;
     return consents >= majorityOf(size) && clock.monotonicMs() - askedMs <= CONSENT_MS;
   }
 
-  #consentsTo({ from, group, place }: ConsentMessage): boolean {
+  #consentsTo({ from, group, slot }: ConsentMessage): boolean {
     const { groups, self } = this.#parts;
     const now = this.#group;
-    if (this.#isLeaving || self.seat === undefined || group !== this.#own.group || now?.size === undefined)
+    if (this.#isLeaving || self.heldSlot === undefined || group !== this.#own.group || now?.size === undefined)
       return false;
-    const isOpen = place >= 1 && place <= now.size && !now.holders.has(place);
+    const isOpen = slot >= 1 && slot <= now.size && !now.holders.has(slot);
     const isManager = [...now.holders.values()].some(({ nodeId }) => nodeId === from);
-    return isOpen && isManager && !groups.isPaused(group) && this.#consents.give(place);
+    return isOpen && isManager && !groups.isPaused(group) && this.#consents.give(slot);
   }
 }
 
@@ -274,10 +274,10 @@ export class Consents {
     this.#startedMs = clock.monotonicMs();
   }
 
-  give(place: number): boolean {
+  give(slot: number): boolean {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - (this.#givenMs.get(place) ?? this.#startedMs) < this.#coolDownMs) return false;
-    this.#givenMs.set(place, nowMs);
+    if (nowMs - (this.#givenMs.get(slot) ?? this.#startedMs) < this.#coolDownMs) return false;
+    this.#givenMs.set(slot, nowMs);
     return true;
   }
 }
@@ -335,7 +335,7 @@ class FormerManagers {
       if (!isGone) continue;
       const { kind } = await remove(former.id);
       if (kind !== 'accepted') continue;
-      const facts = { logicalId: logicalIdOf(by.seat.place), peer: former.id, replacedBy: by.nodeId };
+      const facts = { logicalId: logicalIdOf(by.heldSlot.slot), peer: former.id, replacedBy: by.nodeId };
       log.info('removing a manager that was replaced', facts);
     }
     return healAfterMs;

@@ -1,13 +1,13 @@
 import type { HostPort } from '../../gossip/basics/address.js';
 import { isLive, type Member } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
-import type { Seat } from '../../gossip/wire/message.js';
+import type { HeldSlot } from '../../gossip/wire/message.js';
 
 /** A node that holds or held a slot in a manager group. */
 export interface Manager {
   readonly nodeId: string;
   readonly address: HostPort;
-  readonly seat: Seat;
+  readonly heldSlot: HeldSlot;
   /** The manager's entry in the member table. Absent if the manager is this node. */
   readonly member?: Member;
 }
@@ -19,16 +19,18 @@ export interface Replaced {
 }
 
 /** Returns a slot's display name. */
-export function logicalIdOf(place: number): string {
-  return `L${place}`;
+export function logicalIdOf(slot: number): string {
+  return `L${slot}`;
 }
 
 /** Returns all current and former slot holders, this node first. */
 export function managersOf(self: Self, members: Iterable<Member>): readonly Manager[] {
-  const managers: Manager[] = self.seat?.place ? [{ nodeId: self.id, address: self.address, seat: self.seat }] : [];
+  const managers: Manager[] = self.heldSlot?.slot
+    ? [{ nodeId: self.id, address: self.address, heldSlot: self.heldSlot }]
+    : [];
   for (const member of members) {
-    const seat = member.extension?.seat;
-    if (seat?.place) managers.push({ nodeId: member.id, address: member.address, seat, member });
+    const heldSlot = member.extension?.heldSlot;
+    if (heldSlot?.slot) managers.push({ nodeId: member.id, address: member.address, heldSlot, member });
   }
   return managers;
 }
@@ -39,21 +41,21 @@ export function isLiveManager({ member }: Manager): boolean {
 
 /** Negative if `a` took its slot before `b`. All nodes agree on this order. */
 export function bySeniority(a: Manager, b: Manager): number {
-  return a.seat.since - b.seat.since || (a.nodeId < b.nodeId ? -1 : 1);
+  return a.heldSlot.since - b.heldSlot.since || (a.nodeId < b.nodeId ? -1 : 1);
 }
 
 /**
  * Returns the slot record for the next holder, backdated by 1 ms. The earliest holder of a slot wins, so even nodes
  * that missed the handover will prefer the new holder.
  */
-export function handedOver(seat: Seat): Seat {
-  return { ...seat, since: seat.since - 1 };
+export function handedOver(heldSlot: HeldSlot): HeldSlot {
+  return { ...heldSlot, since: heldSlot.since - 1 };
 }
 
 /** Returns the live holder of each slot. If two nodes claim a slot, the first to take it wins. */
 export function holdersOf(managers: readonly Manager[]): ReadonlyMap<number, Manager> {
   const sorted = managers.filter(isLiveManager).sort(bySeniority).reverse();
-  return new Map(sorted.map((manager) => [manager.seat.place, manager]));
+  return new Map(sorted.map((manager) => [manager.heldSlot.slot, manager]));
 }
 
 /**
@@ -63,8 +65,8 @@ export function replacedIn(
   { managers, holders }: { readonly managers: readonly Manager[]; readonly holders: ReadonlyMap<number, Manager> },
   enclave: string,
 ): readonly Replaced[] {
-  return managers.flatMap(({ member: former, seat }) => {
-    const by = holders.get(seat.place);
+  return managers.flatMap(({ member: former, heldSlot }) => {
+    const by = holders.get(heldSlot.slot);
     const counts = former?.state === 'dead' && former.verified && former.enclave === enclave;
     return counts && by !== undefined && (by.member?.enclave ?? enclave) === enclave ? [{ former, by }] : [];
   });

@@ -21,7 +21,7 @@ export interface GroupView {
 
 /** A past or running attempt to start a manager. */
 export interface Start {
-  readonly place: number;
+  readonly slot: number;
   /** Slot of the manager that performs the start, if known. */
   readonly by?: number | undefined;
   readonly state: TaskState;
@@ -29,10 +29,10 @@ export interface Start {
   readonly changedMs: number;
 }
 
-/** A planned start: at `atMs`, the manager in slot `by` starts a manager for slot `place`. */
+/** A planned start: at `atMs`, the manager in slot `by` starts a manager for slot `slot`. */
 export interface Act {
   readonly by: number;
-  readonly place: number;
+  readonly slot: number;
   /** Whether a majority has to agree first. */
   readonly needsConsent: boolean;
   readonly atMs: number;
@@ -58,39 +58,39 @@ export function plan(
   history: readonly Start[],
   nowMs: number,
 ): readonly Act[] {
-  const missing = Array.from({ length: size }, (_, i) => i + 1).filter((place) => !live.includes(place));
+  const missing = Array.from({ length: size }, (_, i) => i + 1).filter((slot) => !live.includes(slot));
   const pending = history.filter(({ state }) => state === 'running');
   const earliestMs = Math.max(sinceMs + healAfterMs, capEndMs(history, size, nowMs), nowMs);
-  const startOf = (place: number, by: number, needsConsent: boolean): Act => {
-    const atMs = Math.max(earliestMs, pauseEndMs(history, place, healAfterMs));
-    return { by, place, needsConsent, atMs };
+  const startOf = (slot: number, by: number, needsConsent: boolean): Act => {
+    const atMs = Math.max(earliestMs, pauseEndMs(history, slot, healAfterMs));
+    return { by, slot, needsConsent, atMs };
   };
   if (live.length < majorityOf(size)) {
     return live.flatMap((by, i) => {
-      const place = missing[i];
-      const isBusy = pending.some((start) => start.place === place || start.by === by);
-      return place === undefined || isBusy ? [] : [startOf(place, by, false)];
+      const slot = missing[i];
+      const isBusy = pending.some((start) => start.slot === slot || start.by === by);
+      return slot === undefined || isBusy ? [] : [startOf(slot, by, false)];
     });
   }
   if (pending.length > 0) return [];
-  const starts = missing.map((place) => {
-    const by = live[failuresOf(history, place).length % live.length] ?? 0;
-    return startOf(place, by, true);
+  const starts = missing.map((slot) => {
+    const by = live[failuresOf(history, slot).length % live.length] ?? 0;
+    return startOf(slot, by, true);
   });
-  const [first] = starts.sort((a, b) => a.atMs - b.atMs || a.place - b.place);
+  const [first] = starts.sort((a, b) => a.atMs - b.atMs || a.slot - b.slot);
   return first === undefined ? [] : [first];
 }
 
 /** Returns a slot's failed starts since its last successful one. */
-function failuresOf(history: readonly Start[], place: number): readonly Start[] {
-  const ended = history.filter((start) => start.place === place && start.state !== 'running');
+function failuresOf(history: readonly Start[], slot: number): readonly Start[] {
+  const ended = history.filter((start) => start.slot === slot && start.state !== 'running');
   const succeededMs = Math.max(...ended.filter(({ state }) => state === 'done').map(({ beganMs }) => beganMs));
   return ended.filter(({ state, beganMs }) => state === 'failed' && beganMs > succeededMs);
 }
 
 /** Returns when a slot's backoff ends. The backoff doubles with each failure, up to an hour. */
-function pauseEndMs(history: readonly Start[], place: number, healAfterMs: number): number {
-  const failures = failuresOf(history, place);
+function pauseEndMs(history: readonly Start[], slot: number, healAfterMs: number): number {
+  const failures = failuresOf(history, slot);
   const lastMs = Math.max(...failures.map(({ changedMs }) => changedMs));
   return lastMs + Math.min(healAfterMs * 2 ** failures.length, HOUR_MS);
 }

@@ -19,7 +19,7 @@ export interface ConfiguredSlot {
   readonly group: string;
   readonly size: number;
   /** The slot number, from 1 to `size`, or `SPARE`. */
-  readonly place: number;
+  readonly slot: number;
   /** Id of the task that started this node, if any. */
   readonly start: string | undefined;
 }
@@ -48,7 +48,7 @@ export class Provisioning {
   constructor(parts: ProvisioningParts, own: ConfiguredSlot) {
     this.#parts = parts;
     this.#own = own;
-    this.#cleanup = new Cleanup(parts, own.group, (verb, place, start) => this.#ask(verb, place, start));
+    this.#cleanup = new Cleanup(parts, own.group, (verb, slot, start) => this.#ask(verb, slot, start));
   }
 
   /** Prevents further provisioner calls. Calls in progress continue. */
@@ -56,15 +56,15 @@ export class Provisioning {
     this.#isStopped = true;
   }
 
-  start(place: number): void {
+  start(slot: number): void {
     const { runner, clock, self, log } = this.#parts;
     const { group } = this.#own;
-    const logicalId = logicalIdOf(place);
-    const id = taskIdOf(START, `${group} ${place} ${self.instance} ${clock.clusterMs()}`);
+    const logicalId = logicalIdOf(slot);
+    const id = taskIdOf(START, `${group} ${slot} ${self.instance} ${clock.clusterMs()}`);
     log.info('starting a manager', { group, logicalId, task: id });
     const steps: readonly RunnableStep[] = [
-      { name: 'start', isVital: true, run: () => this.#start(place, id) },
-      { name: 'appear', run: () => this.#appearance(place, id) },
+      { name: 'start', isVital: true, run: () => this.#start(slot, id) },
+      { name: 'appear', run: () => this.#appearance(slot, id) },
     ];
     runner.begin({ id, kind: START, target: targetOf(group, logicalId) }, steps);
   }
@@ -78,44 +78,44 @@ export class Provisioning {
    * After a failure, checks with `describe`: a provisioner that timed out or reported an error may still have started
    * the node.
    */
-  async #start(place: number, id: string): Promise<StepResult> {
-    const answer = await this.#ask('start', place, id);
+  async #start(slot: number, id: string): Promise<StepResult> {
+    const answer = await this.#ask('start', slot, id);
     if (answer.kind === 'done') return { state: 'done', detail: answer.detail };
-    const seen = await this.#ask('describe', place, id);
+    const seen = await this.#ask('describe', slot, id);
     if (seen.kind !== 'done') return { state: 'failed', detail: answer.detail };
     return { state: 'done', detail: `the node is running despite an error: ${answer.detail}` };
   }
 
-  async #appearance(place: number, id: string): Promise<StepResult> {
+  async #appearance(slot: number, id: string): Promise<StepResult> {
     const { clock, groups, healAfterMs, healTimeoutMs } = this.#parts;
     const deadlineMs = clock.monotonicMs() + healTimeoutMs;
     let describeMs = clock.monotonicMs() + healAfterMs;
     while (clock.monotonicMs() < deadlineMs && !this.#isStopped) {
-      const holder = groups.now(this.#own.group)?.holders.get(place);
+      const holder = groups.now(this.#own.group)?.holders.get(slot);
       if (holder !== undefined) return { state: 'done', detail: `${holder.nodeId} holds the slot` };
       await clock.sleep(LOOK_MS);
       if (clock.monotonicMs() < describeMs) continue;
-      const { kind, detail } = await this.#ask('describe', place, id);
-      if (kind === 'absent') return this.#givenUp(place, id, `the node exited before taking its slot: ${detail}`);
+      const { kind, detail } = await this.#ask('describe', slot, id);
+      if (kind === 'absent') return this.#givenUp(slot, id, `the node exited before taking its slot: ${detail}`);
       describeMs = clock.monotonicMs() + healAfterMs;
     }
     if (this.#isStopped) return { state: 'failed', detail: STOPPED.detail };
-    return this.#givenUp(place, id, `the node did not take its slot within ${healTimeoutMs / 1000} s`);
+    return this.#givenUp(slot, id, `the node did not take its slot within ${healTimeoutMs / 1000} s`);
   }
 
   /**
    * Fails the start and destroys the node, which may still be running without ever finding the cluster. If the slot was
    * taken at the last moment, the holder may be that node.
    */
-  #givenUp(place: number, id: string, detail: string): StepResult {
-    if (!this.#parts.groups.now(this.#own.group)?.holders.has(place)) this.#cleanup.abandon(place, id);
+  #givenUp(slot: number, id: string, detail: string): StepResult {
+    if (!this.#parts.groups.now(this.#own.group)?.holders.has(slot)) this.#cleanup.abandon(slot, id);
     return { state: 'failed', detail };
   }
 
-  async #ask(verb: ProvisionerVerb, place: number, start: string): Promise<ProvisionerAnswer> {
+  async #ask(verb: ProvisionerVerb, slot: number, start: string): Promise<ProvisionerAnswer> {
     const { provisioner, log } = this.#parts;
     const { group, size } = this.#own;
-    const logicalId = logicalIdOf(place);
+    const logicalId = logicalIdOf(slot);
     const order = { group, size, logicalId, start, ...this.#invitation() };
     if (this.#isStopped) return STOPPED;
     const answer = provisioner === undefined ? NO_PROVISIONER : await provisioner.run(verb, order);
@@ -142,7 +142,7 @@ export class Provisioning {
     const { self, gossip, seeds } = this.#parts;
     const members = gossip.members.enclavePeers().filter((member) => isAvailableFor(member, 'membership'));
     const lost = [...gossip.members.all()].filter(
-      (member) => !isLive(member) && !member.saidGoodbye && member.extension?.seat !== undefined,
+      (member) => !isLive(member) && !member.saidGoodbye && member.extension?.heldSlot !== undefined,
     );
     const known = [self, ...members.slice(0, MAX_PASSED_SEEDS / 2), ...lost].map(({ address }) => address);
     return distinctHostPorts([...known, ...seeds.current()]).slice(0, MAX_PASSED_SEEDS);

@@ -5,7 +5,7 @@ import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import type { Task } from '../../gossip/wire/message.js';
 import type { TaskRunner } from '../task-runner.js';
-import { MOVE } from './record.js';
+import { MIGRATION } from './record.js';
 
 /** Replaces the progress text while the target is down, since the remaining time is unknown. */
 const AWAY = 'the new node is down; the migration will be aborted unless it comes back';
@@ -39,7 +39,7 @@ export class AwayTargets {
   constructor(parts: AwayTargetsParts) {
     this.#parts = parts;
     parts.gossip.tasks.changes.subscribe(({ kind }) => {
-      if (kind === MOVE) this.#look();
+      if (kind === MIGRATION) this.#look();
     });
     parts.gossip.members.subscribe(({ member }) => {
       if (!isLive(member)) this.#look();
@@ -49,7 +49,7 @@ export class AwayTargets {
   #look(): void {
     const { clock, gossip } = this.#parts;
     this.#timer?.cancel();
-    const orphans = gossip.tasks.all().filter((task) => task.kind === MOVE && task.state === 'running');
+    const orphans = gossip.tasks.all().filter((task) => task.kind === MIGRATION && task.state === 'running');
     const leftMs = Math.min(...orphans.filter(({ by }) => this.#isAway(by)).map((task) => this.#judge(task)));
     this.#timer = Number.isFinite(leftMs) ? clock.setTimer(leftMs, () => this.#look()) : undefined;
   }

@@ -7,7 +7,7 @@ import type { AskNode, NodeAnswer } from '../node-answer.js';
 import type { TaskRunner } from '../task-runner.js';
 import type { OwnRecord, Reached } from './record.js';
 
-export interface MoveParts {
+export interface MigrationParts {
   readonly clock: ClusterClock;
   readonly rng: Rng;
   readonly log: Log;

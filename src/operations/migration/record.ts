@@ -3,8 +3,8 @@ import { hashOfText } from '../../gossip/basics/hash.js';
 import { MAX_INSTANCE_BYTES, MAX_TIMESTAMP_MS } from '../../gossip/basics/limits.js';
 import type { Clock, Log } from '../../gossip/ports/ports.js';
 import { FieldReader, type JsonObject, parseJsonText } from '../../gossip/wire/fields.js';
-import type { Seat } from '../../gossip/wire/message.js';
-import { readSeat } from '../../gossip/wire/node-info.js';
+import type { HeldSlot } from '../../gossip/wire/message.js';
+import { heldSlotJson, readHeldSlot } from '../../gossip/wire/node-info.js';
 
 /** Format version of a stored record. Each release reads all formats up to its own. */
 const FORMAT = 1;
@@ -14,13 +14,13 @@ const MAX_VALUES = 200;
 
 export const MAX_RECORD_BYTES: number = 8 * 1024;
 
-export interface MoveNode {
+export interface MigrationNode {
   readonly id: string;
   readonly address: HostPort;
 }
 
 /** The state that a node persists about its current migration. */
-export interface MoveRecord {
+export interface MigrationRecord {
   readonly id: string;
   /** How many times the node has started or resumed the migration. */
   readonly attempt: number;
@@ -28,10 +28,10 @@ export interface MoveRecord {
   readonly phase: MigrationPhase;
   readonly payload: {
     readonly role: 'source' | 'target';
-    readonly source: MoveNode;
-    readonly target: MoveNode;
+    readonly source: MigrationNode;
+    readonly target: MigrationNode;
     /** The manager slot that the source held, if any. */
-    readonly seat?: Seat;
+    readonly heldSlot?: HeldSlot;
     readonly beganMs: number;
   };
   /** When the record was written. All times in the record are wall-clock times. */
@@ -39,12 +39,13 @@ export interface MoveRecord {
 }
 
 export type RecordRead =
-  | { readonly ok: true; readonly record: MoveRecord }
+  | { readonly ok: true; readonly record: MigrationRecord }
   /** `reason` is human-readable. */
   | { readonly ok: false; readonly reason: string };
 
-export function recordText({ id, attempt, phase, payload, updatedMs }: MoveRecord): string {
-  const { role, source, target, seat, beganMs } = payload;
+export function recordText({ id, attempt, phase, payload, updatedMs }: MigrationRecord): string {
+  const { role, source, target, heldSlot, beganMs } = payload;
+  const seat = heldSlot && heldSlotJson(heldSlot);
   const move = JSON.stringify({
     id,
     attempt,
@@ -65,23 +66,23 @@ export function readRecord(text: string): RecordRead {
   if (format !== FORMAT) return { ok: false, reason: 'its format is unknown' };
   if (checksum !== hashOfText(JSON.stringify(move) ?? '')) return { ok: false, reason: 'its checksum does not match' };
   const fields = new FieldReader(stored as JsonObject);
-  const record = fields.required('move', readMove);
+  const record = fields.required('move', readMigration);
   return record === undefined
     ? { ok: false, reason: `its field ${fields.wrongField} is invalid` }
     : { ok: true, record };
 }
 
-function nodeJson({ id, address }: MoveNode): object {
+function nodeJson({ id, address }: MigrationNode): object {
   return { id, host: address.host, port: address.port };
 }
 
-function readNode(fields: FieldReader): MoveNode {
+function readNode(fields: FieldReader): MigrationNode {
   return { id: fields.id('id'), address: { host: fields.host('host'), port: fields.port('port') } };
 }
 
-const NOBODY: MoveNode = { id: '', address: { host: '', port: 0 } };
+const NOBODY: MigrationNode = { id: '', address: { host: '', port: 0 } };
 
-function readMove(fields: FieldReader): MoveRecord {
+function readMigration(fields: FieldReader): MigrationRecord {
   return {
     id: fields.id('id', MAX_INSTANCE_BYTES),
     attempt: fields.count('attempt', Number.MAX_SAFE_INTEGER),
@@ -91,19 +92,19 @@ function readMove(fields: FieldReader): MoveRecord {
   };
 }
 
-function readPayload(fields: FieldReader): MoveRecord['payload'] {
-  const seat = fields.optional('seat', readSeat);
+function readPayload(fields: FieldReader): MigrationRecord['payload'] {
+  const heldSlot = fields.optional('seat', readHeldSlot);
   return {
     role: fields.certain('role', (role) => (role === 'source' || role === 'target' ? role : undefined)) ?? 'target',
     source: fields.required('source', readNode) ?? NOBODY,
     target: fields.required('target', readNode) ?? NOBODY,
-    ...(seat && { seat }),
+    ...(heldSlot && { heldSlot }),
     beganMs: fields.count('began', MAX_TIMESTAMP_MS),
   };
 }
 
 /** The task kind of a migration. */
-export const MOVE = 'move';
+export const MIGRATION = 'move';
 
 /**
  * The phases in which the target replaces the source, in order:
@@ -159,11 +160,11 @@ function isPhase(text: unknown): text is MigrationPhase {
 /**
  * Persists the migration record across restarts. There is only one, since a node takes part in one migration at a time.
  */
-export interface MoveMemory {
+export interface MigrationMemory {
   /**
    * Replaces the record durably, so that it survives a machine crash. Resolves to false on failure and never rejects.
    */
-  write(record: MoveRecord): Promise<boolean>;
+  write(record: MigrationRecord): Promise<boolean>;
   /** Deletes the record. Resolves to false on failure and never rejects. */
   clear(): Promise<boolean>;
   /** Human-readable reason for the last failure. */
@@ -184,20 +185,20 @@ const AGAIN_MS = 10_000;
  * migration that is over.
  */
 export class OwnRecord {
-  readonly #memory: MoveMemory;
+  readonly #memory: MigrationMemory;
   readonly #clock: Clock;
   readonly #log: Log;
   #isToForget = false;
   #isTrying = false;
 
-  constructor(memory: MoveMemory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
+  constructor(memory: MigrationMemory, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
     this.#memory = memory;
     this.#clock = clock;
     this.#log = log;
   }
 
   /** Returns a human-readable error if the write failed. The caller must then not enter the phase. Never rejects. */
-  async write(record: MoveRecord): Promise<string | undefined> {
+  async write(record: MigrationRecord): Promise<string | undefined> {
     const wasToForget = this.#isToForget;
     this.#isToForget = false;
     if (await this.#memory.write(record)) return undefined;

@@ -1,8 +1,8 @@
 import { isLive } from '../../gossip/peers/member.js';
-import type { MoveAsk } from '../../gossip/wire/message.js';
+import type { MigrationAsk } from '../../gossip/wire/message.js';
 import { handedOver } from '../healing/managers.js';
-import type { MoveParts } from './parts.js';
-import type { MoveNode, MoveRecord } from './record.js';
+import type { MigrationParts } from './parts.js';
+import type { MigrationNode, MigrationRecord } from './record.js';
 
 /** How long the source redirects clients to the target before it leaves. */
 export const GRACE_MS = 6000;
@@ -11,11 +11,11 @@ export const GRACE_MS = 6000;
  * The source's side of a migration. At the target's request, it releases its manager slot and then leaves, persisting
  * each phase first. If the migration fails before the cutover, it takes the slot back.
  */
-export class SourceMove {
-  readonly #parts: MoveParts;
-  #record: MoveRecord;
+export class MigrationSource {
+  readonly #parts: MigrationParts;
+  #record: MigrationRecord;
   /** The last phase that was persisted and applied. */
-  #written: MoveRecord['phase'] | undefined;
+  #written: MigrationRecord['phase'] | undefined;
   /** Whether the migration was aborted and this node has resumed its role. */
   isOver = false;
   #isWriting = false;
@@ -23,7 +23,7 @@ export class SourceMove {
   #fault: string | undefined;
   #isLeaving = false;
 
-  constructor(parts: MoveParts, record: MoveRecord) {
+  constructor(parts: MigrationParts, record: MigrationRecord) {
     this.#parts = parts;
     this.#record = record;
   }
@@ -37,7 +37,7 @@ export class SourceMove {
     return this.#isLeaving;
   }
 
-  get target(): MoveNode {
+  get target(): MigrationNode {
     return this.#record.payload.target;
   }
 
@@ -48,7 +48,7 @@ export class SourceMove {
   }
 
   /** Starts the requested phase and returns whether it is done. The target must poll until the record is written. */
-  does(ask: Extract<MoveAsk, 'give-seat' | 'cut-over'>): boolean {
+  does(ask: Extract<MigrationAsk, 'give-seat' | 'cut-over'>): boolean {
     const phase = ask === 'give-seat' ? 'LeadershipTransfer' : 'Cutover';
     if (this.#written === phase || this.#written === 'Cutover') return true;
     if (!this.#isWriting) void this.#enter(phase);
@@ -58,11 +58,11 @@ export class SourceMove {
   /** Rolls back after the migration failed before the cutover. */
   restore(): void {
     const { healer, log, memory } = this.#parts;
-    const { seat } = this.#record.payload;
+    const { heldSlot } = this.#record.payload;
     this.isOver = true;
     log.warn('migration aborted; this node stays in the cluster', { move: this.id });
     // Other nodes may still think that the target holds the slot.
-    if (seat !== undefined) healer?.takeOver(handedOver(seat));
+    if (heldSlot !== undefined) healer?.takeOver(handedOver(heldSlot));
     void memory.forget();
   }
 
@@ -78,10 +78,10 @@ export class SourceMove {
     });
   }
 
-  async #enter(phase: MoveRecord['phase']): Promise<void> {
+  async #enter(phase: MigrationRecord['phase']): Promise<void> {
     const { clock, log, memory, reached, self } = this.#parts;
     this.#isWriting = true;
-    const payload = { ...this.#record.payload, ...(self.seat?.place && { seat: self.seat }) };
+    const payload = { ...this.#record.payload, ...(self.heldSlot?.slot && { heldSlot: self.heldSlot }) };
     const record = { ...this.#record, phase, payload, updatedMs: clock.wallMs() };
     await reached(`source before checkpoint ${phase}`);
     const fault = await memory.write(record);

@@ -3,9 +3,17 @@ import { isLive, type Member } from '../../gossip/peers/member.js';
 import { isAlive } from '../../gossip/peers/voter-table.js';
 import { ASK_MS } from '../removal.js';
 import type { RunnableStep, StepResult } from '../task-runner.js';
-import type { MoveParts } from './parts.js';
+import type { MigrationParts } from './parts.js';
 import { CatchUpProgress, sizeText } from './progress.js';
-import { type Compensation, type MigrationPhase, MOVE, type MoveRecord, PHASES, RULES, STEPS } from './record.js';
+import {
+  type Compensation,
+  MIGRATION,
+  type MigrationPhase,
+  type MigrationRecord,
+  PHASES,
+  RULES,
+  STEPS,
+} from './record.js';
 
 /** Polling interval. */
 const LOOK_MS = 200;
@@ -32,15 +40,15 @@ type Effects = Readonly<Record<MigrationPhase, (tell: Tell) => Promise<StepResul
  * The target's side of a migration, which drives the process. Each phase is one task step: it persists the record, then
  * applies the phase's effect. If a step fails or the migration is cancelled, the earlier phases are rolled back.
  */
-export class TargetMove {
-  readonly #parts: MoveParts;
+export class MigrationTarget {
+  readonly #parts: MigrationParts;
   readonly #effects: Effects;
-  #record: MoveRecord;
+  #record: MigrationRecord;
   #isCancelled = false;
   /** Set if other nodes aborted the migration while this node was down. */
   #isGivenUp = false;
 
-  constructor(parts: MoveParts, record: MoveRecord) {
+  constructor(parts: MigrationParts, record: MigrationRecord) {
     this.#parts = parts;
     this.#record = record;
     this.#effects = {
@@ -53,7 +61,7 @@ export class TargetMove {
     };
   }
 
-  get record(): MoveRecord {
+  get record(): MigrationRecord {
     return this.#record;
   }
 
@@ -93,11 +101,11 @@ export class TargetMove {
     return result;
   }
 
-  async #checked(record: MoveRecord, fault: string | undefined, tell: Tell): Promise<StepResult> {
+  async #checked(record: MigrationRecord, fault: string | undefined, tell: Tell): Promise<StepResult> {
     if (fault !== undefined) {
       if (record.phase !== 'Complete') return { state: 'failed', detail: fault };
       // The migration is complete, so delete the old record unless it stores a manager slot that this node took over.
-      if (record.payload.seat === undefined) await this.#parts.memory.forget();
+      if (record.payload.heldSlot === undefined) await this.#parts.memory.forget();
     }
     // Check for cancellation before every phase, even the cutover, because the operator has already received a
     // confirmation.
@@ -175,16 +183,16 @@ export class TargetMove {
   /** Takes over the source's manager slot, if any. This also commits the source to this migration. */
   async #takeOver(): Promise<StepResult> {
     const { healer } = this.#parts;
-    const held = this.#source?.extension?.seat;
-    const seat = held?.place ? held : this.#record.payload.seat;
-    this.#record = { ...this.#record, payload: { ...this.#record.payload, ...(seat && { seat }) } };
+    const held = this.#source?.extension?.heldSlot;
+    const heldSlot = held?.slot ? held : this.#record.payload.heldSlot;
+    this.#record = { ...this.#record, payload: { ...this.#record.payload, ...(heldSlot && { heldSlot }) } };
     const fault = await this.#parts.memory.write(this.#record);
     if (fault !== undefined) return { state: 'failed', detail: fault };
     const objection = await this.#decided();
     if (objection !== undefined) return { state: 'failed', detail: objection };
-    if (seat === undefined) return { state: 'skipped', detail: 'the source is not a manager' };
-    healer?.takeOver(seat);
-    return { state: 'done', detail: `the new node is L${seat.place} of ${seat.group}` };
+    if (heldSlot === undefined) return { state: 'skipped', detail: 'the source is not a manager' };
+    healer?.takeOver(heldSlot);
+    return { state: 'done', detail: `the new node is L${heldSlot.slot} of ${heldSlot.group}` };
   }
 
   /** Waits for the go-ahead to continue the migration. Returns the reason if the migration must be aborted. */
@@ -242,7 +250,7 @@ export class TargetMove {
     const { id, payload } = this.#record;
     const source = this.#source;
     if (source === undefined || !isLive(source)) return 'gone';
-    const { kind } = await gossip.notices.askMove(source, ask, id, payload.source.id);
+    const { kind } = await gossip.notices.askMigration(source, ask, id, payload.source.id);
     if (kind === 'ok') return 'done';
     if (kind === 'rejected') return 'declined';
     const { presence } = await gossip.presence.find(source, CONFIRM_MS);
@@ -268,7 +276,8 @@ export class TargetMove {
     return gossip.tasks
       .all()
       .filter(
-        (task) => task.kind === MOVE && task.target === payload.source.id && task.state !== 'failed' && task.id !== id,
+        (task) =>
+          task.kind === MIGRATION && task.target === payload.source.id && task.state !== 'failed' && task.id !== id,
       )
       .some(
         ({ state, steps, id: other }) =>

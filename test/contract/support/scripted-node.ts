@@ -12,7 +12,7 @@ import { Router } from '../../../src/node/routes/router.js';
 import { PrometheusMetrics } from '../../../src/node/runtime/metrics.js';
 import { systemClock, systemRng } from '../../../src/node/runtime/system-clock.js';
 import { ScriptedGroups } from '../../support/scripted-groups.js';
-import { ScriptedMoves } from '../../support/scripted-moves.js';
+import { ScriptedMigrations } from '../../support/scripted-migrations.js';
 import { ScriptedOperations } from '../../support/scripted-operations.js';
 import { silentLog } from './test-node.js';
 
@@ -20,7 +20,7 @@ export interface ScriptedNode {
   readonly port: number;
   readonly operations: ScriptedOperations;
   readonly groups: ScriptedGroups;
-  readonly moves: ScriptedMoves;
+  readonly migrations: ScriptedMigrations;
   /** Stores an entry as if a peer had written it. */
   hold(entry: Entry): void;
   /** Rejects clients, as a stopping node does. */
@@ -46,14 +46,14 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
   const server = new HttpServer();
   const operations = new ScriptedOperations();
   const groups = new ScriptedGroups();
-  const moves = new ScriptedMoves();
+  const migrations = new ScriptedMigrations();
   let gossip: Core['gossip'] | undefined;
   let store: Core['store'] | undefined;
   const bound = await server.listen(port, '127.0.0.1', (boundPort) => {
     const self = createSelf(config, boundPort, ports);
     const platform = { ...ports, dial: nobody, dialer: { dial: nobody }, askNode: nobody };
     const real = createCore(config, self, platform, { localHealth: false, sources: [] });
-    const core = { ...real, operations, groups, moves };
+    const core = { ...real, operations, groups, migrations };
     const router = new Router({ ...ports, clientTokens }, config, self, core, new EventLog(ports));
     ({ gossip, store } = real);
     store.start();
@@ -67,7 +67,7 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
     port: bound,
     operations,
     groups,
-    moves,
+    migrations,
     refuseClients: () => gossip?.serving.drain(),
     moveTo: (successor) => gossip?.serving.moved(successor),
     remove: () => gossip?.serving.removed({ id: 'a', incarnation: 1, removedAtMs: 0, expiresAtMs: 1, by: 'b' }),

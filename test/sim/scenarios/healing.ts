@@ -1,6 +1,6 @@
 import type { Rng } from '../../../src/gossip/ports/ports.js';
 import type { SimHost } from '../world/host.js';
-import { placeOf, SimManagers } from '../world/managers.js';
+import { SimManagers, slotOf } from '../world/managers.js';
 import { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 import { reached } from './cluster.js';
@@ -12,7 +12,7 @@ const CONSENT_MS = 3000;
 
 interface Consent {
   readonly atMs: number;
-  readonly place: number;
+  readonly slot: number;
   readonly to: string;
   readonly giver: SimNode;
 }
@@ -20,7 +20,7 @@ interface Consent {
 /** A manager start that a majority consented to. */
 interface Agreed {
   readonly atMs: number;
-  readonly place: number;
+  readonly slot: number;
   readonly givers: readonly SimNode[];
 }
 
@@ -37,7 +37,7 @@ function watchManagers(world: World, managers: SimManagers, coolDownMs: number):
 function watchSeniority(world: World, managers: SimManagers): void {
   const endedMs = new Map<SimHost, number>();
   const isAnother = (other: SimHost, node: SimNode): other is SimNode =>
-    other instanceof SimNode && other !== node && placeOf(other) === placeOf(node);
+    other instanceof SimNode && other !== node && slotOf(other) === slotOf(node);
   const isEarlier = (other: SimHost, node: SimNode): boolean =>
     isAnother(other, node) &&
     (endedMs.get(other) ?? world.elapsedMs) >= world.elapsedMs - node.config.drainTimeoutMs &&
@@ -55,7 +55,7 @@ function watchSeniority(world: World, managers: SimManagers): void {
 
 /** Returns when the node took its slot. A node that never took one sorts last. */
 function sinceOf({ self }: SimNode): number {
-  return self.seat?.since ?? Number.POSITIVE_INFINITY;
+  return self.heldSlot?.since ?? Number.POSITIVE_INFINITY;
 }
 
 function hasSteppedDown({ id, core }: SimNode): boolean {
@@ -72,17 +72,17 @@ function watchConsents(world: World, managers: SimManagers, coolDownMs: number):
   const agreed: Agreed[] = [];
   world.observe({ started: (host) => startedMs.set(host, world.elapsedMs) });
   managers.observer = {
-    consented: (giver, { place, from }) => consents.push({ atMs: world.elapsedMs, place, to: from, giver }),
-    starting: (by, place) => {
+    consented: (giver, { slot, from }) => consents.push({ atMs: world.elapsedMs, slot, to: from, giver }),
+    starting: (by, slot) => {
       const nowMs = world.elapsedMs;
-      const given = consents.filter((consent) => consent.to === by.id && consent.place === place);
+      const given = consents.filter((consent) => consent.to === by.id && consent.slot === slot);
       const givers = [by, ...given.filter(({ atMs }) => nowMs - atMs <= CONSENT_MS).map(({ giver }) => giver)];
-      if (2 * new Set(givers.map(placeOf)).size <= managers.size) return;
-      const rival = agreed.find((other) => other.place === place && nowMs - other.atMs < coolDownMs - CONSENT_MS);
-      const start = { atMs: nowMs, place, givers };
+      if (2 * new Set(givers.map(slotOf)).size <= managers.size) return;
+      const rival = agreed.find((other) => other.slot === slot && nowMs - other.atMs < coolDownMs - CONSENT_MS);
+      const start = { atMs: nowMs, slot, givers };
       agreed.push(start);
       if (rival === undefined || givers.some((giver) => wasThereTwice(giver, rival))) return;
-      world.violated('a majority consents to a slot only once per cool-down', `L${place}, by ${by.id}`);
+      world.violated('a majority consents to a slot only once per cool-down', `L${slot}, by ${by.id}`);
     },
   };
   /**
@@ -90,7 +90,7 @@ function watchConsents(world: World, managers: SimManagers, coolDownMs: number):
    * start.
    */
   const wasThereTwice = (giver: SimNode, rival: Agreed): boolean =>
-    rival.givers.some((other) => other !== giver && placeOf(other) === placeOf(giver)) &&
+    rival.givers.some((other) => other !== giver && slotOf(other) === slotOf(giver)) &&
     (startedMs.get(giver) ?? 0) <= rival.atMs;
 }
 
@@ -184,7 +184,7 @@ class Trouble {
   /** Simulates a supervisor that restarts the manager in the same slot. */
   #comesBack(node: SimNode): void {
     this.#world.after(between(this.#rng, SECOND_MS, MINUTE_MS), () => {
-      if (!this.#isOver) this.#managers.startOne(placeOf(node));
+      if (!this.#isOver) this.#managers.startOne(slotOf(node));
     });
   }
 
@@ -199,7 +199,7 @@ class Trouble {
 function described({ live, name }: SimManagers): string {
   const plans = live.map(
     ({ id, self, core }) =>
-      `${id} (${self.seat === undefined ? 'unseated' : 'seated'}): ${JSON.stringify(core.groups.plan(name))}`,
+      `${id} (${self.heldSlot === undefined ? 'unseated' : 'seated'}): ${JSON.stringify(core.groups.plan(name))}`,
   );
   return plans.join('\n');
 }

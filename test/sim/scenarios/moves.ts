@@ -73,7 +73,7 @@ export class Movers {
       const [asked, target] = [pick(this.#rng, this.nodes), pick(this.#rng, this.nodes)];
       if (source === undefined || asked === undefined || target === undefined) continue;
       this.#world.note('fault', `asking ${asked.id} to replace ${source.id} with ${target.id}`);
-      asked.process.input(() => void asked.core.moves.begin({ source: source.id, target: target.id }));
+      asked.process.input(() => void asked.core.migrations.begin({ source: source.id, target: target.id }));
     }
   }
 
@@ -106,7 +106,9 @@ export class Movers {
 
   /** Whether a migration has replaced this node, in which case it isn't restarted. */
   #hasMoved({ id }: MachineState): boolean {
-    return this.nodes.some(({ core }) => core.moves.all().some((task) => task.target === id && task.state === 'done'));
+    return this.nodes.some(({ core }) =>
+      core.migrations.all().some((task) => task.target === id && task.state === 'done'),
+    );
   }
 
   #restart(place: MachineState): void {
@@ -129,7 +131,7 @@ export class Movers {
 function leftOver(movers: Movers): string | undefined {
   const ids = new Set(movers.nodes.map(({ id }) => id));
   for (const { id, self, core } of movers.nodes) {
-    const running = core.moves.all().find(({ state, by }) => state === 'running' && ids.has(by));
+    const running = core.migrations.all().find(({ state, by }) => state === 'running' && ids.has(by));
     if (running !== undefined) {
       const at = running.steps.at(-1);
       return `${id} still lists ${running.id} as running (${running.by} replacing ${running.target}): ${at?.name} ${at?.detail}`;
@@ -145,7 +147,7 @@ function leftOver(movers: Movers): string | undefined {
  * partition two nodes may each replace the same dead node.
  */
 function givenPlaces({ nodes: [node] }: Movers): readonly string[] {
-  const done = node?.core.moves.all().filter(({ state }) => state === 'done') ?? [];
+  const done = node?.core.migrations.all().filter(({ state }) => state === 'done') ?? [];
   return done
     .filter(({ steps }) => steps.some(({ detail }) => detail.includes('handed off its data')))
     .map(({ target }) => target);

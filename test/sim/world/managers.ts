@@ -25,13 +25,13 @@ interface Started {
   readonly id: string;
   readonly atMs: number;
   readonly by: SimNode;
-  readonly place: number;
+  readonly slot: number;
   readonly node: SimNode;
 }
 
 interface ManagersObserver {
   /** A manager asked its provisioner to start another manager. */
-  starting?(by: SimNode, place: number): void;
+  starting?(by: SimNode, slot: number): void;
   /** A manager consented to another manager's request to start a node. */
   consented?(node: SimNode, message: ConsentMessage): void;
 }
@@ -73,12 +73,12 @@ export class SimManagers {
   /** Starts the whole group and waits for it to settle. */
   async start(): Promise<readonly SimNode[]> {
     const first = this.startOne(1);
-    for (let place = 2; place <= this.size; place++) this.startOne(place, [first.address]);
+    for (let slot = 2; slot <= this.size; slot++) this.startOne(slot, [first.address]);
     await this.#world.run(5 * SECOND_MS);
     return this.live;
   }
 
-  startOne(place: number, peers: readonly HostPort[] = [], healStart?: string, disk?: SimDisk): SimNode {
+  startOne(slot: number, peers: readonly HostPort[] = [], healStart?: string, disk?: SimDisk): SimNode {
     const world = this.#world;
     const { seeds = [], config } = this.#options;
     const provisioner: Provisioner = {
@@ -88,9 +88,9 @@ export class SimManagers {
       },
     };
     const node: SimNode = world.startNode({
-      id: `L${place}.${world.everyHost.length + 1}`,
+      id: `L${slot}.${world.everyHost.length + 1}`,
       seeds: [...peers, ...seeds],
-      config: { ...config, group: this.name, groupSize: this.size, logicalId: place, healStart },
+      config: { ...config, group: this.name, groupSize: this.size, logicalId: slot, healStart },
       provisioner,
       ...(disk && { disk }),
     });
@@ -112,8 +112,8 @@ export class SimManagers {
   /** True if each slot has exactly one manager, and every manager sees the whole group as alive. */
   get isComplete(): boolean {
     const { live } = this;
-    const places = new Set(live.map(placeOf));
-    return live.length === this.size && places.size === this.size && live.every((node) => this.#seesAll(node));
+    const slots = new Set(live.map(slotOf));
+    return live.length === this.size && slots.size === this.size && live.every((node) => this.#seesAll(node));
   }
 
   #seesAll(node: SimNode): boolean {
@@ -134,13 +134,13 @@ export class SimManagers {
       this.destroyed.push(order.start);
       return { kind: 'done', detail: 'destroyed' };
     }
-    const place = Number(order.logicalId.slice(1));
+    const slot = Number(order.logicalId.slice(1));
     const isThere = this.starts.some(({ id, node }) => id === order.start && !node.process.hasEnded);
     if (verb === 'describe') return isThere ? DONE : { kind: 'absent', detail: 'not running' };
     this.#world.after(this.startMs, () => {
-      const node = this.startOne(place, this.passesSeeds ? order.peers : [NOBODY], order.start);
+      const node = this.startOne(slot, this.passesSeeds ? order.peers : [NOBODY], order.start);
       if (this.sharesNetwork) this.#cutOffLike(by.machine, node.machine);
-      this.starts.push({ id: order.start, atMs: this.#world.elapsedMs, by, place, node });
+      this.starts.push({ id: order.start, atMs: this.#world.elapsedMs, by, slot, node });
     });
     await by.clock.sleep(this.startMs);
     return DONE;
@@ -153,6 +153,6 @@ const NOBODY: HostPort = { host: '10.9.9.9', port: 8080 };
 const DONE: ProvisionerAnswer = { kind: 'done', detail: 'running' };
 
 /** Returns the node's configured slot in its group. */
-export function placeOf({ config }: SimNode): number {
+export function slotOf({ config }: SimNode): number {
   return config.logicalId ?? 0;
 }

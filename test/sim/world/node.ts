@@ -28,7 +28,7 @@ import type { StepListener } from '../../../src/node/shutdown.js';
 import { drainAndStop } from '../../../src/node/shutdown.js';
 import { waitingOf } from '../../../src/node/status/readiness.js';
 import type { Provisioner } from '../../../src/operations/healing/provisioner.js';
-import type { MoveMemory, Reached, Remembered } from '../../../src/operations/migration/record.js';
+import type { MigrationMemory, Reached, Remembered } from '../../../src/operations/migration/record.js';
 import { readRecord, recordText } from '../../../src/operations/migration/record.js';
 import type { NodeAnswer } from '../../../src/operations/node-answer.js';
 import { ReadableMetrics } from '../../support/ports.js';
@@ -101,14 +101,14 @@ export class SimDisk {
     return { former, write };
   }
 
-  moves(): { readonly memory: MoveMemory; readonly remembered: Remembered } {
+  migrations(): { readonly memory: MigrationMemory; readonly remembered: Remembered } {
     const change = (text: string): Promise<boolean> => {
       if (this.fault !== undefined && text !== '') return Promise.resolve(false);
       this.text = text;
       return Promise.resolve(true);
     };
     const faultNow = (): string | undefined => this.fault;
-    const memory: MoveMemory = {
+    const memory: MigrationMemory = {
       write: (record) => change(recordText(record)),
       clear: () => change(''),
       get fault() {
@@ -271,7 +271,7 @@ export class SimNode implements SimHost {
       {
         ...{ ...ports, dial, dialer, askNode: (address) => askMachine(parts, address) },
         provisioner: parts.provisioner,
-        moves: parts.disk?.moves(),
+        migrations: parts.disk?.migrations(),
         claimsFile: parts.disk?.claims(this.clock, () => parts.clock.monotonicMs()),
         clusterFile: parts.disk?.cluster(this.clock),
         resolveName: (name) => this.clock.sleep(1).then(() => network.names.get(name)),

@@ -149,7 +149,7 @@ describe('voters', () => {
     ['all can vote', [all, all, all]],
     ['there are no voters to lose', [none, none, none]],
     ['a voter runs an earlier release', [all, all, undefined]],
-    ['no node could take the free seat', [two, two, undefined]],
+    ['no node could take the vacancy', [two, two, undefined]],
   ])('yes if %s', (_, views) => {
     expect(nextWith(...views).ok).toBe(true);
   });

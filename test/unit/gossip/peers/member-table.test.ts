@@ -281,12 +281,12 @@ const TRAPS: readonly Trap[] = [
 
 describe('MemberTable', () => {
   it("keeps a manager's slot claim if an earlier release forwards a refutation without that claim", () => {
-    const seat = { group: 'managers', size: 3, place: 1, since: 1 };
-    table.learn({ ...ours(), extension: { incarnation: 5, instance: 'a5', seat } }, 'direct');
+    const heldSlot = { group: 'managers', size: 3, slot: 1, since: 1 };
+    table.learn({ ...ours(), extension: { incarnation: 5, instance: 'a5', heldSlot } }, 'direct');
     table.learn(refutation(), 'hearsay');
-    expect(table.get('a')?.extension).toEqual({ incarnation: 6, instance: 'a5', seat });
+    expect(table.get('a')?.extension).toEqual({ incarnation: 6, instance: 'a5', heldSlot });
     table.learn(ours(7), 'hearsay');
-    expect(table.get('a')?.extension?.seat).toBeUndefined();
+    expect(table.get('a')?.extension?.heldSlot).toBeUndefined();
   });
 
   it.each(TRAPS.map((trap) => [trap.name, trap] as const))('%s', async (_name, trap) => {

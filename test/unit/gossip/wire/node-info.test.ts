@@ -1,12 +1,15 @@
 import { fc, it } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
 import { MAX_BOOTSTRAP_PEERS } from '../../../../src/gossip/basics/limits.js';
+import { FieldReader } from '../../../../src/gossip/wire/fields.js';
 import {
   decodeBootstrapAnswer,
   decodeBootstrapRequest,
   decodeViewDigest,
   encodeViewDigest,
   MAX_DIGEST_BUCKETS,
+  nodeExtensionJson,
+  readNodeExtension,
 } from '../../../../src/gossip/wire/node-info.js';
 import { viewDigests } from '../../../support/messages.js';
 
@@ -119,4 +122,16 @@ describe('a digest on the wire', () => {
   it.prop([fc.anything()])('never makes the decoder throw', (value) => {
     expect(() => decodeViewDigest(value)).not.toThrow();
   });
+});
+
+it('sends a slot and the support for migrations under the names that version 0.1 reads', () => {
+  const heldSlot = { group: 'g', size: 3, slot: 2, since: 5, start: 'abc' };
+  const extension = { incarnation: 1, instance: 'i', heldSlot, canMigrate: true } as const;
+  const json = {
+    incarnation: 1,
+    instance: 'i',
+    seat: { group: 'g', size: 3, place: 2, since: 5, start: 'abc' },
+    moves: true,
+  };
+  expect([nodeExtensionJson(extension), readNodeExtension(new FieldReader(json))]).toEqual([json, extension]);
 });

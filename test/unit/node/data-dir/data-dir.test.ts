@@ -82,19 +82,19 @@ describe('the node id', () => {
 
 describe('the migration record', () => {
   test('survives restarts until it is cleared', async () => {
-    const { memory, remembered } = (await open()).moves;
+    const { memory, remembered } = (await open()).migrations;
     expect(remembered).toBeUndefined();
     expect(await memory.write({ ...RECORD, phase: 'AddLearner' })).toBe(true);
     expect(await memory.write(RECORD)).toBe(true);
     expect((await stat(join(directory, 'move.json'))).mode & 0o777).toBe(0o600);
-    const next = (await again()).moves;
+    const next = (await again()).migrations;
     expect(next.remembered).toEqual({ ok: true, record: RECORD });
     expect(await Promise.all([next.memory.write(RECORD), next.memory.clear(), next.memory.clear()])).toEqual([
       true,
       true,
       true,
     ]);
-    expect((await again()).moves.remembered).toBeUndefined();
+    expect((await again()).migrations.remembered).toBeUndefined();
     expect(await files()).toEqual([]);
   });
 
@@ -105,8 +105,18 @@ describe('the migration record', () => {
     expect(read.ok && recordText(read.record)).toBe(shown);
   });
 
+  test("keeps a manager's slot in the format of version 0.1", () => {
+    const stored =
+      '{"format":1,"checksum":4268710881,"move":{"id":"m","attempt":1,"phase":"CatchUp","payload":{"role":"' +
+      'source","source":{"id":"a","host":"a","port":1},"target":{"id":"b","host":"b","port":1},"seat":{"gro' +
+      'up":"g","size":3,"place":2,"since":5},"began":1},"updated":2}}\n';
+    const read = readRecord(stored);
+    expect(read).toMatchObject({ record: { payload: { heldSlot: { group: 'g', slot: 2 } } } });
+    expect(read.ok && recordText(read.record)).toBe(stored);
+  });
+
   test('reports a failed write, and the next write can succeed', async () => {
-    const { memory } = (await open()).moves;
+    const { memory } = (await open()).migrations;
     await mkdir(join(directory, 'move.json', 'in-the-way'), { recursive: true });
     expect([await memory.write(RECORD), await memory.clear()]).toEqual([false, false]);
     await rm(join(directory, 'move.json'), { recursive: true });
@@ -130,7 +140,7 @@ describe('the migration record', () => {
   ])('is set aside unchanged if it is %s, and the node starts', async (_, bytes, reason, given = 'new') => {
     await mkdir(directory, { recursive: true });
     await writeFile(join(directory, 'move.json'), bytes);
-    const { memory, remembered } = (await open(given)).moves;
+    const { memory, remembered } = (await open(given)).migrations;
     const [aside] = await files();
     expect(await files()).toEqual([expect.stringMatching(/^move\.unreadable-.*\.json$/)]);
     expect(remembered.ok).toBe(false);
@@ -138,14 +148,14 @@ describe('the migration record', () => {
     expect([why, where]).toEqual([reason, aside]);
     expect(await memory.write(RECORD)).toBe(true);
     expect(await readFile(join(directory, aside))).toEqual(Buffer.from(bytes));
-    expect((await again()).moves.remembered).toEqual({ ok: true, record: RECORD });
+    expect((await again()).migrations.remembered).toEqual({ ok: true, record: RECORD });
   });
 
   test('is kept for the next start if the disk fails to read it', async () => {
-    await (await open()).moves.memory.write(RECORD);
+    await (await open()).migrations.memory.write(RECORD);
     const read = vi.spyOn(systemFiles, 'read').mockResolvedValueOnce({ kind: 'failed', reason: 'EIO' });
     await expect(again().finally(() => read.mockRestore())).rejects.toMatchObject({ meta: { isTemporary: true } });
-    expect((await again()).moves.remembered).toEqual({ ok: true, record: RECORD });
+    expect((await again()).migrations.remembered).toEqual({ ok: true, record: RECORD });
   });
 
   test('is set aside if permission to read it is denied', async () => {
@@ -159,7 +169,10 @@ describe('the migration record', () => {
     for (const owned of [parent, join(parent, 'a'), directory, path]) await chown(owned, uid, gid);
     if (isRoot) process.seteuid(uid);
     const dataDir = await open().finally(() => isRoot && process.seteuid(0));
-    expect(dataDir.moves.remembered).toMatchObject({ ok: false, reason: expect.stringMatching(/^EACCES; see move/) });
+    expect(dataDir.migrations.remembered).toMatchObject({
+      ok: false,
+      reason: expect.stringMatching(/^EACCES; see move/),
+    });
   });
 });
 

@@ -2,7 +2,8 @@ import { chmod, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, test } from 'vitest';
-import { cachePaths, systemFiles, writeNew } from '../../../../src/node/omega-io/files.js';
+import { cachePaths, systemFiles } from '../../../../src/node/omega-io/files.js';
+import { writeNew } from '../../../../src/node/runtime/file-writes.js';
 import { platformCode } from '../../../../src/node/runtime/platform-code.js';
 import { faultText, unwritable } from '../../../../src/omega/ports.js';
 
@@ -24,6 +25,14 @@ describe('files', () => {
     expect((await stat(join(directory, 'a'))).mode & 0o777).toBe(0o700);
     expect(await readdir(join(directory, 'a', 'b'))).toEqual(['list.json']);
     expect(await readFile(path, 'utf8')).toBe('two');
+  });
+
+  it('can be replaced by several nodes of one program at once', async () => {
+    const path = join(directory, 'list.json');
+    const texts = ['one', 'two', 'three'];
+    const written = await Promise.all(texts.map((text) => systemFiles.writeAtomic(path, text)));
+    expect(written).toEqual(texts.map(() => ({ kind: 'written' })));
+    expect(texts).toContain(await readFile(path, 'utf8'));
   });
 
   it('report why they cannot be written or read', async () => {

@@ -19,7 +19,7 @@ function startsOf(size, alive) {
     const acts = plan({ live, sinceMs: 0 }, { size, healAfterMs: 0 }, [], 0);
     if (acts[0].needsConsent) byLeader += acts.length;
     else rounds.push(acts.length);
-    live = [...live, ...acts.map(({ place }) => place)].sort((a, b) => a - b);
+    live = [...live, ...acts.map(({ slot }) => slot)].sort((a, b) => a - b);
   }
   return [...rounds, ...(byLeader > 0 ? [`**${byLeader}**`] : [])].join(' + ') || 'none';
 }

@@ -2,18 +2,18 @@ import { expect, it, test } from 'vitest';
 import { Consents } from '../../../../src/operations/healing/healer.js';
 import { handedOver, holdersOf } from '../../../../src/operations/healing/managers.js';
 
-const seat = { group: 'managers', size: 3, place: 2, since: 1000 };
-const manager = (nodeId, held) => ({ nodeId, address: { host: '127.0.0.1', port: 1 }, seat: held });
+const heldSlot = { group: 'managers', size: 3, slot: 2, since: 1000 };
+const manager = (nodeId, held) => ({ nodeId, address: { host: '127.0.0.1', port: 1 }, heldSlot: held });
 const holderOf = (...managers) => holdersOf(managers).get(2)?.nodeId;
 
 test('the new holder wins a handed-over slot, even while the old holder still claims it', () => {
-  expect(holderOf(manager('a', seat), manager('b', handedOver(seat)))).toBe('b');
-  expect(holderOf(manager('b', handedOver(seat)), manager('a', seat))).toBe('b');
+  expect(holderOf(manager('a', heldSlot), manager('b', handedOver(heldSlot)))).toBe('b');
+  expect(holderOf(manager('b', handedOver(heldSlot)), manager('a', heldSlot))).toBe('b');
 });
 
 test('a manager that takes its slot back wins, even while the other manager still claims it', () => {
-  const back = handedOver(handedOver(seat));
-  expect(holderOf(manager('a', back), manager('b', handedOver(seat)))).toBe('a');
+  const back = handedOver(handedOver(heldSlot));
+  expect(holderOf(manager('a', back), manager('b', handedOver(heldSlot)))).toBe('a');
 });
 
 const COOL_DOWN_MS = 20_000;

@@ -9,13 +9,13 @@ const NOW_MS = 10 * HOUR_MS;
 /** Every subset of a group's slots. */
 const viewsOf = (size) =>
   Array.from({ length: 2 ** size }, (_, bits) =>
-    Array.from({ length: size }, (_, i) => i + 1).filter((place) => Math.floor(bits / 2 ** (place - 1)) % 2 === 1),
+    Array.from({ length: size }, (_, i) => i + 1).filter((slot) => Math.floor(bits / 2 ** (slot - 1)) % 2 === 1),
   );
 
 /** A literal transcription of the documented healing rules. */
 const asTold = (size, live) => {
   const missing = [];
-  for (let place = 1; place <= size; place++) if (!live.includes(place)) missing.push(place);
+  for (let slot = 1; slot <= size; slot++) if (!live.includes(slot)) missing.push(slot);
   if (missing.length === 0) return [];
   const isMajority = 2 * live.length > size;
   if (isMajority) return [`L${live[0]} starts L${missing[0]} if a majority consents`];
@@ -24,8 +24,8 @@ const asTold = (size, live) => {
   return starts;
 };
 
-const inWords = ({ by, place, needsConsent }) =>
-  `L${by} starts L${place}${needsConsent ? ' if a majority consents' : ''}`;
+const inWords = ({ by, slot, needsConsent }) =>
+  `L${by} starts L${slot}${needsConsent ? ' if a majority consents' : ''}`;
 
 const planned = (size, live, history = [], sinceMs = 0) =>
   plan({ live, sinceMs }, { size, healAfterMs: HEAL_AFTER_MS }, history, NOW_MS);
@@ -43,8 +43,8 @@ describe('the plan without a history', () => {
 });
 
 describe('the plan with earlier starts', () => {
-  const start = (place, state, agoMs, lastedMs = 0) => ({
-    place,
+  const start = (slot, state, agoMs, lastedMs = 0) => ({
+    slot,
     state,
     beganMs: NOW_MS - agoMs - lastedMs,
     changedMs: NOW_MS - agoMs,
@@ -52,12 +52,12 @@ describe('the plan with earlier starts', () => {
 
   it('runs one start at a time with a majority, and one per survivor without', () => {
     expect(planned(5, [1, 2, 3], [start(4, 'running', 100)])).toEqual([]);
-    expect(planned(5, [4, 5], [start(1, 'running', 100)])).toMatchObject([{ by: 5, place: 2 }]);
+    expect(planned(5, [4, 5], [start(1, 'running', 100)])).toMatchObject([{ by: 5, slot: 2 }]);
   });
 
   it('gives a survivor no second start while its first is running, even if that began with a majority', () => {
     expect(planned(3, [1], [{ ...start(3, 'running', 100), by: 1 }])).toEqual([]);
-    expect(planned(7, [1, 2, 3], [{ ...start(4, 'running', 100), by: 2 }])).toMatchObject([{ by: 3, place: 6 }]);
+    expect(planned(7, [1, 2, 3], [{ ...start(4, 'running', 100), by: 2 }])).toMatchObject([{ by: 3, slot: 6 }]);
   });
 
   it('passes a failed slot to the next manager, and doubles the backoff each time', () => {
@@ -73,7 +73,7 @@ describe('the plan with earlier starts', () => {
   });
 
   it('moves on to another slot while a failed one is in backoff', () => {
-    expect(planned(5, [1, 2, 3], [start(4, 'failed', 1000)])).toMatchObject([{ by: 1, place: 5, atMs: NOW_MS }]);
+    expect(planned(5, [1, 2, 3], [start(4, 'failed', 1000)])).toMatchObject([{ by: 1, slot: 5, atMs: NOW_MS }]);
   });
 
   it('limits the number of starts per hour', () => {
@@ -87,7 +87,7 @@ describe('the plan with earlier starts', () => {
 const starts = (size) =>
   fc.array(
     fc.record({
-      place: fc.integer({ min: 1, max: size }),
+      slot: fc.integer({ min: 1, max: size }),
       state: fc.constantFrom('running', 'done', 'failed'),
       beganMs: fc.integer({ min: NOW_MS - 2 * HOUR_MS, max: NOW_MS }),
       changedMs: fc.integer({ min: NOW_MS - 2 * HOUR_MS, max: NOW_MS }),
@@ -107,16 +107,16 @@ const situations = fc.integer({ min: 1, max: 9 }).chain((size) =>
 it.prop([situations])('never starts too many managers or starts too early, whatever the history', (situation) => {
   const { size, live, history, sinceMs } = situation;
   const acts = planned(size, live, history, sinceMs);
-  const places = acts.map(({ place }) => place);
+  const slots = acts.map(({ slot }) => slot);
   const isMajority = 2 * live.length > size;
   expect(acts.length).toBeLessThanOrEqual(isMajority ? 1 : live.length);
-  expect(new Set(places).size).toBe(places.length);
+  expect(new Set(slots).size).toBe(slots.length);
   expect(new Set(acts.map(({ by }) => by)).size).toBe(acts.length);
-  for (const { by, place, needsConsent, atMs } of acts) {
+  for (const { by, slot, needsConsent, atMs } of acts) {
     expect(live).toContain(by);
-    expect(live).not.toContain(place);
+    expect(live).not.toContain(slot);
     expect(needsConsent).toBe(isMajority);
     expect(atMs).toBeGreaterThanOrEqual(Math.max(NOW_MS, sinceMs + HEAL_AFTER_MS));
-    expect(history.some((start) => start.place === place && start.state === 'running')).toBe(false);
+    expect(history.some((start) => start.slot === slot && start.state === 'running')).toBe(false);
   }
 });

@@ -2,28 +2,28 @@ import { majorityOf } from '../../gossip/basics/majority.js';
 import { isLive } from '../../gossip/peers/member.js';
 import { isAlive } from '../../gossip/peers/voter-table.js';
 import { randomHex } from '../../gossip/ports/ports.js';
-import type { MoveMessage, Seat, Task, TaskStep } from '../../gossip/wire/message.js';
+import type { HeldSlot, MigrationMessage, Task, TaskStep } from '../../gossip/wire/message.js';
 import type { Storage } from '../node-answer.js';
 import { ASK_MS } from '../removal.js';
 import { AwayTargets } from './away-targets.js';
-import type { MoveParts } from './parts.js';
+import type { MigrationParts } from './parts.js';
 import { sizeText } from './progress.js';
 import {
-  MOVE,
-  type MoveMemory,
-  type MoveNode,
-  type MoveRecord,
+  MIGRATION,
+  type MigrationMemory,
+  type MigrationNode,
+  type MigrationRecord,
   OwnRecord,
   phaseAfter,
   type Remembered,
   RULES,
   STEPS,
 } from './record.js';
-import { SourceMove } from './source.js';
-import { TargetMove } from './target.js';
+import { MigrationSource } from './source.js';
+import { MigrationTarget } from './target.js';
 
 /** Maximum number of concurrent migrations in a cluster. */
-const MAX_MOVES = 3;
+const MAX_MIGRATIONS = 3;
 /**
  * A cancellation raises the task's revision by this much. That way it overrides any updates that the target made while
  * it was unreachable.
@@ -31,7 +31,7 @@ const MAX_MOVES = 3;
 const MAX_UNHEARD = 10_000;
 
 /** A migration request. */
-export interface MoveWish {
+export interface MigrationWish {
   /** Id of the node to replace. */
   readonly source: string;
   /** Id of the new node. */
@@ -45,7 +45,7 @@ export interface MoveWish {
  * - `unknown`: one of the nodes is unknown.
  * - `no-answer`: the target didn't answer, but may have started the migration.
  */
-export type MoveAnswer =
+export type MigrationAnswer =
   | { readonly kind: 'accepted'; readonly task: Task }
   | { readonly kind: 'possible' }
   | { readonly kind: 'unknown' | 'refused' | 'no-answer'; readonly reason: string };
@@ -53,59 +53,59 @@ export type MoveAnswer =
 export type CancelAnswer = 'cancelled' | 'unknown' | 'too-late' | 'unreachable';
 
 /** The facts that decide whether a node can take part in a migration. */
-interface Mover {
+interface Participant {
   readonly id: string;
   readonly enclave: string;
   readonly isLive: boolean;
-  readonly moves: boolean;
-  readonly seat: Seat | undefined;
+  readonly canMigrate: boolean;
+  readonly heldSlot: HeldSlot | undefined;
 }
 
 /**
  * Starts, cancels and resumes migrations, in which a new node (the target) replaces an existing one (the source).
  *
  * Any node can validate a request and forward it to the target, which drives the migration as a task. This node's own
- * role is handled by `TargetMove` or `SourceMove`. The methods never throw or reject.
+ * role is handled by `MigrationTarget` or `MigrationSource`. The methods never throw or reject.
  */
-export class Moves {
+export class Migrations {
   /** Without `memory` (a data directory), this node can't be a source or target. */
-  readonly #parts: Omit<MoveParts, 'memory'> & { readonly memory: OwnRecord | undefined };
+  readonly #parts: Omit<MigrationParts, 'memory'> & { readonly memory: OwnRecord | undefined };
   readonly #startedMs: number;
-  #asTarget: TargetMove | undefined;
-  #asSource: SourceMove | undefined;
+  #asTarget: MigrationTarget | undefined;
+  #asSource: MigrationSource | undefined;
 
-  constructor(parts: Omit<MoveParts, 'memory'> & { readonly memory: MoveMemory | undefined }) {
+  constructor(parts: Omit<MigrationParts, 'memory'> & { readonly memory: MigrationMemory | undefined }) {
     this.#parts = { ...parts, memory: parts.memory && new OwnRecord(parts.memory, parts) };
     this.#startedMs = parts.clock.monotonicMs();
     new AwayTargets(parts);
-    parts.gossip.onMove = (message) => this.#does(message);
+    parts.gossip.onMigration = (message) => this.#does(message);
     parts.gossip.tasks.changes.subscribe((task) => this.#taskChanged(task));
   }
 
   /** Returns all migrations, most recently changed first. */
   all(): readonly Task[] {
-    return this.#parts.gossip.tasks.all().filter(({ kind }) => kind === MOVE);
+    return this.#parts.gossip.tasks.all().filter(({ kind }) => kind === MIGRATION);
   }
 
   get(id: string): Task | undefined {
     const task = this.#parts.gossip.tasks.get(id);
-    return task?.kind === MOVE ? task : undefined;
+    return task?.kind === MIGRATION ? task : undefined;
   }
 
   /** Validates the request and forwards it to the target. Works on any node. */
-  async begin(wish: MoveWish, { dryRun = false }: { readonly dryRun?: boolean } = {}): Promise<MoveAnswer> {
+  async begin(wish: MigrationWish, { dryRun = false }: { readonly dryRun?: boolean } = {}): Promise<MigrationAnswer> {
     const { gossip, rng, self } = this.#parts;
     const { source, target } = wish;
     const objection = this.#objection(wish) ?? (await this.#storageObjection(wish));
     if (objection !== undefined) return objection;
     if (dryRun) return { kind: 'possible' };
-    const id = `${MOVE}-${randomHex(rng, 12)}`;
+    const id = `${MIGRATION}-${randomHex(rng, 12)}`;
     if (target === self.id) {
       return this.#take(id, source) ? this.#accepted(id, wish) : refused('this node is busy with another migration');
     }
     const member = gossip.members.get(target);
     if (member === undefined) return unknown(target);
-    const { kind } = await gossip.notices.askMove(member, 'begin', id, source);
+    const { kind } = await gossip.notices.askMigration(member, 'begin', id, source);
     if (kind === 'ok') return this.#accepted(id, wish);
     if (kind === 'rejected') return refused(`${target} is busy with another migration`);
     return { kind: 'no-answer', reason: `${target} did not answer; check whether the migration has started` };
@@ -119,7 +119,7 @@ export class Moves {
     if (task.by === self.id) return this.#cancels(id) ? 'cancelled' : 'too-late';
     const target = gossip.members.get(task.by);
     if (target === undefined || !isLive(target)) return this.#cancelWithout(task);
-    const { kind } = await gossip.notices.askMove(target, 'cancel', id, task.target);
+    const { kind } = await gossip.notices.askMigration(target, 'cancel', id, task.target);
     if (kind === 'ok') return 'cancelled';
     return kind === 'rejected' ? 'too-late' : 'unreachable';
   }
@@ -144,12 +144,12 @@ export class Moves {
       log.warn('the migration record is dated in the future; the clock was set back', { move, aheadMs: -ageMs });
     if (record.payload.role === 'source') {
       log.info('resuming a migration that replaces this node', { move, phase });
-      this.#asSource = new SourceMove({ ...this.#parts, memory }, record);
+      this.#asSource = new MigrationSource({ ...this.#parts, memory }, record);
       this.#asSource.resume();
       return;
     }
     const isForward = RULES[phase].undo === undefined;
-    if (isForward && record.payload.seat !== undefined) healer?.hold(record.payload.seat.place);
+    if (isForward && record.payload.heldSlot !== undefined) healer?.hold(record.payload.heldSlot.slot);
     if (phase === 'Complete') return this.#cleanUp(record, memory);
     if (!isForward && ageMs > this.#parts.abortAfterMs) {
       log.warn('aborted a migration that is too old to resume', { move, phase, ageMs });
@@ -162,7 +162,7 @@ export class Moves {
     this.#start({ ...record, attempt: record.attempt + 1, phase: from }, memory);
   }
 
-  #objection({ source, target }: MoveWish): MoveAnswer | undefined {
+  #objection({ source, target }: MigrationWish): MigrationAnswer | undefined {
     if (source === target) return refused('a node cannot replace itself');
     const [from, to] = [this.#nodeOf(source), this.#nodeOf(target)];
     if (from === undefined) return unknown(source);
@@ -171,22 +171,23 @@ export class Moves {
     if (!to.isLive) return refused(`${target} is not answering`);
     if (from.enclave !== to.enclave)
       return refused(`${source} is in enclave ${from.enclave}, but ${target} is in enclave ${to.enclave}`);
-    for (const { id, moves } of [from, to]) {
-      if (!moves) return refused(`${id} does not support migrations: it has no --data-dir or runs an older version`);
+    for (const { id, canMigrate } of [from, to]) {
+      if (!canMigrate)
+        return refused(`${id} does not support migrations: it has no --data-dir or runs an older version`);
     }
-    return seatObjection(from, to) ?? this.#busyObjection({ source, target }) ?? this.#quorumObjection(from.enclave);
+    return slotObjection(from, to) ?? this.#busyObjection({ source, target }) ?? this.#quorumObjection(from.enclave);
   }
 
-  #busyObjection({ source, target }: MoveWish): MoveAnswer | undefined {
+  #busyObjection({ source, target }: MigrationWish): MigrationAnswer | undefined {
     const running = this.all().filter(({ state }) => state === 'running');
     const other = running.find((task) => [source, target].some((id) => id === task.by || id === task.target));
     if (other !== undefined) return refused(`${other.by} is already replacing ${other.target} (${other.id})`);
-    return running.length < MAX_MOVES
+    return running.length < MAX_MIGRATIONS
       ? undefined
       : refused(`${running.length} migrations are already running, which is the limit`);
   }
 
-  #quorumObjection(enclave: string): MoveAnswer | undefined {
+  #quorumObjection(enclave: string): MigrationAnswer | undefined {
     const counted = this.#parts.gossip.voterTable.nodesIn(enclave);
     const [live, needed] = [counted.filter(isAlive).length, majorityOf(counted.length)];
     if (live >= needed) return undefined;
@@ -197,7 +198,7 @@ export class Moves {
    * Rejects the migration if the source's data exceeds the target's storage limit. The target's current usage is
    * ignored, because nodes in an enclave store the same data.
    */
-  async #storageObjection({ source, target }: MoveWish): Promise<MoveAnswer | undefined> {
+  async #storageObjection({ source, target }: MigrationWish): Promise<MigrationAnswer | undefined> {
     const [from, to] = await Promise.all([source, target].map((id) => this.#storageOf(id)));
     if (from === undefined || to === undefined || from.bytes <= to.maxBytes) return undefined;
     const held = `${source} stores ${sizeText(from.bytes)}, but ${target} is limited to ${sizeText(to.maxBytes)}`;
@@ -213,26 +214,41 @@ export class Moves {
   }
 
   /** Creates a placeholder task, because the target's update may not have arrived yet. */
-  #accepted(id: string, { source, target }: MoveWish): MoveAnswer {
+  #accepted(id: string, { source, target }: MigrationWish): MigrationAnswer {
     const { clock, gossip } = this.#parts;
     const nowMs = clock.clusterMs();
-    const begun = { id, kind: MOVE, target: source, by: target, state: 'running', steps: [], revision: 0 } as const;
+    const begun = {
+      id,
+      kind: MIGRATION,
+      target: source,
+      by: target,
+      state: 'running',
+      steps: [],
+      revision: 0,
+    } as const;
     const task = { ...begun, beganMs: nowMs, changedMs: nowMs };
     gossip.tasks.set(task);
     return { kind: 'accepted', task: this.get(id) ?? task };
   }
 
-  #nodeOf(id: string): Mover | undefined {
+  #nodeOf(id: string): Participant | undefined {
     const { self, gossip } = this.#parts;
-    if (id === self.id) return { id, enclave: self.enclave, isLive: true, moves: self.moves ?? false, seat: self.seat };
+    if (id === self.id)
+      return { id, enclave: self.enclave, isLive: true, canMigrate: self.canMigrate ?? false, heldSlot: self.heldSlot };
     const member = gossip.members.get(id);
     if (member === undefined) return undefined;
     const { enclave, extension } = member;
-    return { id, enclave, isLive: isLive(member), moves: extension?.moves ?? false, seat: extension?.seat };
+    return {
+      id,
+      enclave,
+      isLive: isLive(member),
+      canMigrate: extension?.canMigrate ?? false,
+      heldSlot: extension?.heldSlot,
+    };
   }
 
   /** Handles a migration request from another node. Returns whether it was accepted. */
-  #does({ ask, move, source, from }: MoveMessage): boolean {
+  #does({ ask, move, source, from }: MigrationMessage): boolean {
     if (ask === 'begin') return this.#take(move, source);
     if (ask === 'cancel') return this.#cancels(move);
     return source === this.#parts.self.id && this.#yield(move, from, ask);
@@ -241,7 +257,7 @@ export class Moves {
   /** Acts as the source. Returns whether the requested step is done. A node takes part in one migration at a time. */
   #yield(id: string, targetId: string, ask: 'give-seat' | 'cut-over'): boolean {
     const { self, memory, clock } = this.#parts;
-    const target = this.#moveNode(targetId);
+    const target = this.#migrationNode(targetId);
     if (memory === undefined || target === undefined || this.#isTarget) return false;
     if (this.#asSource?.id === id && this.#asSource.isForward) return true;
     // The migration may have been aborted while the target was down.
@@ -250,8 +266,8 @@ export class Moves {
     if (this.#asSource !== undefined && this.#asSource.id !== id) return false;
     const nowMs = clock.wallMs();
     const payload = { role: 'source', source: { id: self.id, address: self.address }, target, beganMs: nowMs } as const;
-    const record: MoveRecord = { id, attempt: 1, phase: 'LeadershipTransfer', payload, updatedMs: nowMs };
-    this.#asSource ??= new SourceMove({ ...this.#parts, memory }, record);
+    const record: MigrationRecord = { id, attempt: 1, phase: 'LeadershipTransfer', payload, updatedMs: nowMs };
+    this.#asSource ??= new MigrationSource({ ...this.#parts, memory }, record);
     return this.#asSource.does(ask);
   }
 
@@ -261,7 +277,7 @@ export class Moves {
 
   #take(id: string, sourceId: string): boolean {
     const { self, memory, clock } = this.#parts;
-    const source = this.#moveNode(sourceId);
+    const source = this.#migrationNode(sourceId);
     if (this.#asTarget?.record.id === id) return true;
     if (memory === undefined || source === undefined || this.#isTarget) return false;
     if (this.#asSource !== undefined && !this.#asSource.isOver) return false;
@@ -271,10 +287,10 @@ export class Moves {
     return true;
   }
 
-  #start(record: MoveRecord, memory: OwnRecord): void {
-    const move = new TargetMove({ ...this.#parts, memory }, record);
+  #start(record: MigrationRecord, memory: OwnRecord): void {
+    const move = new MigrationTarget({ ...this.#parts, memory }, record);
     this.#asTarget = move;
-    this.#parts.runner.begin({ id: record.id, kind: MOVE, target: record.payload.source.id }, move.steps);
+    this.#parts.runner.begin({ id: record.id, kind: MIGRATION, target: record.payload.source.id }, move.steps);
   }
 
   #cancels(id: string): boolean {
@@ -284,7 +300,7 @@ export class Moves {
   /** The source learns the migration's outcome from the task, even if it was down at the time. */
   #taskChanged(task: Task): void {
     if (task.state === 'failed' && task.id === this.#asTarget?.record.id) this.#asTarget.wasGivenUp();
-    if (task.kind !== MOVE || task.state === 'running' || task.target !== this.#parts.self.id) return;
+    if (task.kind !== MIGRATION || task.state === 'running' || task.target !== this.#parts.self.id) return;
     if (task.state === 'done') return this.#wasReplaced(task);
     if (task.id !== this.#asSource?.id || this.#asSource.isForward || this.#asSource.isOver) return;
     this.#asSource.restore();
@@ -304,18 +320,18 @@ export class Moves {
     if (wasGone(task)) runner.note(task, task.steps.map(asLeft), 'done');
   }
 
-  #moveNode(id: string): MoveNode | undefined {
+  #migrationNode(id: string): MigrationNode | undefined {
     const member = this.#parts.gossip.members.get(id);
     return member && { id, address: member.address };
   }
 
   /** Keeps the record if this node took over a manager slot, because that is how it remembers the slot. */
-  #cleanUp({ id, payload }: MoveRecord, memory: OwnRecord): void {
+  #cleanUp({ id, payload }: MigrationRecord, memory: OwnRecord): void {
     const { log, runner } = this.#parts;
     log.info('cleaning up a completed migration', { move: id });
     const detail = 'completed before the node restarted';
     runner.hasEnded(id, { steps: [{ name: 'complete', state: 'done', detail }], state: 'done' });
-    if (payload.seat === undefined) void memory.forget();
+    if (payload.heldSlot === undefined) void memory.forget();
   }
 
   #reportUnreadable(reason: string): void {
@@ -324,7 +340,7 @@ export class Moves {
     const steps = [{ name: 'read-record', state: 'failed', detail: reason }] as const;
     const nowMs = clock.clusterMs();
     const task = {
-      id: `${MOVE}-record-${self.instance}`,
+      id: `${MIGRATION}-record-${self.instance}`,
       kind: 'move-record',
       target: self.id,
       by: self.id,
@@ -344,18 +360,21 @@ function asLeft(step: TaskStep): TaskStep {
   return step.name === STEPS.Cutover ? { ...step, state: 'done', detail: 'the source came back and is leaving' } : step;
 }
 
-function unknown(id: string): MoveAnswer {
+function unknown(id: string): MigrationAnswer {
   return { kind: 'unknown', reason: `unknown node ${id}` };
 }
 
-function refused(reason: string): MoveAnswer {
+function refused(reason: string): MigrationAnswer {
   return { kind: 'refused', reason };
 }
 
 /** A manager can only be replaced by a spare of the same group. */
-function seatObjection({ id: source, seat }: Mover, { id: target, seat: own }: Mover): MoveAnswer | undefined {
-  if (!seat?.place || (own?.group === seat.group && own.place === 0)) return undefined;
-  const { group, size, place } = seat;
+function slotObjection(
+  { id: source, heldSlot }: Participant,
+  { id: target, heldSlot: own }: Participant,
+): MigrationAnswer | undefined {
+  if (!heldSlot?.slot || (own?.group === heldSlot.group && own.slot === 0)) return undefined;
+  const { group, size, slot } = heldSlot;
   const remedy = `start ${target} with --group ${group} --group-size ${size} and without --logical-id`;
-  return refused(`${source} is L${place} of ${group}, but ${target} is not a spare of that group; ${remedy}`);
+  return refused(`${source} is L${slot} of ${group}, but ${target} is not a spare of that group; ${remedy}`);
 }

@@ -6,7 +6,7 @@ export function moveTask(id, parts = {}) {
 }
 
 /** A fake that returns the answers set by the test, and records requests. */
-export class ScriptedMoves {
+export class ScriptedMigrations {
   known = [];
   answer = { kind: 'unknown', reason: 'no node x is known here' };
   cancelled = 'cancelled';
