@@ -103,7 +103,7 @@ async function launch(proxy: ReverseProxy, nodes: readonly { readonly port: numb
 async function standIn() {
   const lost: string[] = [];
   const server = createServer(async (req, res) => {
-    const body = await text(req);
+    const body = await text(req).catch(() => '');
     // Without keep-alive, a write can't race with the end of an idle connection.
     res.setHeader('connection', 'close');
     if (req.url !== '/v1/data/lost') return void res.end(`${port} ${body}`);
