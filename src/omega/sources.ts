@@ -18,7 +18,7 @@ import {
  * Maximum number of lists that a source may return. More is an error. During a key rotation, a source publishes two
  * lists, one per key.
  */
-const MAX_CANDIDATES = 16;
+export const MAX_CANDIDATES = 16;
 /** Maximum document size in bytes. */
 export const MAX_DOCUMENT_BYTES = 65_536;
 

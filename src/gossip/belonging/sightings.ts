@@ -9,7 +9,7 @@ const LASTING_MS = 2000;
  * member.
  */
 const RECENT_MS = 30_000;
-const MAX_CLUSTERS = 16;
+export const MAX_CLUSTERS = 16;
 
 /** Another cluster that this node keeps meeting. */
 export interface ClusterSighting {

@@ -279,10 +279,10 @@ function order(a: QueuedUpdate, b: QueuedUpdate): number {
 }
 
 /** Limits for updates piggybacked on a probe or its reply. */
-const ALONG = { items: 8, bytes: 1024 } as const;
+export const ALONG = { items: 8, bytes: 1024 } as const;
 
 /** Size limits for a message that carries only membership updates. */
-const ALONE = { items: 32, bytes: 4096 } as const;
+export const ALONE = { items: 32, bytes: 4096 } as const;
 
 /**
  * Fraction of the gossip interval to wait before the first gossip round, so that updates that arrive together are

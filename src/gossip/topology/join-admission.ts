@@ -33,7 +33,7 @@ export type JoinDecision =
 export const MAX_DIAL_BACKS = 256;
 
 /** How long a joiner has to answer a dial-back. */
-const DIAL_BACK_MS = 1500;
+export const DIAL_BACK_MS = 1500;
 
 /** Maximum number of members to list in the reply to a joiner from another cluster. */
 const MAX_SAMPLED = 16;

@@ -91,7 +91,7 @@ const TRUE = 0xf5;
 const DOUBLE = 0xfb;
 
 /** Maximum nesting depth. The version of an entry in a list is at depth 4. */
-const MAX_DEPTH = 8;
+export const MAX_DEPTH = 8;
 /** Maximum number of keys in a map. */
 const MAX_NAMES = 16;
 

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
  * A connection is paused once this many pipelined requests are queued. Requests that were already read from the socket
  * may exceed the limit.
  */
-const MAX_WAITING = 100;
+export const MAX_WAITING = 100;
 
 export interface Connection {
   /** Number of requests received but not yet fully answered. */

@@ -34,10 +34,10 @@ export const MAX_CONNECTIONS = 20_000;
  * Length of the kernel's accept queue. Most systems cap it at 4096. If the queue is full, a client gets no reply and
  * retries after a second, with increasing backoff.
  */
-const BACKLOG = 16_384;
+export const BACKLOG = 16_384;
 
 /** Above this share of the connection limit, idle connections are closed to make room. */
-const CROWDED_SHARE = 0.95;
+export const CROWDED_SHARE = 0.95;
 
 /** How long a rejected connection stays open for reading, in milliseconds, so that the client receives the response. */
 const LINGER_MS = 1000;

@@ -134,22 +134,22 @@ export class RateLimiter {
  * Rate limit per peer address. It is separate from the client limit and much higher, because gossip carries the writes
  * of every client in the cluster.
  */
-const PEER_LIMIT = { perSecond: 50_000, burst: 100_000 } as const;
+export const PEER_LIMIT = { perSecond: 50_000, burst: 100_000 } as const;
 
 /** The limit that a request counts against. Each address has both, so busy clients can't lock out an operator. */
 export type Allowance = 'clients' | 'operators';
 
 /** Requests per second without `--rate-limit`. Operators get fewer, because metrics and status cost more to serve. */
-const DEFAULT_RATES: Readonly<Record<Allowance, number>> = { clients: DEFAULT_RATE_LIMIT, operators: 100 };
+export const DEFAULT_RATES: Readonly<Record<Allowance, number>> = { clients: DEFAULT_RATE_LIMIT, operators: 100 };
 
 /**
  * Different rejected tokens per second per address without `--rate-limit`. The default limit alone would allow fast guessing.
  * This applies to loopback too, because a tunnel makes strangers look local.
  */
-const GUESSES_PER_SECOND = 100;
+export const GUESSES_PER_SECOND = 100;
 
 /** Maximum number of rejected tokens that are remembered. The least recently seen are evicted first. */
-const MAX_REJECTED_TOKENS = 256;
+export const MAX_REJECTED_TOKENS = 256;
 
 export interface AdmissionOptions {
   /** Requests per second per address, for each `Allowance`. It also applies to loopback. 0 selects the defaults. */

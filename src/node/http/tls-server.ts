@@ -4,7 +4,7 @@ import type { NodeTls } from '../tls/node-tls.js';
 import { rawResponse } from './replies.js';
 
 /** Handshake timeout, in milliseconds. */
-const HANDSHAKE_MS = 10_000;
+export const HANDSHAKE_MS = 10_000;
 
 /** The first byte of a TLS connection (RFC 8446 section 5.1). An HTTP request starts with a letter instead. */
 const HANDSHAKE_RECORD = 22;

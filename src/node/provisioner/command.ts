@@ -10,7 +10,7 @@ import { signalTree } from '../runtime/process-tree.js';
 import { reasonOf } from '../text.js';
 
 /** How many trailing bytes of the output are kept. */
-const MAX_OUTPUT_BYTES: number = 32 * 1024;
+export const MAX_OUTPUT_BYTES: number = 32 * 1024;
 
 /** How long to wait for remaining output after the command exits, in milliseconds. */
 const REST_MS = 100;

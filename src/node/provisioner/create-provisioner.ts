@@ -7,7 +7,7 @@ import { CommandProvisioner } from './command.js';
 import { HttpHook } from './http-hook.js';
 
 /** Maximum number of output characters to report. They must fit in a task's detail together with the exit status. */
-const MAX_CHARACTERS = 140;
+export const MAX_CHARACTERS = 140;
 
 /**
  * Builds a one-line task detail from the outcome (`how`) and the start or end of the output (`said`). Redacts

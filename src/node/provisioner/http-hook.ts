@@ -13,7 +13,7 @@ import { connectOptions, mayDial } from '../transport/dialing.js';
 import { ATTEMPT_MS } from '../transport/peer-link.js';
 
 /** How many leading bytes of the response are read. */
-const MAX_ANSWER_BYTES: number = 8 * 1024;
+export const MAX_ANSWER_BYTES: number = 8 * 1024;
 
 export interface HttpHookOptions {
   readonly url: string;

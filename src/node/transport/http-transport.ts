@@ -26,7 +26,7 @@ import { quoted } from '../text.js';
 import type { DialPeer, PeerAnswer, PeerLink, PeerRequest, PeerResult } from './peer-link.js';
 
 /** Maximum number of peers with open connections. The least recently used peer is disconnected first. */
-const MAX_CONNECTED_PEERS = 4096;
+export const MAX_CONNECTED_PEERS = 4096;
 
 /** The reply that a message expects in the HTTP response. */
 type ReplyKind = 'none' | 'message' | 'nodes';

@@ -12,10 +12,10 @@ import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS 
 import { type Opened, WebSocketEndpoint } from './websocket-endpoint.js';
 
 /** Maximum bytes of responses that a peer may leave unread. */
-const MAX_UNREAD_BYTES: number = 1024 * 1024;
+export const MAX_UNREAD_BYTES: number = 1024 * 1024;
 
 /** Idle timeout in milliseconds. Longer than the client's, so that the client normally closes first. */
-const IDLE_TIMEOUT_MS = 660_000;
+export const IDLE_TIMEOUT_MS = 660_000;
 
 /** Timeout for the closing handshake, in milliseconds. After that, the socket is destroyed. */
 const CLOSE_TIMEOUT_MS = 1000;

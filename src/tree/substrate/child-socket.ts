@@ -20,7 +20,7 @@ export const FRAME_BURST = 20_000;
 const FRAME_LIMIT = { perSecond: FRAMES_PER_SECOND, burst: FRAME_BURST } as const;
 
 /** How long a new socket has to send its hello, in milliseconds. */
-const HELLO_TIMEOUT_MS = 5000;
+export const HELLO_TIMEOUT_MS = 5000;
 
 /**
  * Maximum length of a hello, in bytes for CBOR and characters for JSON. A longer hello is rejected without being

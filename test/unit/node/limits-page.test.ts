@@ -1,0 +1,214 @@
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import {
+  MAX_BOOTSTRAP_ANSWER_BYTES,
+  MAX_BOOTSTRAP_PEERS,
+  MAX_BOOTSTRAP_REQUEST_BYTES,
+  MAX_ID_BYTES,
+  MAX_JOIN_TOKEN_BYTES,
+  MAX_KEY_BYTES,
+  MAX_MESSAGE_BYTES,
+  MAX_MESSAGE_ID_BYTES,
+  MAX_MESSAGE_VALUES,
+  MAX_PROBE_TIMEOUT_MS,
+  MAX_PUTS,
+  MAX_PUTS_VALUES,
+  MAX_REPLICA_BYTES,
+  MAX_REPLICA_ITEMS,
+  MAX_REPLICA_VALUES,
+  MAX_UPDATE_BYTES,
+  MAX_UPDATES,
+  MAX_VALUE_BYTES,
+} from '../../../src/gossip/basics/limits.js';
+import { MAX_CLUSTERS } from '../../../src/gossip/belonging/sightings.js';
+import { MAX_PROBES_IN_FLIGHT } from '../../../src/gossip/membership/failure-detector.js';
+import { MAX_INDIRECT_PROBES } from '../../../src/gossip/membership/indirect-probes.js';
+import { MAX_TASKS, MAX_TOKEN_TTL_MS } from '../../../src/gossip/membership/task-book.js';
+import { ALONE, ALONG, MAX_QUEUED_UPDATES } from '../../../src/gossip/membership/update-sender.js';
+import { MAX_MEMBERS } from '../../../src/gossip/peers/member-table.js';
+import { MAX_WAITING_MESSAGES } from '../../../src/gossip/peers/sender.js';
+import { MAX_TOMBSTONES } from '../../../src/gossip/peers/tombstones.js';
+import { type Budgets, FULL_BUDGETS } from '../../../src/gossip/ports/budgets.js';
+import {
+  MAX_HINT_TEXT_BYTES,
+  MAX_HINTS,
+  RESEND_TO_OLDER_MS,
+} from '../../../src/gossip/replication/older/hinted-handoff.js';
+import { MAX_PENDING_READS } from '../../../src/gossip/replication/quorum-reader.js';
+import { MAX_SESSION_MS } from '../../../src/gossip/replication/repair/anti-entropy-session.js';
+import { MAX_BATCH_BYTES } from '../../../src/gossip/replication/repair/local-replica.js';
+import { DEDUP_WINDOW_MS } from '../../../src/gossip/replication/writes/dedup.js';
+import { MAX_PROXIED_WRITES } from '../../../src/gossip/replication/writes/proxy-writer.js';
+import { MAX_PENDING_WRITES } from '../../../src/gossip/replication/writes/writer.js';
+import { DIAL_BACK_MS, MAX_DIAL_BACKS } from '../../../src/gossip/topology/join-admission.js';
+import { MAX_TOKEN_SEEDS, MAX_USED_TOKENS } from '../../../src/gossip/topology/join-tokens.js';
+import { MAX_DIFFERENCE_BYTES } from '../../../src/gossip/topology/view.js';
+import { MAX_DEPTH } from '../../../src/gossip/wire/cbor.js';
+import { MAX_DIGEST_BUCKETS } from '../../../src/gossip/wire/node-info.js';
+import { MAX_KEPT_EVENTS } from '../../../src/node/events/event-log.js';
+import { MAX_UNREAD_MS } from '../../../src/node/http/answers.js';
+import { MAX_STALL_MS, MIN_PROGRESS_BYTES, SAFE_MS, SMALL_BODY_BYTES } from '../../../src/node/http/bodies.js';
+import { MAX_WAITING } from '../../../src/node/http/connections.js';
+import { BACKLOG, CROWDED_SHARE, MAX_CONNECTIONS } from '../../../src/node/http/http-server.js';
+import {
+  DEFAULT_RATES,
+  GUESSES_PER_SECOND,
+  MAX_REJECTED_TOKENS,
+  MAX_TRACKED_ADDRESSES,
+  PEER_LIMIT,
+} from '../../../src/node/http/request-admission.js';
+import { HANDSHAKE_MS } from '../../../src/node/http/tls-server.js';
+import { MAX_OUTPUT_BYTES } from '../../../src/node/provisioner/command.js';
+import { MAX_CHARACTERS } from '../../../src/node/provisioner/create-provisioner.js';
+import { MAX_ANSWER_BYTES } from '../../../src/node/provisioner/http-hook.js';
+import { MAX_EVENT_STREAMS, MAX_EVENT_STREAMS_PER_ADDRESS } from '../../../src/node/routes/event-routes.js';
+import { MAX_BACKLOG_BYTES } from '../../../src/node/routes/event-streams.js';
+import { MAX_WATCHERS } from '../../../src/node/routes/watch-routes.js';
+import { LEAST_BUDGETS } from '../../../src/node/runtime/memory-plan.js';
+import { MAX_EXPIRED_TEXT_BYTES, MAX_EXPIRED_VERSIONS } from '../../../src/node/store/expiry.js';
+import { MAX_KEPT_CHANGES, MAX_KEPT_KEY_BYTES } from '../../../src/node/store/key-changes.js';
+import { MAX_CONNECTED_PEERS } from '../../../src/node/transport/http-transport.js';
+import { HOLD_MS, MAX_HELD, MAX_MUXES, READ_LIMITS } from '../../../src/node/transport/mux.js';
+import { IDLE_TIMEOUT_MS, MAX_UNREAD_BYTES, UNUSED_MS } from '../../../src/node/transport/mux-server.js';
+import { MAX_QUEUED_REQUESTS } from '../../../src/node/transport/peer-link.js';
+import { MAX_FIRST_BYTES } from '../../../src/node/transport/tree-sockets.js';
+import { MAX_LINE_BYTES, MAX_NODES } from '../../../src/omega/root-list.js';
+import { MAX_CANDIDATES, MAX_DOCUMENT_BYTES, SOURCE_TIMEOUT_MS } from '../../../src/omega/sources.js';
+import { MAX_VIEW_MEMBERS } from '../../../src/tree/frame.js';
+import { MAX_FRAME_BYTES } from '../../../src/tree/messages/payloads.js';
+import {
+  FRAME_BURST,
+  FRAMES_PER_SECOND,
+  HELLO_TIMEOUT_MS,
+  MAX_QUEUED_BYTES,
+} from '../../../src/tree/substrate/child-socket.js';
+import { MAX_WAITING_BYTES, MAX_WAITING_WRITES } from '../../../src/tree/substrate/child-writes.js';
+import { MAX_QUEUED_BYTES_OF_ALL } from '../../../src/tree/substrate/children.js';
+import { MAX_QUESTIONS_UNDER_WAY, MAX_WAITING_QUESTION_BYTES } from '../../../src/tree/substrate/question-handler.js';
+import { MAX_WAITING_SOCKETS } from '../../../src/tree/substrate/substrate.js';
+import { MAX_OUTBOX_WRITES } from '../../../src/tree/transient/outbox.js';
+import { MAX_DIALS } from '../../../src/tree/transient/parent-search.js';
+
+const MIB = 1024 * 1024;
+
+const bytes = (count: number): string => `${count} bytes`;
+const kib = (count: number): string => `${count / 1024} KiB`;
+const mib = (count: number): string => `${Number((count / MIB).toFixed(1))} MiB`;
+const seconds = (ms: number): string => `${ms / 1000} s`;
+const minutes = (ms: number): string => `${ms / 60_000} minutes`;
+const budget = (name: keyof Budgets): string => `${LEAST_BUDGETS[name] / MIB}–${mib(FULL_BUDGETS[name])}`;
+
+/** A row's name, and the figures that its second cell must show, in order. */
+type Row = readonly [name: string, ...figures: (number | string)[]];
+
+const LIMITS: readonly Row[] = [
+  ['Value', mib(MAX_VALUE_BYTES)],
+  ['Key', bytes(MAX_KEY_BYTES)],
+  ['Requests per address', DEFAULT_RATES.clients],
+  ['Metrics, admin and status requests per address', DEFAULT_RATES.operators],
+  ['Different wrong tokens per address', GUESSES_PER_SECOND],
+  [
+    'Pause in an upload',
+    seconds(MAX_STALL_MS),
+    kib(SMALL_BODY_BYTES),
+    kib(MIN_PROGRESS_BYTES),
+    seconds(MAX_STALL_MS),
+    seconds(SAFE_MS),
+  ],
+  ['Uploads in progress', budget('bodies'), kib(SMALL_BODY_BYTES), mib(MAX_REPLICA_BYTES)],
+  ['Unread responses and events', budget('unread')],
+  ['Slow readers', minutes(MAX_UNREAD_MS)],
+  ['Connections', MAX_CONNECTIONS, `${100 * CROWDED_SHARE} %`],
+  ['Connection backlog', BACKLOG],
+  ['TLS handshake', seconds(HANDSHAKE_MS)],
+  ['Pipelined requests', MAX_WAITING],
+  ['Pending plain writes', MAX_PENDING_WRITES, budget('writes')],
+  ['Pending quorum reads', MAX_PENDING_READS],
+  ['`/v1/events` streams', MAX_EVENT_STREAMS, MAX_EVENT_STREAMS_PER_ADDRESS],
+  ['`/v1/watch` streams', MAX_WATCHERS],
+  ['Buffered cluster events', MAX_KEPT_EVENTS],
+  ['Buffered key changes', MAX_KEPT_CHANGES, mib(MAX_KEPT_KEY_BYTES)],
+  ['Unread cluster events', kib(MAX_BACKLOG_BYTES)],
+  ['Prefixes watched in sessions', MAX_WATCHERS],
+  ["All sessions' unread replies", budget('sessions')],
+  ['Node id, enclave name', bytes(MAX_ID_BYTES)],
+  ['Message id', bytes(MAX_MESSAGE_ID_BYTES)],
+  ['Gossip message', mib(MAX_MESSAGE_BYTES)],
+  ['Items in a gossip message', MAX_MESSAGE_VALUES, MAX_PUTS_VALUES, MAX_PUTS],
+  ['Gossip per address', PEER_LIMIT.perSecond, PEER_LIMIT.burst],
+  ['Replica request or reply', mib(MAX_REPLICA_BYTES), MAX_REPLICA_ITEMS, MAX_REPLICA_VALUES, MAX_DEPTH],
+  ['Join request', kib(MAX_BOOTSTRAP_REQUEST_BYTES)],
+  ['Join token', bytes(MAX_JOIN_TOKEN_BYTES), MAX_TOKEN_SEEDS, `${MAX_TOKEN_TTL_MS / 86_400_000} days`],
+  ['Node list', MAX_BOOTSTRAP_PEERS, mib(MAX_BOOTSTRAP_ANSWER_BYTES)],
+  ['Topology sync', kib(MAX_DIFFERENCE_BYTES), MAX_UPDATES],
+  ['Topology digest', MAX_DIGEST_BUCKETS],
+  ['Membership updates received', MAX_UPDATES, kib(MAX_UPDATE_BYTES)],
+  ['Membership updates sent', ALONG.items, kib(ALONG.bytes), ALONE.items, kib(ALONE.bytes)],
+  ['Probes in progress', MAX_PROBES_IN_FLIGHT, MAX_PROBES_IN_FLIGHT],
+  ['Indirect probes', MAX_INDIRECT_PROBES, seconds(MAX_PROBE_TIMEOUT_MS)],
+  ['Reachability checks', MAX_DIAL_BACKS, seconds(DIAL_BACK_MS)],
+  ['Queue per peer', MAX_QUEUED_REQUESTS, budget('peerQueue'), MAX_WAITING_MESSAGES, budget('peerQueue')],
+  ['Peer WebSockets', MAX_MUXES, seconds(UNUSED_MS)],
+  ['Messages waiting for a WebSocket', MAX_HELD, seconds(HOLD_MS)],
+  [
+    'Peer WebSocket traffic',
+    kib(READ_LIMITS.maxPayload),
+    READ_LIMITS.maxFragments,
+    READ_LIMITS.maxBufferedChunks,
+    mib(MAX_UNREAD_BYTES),
+    seconds(IDLE_TIMEOUT_MS),
+  ],
+  ['Repair', minutes(MAX_SESSION_MS), kib(MAX_BATCH_BYTES)],
+  ['Root list', bytes(MAX_LINE_BYTES), MAX_NODES],
+  ['Root list source', bytes(MAX_DOCUMENT_BYTES), MAX_CANDIDATES, seconds(SOURCE_TIMEOUT_MS)],
+  ["Sockets that haven't sent `hello`", MAX_WAITING_SOCKETS, seconds(HELLO_TIMEOUT_MS)],
+  ['Frame size', mib(MAX_FRAME_BYTES), kib(MAX_FIRST_BYTES)],
+  ['Incomplete frames', budget('frames')],
+  ['Frames per child', FRAMES_PER_SECOND, FRAME_BURST],
+  ['Queue to children', mib(MAX_QUEUED_BYTES), mib(MAX_QUEUED_BYTES_OF_ALL), budget('children')],
+  ['Writes batched for children', MAX_WAITING_WRITES, mib(MAX_WAITING_BYTES)],
+  ['Pending requests per child', MAX_QUESTIONS_UNDER_WAY],
+  ['Queued repair requests of all children', mib(MAX_WAITING_QUESTION_BYTES)],
+  ["A child's unconfirmed writes", MAX_OUTBOX_WRITES, budget('outbox')],
+  ['Parent candidates', MAX_VIEW_MEMBERS, MAX_DIALS],
+];
+
+const REMEMBERED: readonly Row[] = [
+  ['Members, tombstones', MAX_MEMBERS],
+  ['Removals undone after a partition', MAX_TOMBSTONES],
+  ['Used join tokens', MAX_USED_TOKENS],
+  ['Tasks', MAX_TASKS],
+  ['Other clusters', MAX_CLUSTERS],
+  ['Queued membership updates, peer connections', MAX_QUEUED_UPDATES],
+  ['Queued membership updates, peer connections', MAX_CONNECTED_PEERS],
+  ['Rate-limited clients, rate-limited peers', MAX_TRACKED_ADDRESSES],
+  ['Relayed writes', MAX_PROXIED_WRITES, budget('peerQueue')],
+  ['Wrong tokens that were already counted', MAX_REJECTED_TOKENS],
+  ['Writes that older nodes missed', MAX_HINTS, mib(MAX_HINT_TEXT_BYTES), seconds(RESEND_TO_OLDER_MS)],
+  ['Message ids', budget('ids'), seconds(DEDUP_WINDOW_MS)],
+  ['Versions of expired values', MAX_EXPIRED_VERSIONS, mib(MAX_EXPIRED_TEXT_BYTES)],
+  [
+    '[Provisioner](healing.md#write-a-provisioner) output',
+    kib(MAX_OUTPUT_BYTES),
+    kib(MAX_ANSWER_BYTES),
+    MAX_CHARACTERS,
+  ],
+];
+
+/** Matches whole figures only, so that 5 s doesn't match 0.5 s, and 64 doesn't match 640. */
+function patternOf(figures: readonly (number | string)[]): RegExp {
+  const whole = figures.map((figure) => `(?<![\\d.–])${String(figure).replaceAll('.', '\\.')}(?!\\w|[.–]\\d)`);
+  return new RegExp(whole.join('.*'));
+}
+
+describe.each([
+  ['limits.md', LIMITS],
+  ['protocol.md', REMEMBERED],
+])('docs/%s', (page, rows) => {
+  const lines = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8').split('\n');
+
+  it.each(rows)('shows the figures of the code for: %s', (name, ...figures) => {
+    const cell = lines.find((line) => line.startsWith(`| ${name} |`))?.split('|')[2] ?? 'no such row';
+    expect(cell.replace(/(?<=\d),(?=\d{3})/g, '')).toMatch(patternOf(figures));
+  });
+});
