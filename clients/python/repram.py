@@ -1778,11 +1778,26 @@ class _Watch:
         # Whether we may have missed changes that a new connection won't replay.
         self._is_behind = existing
         self._has_answer = False
+        # Why the last connection failed, unless another one has worked since.
+        self._failure: Optional[ClientError] = None
         # The node to move to, because the previous node is cut off.
         self._better: Optional[str] = None
 
     async def changes(self) -> AsyncGenerator[Change, None]:
-        """Raises if no node responds at the start, or on an error that is not retryable."""
+        """
+        Raises if no node responds at the start, or on an error that is not retryable. Also raises if the time runs out
+        while it can't listen, because a quiet end would mean "no change".
+        """
+        try:
+            async with _closing(self._reconnecting()) as changes:
+                async for change in changes:
+                    yield change
+        except _Ended:
+            if self._failure is None or _now() < self._limits.until:
+                raise
+            raise self._failure from None
+
+    async def _reconnecting(self) -> AsyncGenerator[Change, None]:
         # The earliest time to retry each node.
         ready: Dict[str, float] = {}
         # The nodes that are busy and want a retry before the call's timeout.
@@ -1808,6 +1823,7 @@ class _Watch:
                     self._nodes.was_no_better()
                 # Older nodes have no `/v1/watch` and return 404, so try the next node.
                 may_go_on = _is_passing(error) or (isinstance(error, Refused) and error.status == 404)
+                self._failure = error
                 busy.discard(url)
                 if isinstance(error, Busy) and error.retry_after < inf:
                     ready[url] = max(ready[url], _now() + error.retry_after)
@@ -1839,7 +1855,7 @@ class _Watch:
                     continue
                 if not self._has_answer and not is_behind:
                     await self._note_existing(url)
-                self._has_answer = True
+                self._has_answer, self._failure = True, None
                 if kind == "gap" or (kind == "hello" and is_behind):
                     async for missed in self._catch_up(url):
                         yield missed

@@ -192,6 +192,18 @@ class CutOff(unittest.TestCase):
             change = next(connect([first, URLS[1]]).watch("py-gone/", timeout=10))
         self.assertEqual((change.kind, change.key), ("deleted", "py-gone/k"))
 
+    def test_watch_fails_if_it_cannot_listen_when_its_time_runs_out(self):
+        streams = [(200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')]
+
+        def respond(_, path):
+            if path.startswith("/v1/keys"):
+                return 200, {}, json.dumps({"keys": []})
+            return streams.pop() if streams else (503, {}, "Too many subscribers")
+
+        with served(stand_in(respond)) as first, served(stand_in(respond)) as second:
+            self.assertRaisesRegex(Busy, "Too many", list, connect([first, second]).watch(timeout=4))
+        self.assertEqual(streams, [])
+
     def test_watch_gets_its_first_listing_from_another_node(self):
         listed = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
         pages, hello = [[listed]], (200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')

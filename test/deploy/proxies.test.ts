@@ -265,6 +265,12 @@ for (const proxy of PROXIES) {
       }
     });
 
+    it('answers 502 or 503 if all nodes are dead', async () => {
+      const { port, nodes } = await launchWithStandIns(proxy);
+      for (const node of nodes) node.kill();
+      expect([502, 503]).toContain((await ask(port, '/v1/data/k', 'PUT', {}, 'v')).status);
+    });
+
     it('never repeats a write that a node has received', async () => {
       const { port, nodes } = await launchWithStandIns(proxy);
       expect((await ask(port, '/v1/data/lost', 'PUT', {}, 'v')).status).toBe(502);

@@ -80,6 +80,8 @@ class Watch {
   /** Whether we may have missed changes that a new connection won't replay. */
   #isBehind: boolean;
   #hasAnswer = false;
+  /** Why the last connection failed, unless another one has worked since. */
+  #failure: unknown;
 
   constructor(nodes: Nodes, prefix: string, existing: boolean, signal: AbortSignal) {
     this.#nodes = nodes;
@@ -116,15 +118,15 @@ class Watch {
     }
   }
 
-  /** Throws if the caller's time ran out while the nodes rejected the watch. A quiet end would mean "no change". */
+  /** Throws if the caller's time ran out while the watch couldn't listen. A quiet end would mean "no change". */
   #checkEnd(): void {
-    const [busy] = this.#busy.values();
-    if (busy !== undefined && !this.#hasAnswer && this.#signal.reason?.name === 'TimeoutError') throw busy;
+    if (this.#failure !== undefined && this.#signal.reason?.name === 'TimeoutError') throw this.#failure;
   }
 
   /** Delays the next attempt on a node that failed. Throws the error if the watch can't continue. */
   #backOff(url: string, error: unknown): void {
     if (!isPassing(error)) throw error;
+    if (!this.#signal.aborted) this.#failure = error;
     this.#readyMs.set(url, performance.now() + Math.max(this.#waitMs(url), restMs(error)));
   }
 
@@ -169,6 +171,7 @@ class Watch {
       // Older nodes have no `/v1/watch`, so poll their keys instead.
       yield* this.#catchUp(url, false);
       this.#hasAnswer = true;
+      this.#failure = undefined;
     }
     return undefined;
   }
@@ -186,6 +189,7 @@ class Watch {
   async *#report(url: string, event: WatchEvent, isBehind: boolean): AsyncGenerator<Change, undefined, undefined> {
     if (!this.#hasAnswer && !isBehind) await this.#noteExisting(url);
     this.#hasAnswer = true;
+    this.#failure = undefined;
     if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url, true);
     if (event.kind === 'written') yield* this.#written(infoOf(event));
     if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);

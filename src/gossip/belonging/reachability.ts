@@ -65,7 +65,8 @@ export class Reachability {
   #failures = 0;
   #firstFailureMs = 0;
   #wasReached = false;
-  #firstPingMs: number | undefined;
+  /** Until this monotonic time, a PING without an address proves nothing. Only a new process has this doubt. */
+  #doubtUntilMs: number;
   #hasHeard = false;
   #silences = 0;
 
@@ -73,6 +74,7 @@ export class Reachability {
     this.#clock = clock;
     this.#log = log;
     this.#peers = peers;
+    this.#doubtUntilMs = clock.monotonicMs() + LOOK_MS;
     this.#onUndialable = onUndialable;
     this.#isDialable = isChecked ? undefined : true;
     this.#ticker = new Ticker(clock, Math.max(LOOK_MS, SILENT_PERIODS * periodMs), () => this.#look());
@@ -126,8 +128,8 @@ export class Reachability {
   #isToOwnAddress({ dialed }: PingMessage): boolean {
     if (dialed !== undefined) return sameHostPort(dialed, this.#peers.self.address);
     const nowMs = this.#clock.monotonicMs();
-    this.#firstPingMs ??= nowMs;
-    return nowMs - this.#firstPingMs >= OLD_ADDRESS_MS;
+    this.#doubtUntilMs = Math.min(this.#doubtUntilMs, nowMs + OLD_ADDRESS_MS);
+    return nowMs >= this.#doubtUntilMs;
   }
 
   /** Called when a seed could not dial this node. */

@@ -1,4 +1,4 @@
-import { Busy, NotReadable } from '../../client/errors.js';
+import { isPassing, NotReadable } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import type { Entry, Repram } from '../../client/index.js';
 
@@ -30,7 +30,7 @@ export async function waitForPrefix(
     // The watch may have been reconnecting at the end, so only another listing shows that nothing has arrived.
     return (await firstEntry(notes, written, signal, skipped)) ?? (await look());
   } catch (error) {
-    const entry = error instanceof Busy ? await look() : undefined;
+    const entry = isPassing(error) ? await look() : undefined;
     if (entry === undefined) throw error;
     return entry;
   } finally {

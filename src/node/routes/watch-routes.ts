@@ -59,7 +59,8 @@ export class WatchRoutes {
   /** Runs while clients are watching. */
   readonly #notices: Ticker;
   readonly #malformed;
-  readonly #unreadBudget: number;
+  readonly #streamBytes: Allowance;
+  readonly #pollBytes: Allowance;
   readonly #changes: KeyChanges;
   readonly #formatted = new EncodedOnce(formatKeptEvent);
   readonly #streams: EventStreams<EventSubscription>;
@@ -78,7 +79,8 @@ export class WatchRoutes {
     this.#nodeId = nodeId;
     this.#clock = clock;
     this.#tree = tree;
-    this.#unreadBudget = budgetsOf(ports).unread;
+    this.#streamBytes = new Allowance(clock, budgetsOf(ports).unread);
+    this.#pollBytes = new Allowance(clock, budgetsOf(ports).sessions);
     this.#notices = new Ticker(clock, CUT_OFF_NOTICE_MS, () => this.#tellIfCutOff());
     this.#malformed = countMalformed(ports.metrics);
     this.#changes = new KeyChanges(clock, store, () => {
@@ -132,7 +134,7 @@ export class WatchRoutes {
     const events = this.#missed(prefix, since);
     if (since === undefined || events.length > 1) {
       this.#endIfUnread();
-      return Promise.resolve(Buffer.concat(events));
+      return Promise.resolve(this.#answerOf(events));
     }
     return new Promise((resolve) => {
       const poll: Poll = {
@@ -150,8 +152,18 @@ export class WatchRoutes {
   #endPoll(poll: Poll, timer: Timer, resolve: (events: Buffer) => void): void {
     if (!this.#polls.delete(poll)) return;
     timer.cancel();
-    resolve(Buffer.concat(this.#eventsAfter(poll.prefix, poll.since)));
+    resolve(this.#answerOf(this.#eventsAfter(poll.prefix, poll.since)));
     this.#endIfUnread();
+  }
+
+  /** Joins as many events as a poll may get now. The client asks for the rest with the last id. */
+  #answerOf(events: readonly Buffer[]): Buffer {
+    const maxBytes = this.#pollBytes.next;
+    let [count, bytes] = [0, 0];
+    // The first event is only the `hello`.
+    for (; count < events.length && (count < 2 || bytes <= maxBytes); count++) bytes += events[count]?.byteLength ?? 0;
+    this.#pollBytes.spend(bytes);
+    return Buffer.concat(events.slice(0, count));
   }
 
   /** Closes all streams and polls so that clients reconnect to another node. */
@@ -228,14 +240,9 @@ export class WatchRoutes {
     this.#gathering = undefined;
     const { lastId } = this.#changes;
     const skipUnconcerned = this.#skipper();
-    // One round of batches takes at most half of the budget, or the streams would displace each other.
-    let spareBytes = this.#unreadBudget / 4;
-    const leastBytes = spareBytes / this.#streams.size;
     this.#streams.broadcast((reader, isIdle) => {
       skipUnconcerned(reader);
-      const maxBytes = Math.min(PIECE_BYTES, Math.max(leastBytes, spareBytes));
-      const piece = isIdle ? this.#pieceFor(reader, maxBytes) : undefined;
-      if (piece instanceof Buffer) spareBytes -= piece.byteLength;
+      const piece = isIdle ? this.#pieceFor(reader) : undefined;
       if (reader.since < lastId) this.#gather();
       return piece;
     });
@@ -261,9 +268,10 @@ export class WatchRoutes {
     };
   }
 
-  #pieceFor(reader: EventSubscription, maxBytes: number): Buffer | 'lost' | undefined {
+  #pieceFor(reader: EventSubscription): Buffer | 'lost' | undefined {
     const { hasGap, events } = this.#changes.after(reader.since);
     if (hasGap) return 'lost';
+    const maxBytes = Math.min(PIECE_BYTES, this.#streamBytes.next);
     const piece: Buffer[] = [];
     let bytes = 0;
     for (const change of events) {
@@ -274,6 +282,7 @@ export class WatchRoutes {
       bytes += event.byteLength;
       piece.push(event);
     }
+    this.#streamBytes.spend(bytes);
     return piece.length === 0 ? undefined : Buffer.concat(piece);
   }
 
@@ -285,6 +294,35 @@ export class WatchRoutes {
 
   #now(): string {
     return new Date(this.#clock.wallMs()).toISOString();
+  }
+}
+
+/**
+ * Keeps the batches of one round within half of a memory budget. Otherwise many watchers of the same keys would displace
+ * each other. The first batches share a quarter, and every further one gets an equal part of another quarter.
+ */
+class Allowance {
+  readonly #clock: Core['clock'];
+  readonly #quarter: number;
+  #spentBytes = 0;
+
+  constructor(clock: Core['clock'], budget: number) {
+    this.#clock = clock;
+    this.#quarter = budget / 4;
+  }
+
+  /** The size of the next batch, which one event may overshoot. */
+  get next(): number {
+    return Math.max(this.#quarter - this.#spentBytes, this.#quarter / MAX_WATCHERS);
+  }
+
+  spend(bytes: number): void {
+    if (this.#spentBytes === 0 && bytes > 0) this.#clock.setTimer(GATHER_MS, () => this.#refill());
+    this.#spentBytes += bytes;
+  }
+
+  #refill(): void {
+    this.#spentBytes = 0;
   }
 }
 

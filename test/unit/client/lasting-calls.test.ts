@@ -314,6 +314,25 @@ test.each([
   expect(await done).toEqual(outcome);
 });
 
+test.each([
+  [60_000, expect.stringContaining('Too many subscribers')],
+  [5000, undefined],
+])(
+  'a watch that loses its stream for %i ms reports at its timeout whether it could listen',
+  async (lostMs, outcome) => {
+    const abort = new AbortController();
+    const done = collect(connect('a').watch('', abort), []).catch(String);
+    answerWith((call) => {
+      if (call.path.startsWith('/v1/keys')) return Response.json({ keys: [] });
+      if (call.ms > 0 && call.ms < lostMs) return new Response('Too many subscribers', { status: 503 });
+      return stream(call, [hello(1)], call.ms === 0 ? 'breaks' : 'stays');
+    });
+    await vi.advanceTimersByTimeAsync(15_000);
+    abort.abort(new DOMException('over', 'TimeoutError'));
+    expect(await done).toEqual(outcome);
+  },
+);
+
 test('watch polls older nodes every two seconds, and detects rewritten keys', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect('a').watch('', abort), seen);

@@ -64,6 +64,12 @@ describe('the reachability check', () => {
     expect([check.isOpen, check.isUndialable]).toEqual([false, false]);
   });
 
+  it('passes on any PING once the process is no longer new', async () => {
+    await clock.run(LOOK_MS);
+    check.heard({ type: 'PING' });
+    expect([check.isOpen, check.isUndialable]).toEqual([false, false]);
+  });
+
   it('does not fail on a burst of failures, because this machine may have been paused', async () => {
     fail(10 * FAILED_DIAL_BACKS);
     await clock.run(LEAST_DOUBT_MS - 1);
