@@ -4,7 +4,7 @@ import { BY_HTTP, MAX_BODY_BYTES, MAX_MESSAGE_BYTES, OPERATIONS } from '../../sr
 import { QuorumReader } from '../../src/gossip/replication/quorum-reader.js';
 import { Writer } from '../../src/gossip/replication/writes/writer.js';
 import type { RunningNode } from '../../src/node/node.js';
-import { MAX_CALLS } from '../../src/node/session/session-server.js';
+import { MAX_CALLS } from '../../src/node/session/session.js';
 import { ask, metric } from './support/ask.js';
 import { waitUntil } from './support/mux-world.js';
 import { callsBySession, encodeCalls, openSession } from './support/session-calls.js';

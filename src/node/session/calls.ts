@@ -23,7 +23,7 @@ import type { WatchRoutes } from '../routes/watch-routes.js';
 import { hasNews } from '../store/entry-facts.js';
 import { accept, type Parsed, refuse as refused } from '../text.js';
 import type { CallAnswer, DecodedCall } from './frames.js';
-import type { Rights, Session } from './session-server.js';
+import type { Rights, Session } from './session.js';
 
 const MAX_TOKEN_BYTES = 4096;
 /** A read's body is an ETag or a prefix, and stays in memory while the read waits. */
