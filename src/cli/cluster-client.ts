@@ -68,7 +68,7 @@ function exchangeOver(request: HttpRequest, token: string | undefined): Exchange
       // The client tries a node again after a `TimeUp`. That may help if the proxy was only slow.
       throw isProxyError(error) ? explained(error, TimeUp) : call.signal.reason;
     });
-    const get = (name: string): string | null => headerText(answer, name.toLowerCase()) ?? null;
+    const get = (name: string): string | null => headerText(answer, name) ?? null;
     return {
       status: answer.status,
       headers: { get, has: (name) => get(name) !== null },

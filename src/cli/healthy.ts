@@ -59,7 +59,8 @@ async function faultAt(url: string, timeoutMs: number): Promise<string | undefin
     const [answer] = (await once(request, 'response')) as [IncomingMessage];
     // Later errors also end the body, which reports them.
     request.on('error', () => undefined);
-    if (answer.headers[NODE_HEADER] === undefined) return `answered ${answer.statusCode}, but is not a node`;
+    if (answer.headers[NODE_HEADER.toLowerCase()] === undefined)
+      return `answered ${answer.statusCode}, but is not a node`;
     const text = Buffer.from(await readBody(answer, MAX_ANSWER_BYTES)).toString();
     return answer.statusCode === 200 ? undefined : `answered ${answer.statusCode}: ${text.trim()}`;
   } catch (error) {

@@ -1,5 +1,13 @@
 import { NotReadable, secretNeeded } from './errors.js';
-import { isEncrypted, originalTag } from './http-api.js';
+import {
+  CREATED_AT_HEADER,
+  FENCE_HEADER,
+  isEncrypted,
+  ORIGINAL_TTL_HEADER,
+  originalTag,
+  REMAINING_TTL_HEADER,
+  SIZE_HEADER,
+} from './http-api.js';
 import type { Entry } from './types.js';
 
 /** A node's response, received over HTTP or a session. */
@@ -28,14 +36,14 @@ export interface Facts {
 
 /** Reads value metadata from the headers. Older nodes send no ETag, so the write time serves as the version. */
 export function factsIn(headers: Pick<Headers, 'get'>): Facts {
-  const created = headers.get('x-created-at');
+  const created = headers.get(CREATED_AT_HEADER);
   return {
-    size: wholeIn(headers, 'x-value-size') ?? wholeIn(headers, 'content-length') ?? 0,
-    ttl: wholeIn(headers, 'x-original-ttl'),
-    expiresIn: wholeIn(headers, 'x-remaining-ttl') ?? 0,
+    size: wholeIn(headers, SIZE_HEADER) ?? wholeIn(headers, 'content-length') ?? 0,
+    ttl: wholeIn(headers, ORIGINAL_TTL_HEADER),
+    expiresIn: wholeIn(headers, REMAINING_TTL_HEADER) ?? 0,
     createdMs: Date.parse(created ?? ''),
     version: originalTag(headers.get('etag') ?? created ?? ''),
-    fence: wholeIn(headers, 'x-fencing-number'),
+    fence: wholeIn(headers, FENCE_HEADER),
   };
 }
 

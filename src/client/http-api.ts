@@ -1,17 +1,35 @@
+// Header names are spelled as nodes send them. Use lowercase to look them up in the headers of node:http or undici.
+
 /**
  * Nodes send their version in this header, which distinguishes their responses from those sent by any other server. Go
  * nodes omit it for unknown paths.
  */
-export const NODE_HEADER = 'x-repram-node';
+export const NODE_HEADER = 'X-REPRAM-Node';
 
 /**
  * A node sends this header while it can't reach a majority of its cluster. It still answers, but it may be missing
  * writes.
  */
-export const CUT_OFF_HEADER = 'x-repram-cut-off';
+export const CUT_OFF_HEADER = 'X-REPRAM-Cut-Off';
 
 /** A node sends this header if it took the key from the query string. Earlier releases and older nodes can't. */
-export const KEY_HEADER = 'x-repram-key';
+export const KEY_HEADER = 'X-REPRAM-Key';
+
+/** A write may send its TTL in this header instead of `?ttl=`. */
+export const TTL_HEADER = 'X-TTL';
+
+// Response headers that describe a value.
+export const CREATED_AT_HEADER = 'X-Created-At';
+export const ORIGINAL_TTL_HEADER = 'X-Original-TTL';
+export const REMAINING_TTL_HEADER = 'X-Remaining-TTL';
+export const FENCE_HEADER = 'X-Fencing-Number';
+export const SIZE_HEADER = 'X-Value-Size';
+
+/** TTL for writes that don't specify one (wire v1). */
+export const DEFAULT_TTL_SECONDS = 3600;
+
+/** Upper limit for `?wait=`. */
+export const MAX_WAIT_SECONDS = 300;
 
 export const DATA_PREFIX = '/v1/data/';
 

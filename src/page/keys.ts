@@ -1,5 +1,11 @@
 import { isFromNode } from '../client/errors.js';
-import { isEncrypted, originalTag, parseDuration } from '../client/http-api.js';
+import {
+  isEncrypted,
+  ORIGINAL_TTL_HEADER,
+  originalTag,
+  parseDuration,
+  REMAINING_TTL_HEADER,
+} from '../client/http-api.js';
 import { callNode } from './call.js';
 import { byId, html, set, setText } from './dom.js';
 import { bytes, count, duration } from './format.js';
@@ -146,7 +152,9 @@ export class KeyForm {
     if (!isFromNode(response) || !response.ok) return this.#refused(response);
     this.#show(body, response);
     const where = response.status === 201 ? 'stored on a quorum (201)' : 'no quorum yet (202)';
-    this.#say(`Written: ${where}.${changedLifetime(this.#ttl.value, Number(response.headers.get('X-Original-TTL')))}`);
+    this.#say(
+      `Written: ${where}.${changedLifetime(this.#ttl.value, Number(response.headers.get(ORIGINAL_TTL_HEADER)))}`,
+    );
   }
 
   /** Shows the first page for `prefix`, or the next page if `prefix` is omitted. */
@@ -225,7 +233,7 @@ export class KeyForm {
     const { kind, text } = shownValue(value);
     setText(this.#shown, text);
     this.#shown.hidden = false;
-    this.#expiresMs = Date.now() + 1000 * Number(headers.get('X-Remaining-TTL'));
+    this.#expiresMs = Date.now() + 1000 * Number(headers.get(REMAINING_TTL_HEADER));
     this.#tick();
     return kind;
   }

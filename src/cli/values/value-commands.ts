@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { parseDuration } from '../../client/http-api.js';
+import { DEFAULT_TTL_SECONDS, parseDuration } from '../../client/http-api.js';
 import { MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
-import { LIFETIME_FORM, parseLifetime } from '../../node/config/value-types.js';
+import { formatDuration, LIFETIME_FORM, parseLifetime } from '../../node/config/value-types.js';
 import { addAccessOptions, addClientOptions, addUrlOption, timeoutMs, upTo } from '../client-options.js';
 import { CliOption } from '../help/help.js';
 import type { CliIo } from '../io.js';
@@ -80,7 +80,8 @@ function addPut(program: Command, io: CliIo, finish: Finish): void {
   const put = program.command('put').description('Write a value').argument('<key>', 'Key to write');
   put.argument('[value]', 'Value to write; reads stdin if omitted or -');
   put.addOption(new CliOption('-f, --file <file>', 'Read the value from a file').completedWith('file'));
-  put.option('-t, --ttl <duration>', 'Time to live, or keep with --if-match (default: 1h)', secondsOrKeep);
+  const defaultTtl = formatDuration(1000 * DEFAULT_TTL_SECONDS);
+  put.option('-t, --ttl <duration>', `Time to live, or keep with --if-match (default: ${defaultTtl})`, secondsOrKeep);
   put.addOption(new Option('--if-absent', "Write only if the key doesn't exist").conflicts('ifMatch'));
   put.option('--if-match <tag>', 'Write only if the current ETag matches (see get --meta)');
   put.action(async (key: string, value: string | undefined, flags: PutFlags) =>

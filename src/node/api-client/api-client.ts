@@ -1,14 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { z } from 'zod';
 import {
+  CREATED_AT_HEADER,
   CUT_OFF_HEADER,
   dataIn,
   eventsIn,
   NODE_HEADER,
   type NodeUrl,
+  ORIGINAL_TTL_HEADER,
   originalTag,
   parseNodeUrl,
   READY_PATH,
+  REMAINING_TTL_HEADER,
   retryAfterMs,
 } from '../../client/http-api.js';
 import { KeyPaths, unsendableKeyText } from '../../client/key-paths.js';
@@ -150,9 +153,9 @@ export class ApiClient {
     const tag = headerText(answer, 'etag');
     return {
       bytes: answer.body,
-      createdAt: headerText(answer, 'x-created-at'),
-      originalTtlSeconds: headerSeconds(answer, 'x-original-ttl'),
-      remainingTtlSeconds: headerSeconds(answer, 'x-remaining-ttl'),
+      createdAt: headerText(answer, CREATED_AT_HEADER),
+      originalTtlSeconds: headerSeconds(answer, ORIGINAL_TTL_HEADER),
+      remainingTtlSeconds: headerSeconds(answer, REMAINING_TTL_HEADER),
       etag: tag && originalTag(tag),
     };
   }

@@ -57,7 +57,7 @@ export function ttlQuery(ttl: string | number | undefined): string {
 }
 
 export function headerText({ headers }: Pick<HttpStream, 'headers'>, name: string): string | undefined {
-  const value = headers?.[name];
+  const value = headers?.[name.toLowerCase()];
   return typeof value === 'string' ? value : value?.[0];
 }
 

@@ -11,8 +11,10 @@ import type { Message } from '../../gossip/wire/message.js';
 import type { Sent } from '../../gossip/wire/requests.js';
 import type { NodeConfig } from '../config/node-config.js';
 
-/** The header that carries the body's signature. Lower case, because node:http lowercases request header names. */
-export const SIGNATURE_HEADER = 'x-repram-signature';
+/** The header that carries the body's signature, as wire v1 spells it. */
+export const SIGNATURE_NAME = 'X-Repram-Signature';
+/** Lower case, because node:http lowercases request header names. */
+export const SIGNATURE_HEADER: string = SIGNATURE_NAME.toLowerCase();
 
 /**
  * The error that a node without a secret returns for a signed join request. The joiner would usually reject this node's

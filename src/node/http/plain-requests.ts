@@ -1,3 +1,4 @@
+import { TTL_HEADER } from '../../client/http-api.js';
 import { ownedText } from '../../gossip/basics/text.js';
 import type { Condition } from '../../gossip/wire/conditional-change.js';
 import { conditionOf } from './conditions.js';
@@ -37,10 +38,13 @@ const REQUEST_LINE = /^(GET|HEAD|PUT|POST|DELETE|OPTIONS) (\/[\w.~%!$&'()*+,;=:@
 const BEARER = /(?:^|\r\n)authorization: Bearer ([!-~]+)(?=\r\n|$)/i;
 const FIELD = /^([\w.-]+): ?([!-~][ -~]*)$/;
 
+/** `TTL_HEADER` as it appears in parsed headers. */
+export const TTL_FIELD: string = TTL_HEADER.toLowerCase();
+
 /** Headers that the fast lane either handles or can safely ignore. */
 const USUAL: ReadonlySet<string> = new Set([
   ...['accept', 'accept-encoding', 'accept-language', 'cache-control', 'connection', 'content-length', 'content-type'],
-  ...['authorization', 'host', 'if-match', 'if-none-match', 'pragma', 'sec-fetch-mode', 'user-agent', 'x-ttl'],
+  ...['authorization', 'host', 'if-match', 'if-none-match', 'pragma', 'sec-fetch-mode', 'user-agent', TTL_FIELD],
 ]);
 
 /** Headers that change the body's framing or the state of the connection. */
@@ -102,7 +106,7 @@ function readFields(text: string): PlainFields | undefined {
   if ((fields.get('connection') ?? 'keep-alive').toLowerCase() !== 'keep-alive') return undefined;
   const condition = conditionOf({ 'if-match': fields.get('if-match'), 'if-none-match': fields.get('if-none-match') });
   const isUsual = condition.ok && [...fields.keys()].every((name) => USUAL.has(name));
-  const ttl = fields.get('x-ttl') ?? '';
+  const ttl = fields.get(TTL_FIELD) ?? '';
   return { contentLength: Number(length), ttl, condition: condition.ok ? condition.value : undefined, isUsual };
 }
 

@@ -1,7 +1,19 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import {
+  CREATED_AT_HEADER,
+  CUT_OFF_HEADER,
+  FENCE_HEADER,
+  KEY_HEADER,
+  NODE_HEADER,
+  ORIGINAL_TTL_HEADER,
+  REMAINING_TTL_HEADER,
+  SIZE_HEADER,
+  TTL_HEADER,
+} from '../../client/http-api.js';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
 import { faultOf } from '../../gossip/basics/error.js';
 import type { Log } from '../../gossip/ports/ports.js';
+import { SIGNATURE_NAME } from '../envelope/authentication.js';
 import { jsonLine } from '../text.js';
 import { VERSION } from '../version.js';
 import { type RequestTarget, schemeOf } from './request-target.js';
@@ -53,12 +65,12 @@ export const BASE_HEADERS: RawHeaders = [
   // `no-transform` asks proxies not to compress, which would alter ETags and hold back the events of a stream.
   'Cache-Control',
   'no-store, no-transform',
-  'X-REPRAM-Node',
+  NODE_HEADER,
   VERSION,
 ];
 
 /** Marks the responses of a node that can't reach a majority, so that clients can prefer another node. */
-export const CUT_OFF = ['X-REPRAM-Cut-Off', 'true'] as const;
+export const CUT_OFF = [CUT_OFF_HEADER, 'true'] as const;
 
 /** Adds or removes the `CUT_OFF` header of a response that hasn't been sent yet. */
 export function markCutOff(res: ServerResponse, isCutOff: boolean): void {
@@ -71,11 +83,21 @@ export function markCutOff(res: ServerResponse, isCutOff: boolean): void {
 export const TO_WEBSOCKET: RawHeaders = ['Connection', 'Upgrade', 'Upgrade', 'websocket'];
 
 /** Response headers that cross-origin pages may read. As in wire v1, every origin is allowed. */
-const EXPOSED =
-  'ETag, Retry-After, X-Created-At, X-Fencing-Number, X-Original-TTL, X-Remaining-TTL, X-REPRAM-Cut-Off, X-REPRAM-Key, X-REPRAM-Node, X-Value-Size';
+const EXPOSED = [
+  'ETag',
+  'Retry-After',
+  CREATED_AT_HEADER,
+  FENCE_HEADER,
+  ORIGINAL_TTL_HEADER,
+  REMAINING_TTL_HEADER,
+  CUT_OFF_HEADER,
+  KEY_HEADER,
+  NODE_HEADER,
+  SIZE_HEADER,
+].join(', ');
 
 /** Request headers that cross-origin pages may always send. */
-const ALLOWED = 'Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, X-TTL, X-Repram-Signature';
+const ALLOWED = `Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID, ${TTL_HEADER}, ${SIGNATURE_NAME}`;
 
 const NAMES = /^[\w-]+(?:, ?[\w-]+)*$/;
 

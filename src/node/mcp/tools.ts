@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { isEncrypted, SECRET_VARIABLE } from '../../client/http-api.js';
+import { DEFAULT_TTL_SECONDS, isEncrypted, MAX_WAIT_SECONDS, SECRET_VARIABLE } from '../../client/http-api.js';
 import type { Decided, Entry, Repram } from '../../client/index.js';
 import { didYouMean } from '../config/similar-names.js';
 import { converted, versionOf } from './arguments.js';
@@ -31,9 +31,7 @@ export interface Tool {
 export const MAX_KEYS = 1000;
 /** The indentation, comma and line break around a key in a result. */
 const LINE_CHARACTERS = 6;
-const MAX_WAIT_S = 300;
 const DEFAULT_WAIT_S = 30;
-const DEFAULT_TTL_S = 3600;
 
 const key: z.ZodString = z.string().describe('The key of the value.');
 const offset = z.coerce
@@ -147,9 +145,9 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       ttl_seconds: z.coerce
         .number()
         .min(0)
-        .default(DEFAULT_TTL_S)
+        .default(DEFAULT_TTL_SECONDS)
         .describe(
-          `Time to live in seconds, usually 300 to 86400. 0 means ${DEFAULT_TTL_S}. The result contains the TTL that the node applied.`,
+          `Time to live in seconds, usually 300 to 86400. 0 means ${DEFAULT_TTL_SECONDS}. The result contains the TTL that the node applied.`,
         ),
       key: z
         .string()
@@ -176,7 +174,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       if (given === undefined && etag !== undefined) throw new Error('only_if_version requires key');
       const key = given ?? randomUUID();
       // The string "0" is not a placeholder, but is converted to 0.
-      const asked = Math.ceil(ttl_seconds) || DEFAULT_TTL_S;
+      const asked = Math.ceil(ttl_seconds) || DEFAULT_TTL_SECONDS;
       const options = { ttl: asked, signal };
       if (only_if_absent && etag !== undefined)
         throw new Error('only_if_absent and only_if_version cannot be used together');
@@ -251,7 +249,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       timeout_seconds: z.coerce
         .number()
         .min(0)
-        .max(MAX_WAIT_S)
+        .max(MAX_WAIT_SECONDS)
         .default(DEFAULT_WAIT_S)
         .describe('How long to wait, in seconds. 0 checks once and does not wait.'),
     },

@@ -1,3 +1,4 @@
+import { NODE_HEADER } from '../../client/http-api.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { CLUSTER_PREFIX } from '../envelope/paths.js';
 import { openPathsOf } from '../routes/client-access.js';
@@ -15,7 +16,7 @@ const INFO = {
   version: VERSION,
   summary: 'A peer-to-peer, in-memory key-value store whose values expire.',
   description:
-    'Every response has an `X-REPRAM-Node` header. Read-only `GET` routes also accept `HEAD`. ' +
+    `Every response has an \`${NODE_HEADER}\` header. Read-only \`GET\` routes also accept \`HEAD\`. ` +
     'Malformed requests return 400, unsupported methods return 405 with `Allow`, and unknown paths return 404.',
   license: { name: 'MIT', identifier: 'MIT' },
 };

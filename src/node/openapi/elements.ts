@@ -1,3 +1,10 @@
+import {
+  CREATED_AT_HEADER,
+  FENCE_HEADER,
+  ORIGINAL_TTL_HEADER,
+  REMAINING_TTL_HEADER,
+  SIZE_HEADER,
+} from '../../client/http-api.js';
 import { type Json, refTo } from './json.js';
 import type { SchemaName } from './schemas.js';
 
@@ -84,11 +91,11 @@ type HeaderName = keyof typeof HEADERS;
 /** Response headers shared between operations. */
 export const HEADERS = {
   ETag: { description: 'Quoted tag that identifies the write. It is the same on every node.', schema: TEXT },
-  'X-Created-At': { description: 'When the value was written.', schema: { ...TEXT, format: 'date-time' } },
-  'X-Original-TTL': { description: 'The TTL that the node applied, in seconds.', schema: seconds },
-  'X-Remaining-TTL': { description: 'Seconds until the value expires.', schema: seconds },
-  'X-Fencing-Number': { description: 'Increases with each conditional write to the key.', schema: seconds },
-  'X-Value-Size': { description: 'The size of the value in bytes, even if a proxy compresses.', schema: seconds },
+  [CREATED_AT_HEADER]: { description: 'When the value was written.', schema: { ...TEXT, format: 'date-time' } },
+  [ORIGINAL_TTL_HEADER]: { description: 'The TTL that the node applied, in seconds.', schema: seconds },
+  [REMAINING_TTL_HEADER]: { description: 'Seconds until the value expires.', schema: seconds },
+  [FENCE_HEADER]: { description: 'Increases with each conditional write to the key.', schema: seconds },
+  [SIZE_HEADER]: { description: 'The size of the value in bytes, even if a proxy compresses.', schema: seconds },
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: seconds },
   Location: { description: 'The URL to request next.', schema: { ...TEXT, format: 'uri-reference' } },
   'WWW-Authenticate': { description: 'The required authentication scheme.', schema: { ...TEXT, const: 'Bearer' } },

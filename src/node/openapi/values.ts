@@ -1,8 +1,18 @@
-import { DATA_PREFIX } from '../../client/http-api.js';
+import {
+  CREATED_AT_HEADER,
+  CUT_OFF_HEADER,
+  DATA_PREFIX,
+  DEFAULT_TTL_SECONDS,
+  FENCE_HEADER,
+  ORIGINAL_TTL_HEADER,
+  REMAINING_TTL_HEADER,
+  SIZE_HEADER,
+  TTL_HEADER,
+} from '../../client/http-api.js';
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../config/value-types.js';
-import { CONSISTENCIES, DEFAULT_TTL_SECONDS, WAIT_FORM } from '../routes/data-routes.js';
+import { CONSISTENCIES, WAIT_FORM } from '../routes/data-routes.js';
 import { KEYS_PATH, WATCH_PATH } from '../routes/paths.js';
 import {
   type ApiOperation,
@@ -31,7 +41,7 @@ const KEY = inPath(
 /** Arbitrary bytes, sent and returned unchanged. */
 const BYTES: Json = { schema: { type: 'string', format: 'binary' } };
 
-const VALUE_HEADERS = ['ETag', 'X-Created-At', 'X-Original-TTL', 'X-Remaining-TTL'] as const;
+const VALUE_HEADERS = ['ETag', CREATED_AT_HEADER, ORIGINAL_TTL_HEADER, REMAINING_TTL_HEADER] as const;
 
 const CONDITIONS = [
   optional(
@@ -64,7 +74,7 @@ const READ = [
   optional(
     'query',
     'failover',
-    'With `wait`: wait at most 2 s while the node is cut off from its cluster. The response then has the header `X-REPRAM-Cut-Off`.',
+    `With \`wait\`: wait at most 2 s while the node is cut off from its cluster. The response then has the header \`${CUT_OFF_HEADER}\`.`,
     FLAG,
   ),
   KNOWN,
@@ -86,7 +96,7 @@ const CHANGE_ANSWERS = {
   504: text('The outcome is unknown. Read the key with `consistency=quorum` to check.'),
 };
 
-const written = (description: string): ApiResponse => text(description, ...VALUE_HEADERS, 'X-Fencing-Number');
+const written = (description: string): ApiResponse => text(description, ...VALUE_HEADERS, FENCE_HEADER);
 
 function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): ApiOperation {
   const clamped = `The node clamps it to between ${inWords(min)} and ${inWords(max)}. For conditional writes the minimum is one second.`;
@@ -99,7 +109,7 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): ApiOp
     parameters: [
       KEY,
       optional('query', 'ttl', ttl),
-      optional('header', 'X-TTL', 'Alternative to the `ttl` parameter.'),
+      optional('header', TTL_HEADER, 'Alternative to the `ttl` parameter.'),
       ...CONDITIONS,
     ],
     requestBody: {
@@ -168,7 +178,7 @@ export function valuePaths(config: NodeConfig): Paths {
         parameters: READ,
         responses: {
           ...READ_ANSWERS,
-          200: { ...withHeaders([...VALUE_HEADERS, 'X-Value-Size']), description: 'The value exists.' },
+          200: { ...withHeaders([...VALUE_HEADERS, SIZE_HEADER]), description: 'The value exists.' },
         },
       },
       put: putValue(config),

@@ -1,6 +1,18 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { DATA_PREFIX, parseDuration } from '../../client/http-api.js';
+import {
+  CREATED_AT_HEADER,
+  DATA_PREFIX,
+  DEFAULT_TTL_SECONDS,
+  FENCE_HEADER,
+  KEY_HEADER,
+  MAX_WAIT_SECONDS,
+  ORIGINAL_TTL_HEADER,
+  parseDuration,
+  REMAINING_TTL_HEADER,
+  SIZE_HEADER,
+  TTL_HEADER,
+} from '../../client/http-api.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
@@ -22,7 +34,7 @@ import {
 } from '../http/conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from '../http/connections.js';
 import type { OnAnswer, PlainHandler } from '../http/fast-lane.js';
-import type { PlainRequest } from '../http/plain-requests.js';
+import { type PlainRequest, TTL_FIELD } from '../http/plain-requests.js';
 import {
   BASE_HEADERS,
   CUT_OFF,
@@ -53,12 +65,6 @@ import { accept, type Parsed, quoted, refuse } from '../text.js';
 import type { ClientAccess } from './client-access.js';
 import { Waits } from './waits.js';
 
-/** TTL for writes that don't specify one, in seconds (wire v1). */
-export const DEFAULT_TTL_SECONDS = 3600;
-
-/** Upper limit for `?wait=`. */
-const MAX_WAIT_SECONDS = 300;
-
 const ALLOW = 'GET, HEAD, PUT, DELETE, OPTIONS';
 export const WAIT_FORM: string = `whole seconds from 0 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
 /** Read consistency levels. The first is the default. */
@@ -69,7 +75,7 @@ const TEXT: RawHeaders = ['Content-Type', 'text/plain'];
 const VALUE_TYPE = 'application/octet-stream';
 
 /** Tells clients that a 400 or 404 is about the key in `?key=`. Earlier releases send those for the empty path. */
-const KEY_IN_QUERY = ['X-REPRAM-Key', 'query'] as const;
+const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 
@@ -145,7 +151,7 @@ export class DataRoutes {
     const { clock } = this.#core;
     const created = isoTime(clock.wallAt(entry.createdMs));
     const [ttl, remaining] = [String(entry.ttlSeconds), String(remainingSeconds(entry, clock.nowMs()))];
-    return ['ETag', tag, 'X-Created-At', created, 'X-Original-TTL', ttl, 'X-Remaining-TTL', remaining];
+    return ['ETag', tag, CREATED_AT_HEADER, created, ORIGINAL_TTL_HEADER, ttl, REMAINING_TTL_HEADER, remaining];
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
@@ -168,7 +174,7 @@ export class DataRoutes {
         reply(req, res, status, body, headers);
       });
     }
-    const terms = termsOf(target.query, String(req.headers['x-ttl'] ?? ''), condition.value);
+    const terms = termsOf(target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
     if (!terms.ok) return this.#refuse(req, res, terms.detail ?? 'Invalid ttl');
     return this.writes.during(() => this.#write(req, res, key, terms.value));
   }
@@ -269,7 +275,7 @@ export class DataRoutes {
     const size = String(entry.bytes.byteLength);
     headers.push('Content-Type', VALUE_TYPE, 'Content-Length', size);
     // A proxy that compresses drops Content-Length, and browsers can't ask it not to.
-    if (req.method === 'HEAD') headers.push('X-Value-Size', size);
+    if (req.method === 'HEAD') headers.push(SIZE_HEADER, size);
     res.writeHead(200, headers);
     if (req.method === 'HEAD') res.end();
     else this.#writer.endWithValue(res, entry.bytes, isStored);
@@ -292,7 +298,7 @@ export class DataRoutes {
     const { status, text, entry, present } = answerToChange(outcome);
     const headers = [...TEXT];
     if (entry !== undefined) {
-      headers.push(...this.#headersOf(entry, entityTag(entry)), 'X-Fencing-Number', String(entry.version.ms));
+      headers.push(...this.#headersOf(entry, entityTag(entry)), FENCE_HEADER, String(entry.version.ms));
     }
     if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
     if (status === 503) headers.push(...RETRY);
@@ -331,7 +337,7 @@ export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason
 /** Reads the TTL from `?ttl=`, falling back to the `X-TTL` header and then the default. Doesn't clamp it. */
 function termsOf(query: string, field: string, condition: Condition | undefined): Parsed<WriteTerms> {
   const inQuery = query === '' ? '' : (parameterIn(new URLSearchParams(query), 'ttl') ?? '');
-  const [name, text] = inQuery === '' ? ['X-TTL', field] : ['ttl', inQuery];
+  const [name, text] = inQuery === '' ? [TTL_HEADER, field] : ['ttl', inQuery];
   const canKeep = condition?.ifMatch !== undefined;
   if (text === KEEP_TTL) {
     return canKeep ? accept({ ttl: text, condition }) : refuse(`Invalid ${name} ${quoted(text)}: ${KEEP_NEEDS_MATCH}`);

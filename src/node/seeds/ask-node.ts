@@ -1,3 +1,4 @@
+import { NODE_HEADER } from '../../client/http-api.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import type { NodeInfo } from '../../gossip/wire/message.js';
 import type { Problems } from '../../operations/assessment.js';
@@ -30,7 +31,7 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
       const { topology } = await import('../api-client/answers.js');
       const { success, data } = topology.safeParse(JSON.parse(Buffer.from(body).toString()));
       if (!success) return undefined;
-      const version = headers['x-repram-node'];
+      const version = headers[NODE_HEADER.toLowerCase()];
       return {
         role: data.role === 'transient' ? 'transient' : 'substrate',
         children: (data.children ?? []).map(({ id }) => id),

@@ -1,3 +1,4 @@
+import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
 import { BY_HTTP, IF_ABSENT, MAX_BODY_BYTES, MAX_HELD_S, OPERATIONS } from '../../client/session-format.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
@@ -17,7 +18,7 @@ import { REMOVED, REMOVED_FOR_S } from '../http/replies.js';
 import type { RequestAdmission } from '../http/request-admission.js';
 import { countMalformed } from '../http/request-target.js';
 import type { ClientAccess } from '../routes/client-access.js';
-import { DEFAULT_TTL_SECONDS, unreadText } from '../routes/data-routes.js';
+import { unreadText } from '../routes/data-routes.js';
 import type { Waits } from '../routes/waits.js';
 import type { WatchRoutes } from '../routes/watch-routes.js';
 import { hasNews } from '../store/entry-facts.js';

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { type ClientOptions, WebSocket } from 'ws';
+import { NODE_HEADER } from '../../client/http-api.js';
 import { formatHostPort, type Seed } from '../../gossip/basics/address.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type DialOutcome, type LinkDialer } from '../../tree/ports.js';
@@ -184,7 +185,7 @@ const PLAIN_STATUSES: readonly number[] = [200, 400, 404];
 function rejectionIn({ statusCode = 0, headers }: IncomingMessage): Dialled {
   // The node requires TLS (RFC 2817 section 4.2).
   if (statusCode === 426 && headers.upgrade?.startsWith('TLS')) return { outcome: { kind: 'tls' } };
-  const isNodesAnswer = headers['x-repram-node'] !== undefined;
+  const isNodesAnswer = headers[NODE_HEADER.toLowerCase()] !== undefined;
   const isUpgradeLost = statusCode === 426 || (!isNodesAnswer && PLAIN_STATUSES.includes(statusCode));
   // A tunnel may get past a transparent proxy that strips the header.
   return isUpgradeLost
