@@ -17,13 +17,16 @@ export const LOOK_MS = 2000;
 
 const MAX_FILE_BYTES = 256 * 1024;
 
+/** What a call needs its token to allow. */
+export type Permission = 'read' | 'write';
+
 /**
  * The owner of a token and what it may do. `write` includes `read`. `ask` is for other nodes and only allows fetching
  * the topology.
  */
 export interface TokenHolder {
   readonly name: string;
-  readonly may: 'ask' | 'read' | 'write';
+  readonly may: 'ask' | Permission;
 }
 
 interface TokenEntry extends TokenHolder {

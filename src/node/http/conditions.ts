@@ -4,28 +4,31 @@ import type { WriteOutcome } from '../../gossip/replication/writes/writer.js';
 import type { ChangeOutcome, Condition, PresentValue } from '../../gossip/wire/conditional-change.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 
-/** The texts for 201, 202 and 507 are part of wire v1 and must not change. */
-export const WRITE_ANSWERS: Readonly<Record<WriteOutcome, readonly [status: number, text: Uint8Array]>> = {
-  quorum: [201, Buffer.from('OK')],
-  pending: [202, Buffer.from('Accepted (quorum pending)')],
-  full: [507, Buffer.from('Node storage capacity exceeded')],
-  overloaded: [503, Buffer.from('Too many writes are waiting for a quorum')],
-};
-
-/** The response to a conditional write or a delete. */
+/** The response to a write or a delete. */
 export interface ChangeAnswer {
   readonly status: number;
   readonly text: Uint8Array;
-  /** The entry that was written. Its fencing number is the timestamp in its version. */
-  readonly entry?: Entry | undefined;
+  /** The entry that a conditional write stored. Its fencing number is the timestamp in its version. */
+  readonly decided?: Entry | undefined;
   /** The current value, if the condition failed. */
   readonly present?: PresentValue | undefined;
+  /** The cause of a 500. */
+  readonly error?: unknown;
 }
 
-export function answerToChange(outcome: ChangeOutcome): ChangeAnswer {
+/** The texts for 201, 202 and 507 are part of wire v1 and must not change. */
+const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
+  quorum: { status: 201, text: Buffer.from('OK') },
+  pending: { status: 202, text: Buffer.from('Accepted (quorum pending)') },
+  full: { status: 507, text: Buffer.from('Node storage capacity exceeded') },
+  overloaded: { status: 503, text: Buffer.from('Too many writes are waiting for a quorum') },
+};
+
+export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAnswer {
+  if (typeof outcome === 'string') return WRITE_ANSWERS[outcome];
   switch (outcome.kind) {
     case 'written':
-      return { status: outcome.isNew ? 201 : 200, text: Buffer.from('OK'), entry: outcome.entry };
+      return { status: outcome.isNew ? 201 : 200, text: Buffer.from('OK'), decided: outcome.entry };
     case 'deleted':
       return { status: 200, text: Buffer.from('Deleted') };
     case 'absent':
@@ -37,10 +40,8 @@ export function answerToChange(outcome: ChangeOutcome): ChangeAnswer {
     case 'unknown':
       return { status: 504, text: Buffer.from(UNKNOWN) };
     case 'full':
-    case 'overloaded': {
-      const [status, text] = WRITE_ANSWERS[outcome.kind];
-      return { status, text };
-    }
+    case 'overloaded':
+      return WRITE_ANSWERS[outcome.kind];
   }
 }
 
@@ -75,9 +76,6 @@ export function ifMatching(text: string): Parsed<Condition> {
   const tags = tagsOf('If-Match', text);
   return tags.ok ? accept({ ifMatch: tags.value }) : tags;
 }
-
-/** Ends the error for a write that wants to keep the expiry, but doesn't say which value it replaces. */
-export const KEEP_NEEDS_MATCH = 'only a write with If-Match can keep the expiry; add If-Match, or pass a duration';
 
 /** Whether a read may return the value with this tag. Like a write, it needs a strong match. */
 export function isMatched(ifMatch: string | undefined, tag: string): Parsed<boolean> {

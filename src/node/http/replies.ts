@@ -111,12 +111,12 @@ export function corsHeaders(origin: string | undefined): RawHeaders {
  * Returns the CORS headers for a preflight request. All headers in `asked` are allowed, because tracing libraries and
  * similar tools add their own. This is safe, since any non-browser client could send them too.
  */
-export function preflightHeaders(origin: string | undefined, asked = ''): RawHeaders {
+export function preflightHeaders(origin: string | undefined, methods: string, asked = ''): RawHeaders {
   if (origin === undefined) return [];
   const allowed = NAMES.test(asked) ? `${ALLOWED}, ${asked}` : ALLOWED;
   return [
     ...['Access-Control-Allow-Origin', origin, 'Vary', 'Origin'],
-    ...['Access-Control-Allow-Methods', 'GET, HEAD, PUT, POST, DELETE, OPTIONS'],
+    ...['Access-Control-Allow-Methods', methods],
     ...['Access-Control-Allow-Headers', allowed],
     ...['Access-Control-Max-Age', '3600'],
   ];

@@ -14,6 +14,7 @@ import type { NodeConfig } from '../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../config/value-types.js';
 import { CONSISTENCIES, WAIT_FORM } from '../routes/data-routes.js';
 import { KEYS_PATH, WATCH_PATH } from '../routes/paths.js';
+import type { VALUE_CALLS } from '../routes/value-calls.js';
 import {
   type ApiOperation,
   type ApiResponse,
@@ -27,6 +28,15 @@ import {
   withHeaders,
 } from './elements.js';
 import type { Json } from './json.js';
+
+type KeyCall = Extract<(typeof VALUE_CALLS)[keyof typeof VALUE_CALLS], { readonly method: string }>;
+
+/** The build fails if a method or status of `VALUE_CALLS` has no description. */
+type KeyOperations = {
+  readonly [Call in KeyCall as Lowercase<Call['method']>]: ApiOperation & {
+    readonly responses: Readonly<Record<Call['statuses'][number], ApiResponse>>;
+  };
+};
 
 const inWords = (seconds: number): string => formatDuration(seconds * 1000);
 
@@ -98,7 +108,7 @@ const CHANGE_ANSWERS = {
 
 const written = (description: string): ApiResponse => text(description, ...VALUE_HEADERS, FENCE_HEADER);
 
-function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): ApiOperation {
+function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOperations['put'] {
   const clamped = `The node clamps it to between ${inWords(min)} and ${inWords(max)}. For conditional writes the minimum is one second.`;
   const keep = 'With `If-Match`, `keep` keeps the expiry of the value that is replaced.';
   const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped} ${keep}`;
@@ -156,43 +166,47 @@ data: {"id":7,"at":"2026-01-01T12:00:00.000Z","kind":"written","key":"notes/1","
 
 `;
 
-export function valuePaths(config: NodeConfig): Paths {
+function keyOperations(config: NodeConfig): KeyOperations {
   return {
-    [`${DATA_PREFIX}{key}`]: {
-      get: {
-        operationId: 'getValue',
-        summary: 'Read a value, or wait for it',
-        parameters: READ,
-        responses: {
-          ...READ_ANSWERS,
-          200: {
-            ...withHeaders(VALUE_HEADERS),
-            description: 'The value.',
-            content: { 'application/octet-stream': BYTES },
-          },
-        },
-      },
-      head: {
-        operationId: 'headValue',
-        summary: 'Check whether a value exists and get its TTL',
-        parameters: READ,
-        responses: {
-          ...READ_ANSWERS,
-          200: { ...withHeaders([...VALUE_HEADERS, SIZE_HEADER]), description: 'The value exists.' },
-        },
-      },
-      put: putValue(config),
-      delete: {
-        operationId: 'deleteValue',
-        summary: 'Delete a value',
-        parameters: [KEY, ...CONDITIONS],
-        responses: {
-          ...CHANGE_ANSWERS,
-          200: text('The value was deleted.'),
-          404: text('There was nothing to delete.'),
+    get: {
+      operationId: 'getValue',
+      summary: 'Read a value, or wait for it',
+      parameters: READ,
+      responses: {
+        ...READ_ANSWERS,
+        200: {
+          ...withHeaders(VALUE_HEADERS),
+          description: 'The value.',
+          content: { 'application/octet-stream': BYTES },
         },
       },
     },
+    head: {
+      operationId: 'headValue',
+      summary: 'Check whether a value exists and get its TTL',
+      parameters: READ,
+      responses: {
+        ...READ_ANSWERS,
+        200: { ...withHeaders([...VALUE_HEADERS, SIZE_HEADER]), description: 'The value exists.' },
+      },
+    },
+    put: putValue(config),
+    delete: {
+      operationId: 'deleteValue',
+      summary: 'Delete a value',
+      parameters: [KEY, ...CONDITIONS],
+      responses: {
+        ...CHANGE_ANSWERS,
+        200: text('The value was deleted.'),
+        404: text('There was nothing to delete.'),
+      },
+    },
+  };
+}
+
+export function valuePaths(config: NodeConfig): Paths {
+  return {
+    [`${DATA_PREFIX}{key}`]: keyOperations(config),
     [KEYS_PATH]: {
       get: {
         operationId: 'listKeys',

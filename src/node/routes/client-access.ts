@@ -1,15 +1,16 @@
 import { timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { HEALTH_PATH } from '../../client/http-api.js';
+import { DATA_PREFIX, HEALTH_PATH } from '../../client/http-api.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../envelope/paths.js';
 import { type AccessRefusal, shownToken, unauthorized } from '../http/admin-access.js';
-import type { ClientTokens, TokenHolder } from '../http/client-tokens.js';
+import type { ClientTokens, Permission, TokenHolder } from '../http/client-tokens.js';
 import { onceClosed } from '../http/connections.js';
 import { isRead, replyText } from '../http/replies.js';
 import { quoted } from '../text.js';
 import { MCP_PATH, METRICS_PATH, PAGE_PATH } from './paths.js';
+import { CALL_BY_METHOD } from './value-calls.js';
 
 /**
  * Paths that need no token because they reveal nothing about the cluster. These are the health check, the status page
@@ -20,6 +21,12 @@ const OPEN_PATHS = [HEALTH_PATH, PAGE_PATH, TREE_PATH, MUX_PATH];
 /** Returns the paths that clients may request without a token. */
 export function openPathsOf({ protectMetrics = false }: Pick<NodeConfig, 'protectMetrics'>): ReadonlySet<string> {
   return new Set([...OPEN_PATHS, ...(protectMetrics ? [] : [METRICS_PATH])]);
+}
+
+function permissionFor(req: IncomingMessage, path: string): Permission {
+  if (path.startsWith(DATA_PREFIX)) return CALL_BY_METHOD.get(req.method ?? '')?.permission ?? 'write';
+  // Any MCP request needs read access. The MCP server checks write access for each tool call.
+  return isRead(req) || path === MCP_PATH ? 'read' : 'write';
 }
 
 /** Authorizes client requests by their bearer token. Peer and admin routes have their own checks. */
@@ -41,17 +48,16 @@ export class ClientAccess {
     tokens.onChange = () => this.#endWithdrawn();
   }
 
-  /** Whether `admit` would allow this read or write of a value. */
-  allows(socket: Socket, token: string | undefined, isRead: boolean): boolean {
-    return this.refusalOf(token, isRead, undefined, socket) === undefined;
+  /** Whether `admit` would allow a call that needs this permission. */
+  allows(socket: Socket, token: string | undefined, permission: Permission): boolean {
+    return this.refusalOf(token, permission, undefined, socket) === undefined;
   }
 
   /** Returns true if the request is allowed. Otherwise sends the error response and returns false. */
   admit(req: IncomingMessage, res: ServerResponse, path: string): boolean {
     if (!this.#tokens.areNeeded || this.#openPaths.has(path)) return true;
     const token = shownToken(req);
-    // Any MCP request needs read access. The MCP server checks write access for each tool call.
-    const refusal = this.refusalOf(token, isRead(req) || path === MCP_PATH, path, req.socket);
+    const refusal = this.refusalOf(token, permissionFor(req, path), path, req.socket);
     if (refusal !== undefined) {
       replyText(req, res, refusal.status, refusal.text, refusal.headers);
       return false;
@@ -66,15 +72,20 @@ export class ClientAccess {
     return this.#revision;
   }
 
-  /** Returns why `token` may not make this read or write, or `undefined` if it may. */
-  refusalOf(token: string | undefined, isRead: boolean, path?: string, socket?: Socket): AccessRefusal | undefined {
+  /** Returns why `token` lacks the permission, or `undefined` if it has it. */
+  refusalOf(
+    token: string | undefined,
+    permission: Permission,
+    path?: string,
+    socket?: Socket,
+  ): AccessRefusal | undefined {
     if (!this.#tokens.areNeeded) return undefined;
     if (token === undefined) return unauthorized('Client token required: send it as Authorization: Bearer TOKEN');
     const holder = socket === undefined ? this.#tokens.holderOf(token) : this.#holderAt(socket, token);
     if (holder === undefined) return forbidden('Invalid or revoked client token');
     if (holder.may === 'ask' && path !== TOPOLOGY_PATH)
       return forbidden(`A node’s token is only valid for ${TOPOLOGY_PATH}`);
-    if (holder.may === 'write' || isRead) return undefined;
+    if (holder.may === 'write' || permission === 'read') return undefined;
     return forbidden(`The client token of ${quoted(holder.name)} is read-only`);
   }
 

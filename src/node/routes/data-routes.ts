@@ -14,24 +14,15 @@ import {
   TTL_HEADER,
 } from '../../client/http-api.js';
 import type { Entry } from '../../gossip/basics/entry.js';
-import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
+import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
-import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
-import { type ChangeOutcome, type Condition, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
+import { type Condition, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { isKey } from '../../gossip/wire/fields.js';
 import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
 import type { Core } from '../core.js';
 import type { AnswerWriter, UnreadAnswers } from '../http/answers.js';
 import type { BodyFault, BodyReader } from '../http/bodies.js';
-import {
-  answerToChange,
-  conditionOf,
-  isMatched,
-  KEEP_NEEDS_MATCH,
-  refusalOfChange,
-  unmetText,
-  WRITE_ANSWERS,
-} from '../http/conditions.js';
+import { type ChangeAnswer, conditionOf, isMatched, refusalOfChange, unmetText } from '../http/conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from '../http/connections.js';
 import type { OnAnswer, PlainHandler } from '../http/fast-lane.js';
 import { type PlainRequest, TTL_FIELD } from '../http/plain-requests.js';
@@ -63,15 +54,27 @@ import {
 import { entityTag, hasNews, isoTime, remainingSeconds } from '../store/entry-facts.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 import type { ClientAccess } from './client-access.js';
+import { CALL_BY_METHOD, type ChangeCall, type Ttl } from './value-calls.js';
+import { NO_VALUE, ValueChanges } from './value-changes.js';
+import {
+  busy,
+  departureOf,
+  failedRead,
+  INVALID_KEY,
+  KEEP_NEEDS_MATCH,
+  ttlOf,
+  type Unavailable,
+} from './value-checks.js';
 import { Waits } from './waits.js';
 
-const ALLOW = 'GET, HEAD, PUT, DELETE, OPTIONS';
+const ALLOW: string = [...CALL_BY_METHOD.keys(), 'OPTIONS'].join(', ');
 export const WAIT_FORM: string = `whole seconds from 0 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
 /** Read consistency levels. The first is the default. */
 export const CONSISTENCIES = ['one', 'quorum'] as const;
 const EMPTY = new Uint8Array(0);
 
 const TEXT: RawHeaders = ['Content-Type', 'text/plain'];
+const CLOSE: RawHeaders = ['Connection', 'close'];
 const VALUE_TYPE = 'application/octet-stream';
 
 /** Tells clients that a 400 or 404 is about the key in `?key=`. Earlier releases send those for the empty path. */
@@ -79,20 +82,16 @@ const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 
-/** How long a write lasts, in seconds, and its condition. Only a conditional write can keep the expiry. */
-type WriteTerms =
-  | { readonly ttl: number; readonly condition: undefined }
-  | { readonly ttl: number | typeof KEEP_TTL; readonly condition: Condition };
-
 type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving' | 'tree'>;
 
 /**
- * Handles `GET`, `HEAD`, `PUT` and `DELETE /v1/data/{key}`. This is the hot path, so it uses node:http directly. The
- * fast lane shares `answerTo` and `write` through `PlainRoutes`.
+ * Serves `VALUE_CALLS` at `/v1/data/{key}`. This is the hot path, so it uses node:http directly. The fast lane shares
+ * `answerTo` and `replyTo` through `PlainRoutes`.
  */
 export class DataRoutes {
   /** Client writes in progress, counted from the start of the request until the response. */
   readonly writes: InFlight = new InFlight();
+  readonly changes: ValueChanges;
   readonly waits: Waits;
   readonly #malformed;
   readonly #core: DataCore;
@@ -107,6 +106,7 @@ export class DataRoutes {
     bodies: BodyReader,
     writer: AnswerWriter,
   ) {
+    this.changes = new ValueChanges(core, this.writes);
     this.waits = new Waits(
       { clock: core.clock, metrics },
       core.store,
@@ -128,22 +128,14 @@ export class DataRoutes {
     return { status: 200, headers, body: entry.bytes };
   }
 
-  /**
-   * Writes a value. The store takes ownership of `bytes`. `onAnswer` is called when the outcome is known, which may be
-   * synchronously.
-   */
-  write(key: string, bytes: Uint8Array, { ttl, condition }: WriteTerms, onAnswer: (answer: HttpReply) => void): void {
-    const { conditional, writer } = this.#core.gossip;
-    if (condition !== undefined) {
-      void conditional.write(key, bytes, ttl, condition).then((outcome) => onAnswer(this.#answerTo(outcome)));
-      return;
-    }
-    writer.begin(key, bytes, ttl, (outcome, entry) => {
-      const [status, body] = WRITE_ANSWERS[outcome];
-      const more =
-        status < 300 && entry !== undefined ? this.#headersOf(entry, entityTag(entry)) : status === 503 ? RETRY : [];
-      onAnswer({ status, headers: [...TEXT, ...more], body });
-    });
+  /** Builds the response to a change. */
+  replyTo({ status, text, decided, present }: ChangeAnswer, written: Entry | undefined): HttpReply {
+    const headers = [...TEXT];
+    if (written !== undefined) headers.push(...this.#headersOf(written, entityTag(written)));
+    if (decided !== undefined) headers.push(FENCE_HEADER, String(decided.version.ms));
+    if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
+    if (status === 503) headers.push(...RETRY);
+    return { status, headers, body: text };
   }
 
   /** Metadata headers for reads, writes and 304 responses. */
@@ -158,25 +150,19 @@ export class DataRoutes {
     const found = keyOf(res, target);
     if (!found.ok) return this.#refuse(req, res, found.detail ?? 'Invalid key');
     const key = found.value;
-    if (req.method === 'GET' || req.method === 'HEAD') {
+    const call = CALL_BY_METHOD.get(req.method ?? '');
+    if (call === undefined) return replyMethodNotAllowed(req, res, ALLOW);
+    if (call.kind === 'read') {
       if (target.query !== '') return this.#readWithQuery(req, res, key, target);
       return this.#answer(req, res, this.#core.store.get(key));
     }
-    if (req.method !== 'PUT' && req.method !== 'DELETE') return replyMethodNotAllowed(req, res, ALLOW);
     const refusal = refusalOfChange(req.headers);
     if (refusal !== undefined) return replyText(req, res, refusal.status, refusal.text);
     const condition = conditionOf(req.headers);
     if (!condition.ok) return this.#refuse(req, res, condition.detail ?? 'Invalid condition');
-    if (req.method === 'DELETE') {
-      const { conditional } = this.#core.gossip;
-      return this.writes.during(async () => {
-        const { status, body, headers } = this.#answerTo(await conditional.delete(key, condition.value));
-        reply(req, res, status, body, headers);
-      });
-    }
-    const terms = termsOf(target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
-    if (!terms.ok) return this.#refuse(req, res, terms.detail ?? 'Invalid ttl');
-    return this.writes.during(() => this.#write(req, res, key, terms.value));
+    const ttl = ttlIn(call, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
+    if (!ttl.ok) return this.#refuse(req, res, ttl.detail ?? 'Invalid ttl');
+    return this.writes.during(() => this.#change(req, res, call, key, ttl.value, condition.value));
   }
 
   #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
@@ -213,7 +199,7 @@ export class DataRoutes {
       case 'absent':
         return this.#answer(req, res, undefined);
       default:
-        return replyText(req, res, 503, unreadText(outcome), RETRY);
+        return replyUnavailable(req, res, failedRead(outcome));
     }
   }
 
@@ -235,7 +221,7 @@ export class DataRoutes {
     if (seconds > 0 && !isReady()) {
       const address = clientAddress(req, this.#trustProxy);
       const refusal = this.waits.refusalOf(address);
-      if (refusal !== undefined) return replyText(req, res, 503, refusal, RETRY);
+      if (refusal !== undefined) return replyUnavailable(req, res, busy(refusal));
       await this.waits.hold({ key, address, isReady, canFailOver: failover.value }, seconds * 1000, (end) => {
         // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
         onceHalfClosed(res, end);
@@ -246,8 +232,8 @@ export class DataRoutes {
     const entry = store.get(key);
     if (!isNews(req, entry)) {
       if (serving.successor !== undefined) return redirect(req, res, serving.successor, target);
-      if (serving.isDraining) return replyText(req, res, 503, 'Shutting down', [...RETRY, 'Connection', 'close']);
-      if (serving.removal !== undefined) return replyRemoved(req, res);
+      const departure = departureOf(serving);
+      if (departure !== undefined) return replyUnavailable(req, res, departure, serving.isDraining ? CLOSE : []);
     }
     this.#answer(req, res, entry);
   }
@@ -281,28 +267,30 @@ export class DataRoutes {
     else this.#writer.endWithValue(res, entry.bytes, isStored);
   }
 
-  async #write(req: IncomingMessage, res: ServerResponse, key: string, terms: WriteTerms): Promise<void> {
-    const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
-    if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
-    // The node may have been removed while the body was arriving. It is then already handing its data over.
-    if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
-    const answer = await new Promise<HttpReply>((resolve) => {
-      this.write(key, body.bytes, terms, resolve);
+  async #change(
+    req: IncomingMessage,
+    res: ServerResponse,
+    call: ChangeCall,
+    key: string,
+    ttl: Ttl,
+    condition: Condition | undefined,
+  ): Promise<void> {
+    let value = NO_VALUE;
+    if (call.takesValue) {
+      const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
+      if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
+      // The node may have been removed while the body was arriving. It is then already handing its data over.
+      if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
+      value = body.bytes;
+    }
+    const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
+      this.changes.start(call, key, value, ttl, condition, (answer, written) =>
+        answer.status === 500 ? reject(answer.error) : resolve(this.replyTo(answer, written)),
+      );
     });
     // A write may have waited for its quorum until the node found that it is cut off.
-    markCutOff(res, this.#core.tree.isCutOff);
-    reply(req, res, answer.status, answer.body, answer.headers);
-  }
-
-  #answerTo(outcome: ChangeOutcome): HttpReply {
-    const { status, text, entry, present } = answerToChange(outcome);
-    const headers = [...TEXT];
-    if (entry !== undefined) {
-      headers.push(...this.#headersOf(entry, entityTag(entry)), FENCE_HEADER, String(entry.version.ms));
-    }
-    if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
-    if (status === 503) headers.push(...RETRY);
-    return { status, headers, body: text };
+    if (call.takesValue) markCutOff(res, this.#core.tree.isCutOff);
+    reply(req, res, status, body, headers);
   }
 }
 
@@ -313,7 +301,7 @@ function keyOf(res: ServerResponse, { path, query }: RequestTarget): Parsed<stri
   if (inQuery.length > 1) return refuse('Invalid key: must be given only once');
   const key = percentDecode(inQuery[0] ?? path.slice(DATA_PREFIX.length));
   if (key === undefined) return refuse('Invalid key: must be percent-encoded UTF-8');
-  return isKey(key) ? accept(key) : refuse(`Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`);
+  return isKey(key) ? accept(key) : refuse(INVALID_KEY);
 }
 
 /** Returns true if the entry differs from what the client says it has in `If-None-Match`. */
@@ -321,30 +309,30 @@ function isNews(req: IncomingMessage, entry: Entry | undefined): entry is Entry 
   return hasNews(req.headers['if-none-match'], entry);
 }
 
-/** Returns the error text for a failed quorum read. */
-export function unreadText(outcome: Exclude<ReadOutcome, { readonly kind: 'found' }>): string {
-  if (outcome.kind !== 'unreached') return 'Too many reads are waiting for a quorum';
-  return `Quorum not reached: ${outcome.why ?? `${outcome.answered} of ${outcome.needed} replicas answered`}`;
+function replyUnavailable(req: IncomingMessage, res: ServerResponse, why: Unavailable, more: RawHeaders = []): void {
+  replyText(req, res, 503, why.text, ['Retry-After', String(why.retryAfter), ...more]);
 }
 
 /** Sends the error response for a rejected body. */
 export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason: BodyFault, maxBytes: number): void {
   if (reason === 'too-large') replyText(req, res, 413, `Body too large: the limit is ${maxBytes} bytes`);
   if (reason === 'busy') replyText(req, res, 503, 'Too many concurrent uploads', ['Retry-After', '1']);
-  if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', ['Connection', 'close']);
+  if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
 }
 
 /** Reads the TTL from `?ttl=`, falling back to the `X-TTL` header and then the default. Doesn't clamp it. */
-function termsOf(query: string, field: string, condition: Condition | undefined): Parsed<WriteTerms> {
+function ttlIn(call: ChangeCall, query: string, field: string, condition: Condition | undefined): Parsed<Ttl> {
+  if (!call.takesTtl) return accept(DEFAULT_TTL_SECONDS);
   const inQuery = query === '' ? '' : (parameterIn(new URLSearchParams(query), 'ttl') ?? '');
   const [name, text] = inQuery === '' ? [TTL_HEADER, field] : ['ttl', inQuery];
-  const canKeep = condition?.ifMatch !== undefined;
-  if (text === KEEP_TTL) {
-    return canKeep ? accept({ ttl: text, condition }) : refuse(`Invalid ${name} ${quoted(text)}: ${KEEP_NEEDS_MATCH}`);
-  }
-  const ttl = text === '' ? DEFAULT_TTL_SECONDS : parseLifetime(text);
-  if (ttl !== undefined) return accept({ ttl, condition });
-  return refuse(`Invalid ${name} ${quoted(text)}: expected ${LIFETIME_FORM}${canKeep ? `, or ${KEEP_TTL}` : ''}`);
+  const asked = text === KEEP_TTL ? text : text === '' ? 0 : parseLifetime(text);
+  const ttl = asked === undefined ? undefined : ttlOf(asked, condition);
+  return ttl === undefined ? refuse(`Invalid ${name} ${quoted(text)}: ${ttlHelp(text, condition)}`) : accept(ttl);
+}
+
+function ttlHelp(text: string, condition: Condition | undefined): string {
+  if (text === KEEP_TTL) return KEEP_NEEDS_MATCH;
+  return `expected ${LIFETIME_FORM}${ttlOf(KEEP_TTL, condition) === undefined ? '' : `, or ${KEEP_TTL}`}`;
 }
 
 /**
@@ -375,18 +363,20 @@ export class PlainRoutes implements PlainHandler {
 
   answer(request: PlainRequest, body: Buffer, socket: Socket, onAnswer: OnAnswer): boolean {
     const { method, url, fields } = request;
-    if (!fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
+    const call = CALL_BY_METHOD.get(method);
+    if (call === undefined || !fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
     const { core, access } = this.#parts;
-    if (core.serving.refusal !== undefined || !access.allows(socket, request.token, method === 'GET')) return false;
+    if (core.serving.refusal !== undefined || !access.allows(socket, request.token, call.permission)) return false;
     const target = parseTarget(url);
     if (target === undefined) return false;
     const path = target.path.slice(DATA_PREFIX.length);
-    // A GET doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
+    // A read doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
     // `percentDecode`.
-    const key = method === 'GET' && !path.includes('%') ? path : percentDecode(path);
+    const key = call.kind === 'read' && !path.includes('%') ? path : percentDecode(path);
     if (!isKey(key)) return false;
-    if (method === 'PUT') return this.#write(key, target.query, request, body, socket, onAnswer);
-    const isRead = method === 'GET' && target.query === '' && body.length === 0 && fields.condition === undefined;
+    if (call.kind === 'change')
+      return call.takesValue && this.#write(call, key, target.query, request, body, socket, onAnswer);
+    const isRead = call.sendsValue && target.query === '' && body.length === 0 && fields.condition === undefined;
     return isRead && this.#read(key, socket, onAnswer);
   }
 
@@ -412,31 +402,25 @@ export class PlainRoutes implements PlainHandler {
   }
 
   #write(
+    call: ChangeCall,
     key: string,
     query: string,
-    { fields, token }: PlainRequest,
+    request: PlainRequest,
     body: Buffer,
     socket: Socket,
     onAnswer: OnAnswer,
   ): boolean {
     const { access, admission, data } = this.#parts;
-    const terms = termsOf(query, fields.ttl, fields.condition);
-    if (!terms.ok || !admission.admitsPlain(socket)) return false;
-    data.writes.begin();
+    const { fields, token } = request;
+    const ttl = ttlIn(call, query, fields.ttl, fields.condition);
+    if (!ttl.ok || !admission.admitsPlain(socket)) return false;
     access.follow(socket, token);
-    const end = (): void => {
-      data.writes.end();
+    data.changes.start(call, key, body, ttl.value, fields.condition, (answer, written) => {
       access.unfollow(socket);
-    };
-    try {
-      data.write(key, body, terms.value, (answer) => {
-        end();
-        onAnswer(this.#marked(answer));
-      });
-    } catch (error) {
-      end();
-      throw error;
-    }
+      onAnswer(
+        answer.status === 500 ? this.failed(request, answer.error) : this.#marked(data.replyTo(answer, written)),
+      );
+    });
     return true;
   }
 }

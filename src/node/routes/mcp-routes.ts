@@ -92,7 +92,7 @@ export class McpRoutes {
     const { log, notes, access } = this.#parts;
     return createMcpHttp(
       notes(),
-      (token, isReadOnly) => access.refusalOf(token, isReadOnly, MCP_PATH)?.text,
+      (token, isReadOnly) => access.refusalOf(token, isReadOnly ? 'read' : 'write', MCP_PATH)?.text,
       log,
       this.#stopping.signal,
     );

@@ -57,10 +57,16 @@ import {
 } from './paths.js';
 import { PeerHandler, PeerRoutes } from './peer-handler.js';
 import { RolloutRoutes } from './rollout-routes.js';
+import { CALL_BY_METHOD } from './value-calls.js';
 import { WatchRoutes } from './watch-routes.js';
 
 /** What Prometheus, `status` and the status page read. Like the admin routes, these use the operators' rate limit. */
 const MONITORING: ReadonlySet<string> = new Set([METRICS_PATH, STATUS_PATH, TOPOLOGY_PATH, OVERVIEW_PATH, PAGE_PATH]);
+
+/** The methods that cross-origin pages may use. */
+const CORS_METHODS: string = [...new Set(['GET', 'HEAD', 'PUT', 'POST', ...CALL_BY_METHOD.keys(), 'OPTIONS'])].join(
+  ', ',
+);
 
 function allowanceOf(path: string): Allowance {
   return MONITORING.has(path) ? 'operators' : 'clients';
@@ -148,7 +154,7 @@ export class Router {
       core,
       admission: this.admission,
       access: this.#access,
-      writes: data.writes,
+      changes: data.changes,
       waits: data.waits,
       watch,
     };
@@ -282,7 +288,7 @@ export class Router {
   #replyOptions(req: IncomingMessage, res: ServerResponse, status: number, target: RequestTarget | undefined): void {
     const { origin, 'access-control-request-headers': asked } = req.headers;
     const isClosed = target?.path.startsWith(CLUSTER_PREFIX) || (target && meantBy(req, target).path) === MCP_PATH;
-    const headers = isClosed ? [] : preflightHeaders(origin, asked);
+    const headers = isClosed ? [] : preflightHeaders(origin, CORS_METHODS, asked);
     res.writeHead(status, [...BASE_HEADERS, ...headers, 'Content-Length', '0']);
     res.end();
   }

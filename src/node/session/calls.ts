@@ -1,24 +1,25 @@
-import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
 import { BY_HTTP, IF_ABSENT, MAX_BODY_BYTES, MAX_HELD_S, OPERATIONS } from '../../client/session-format.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
-import { MAX_KEY_BYTES } from '../../gossip/basics/limits.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
-import {
-  type ChangeOutcome,
-  type Condition,
-  KEEP_TTL,
-  IF_ABSENT as NOTHING_THERE,
-} from '../../gossip/wire/conditional-change.js';
+import { type Condition, KEEP_TTL, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
 import type { Core } from '../core.js';
-import { answerToChange, ifMatching, KEEP_NEEDS_MATCH, WRITE_ANSWERS } from '../http/conditions.js';
-import type { InFlight } from '../http/connections.js';
-import { REMOVED, REMOVED_FOR_S } from '../http/replies.js';
+import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
 import type { RequestAdmission } from '../http/request-admission.js';
 import { countMalformed } from '../http/request-target.js';
 import type { ClientAccess } from '../routes/client-access.js';
-import { unreadText } from '../routes/data-routes.js';
+import { CALL_BY_CODE, type ChangeCall, type ReadCall, type ValueCall } from '../routes/value-calls.js';
+import { NO_VALUE, type ValueChanges } from '../routes/value-changes.js';
+import {
+  busy,
+  departureOf,
+  failedRead,
+  INVALID_KEY,
+  KEEP_NEEDS_MATCH,
+  ttlOf,
+  type Unavailable,
+} from '../routes/value-checks.js';
 import type { Waits } from '../routes/waits.js';
 import type { WatchRoutes } from '../routes/watch-routes.js';
 import { hasNews } from '../store/entry-facts.js';
@@ -29,6 +30,7 @@ import type { Rights, Session } from './session.js';
 const MAX_TOKEN_BYTES = 4096;
 /** A read's body is an ETag or a prefix, and stays in memory while the read waits. */
 const MAX_READ_BODY_BYTES = 4096;
+const LONG_READ_BODY: string = `Invalid body: the ETag or prefix of a read may have ${MAX_READ_BODY_BYTES} bytes`;
 const NO_BODY = Buffer.alloc(0);
 
 /** The body of a watch call: an optional event id, a newline and a prefix. */
@@ -38,13 +40,12 @@ export interface CallParts {
   readonly core: Pick<Core, 'store' | 'gossip' | 'serving' | 'tree'>;
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
-  /** Client writes in progress, over both HTTP and sessions. */
-  readonly writes: Pick<InFlight, 'begin' | 'end'>;
+  readonly changes: Pick<ValueChanges, 'start'>;
   readonly waits: Pick<Waits, 'refusalOf' | 'hold'>;
   readonly watch: Pick<WatchRoutes, 'poll'>;
 }
 
-/** Executes the calls of client sessions. Reads and writes behave like `/v1/data`, with the same checks and errors. */
+/** Serves `VALUE_CALLS` over sessions. Reads and writes behave like `/v1/data`, with the same checks and errors. */
 export class SessionCalls {
   readonly #log: Log;
   readonly #parts: CallParts;
@@ -66,20 +67,34 @@ export class SessionCalls {
     this.#counters.repram_session_calls_total.inc();
     session.canFailOver ||= call.canFailOver;
     try {
-      const refusal = this.#refusalOf(session, call);
+      const declared = CALL_BY_CODE.get(call.operation);
+      const refusal = this.#refusalOf(session, call, declared);
       if (refusal !== undefined) session.answer(refusal);
-      else if (call.operation === OPERATIONS.PUT) this.#write(session, call);
-      else if (CHANGES.has(call.operation)) this.#change(session, call);
-      else if (call.operation === OPERATIONS.WAIT) this.#wait(session, detached(call));
-      else if (call.operation === OPERATIONS.WATCH) this.#watch(session, detached(call));
-      else if (call.isQuorum) this.#readFromQuorum(session, detached(call));
-      else session.answer(readAnswer(call, this.#parts.core.store.get(call.key as string)));
+      else if (declared === undefined) session.answer(this.#invalid(call, 'Unknown operation'));
+      else this.#dispatch(session, call, declared);
     } catch (error) {
       session.answer(this.#failed(call, error));
     }
   }
 
-  #failed(call: DecodedCall, error: unknown): CallAnswer {
+  #dispatch(session: Session, call: DecodedCall, declared: ValueCall): void {
+    const { key } = call;
+    if (declared.kind !== 'change' && call.body.length > MAX_READ_BODY_BYTES)
+      return session.answer(this.#invalid(call, LONG_READ_BODY));
+    if (declared.kind === 'watch') return this.#watch(session, detached(call), declared);
+    if (key === undefined) return session.answer(this.#invalid(call, INVALID_KEY));
+    if (declared.kind === 'change') return this.#change(session, call, declared, key);
+    if (call.operation === OPERATIONS.WAIT) return this.#wait(session, detached(call), declared, key);
+    if (call.isQuorum) return this.#readFromQuorum(session, detached(call), declared, key);
+    session.answer(readAnswer(call, declared, this.#parts.core.store.get(key)));
+  }
+
+  #invalid(call: DecodedCall, fault: string): CallAnswer {
+    this.#malformed.inc();
+    return refuse(call, 400, fault);
+  }
+
+  #failed(call: Pick<DecodedCall, 'id' | 'operation' | 'key'>, error: unknown): CallAnswer {
     const [operation] = Object.entries(OPERATIONS).find(([, code]) => code === call.operation) ?? [];
     this.#log.error('session call failed with an internal error', { operation, key: call.key, ...faultOf(error) });
     return refuse(call, 500, 'Internal error');
@@ -92,121 +107,82 @@ export class SessionCalls {
   }
 
   /** Runs the checks in the same order as for HTTP data requests. */
-  #refusalOf(session: Session, call: DecodedCall): CallAnswer | undefined {
+  #refusalOf(session: Session, call: DecodedCall, declared: ValueCall | undefined): CallAnswer | undefined {
     const { admission, core } = this.#parts;
     const departure = this.#departureOf(call);
     if (core.serving.refusal === 'draining') return departure;
     if (!admission.admitCall(session.address))
       return refuse(call, 429, 'Rate limit exceeded', admission.retryAfterSeconds);
-    const refusal = this.#rightsOf(session)[WRITES.has(call.operation) ? 'write' : 'read'];
+    // An unknown operation never runs, so any valid token may learn that it is unknown.
+    const refusal = this.#rightsOf(session)[declared?.permission ?? 'read'];
     if (refusal?.status === 403) admission.countGuessOf(session.address, session.token);
     if (refusal !== undefined) return refuse(call, refusal.status, refusal.text);
     if (departure !== undefined) return departure;
-    if (call.body.length > MAX_BODY_BYTES) return { id: call.id, status: BY_HTTP };
-    const fault = refusalOfForm(call);
-    if (fault === undefined) return undefined;
-    this.#malformed.inc();
-    return refuse(call, 400, fault);
+    return call.body.length > MAX_BODY_BYTES ? { id: call.id, status: BY_HTTP } : undefined;
   }
 
   /** Returns the response that sends clients elsewhere if this node was replaced, is draining or was removed. */
   #departureOf(call: DecodedCall): CallAnswer | undefined {
-    switch (this.#parts.core.serving.refusal) {
-      case 'moved':
-        return { id: call.id, status: BY_HTTP };
-      case 'draining':
-        return refuse(call, 503, 'Shutting down', 1);
-      case 'removed':
-        return refuse(call, 503, REMOVED, REMOVED_FOR_S);
-      default:
-        return undefined;
-    }
+    const { serving } = this.#parts.core;
+    if (serving.refusal === 'moved') return { id: call.id, status: BY_HTTP };
+    const departure = departureOf(serving);
+    return departure && unavailable(call, departure);
   }
 
   #rightsOf(session: Session): Rights {
     const { access } = this.#parts;
     const { rights, token } = session;
     if (rights?.revision === access.revision) return rights;
-    const [read, write] = [access.refusalOf(token, true), access.refusalOf(token, false)];
+    const [read, write] = [access.refusalOf(token, 'read'), access.refusalOf(token, 'write')];
     session.rights = { revision: access.revision, read, write };
     return session.rights;
   }
 
-  #write(session: Session, call: DecodedCall): void {
-    const { id, key, body, ttlSeconds } = call;
-    const { core, writes } = this.#parts;
-    // Copy the value if it is small compared with its message. A slice would keep the whole message in memory until the
-    // write reaches its quorum.
-    const value = 2 * body.length < body.buffer.byteLength ? Buffer.from(body) : body;
-    const end = (answer: CallAnswer): void => {
-      session.end(answer);
-      writes.end();
-    };
+  #change(session: Session, call: DecodedCall, declared: ChangeCall, key: string): void {
+    const { id, operation, body } = call;
+    let condition: Condition | undefined;
+    let value: Uint8Array;
+    if (operation === OPERATIONS.PUT) {
+      // Copy the value if it is small compared with its message. A slice would keep the whole message in memory until
+      // the write reaches its quorum.
+      value = 2 * body.length < body.buffer.byteLength ? Buffer.from(body) : body;
+    } else {
+      const change = changeIn(body, declared);
+      if (!change.ok) return session.answer(this.#invalid(call, change.detail ?? 'Invalid condition'));
+      ({ condition, value } = change.value);
+    }
+    const ttl = ttlOf(operation === OPERATIONS.CHANGE_KEEPING_EXPIRY ? KEEP_TTL : call.ttlSeconds, condition);
+    if (ttl === undefined) return session.answer(this.#invalid(call, `Invalid condition: ${KEEP_NEEDS_MATCH}`));
     session.begin();
-    writes.begin();
-    try {
-      core.gossip.writer.begin(key as string, value, ttlSeconds || DEFAULT_TTL_SECONDS, (outcome, entry) => {
-        const [status, text] = WRITE_ANSWERS[outcome];
-        end(status < 300 ? { id, status, entry } : refuse({ id }, status, text, status === 503 ? 1 : 0));
-      });
-    } catch (error) {
-      end(this.#failed(call, error));
-    }
-  }
-
-  /** Handles a conditional write or a delete. */
-  #change(session: Session, call: DecodedCall): void {
-    const { writes } = this.#parts;
-    const change = changeIn(call);
-    if (!change.ok) {
-      this.#malformed.inc();
-      return session.answer(refuse(call, 400, change.detail ?? 'Invalid condition'));
-    }
-    session.begin();
-    writes.begin();
-    void this.#answerToChange({ ...call, body: NO_BODY }, change.value).then((answer) => {
-      session.end(answer);
-      writes.end();
-    });
-  }
-
-  async #answerToChange(call: DecodedCall, { condition, value }: SessionChange): Promise<CallAnswer> {
-    const { conditional } = this.#parts.core.gossip;
-    const key = call.key as string;
-    const ttl = call.operation === OPERATIONS.CHANGE_KEEPING_EXPIRY ? KEEP_TTL : call.ttlSeconds || DEFAULT_TTL_SECONDS;
-    try {
-      const outcome =
-        value === undefined
-          ? await conditional.delete(key, condition)
-          : await conditional.write(key, value, ttl, condition);
-      return changeAnswer(call, outcome);
-    } catch (error) {
-      return this.#failed(call, error);
-    }
+    // The callback must not use `call`, whose body would keep the whole message in memory.
+    this.#parts.changes.start(declared, key, value, ttl, condition, (answer, written) =>
+      session.end(
+        answer.status === 500 ? this.#failed({ id, operation, key }, answer.error) : changeAnswer(id, answer, written),
+      ),
+    );
   }
 
   /** The session equivalent of `?wait=`. */
-  #wait(session: Session, call: DecodedCall): void {
+  #wait(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     const { core, waits } = this.#parts;
     const { address, canFailOver } = session;
-    const key = call.key as string;
-    const answer = (): CallAnswer => readAnswer(call, core.store.get(key));
+    const answer = (): CallAnswer => readAnswer(call, declared, core.store.get(key));
     const isReady = (): boolean => hasNews(knownBy(call), core.store.entry(key));
     const refusal = isReady() ? undefined : waits.refusalOf(address);
-    if (refusal !== undefined) return session.answer(refuse(call, 503, refusal, 1));
+    if (refusal !== undefined) return session.answer(unavailable(call, busy(refusal)));
     if (isReady()) return session.answer(answer());
-    this.#hold(session, call, (ms, onGone) =>
+    this.#hold(session, call, declared, (ms, onGone) =>
       waits.hold({ key, address, isReady, canFailOver }, ms, onGone).then(answer),
     );
   }
 
   /** The session equivalent of `/v1/watch`. It responds once, and then the client polls again. */
-  #watch(session: Session, call: DecodedCall): void {
+  #watch(session: Session, call: DecodedCall, declared: ValueCall): void {
     const { id, body } = call;
     const [, since, prefix] = WATCH_QUERY.exec(body.toString()) ?? [];
     if (since === undefined || prefix === undefined) return session.answer(refuse(call, 400, 'Invalid query'));
     const position = since === '' ? undefined : Number(since);
-    this.#hold(session, call, async (ms, onGone) => {
+    this.#hold(session, call, declared, async (ms, onGone) => {
       const events = await this.#parts.watch.poll({ prefix, canFailOver: session.canFailOver }, position, ms, onGone);
       return events === undefined
         ? refuse(call, 503, 'Too many subscribers to key changes', 10)
@@ -217,7 +193,12 @@ export class SessionCalls {
   /**
    * Responds when `wait` resolves. Checks access again first, because the token may have been revoked in the meantime.
    */
-  #hold(session: Session, call: DecodedCall, wait: (ms: number, onGone: OnGone) => Promise<CallAnswer>): void {
+  #hold(
+    session: Session,
+    call: DecodedCall,
+    { permission }: ValueCall,
+    wait: (ms: number, onGone: OnGone) => Promise<CallAnswer>,
+  ): void {
     let end: (() => void) | undefined;
     session.begin();
     void wait(1000 * Math.min(call.ttlSeconds, MAX_HELD_S), (callback) => {
@@ -225,7 +206,7 @@ export class SessionCalls {
       session.onGone.add(callback);
     })
       .then((answer) => {
-        const refusal = this.#rightsOf(session).read;
+        const refusal = this.#rightsOf(session)[permission];
         if (refusal !== undefined) return refuse(call, refusal.status, refusal.text);
         return answer.entry === undefined ? (this.#departureOf(call) ?? answer) : answer;
       })
@@ -236,23 +217,19 @@ export class SessionCalls {
       });
   }
 
-  #readFromQuorum(session: Session, call: DecodedCall): void {
+  #readFromQuorum(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     session.begin();
     const answerTo = (outcome: ReadOutcome): CallAnswer => {
-      if (outcome.kind === 'found') return readAnswer(call, outcome.entry);
-      return outcome.kind === 'absent' ? readAnswer(call, undefined) : refuse(call, 503, unreadText(outcome), 1);
+      if (outcome.kind === 'found') return readAnswer(call, declared, outcome.entry);
+      return outcome.kind === 'absent' ? readAnswer(call, declared, undefined) : unavailable(call, failedRead(outcome));
     };
     void this.#parts.core.gossip.reader
-      .read(call.key as string)
+      .read(key)
       .then(answerTo)
       .catch((error: unknown) => this.#failed(call, error))
       .then((answer) => session.end(answer));
   }
 }
-
-/** Operations handled by `#change`. `WRITES` lists all operations that need write access. */
-const CHANGES: ReadonlySet<number> = new Set([OPERATIONS.CHANGE, OPERATIONS.CHANGE_KEEPING_EXPIRY, OPERATIONS.DELETE]);
-const WRITES: ReadonlySet<number> = new Set([OPERATIONS.PUT, ...CHANGES]);
 
 type OnGone = (end: () => void) => void;
 
@@ -261,40 +238,34 @@ function detached(call: DecodedCall): DecodedCall {
   return { ...call, body: call.body.length === 0 ? NO_BODY : Buffer.from(call.body) };
 }
 
-function refusalOfForm({ operation, key, body }: DecodedCall): string | undefined {
-  if (operation > OPERATIONS.CHANGE_KEEPING_EXPIRY) return 'Unknown operation';
-  if (!WRITES.has(operation) && body.length > MAX_READ_BODY_BYTES)
-    return `Invalid body: the ETag or prefix of a read may have ${MAX_READ_BODY_BYTES} bytes`;
-  if (operation === OPERATIONS.WATCH || key !== undefined) return undefined;
-  return `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`;
-}
-
 interface SessionChange {
-  readonly condition: Condition;
-  /** `undefined` for a delete. */
-  readonly value?: Uint8Array | undefined;
+  readonly condition: Condition | undefined;
+  readonly value: Uint8Array;
 }
 
 const LINE_FEED = 10;
 
-function changeIn({ operation, body }: DecodedCall): Parsed<SessionChange> {
-  const end = operation === OPERATIONS.DELETE ? body.length : body.indexOf(LINE_FEED);
+/** Parses a condition, a line feed and a value. If the call takes no value, the body is an optional condition. */
+function changeIn(body: Buffer, { takesValue }: ChangeCall): Parsed<SessionChange> {
+  const end = takesValue ? body.indexOf(LINE_FEED) : body.length;
   if (end < 0) return refused('Invalid condition: must be followed by a line feed');
   // Copy the value, because a slice would keep the whole message in memory.
-  const value = operation === OPERATIONS.DELETE ? undefined : Buffer.from(body.subarray(end + 1));
+  const value = takesValue ? Buffer.from(body.subarray(end + 1)) : NO_VALUE;
   const text = body.toString('latin1', 0, end);
-  if (text === '' && value === undefined) return accept({ condition: {} });
-  if (text === IF_ABSENT && operation === OPERATIONS.CHANGE_KEEPING_EXPIRY)
-    return refused(`Invalid condition: ${KEEP_NEEDS_MATCH}`);
+  if (text === '' && !takesValue) return accept({ condition: undefined, value });
   const condition = text === IF_ABSENT ? accept(NOTHING_THERE) : ifMatching(text);
   return condition.ok ? accept({ condition: condition.value, value }) : condition;
 }
 
-function changeAnswer({ id }: DecodedCall, outcome: ChangeOutcome): CallAnswer {
-  const { status, text, entry, present } = answerToChange(outcome);
-  if (entry !== undefined) return { id, status, entry, body: Buffer.from(String(entry.version.ms)) };
-  if (status === 200) return { id, status };
-  return { ...refuse({ id }, status, text, status === 503 ? 1 : 0), present };
+function changeAnswer(
+  id: number,
+  { status, text, decided, present }: ChangeAnswer,
+  entry: Entry | undefined,
+): CallAnswer {
+  if (status >= 300) return { ...refuse({ id }, status, text, status === 503 ? 1 : 0), present };
+  return decided === undefined
+    ? { id, status, entry }
+    : { id, status, entry, body: Buffer.from(String(decided.version.ms)) };
 }
 
 /** Returns the ETag of the value that the client already has, if it sent one. */
@@ -302,13 +273,17 @@ function knownBy({ body }: DecodedCall): string | undefined {
   return body.length > 0 ? body.toString('latin1') : undefined;
 }
 
-function readAnswer(call: DecodedCall, entry: Entry | undefined): CallAnswer {
-  const { id, operation } = call;
+function readAnswer(call: DecodedCall, { sendsValue }: ReadCall, entry: Entry | undefined): CallAnswer {
+  const { id } = call;
   if (entry === undefined) return { id, status: 404 };
   if (!hasNews(knownBy(call), entry)) return { id, status: 304, entry };
-  if (operation === OPERATIONS.HEAD) return { id, status: 200, entry };
+  if (!sendsValue) return { id, status: 200, entry };
   const { bytes } = entry;
   return bytes.byteLength > MAX_BODY_BYTES ? { id, status: BY_HTTP } : { id, status: 200, entry, body: bytes };
+}
+
+function unavailable(call: DecodedCall, { text, retryAfter }: Unavailable): CallAnswer {
+  return refuse(call, 503, text, retryAfter);
 }
 
 function refuse(

@@ -1,0 +1,45 @@
+import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
+import { MAX_KEY_BYTES } from '../../gossip/basics/limits.js';
+import type { Serving } from '../../gossip/peers/serving.js';
+import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
+import { type Condition, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
+import { REMOVED, REMOVED_FOR_S } from '../http/replies.js';
+import type { Ttl } from './value-calls.js';
+
+// The rules that HTTP and sessions both apply to calls on a value.
+
+export const INVALID_KEY: string = `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`;
+
+/** Ends the error for a write that wants to keep the expiry, but doesn't say which value it replaces. */
+export const KEEP_NEEDS_MATCH = 'only a write with If-Match can keep the expiry; add If-Match, or pass a duration';
+
+/**
+ * Returns the TTL of a write, without clamping it. Returns `undefined` if the write may not keep the expiry.
+ *
+ * @param asked 0 selects the default
+ */
+export function ttlOf(asked: Ttl, condition: Condition | undefined): Ttl | undefined {
+  return asked === KEEP_TTL && condition?.ifMatch === undefined ? undefined : asked || DEFAULT_TTL_SECONDS;
+}
+
+/** Why the node can't answer a call now. It is sent with status 503. */
+export interface Unavailable {
+  readonly text: string;
+  /** In seconds. */
+  readonly retryAfter: number;
+}
+
+export function busy(text: string): Unavailable {
+  return { text, retryAfter: 1 };
+}
+
+/** Returns why a draining or removed node rejects calls. A replaced node redirects them instead. */
+export function departureOf({ refusal }: Pick<Serving, 'refusal'>): Unavailable | undefined {
+  if (refusal === 'draining') return busy('Shutting down');
+  return refusal === 'removed' ? { text: REMOVED, retryAfter: REMOVED_FOR_S } : undefined;
+}
+
+export function failedRead(outcome: Exclude<ReadOutcome, { readonly kind: 'found' | 'absent' }>): Unavailable {
+  if (outcome.kind === 'overloaded') return busy('Too many reads are waiting for a quorum');
+  return busy(`Quorum not reached: ${outcome.why ?? `${outcome.answered} of ${outcome.needed} replicas answered`}`);
+}

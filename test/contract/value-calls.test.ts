@@ -1,0 +1,125 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { OPERATIONS } from '../../src/client/session-format.js';
+import { Writer } from '../../src/gossip/replication/writes/writer.js';
+import { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
+import { defaultConfig } from '../../src/node/config/resolve.js';
+import type { RunningNode } from '../../src/node/node.js';
+import { valuePaths } from '../../src/node/openapi/values.js';
+import { PlainRoutes } from '../../src/node/routes/data-routes.js';
+import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from '../../src/node/routes/value-calls.js';
+import { requestText } from './hostile/input.js';
+import { RawConnection, statusOf } from './support/raw-connection.js';
+import { encodeCalls, openSession } from './support/session-calls.js';
+import { startTestNode } from './support/test-node.js';
+
+const TOKENS = { read: 'token-of-the-reader', write: 'token-of-the-writer' } as const;
+const CALLS: readonly ValueCall[] = Object.values(VALUE_CALLS);
+
+let directory = '';
+let node: RunningNode;
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'value-calls-'));
+  await writeFile(join(directory, 'tokens'), `${TOKENS.read} reader read\n${TOKENS.write} writer read,write\n`);
+  node = await startTestNode({ clientTokensFile: join(directory, 'tokens') });
+});
+
+afterAll(async () => {
+  await node.stop();
+  await rm(directory, { recursive: true });
+});
+
+/** Makes a call with this token, and returns the status. */
+type Send = (token: string | undefined) => Promise<number | string | undefined>;
+
+function byHttp({ method, ...call }: ValueCall, ...headers: string[]): Send {
+  const body = 'takesValue' in call && call.takesValue ? 'x' : '';
+  return async (token) => {
+    const raw = await RawConnection.open(node.port);
+    onTestFinished(() => raw.close());
+    const bearer = token === undefined ? [] : [`Authorization: Bearer ${token}`];
+    raw.send(requestText(method ?? '', '/v1/data/k', [`Content-Length: ${body.length}`, ...bearer, ...headers], body));
+    return statusOf(await raw.answer(method === 'HEAD'));
+  };
+}
+
+function bySession(call: ValueCall, operation: number): Send {
+  const body = call.kind === 'watch' ? '\n' : call.kind === 'change' && call.takesValue ? '*\nx' : '';
+  return async (token) => {
+    const { ws, answers } = await openSession(node.port);
+    onTestFinished(() => ws.close());
+    const answered = new Promise((resolve) => ws.once('message', resolve));
+    if (token !== undefined) ws.send(encodeCalls([[0, { operation: OPERATIONS.TOKEN, key: '', body: token }]]));
+    ws.send(encodeCalls([[1, { operation, key: 'k', body }]]));
+    await answered;
+    return answers.get(1)?.status;
+  };
+}
+
+function pathsOf(call: ValueCall): (readonly [name: string, call: ValueCall, send: Send])[] {
+  const sessions = call.codes.map((code) => [`session code ${code}`, call, bySession(call, code)] as const);
+  if (call.method === undefined) return sessions;
+  return [
+    [`${call.method} offered to the fast lane`, call, byHttp(call)],
+    [`${call.method} in node:http`, call, byHttp(call, 'X-Unusual: 1')],
+    ...sessions,
+  ];
+}
+
+test.each(CALLS.flatMap(pathsOf))('%s needs its permission', async (_, { permission, statuses }, send) => {
+  // A new node takes seconds to choose its voters.
+  const make = vi.spyOn(ConditionalWriter.prototype, 'make').mockResolvedValue({ kind: 'unmet' });
+  onTestFinished(() => make.mockRestore());
+  expect(await send(undefined)).toBe(401);
+  expect(await send('token-of-nobody-here')).toBe(403);
+  const allowed = statuses.filter((status) => status !== 400);
+  expect(permission === 'read' ? allowed : [403]).toContain(await send(TOKENS.read));
+  expect(allowed).toContain(await send(TOKENS.write));
+});
+
+test('the fast lane serves the permitted reads and writes of these tests itself', async () => {
+  const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
+  onTestFinished(() => lane.mockRestore());
+  await byHttp(VALUE_CALLS.get)(TOKENS.read);
+  await byHttp(VALUE_CALLS.put)(TOKENS.write);
+  expect(lane.mock.results.map(({ value }) => value)).toEqual([true, true]);
+});
+
+test('each session code and each method belongs to exactly one call', () => {
+  const codes = [OPERATIONS.TOKEN, ...CALLS.flatMap((call) => call.codes)];
+  expect(codes.sort()).toEqual([...new Set(Object.values(OPERATIONS))].sort());
+  expect([...CALL_BY_METHOD.keys()]).toEqual(CALLS.flatMap(({ method }) => method ?? []));
+});
+
+test('the OpenAPI description lists exactly the statuses of each call', () => {
+  const paths = valuePaths(defaultConfig());
+  for (const { method, statuses } of CALLS) {
+    const described =
+      method === undefined ? paths['/v1/watch']?.get : paths['/v1/data/{key}']?.[method.toLowerCase() as 'get'];
+    expect([method, Object.keys(described?.responses ?? {})]).toEqual([method, statuses.map(String)]);
+  }
+});
+
+test('a conditional write that fails with an internal error returns 500 on every path', async () => {
+  const make = vi.spyOn(ConditionalWriter.prototype, 'make').mockRejectedValue(new Error('no memory'));
+  onTestFinished(() => make.mockRestore());
+  const { put } = VALUE_CALLS;
+  const paths = [
+    byHttp(put, 'If-Match: *'),
+    byHttp(put, 'If-Match: *', 'X-Unusual: 1'),
+    bySession(put, OPERATIONS.CHANGE),
+  ];
+  for (const send of paths) expect(await send(TOKENS.write)).toBe(500);
+});
+
+test('a write that throws and then reaches its quorum is answered once', async () => {
+  const begin = vi.spyOn(Writer.prototype, 'begin').mockImplementation((_key, _bytes, _ttl, onDone) => {
+    queueMicrotask(() => onDone('quorum', undefined));
+    throw new Error('no memory');
+  });
+  onTestFinished(() => begin.mockRestore());
+  expect(await bySession(VALUE_CALLS.put, OPERATIONS.PUT)(TOKENS.write)).toBe(500);
+});
