@@ -54,7 +54,7 @@ describe('the OpenAPI description', () => {
 
   test('lists the methods of each route', async () => {
     for (const { path } of api.calls) {
-      const { headers } = await ask(node.port, 'PATCH', path.replace(/\{\w+\}/, 'x'), { headers: ['Host: localhost'] });
+      const { headers } = await ask(node.port, 'TRACE', path.replace(/\{\w+\}/, 'x'), { headers: ['Host: localhost'] });
       const methods = new Set(api.calls.filter((call) => call.path === path).map(({ method }) => method.toUpperCase()));
       const allowed = new Set(headers['allow']?.split(', '));
       // The description lists HEAD only if it adds something to GET.
