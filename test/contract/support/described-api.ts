@@ -12,7 +12,7 @@ export interface Given {
   readonly headers?: readonly string[];
 }
 
-const METHODS = ['get', 'head', 'put', 'post', 'delete'];
+const METHODS = ['get', 'head', 'put', 'post', 'patch', 'delete'];
 
 /** Validators for the `format` keywords in the description. */
 const FORMATS = {
