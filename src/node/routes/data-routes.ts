@@ -284,7 +284,7 @@ export class DataRoutes {
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start(call, key, value, ttl, condition, (answer, written) =>
+      this.changes.start(call, key, value, ttl, condition, undefined, (answer, written) =>
         answer.status === 500 ? reject(answer.error) : resolve(this.replyTo(answer, written)),
       );
     });
@@ -415,7 +415,7 @@ export class PlainRoutes implements PlainHandler {
     const ttl = ttlIn(call, query, fields.ttl, fields.condition);
     if (!ttl.ok || !admission.admitsPlain(socket)) return false;
     access.follow(socket, token);
-    data.changes.start(call, key, body, ttl.value, fields.condition, (answer, written) => {
+    data.changes.start(call, key, body, ttl.value, fields.condition, undefined, (answer, written) => {
       access.unfollow(socket);
       onAnswer(
         answer.status === 500 ? this.failed(request, answer.error) : this.#marked(data.replyTo(answer, written)),

@@ -21,16 +21,18 @@ export class ValueChanges {
   /**
    * Starts a change. An internal error becomes an answer with status 500, which the caller must log.
    *
+   * @param caller passed on to `onAnswer`, so that sessions need no closure per call
    * @param onAnswer called once, possibly synchronously. Plain writes share their answers, so the entry that was
    *   written is a separate argument.
    */
-  start(
+  start<Caller>(
     call: ChangeCall,
     key: string,
     value: Uint8Array,
     ttl: Ttl,
     condition: Condition | undefined,
-    onAnswer: (answer: ChangeAnswer, written: Entry | undefined) => void,
+    caller: Caller,
+    onAnswer: (answer: ChangeAnswer, written: Entry | undefined, caller: Caller) => void,
   ): void {
     let isOver = false;
     const end = (outcome: WriteOutcome | ChangeOutcome | ChangeAnswer, stored?: Entry): void => {
@@ -39,7 +41,7 @@ export class ValueChanges {
       isOver = true;
       this.#writes.end();
       const answer = typeof outcome === 'object' && 'status' in outcome ? outcome : answerToChange(outcome);
-      onAnswer(answer, answer.status < 300 ? (stored ?? answer.decided) : undefined);
+      onAnswer(answer, answer.status < 300 ? (stored ?? answer.decided) : undefined, caller);
     };
     this.#writes.begin();
     try {

@@ -154,13 +154,12 @@ export class SessionCalls {
     const ttl = ttlOf(operation === OPERATIONS.CHANGE_KEEPING_EXPIRY ? KEEP_TTL : call.ttlSeconds, condition);
     if (ttl === undefined) return session.answer(this.#invalid(call, `Invalid condition: ${KEEP_NEEDS_MATCH}`));
     session.begin();
-    // The callback must not use `call`, whose body would keep the whole message in memory.
-    this.#parts.changes.start(declared, key, value, ttl, condition, (answer, written) =>
-      session.end(
-        answer.status === 500 ? this.#failed({ id, operation, key }, answer.error) : changeAnswer(id, answer, written),
-      ),
-    );
+    this.#parts.changes.start(declared, key, value, ttl, condition, { session, id, operation, key }, this.#endChange);
   }
+
+  readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {
+    call.session.end(answer.status === 500 ? this.#failed(call, answer.error) : changeAnswer(call.id, answer, written));
+  };
 
   /** The session equivalent of `?wait=`. */
   #wait(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
@@ -238,8 +237,13 @@ function detached(call: DecodedCall): DecodedCall {
   return { ...call, body: call.body.length === 0 ? NO_BODY : Buffer.from(call.body) };
 }
 
+/** Omits the call's body, which would keep the whole message in memory. */
+interface PendingChange extends Pick<DecodedCall, 'id' | 'operation' | 'key'> {
+  readonly session: Session;
+}
+
 interface SessionChange {
-  readonly condition: Condition | undefined;
+  readonly condition: Condition;
   readonly value: Uint8Array;
 }
 
@@ -252,7 +256,7 @@ function changeIn(body: Buffer, { takesValue }: ChangeCall): Parsed<SessionChang
   // Copy the value, because a slice would keep the whole message in memory.
   const value = takesValue ? Buffer.from(body.subarray(end + 1)) : NO_VALUE;
   const text = body.toString('latin1', 0, end);
-  if (text === '' && !takesValue) return accept({ condition: undefined, value });
+  if (text === '' && !takesValue) return accept({ condition: {}, value });
   const condition = text === IF_ABSENT ? accept(NOTHING_THERE) : ifMatching(text);
   return condition.ok ? accept({ condition: condition.value, value }) : condition;
 }
