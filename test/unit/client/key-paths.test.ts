@@ -22,7 +22,7 @@ async function send(key: string, replies: readonly Scripted[], paths = new KeyPa
   const result = await paths.send<Scripted>(url, `${dataPath(key)}?ttl=9`, {
     send: answer,
     get: (path) => answer(`probe ${path}`),
-    hasHeader: ({ headers }, name) => headers.includes(name),
+    hasHeader: ({ headers }, name) => headers.includes(name.toLowerCase()),
   });
   return { sent, result };
 }
