@@ -201,7 +201,7 @@ class CutOff(unittest.TestCase):
             return streams.pop() if streams else (503, {}, "Too many subscribers")
 
         with served(stand_in(respond)) as first, served(stand_in(respond)) as second:
-            self.assertRaisesRegex(Busy, "Too many", list, connect([first, second]).watch(timeout=4))
+            self.assertRaisesRegex(repram.Busy, "Too many", list, connect([first, second]).watch(timeout=4))
         self.assertEqual(streams, [])
 
     def test_watch_gets_its_first_listing_from_another_node(self):
