@@ -271,7 +271,11 @@ export const treeFull: Scenario = {
   },
 };
 
-const CHILD_ATTACHED_MS = 1000;
+/**
+ * The parent has just started, so it rejects children for up to 1 s. The child's next pause can take another second,
+ * and the handshake a few milliseconds.
+ */
+const CHILD_ATTACHED_MS = 2100;
 const COUNTED_MS = 3000;
 
 /** A second substrate joins a lone parent and counts toward the quorum, but is cut off before it has any data. */
