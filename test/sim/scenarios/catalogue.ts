@@ -8,7 +8,7 @@ import { cleanStart, enclaves, fullStorage, joinStorm } from './gatherings.js';
 import { healing } from './healing.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
-import { oldAndNew, oldStorm } from './old-nodes.js';
+import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
 import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } from './refills.js';
 import { removedForADay } from './removals.js';
@@ -18,6 +18,7 @@ import { GOODBYES, loneSurvivor, removedAlive, SUCCESSORS, TALK } from './traps/
 import { missedWrites, quorumReads, REPLICAS } from './traps/replicas.js';
 import { ACCUSATIONS, STRIKES } from './traps/suspicions.js';
 import { busyPeer, FULL_QUEUES, forwarding, fullOfWrites, idle, oneJoin } from './traps/traffic.js';
+import { VOTES } from './traps/votes.js';
 import { FALSE_ACKS, unsigned, WRITERS } from './traps/writes.js';
 import { treeAbroad, treeCrowd, treeEarly, treeFaults, treeFull, treeLateCount, treeRough } from './tree.js';
 import { TREE_CUT_OFF } from './tree-cut-off.js';
@@ -27,6 +28,7 @@ import { treeLosses } from './tree-losses.js';
 const TRAPS: readonly Scenario[] = [
   ...FALSE_ACKS,
   ...WRITERS,
+  ...VOTES,
   ...REPLICAS,
   ...STRIKES,
   ...GOODBYES,
@@ -43,6 +45,7 @@ const TRAPS: readonly Scenario[] = [
   idle,
   oneJoin,
   forwarding,
+  oldDuplicates,
   unsigned,
   treeFull,
   treeEarly,

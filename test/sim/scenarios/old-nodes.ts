@@ -74,6 +74,24 @@ export const oldStorm: Scenario = {
   },
 };
 
+/** The writes of older nodes have no version, so only their message id shows that they are duplicates. */
+export const oldDuplicates: Scenario = {
+  name: 'old-duplicates',
+  summary: 'the network duplicates every write of an older node; current nodes apply each write once',
+  play: async (world, oracle) => {
+    const cluster = await running(new SimCluster(world), 2);
+    const old = startOld(world, 1, addressesOf(cluster), 3);
+    await reached(world, 'current nodes list the older nodes', () => isKnownToOurs(world), ALL_TOGETHER_MS);
+    world.network.setBase({ duplication: 1 });
+    const workload = new Workload(world, { perSecond: 6, hosts: () => old });
+    workload.start();
+    await world.run(5000);
+    workload.stop();
+    world.network.heal();
+    await oracle.atRest();
+  },
+};
+
 function addressesOf(cluster: SimCluster): readonly HostPort[] {
   return cluster.seats.map(({ address }) => address);
 }
