@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { MUTATIONS } from './mutations/mutations.js';
-import { fateOf } from './mutations/patch.js';
+import { fateOf } from './mutations/fate.js';
+import { MUTATIONS, type Mutation } from './mutations/mutations.js';
 import { INVARIANTS } from './oracle/invariant.js';
 
 /** Covered by `root-lists.test.ts` instead, because no scenario triggers it often enough. */
@@ -16,11 +16,12 @@ test.each(MUTATIONS)('$name can be applied and reverted', ({ plant }) => {
   expect(remedy).not.toThrow();
 });
 
-/** A few fast mutations. `npm run sim:mutants` runs them all. */
-test.each(['expired-is-served', 'hearsay-revives-the-dead', 'every-hint-leads-to-a-probe'])(
-  '%s is caught',
-  async (name) => {
-    const mutation = MUTATIONS.find((each) => each.name === name);
-    expect(mutation && (await fateOf(mutation))).toMatchObject({ isCaught: true });
-  },
-);
+test('a missed bug is skipped only if it is rare and the run is quick', async () => {
+  const harmless: Mutation = {
+    ...{ name: 'harmless', caughtBy: INVARIANTS.expiry, scenario: 'early-write', isRare: true },
+    plant: () => () => undefined,
+  };
+  expect(await fateOf(harmless, true, 2)).toMatchObject({ verdict: 'skipped' });
+  expect(await fateOf(harmless, false, 2)).toMatchObject({ verdict: 'SURVIVED' });
+  expect(await fateOf({ ...harmless, isRare: false }, true, 2)).toMatchObject({ verdict: 'SURVIVED' });
+});

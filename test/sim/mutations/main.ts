@@ -1,8 +1,8 @@
 // Injects deliberate bugs into the node, one at a time, and reports which invariant catches each.
-// Usage: npm run sim:mutants [-- --only name]...
+// Usage: npm run sim:mutants [-- --quick] [--only name]...
 import { parseFlags, runTool, UsageError } from '../../../scripts/lib/usage.js';
+import { fateOf } from './fate.js';
 import { MUTATIONS, type Mutation } from './mutations.js';
-import { fateOf } from './patch.js';
 
 const HELP = `npm run sim:mutants [-- options]
 
@@ -10,6 +10,8 @@ Injects deliberate bugs into the node, one at a time, and runs a scenario for ea
 invariant does not catch a bug, or if the unmodified code fails the same run.
 
   --only NAME       Run only this mutation (repeatable)
+  --quick           For CI. Don't run the unmodified code if sim:ci does the same run. Skip a rare bug if its known
+                    seed no longer exposes it
   -h, --help        Show this help
 `;
 
@@ -24,8 +26,13 @@ function selected(names: readonly string[]): readonly Mutation[] {
 }
 
 async function main(args: readonly string[]): Promise<number> {
-  const { only = [], help = false } = parseFlags(args, {
+  const {
+    only = [],
+    quick = false,
+    help = false,
+  } = parseFlags(args, {
     only: { type: 'string', multiple: true },
+    quick: { type: 'boolean' },
     help: { type: 'boolean', short: 'h' },
   });
   if (help) {
@@ -33,14 +40,14 @@ async function main(args: readonly string[]): Promise<number> {
     return 0;
   }
   const mutations = selected(only);
-  let caught = 0;
+  const counts = { caught: 0, skipped: 0, SURVIVED: 0 };
   for (const mutation of mutations) {
-    const { isCaught, text } = await fateOf(mutation);
-    if (isCaught) caught++;
-    process.stdout.write(`${isCaught ? 'caught  ' : 'SURVIVED'}  ${mutation.name}: ${text}\n`);
+    const { verdict, text } = await fateOf(mutation, quick);
+    counts[verdict]++;
+    process.stdout.write(`${verdict.padEnd(8)}  ${mutation.name}: ${text}\n`);
   }
-  process.stdout.write(`${caught} of ${mutations.length} caught\n`);
-  return caught === mutations.length ? 0 : 1;
+  process.stdout.write(`${counts.caught} of ${mutations.length} caught, ${counts.skipped} skipped\n`);
+  return counts.SURVIVED === 0 ? 0 : 1;
 }
 
 await runTool(main);

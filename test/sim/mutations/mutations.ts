@@ -11,6 +11,7 @@ import { Sender } from '../../../src/gossip/peers/sender.js';
 import { Tombstones } from '../../../src/gossip/peers/tombstones.js';
 import { ClusterClock } from '../../../src/gossip/ports/cluster-clock.js';
 import { QuorumReader } from '../../../src/gossip/replication/quorum-reader.js';
+import { Quorums } from '../../../src/gossip/replication/quorums.js';
 import { HandOver } from '../../../src/gossip/replication/repair/hand-over.js';
 import { Dedup } from '../../../src/gossip/replication/writes/dedup.js';
 import { Applier, Receiver } from '../../../src/gossip/replication/writes/receiver.js';
@@ -37,6 +38,10 @@ export interface Mutation {
   readonly name: string;
   readonly caughtBy: string;
   readonly scenario: string;
+  /** A seed that is known to expose the bug. It is tried first. Defaults to 1. */
+  readonly seed?: number;
+  /** Set if so few seeds expose the bug that a search takes minutes. `--quick` then tries only the known seed. */
+  readonly isRare?: boolean;
   readonly plant: Plant;
 }
 
@@ -115,13 +120,21 @@ const WRITES: readonly Mutation[] = [
     name: 'the-dead-do-not-count-for-the-quorum',
     caughtBy: INVARIANTS.quorum,
     scenario: 'majority-crash',
-    plant: method(MemberTable, 'replicaCount', (members) => 1 + members.enclavePeers().length),
+    plant: both(
+      method(MemberTable, 'replicaCount', (members) => 1 + members.enclavePeers().length),
+      getter(Quorums, 'writesNeedVoters', () => false),
+    ),
   },
   {
     name: 'a-write-without-room-is-acknowledged',
     caughtBy: INVARIANTS.quorum,
     scenario: 'full-peer',
-    plant: method(Receiver, 'receiveAll', (_, receiveAll, message) => receiveAll(message) && {}),
+    plant: method(Receiver, 'receiveAll', (_, receiveAll, message) => {
+      const notes = receiveAll(message);
+      if (notes === undefined) return undefined;
+      const { lacking: _lacking, ...others } = notes;
+      return others;
+    }),
   },
   {
     name: 'rumoured-nodes-acknowledge',
@@ -170,13 +183,13 @@ const WRITES: readonly Mutation[] = [
   {
     name: 'a-repeated-write-is-new',
     caughtBy: INVARIANTS.repetition,
-    scenario: 'rough',
+    scenario: 'old-duplicates',
     plant: method(Dedup, 'add', (_, add, id) => add(id) || true),
   },
   {
     name: 'repair-takes-nothing',
     caughtBy: INVARIANTS.replicas,
-    scenario: 'mixed',
+    scenario: 'majority-crash',
     plant: method(Applier, 'merge', () => 'stale' as const),
   },
 ];
@@ -254,6 +267,7 @@ const MEMBERS: readonly Mutation[] = [
     name: 'nobody-is-evicted',
     caughtBy: INVARIANTS.convergence,
     scenario: 'mixed',
+    seed: 2,
     plant: method(MemberTable, 'probeFailed', () => undefined),
   },
   {
@@ -313,7 +327,7 @@ const TRAFFIC: readonly Mutation[] = [
   {
     name: 'probes-are-sent-a-dozen-times',
     caughtBy: INVARIANTS.idle,
-    scenario: 'clean-start-3',
+    scenario: 'without-seeds',
     plant: method(Sender, 'once', (_, once, ...args) => {
       for (let i = 0; i < 12; i++) void once(...args);
       return once(...args);
@@ -404,6 +418,7 @@ const LIFE_CYCLE: readonly Mutation[] = [
     name: 'last-copies-are-left-behind',
     caughtBy: 'n2 has every value',
     scenario: 'last-copies',
+    seed: 2,
     plant: method(HandOver, 'run', () => Promise.resolve()),
   },
   {

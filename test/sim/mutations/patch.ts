@@ -1,8 +1,3 @@
-import { CATALOGUE } from '../scenarios/catalogue.js';
-import { runScenario } from '../scenarios/scenario.js';
-import type { Violation } from '../world/observer.js';
-import type { Mutation } from './mutations.js';
-
 type Arguments<Member> = Member extends (...args: infer Args) => unknown ? Args : never;
 type Result<Member> = Member extends (...args: never[]) => infer Returned ? Returned : never;
 
@@ -60,39 +55,4 @@ function redefined(
     Object.defineProperty(prototype, name, { ...sound, ...changed(sound) });
     return () => void Object.defineProperty(prototype, name, sound);
   };
-}
-
-interface Fate {
-  /** True if the expected invariant caught the bug and the unmodified code passes the same run. */
-  readonly isCaught: boolean;
-  readonly text: string;
-}
-
-/** Some bugs need a rare combination of events, so up to this many seeds are tried until one exposes the bug. */
-const SEEDS = 250;
-
-export async function fateOf({ scenario, caughtBy, plant }: Mutation): Promise<Fate> {
-  let seed = 0;
-  let broken: Violation | undefined;
-  const remedy = plant();
-  try {
-    while (broken?.invariant !== caughtBy && seed < SEEDS) broken = await play(scenario, ++seed);
-  } finally {
-    remedy();
-  }
-  if (broken?.invariant !== caughtBy) return { isCaught: false, text: `${textOf(broken)}; expected: ${caughtBy}` };
-  const sound = await play(scenario, seed);
-  if (sound !== undefined)
-    return { isCaught: false, text: `the unmodified code also fails in ${scenario}: ${textOf(sound)}` };
-  return { isCaught: true, text: caughtBy };
-}
-
-async function play(name: string, seed: number): Promise<Violation | undefined> {
-  const scenario = CATALOGUE.get(name);
-  if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
-  return (await runScenario(scenario, seed)).violation;
-}
-
-function textOf(violation: Violation | undefined): string {
-  return violation === undefined ? 'no invariant was violated' : `${violation.invariant}: ${violation.detail}`;
 }

@@ -29,7 +29,7 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'a-promise-is-broken',
     caughtBy,
-    scenario: 'anything',
+    scenario: 'crossed-ballots',
     plant: method(Registers, 'take', (_, take, step) => {
       const { ballot } = step;
       return take(step.kind === 'accept' ? { ...step, ballot: { ...ballot, ms: ballot.ms + 1000 } } : step);
@@ -38,7 +38,7 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'a-write-counts-before-it-is-accepted',
     caughtBy,
-    scenario: 'anything',
+    scenario: 'cut-off-proposer',
     plant: method(Polls, 'ask', (_, ask, step) => {
       const outcome = ask(step);
       return step.kind === 'accept' ? Promise.resolve({ kind: 'majority', told: [] }) : outcome;
@@ -47,15 +47,17 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'one-node-alone-changes-the-voters',
     caughtBy,
-    scenario: 'claims-moves',
+    scenario: 'shrinking-minority',
     plant: method(Succession, 'decide', (_, decide, before, next) =>
       before === undefined ? decide(before, next) : Promise.resolve({ kind: 'decided', list: { ...next, former: [] } }),
     ),
   },
   {
     name: 'new-voters-vote-without-having-learnt',
-    caughtBy,
+    caughtBy: ONE_HOLDER,
     scenario: 'anything',
+    seed: 30,
+    isRare: true,
     plant: method(Registers, 'learn', () => undefined),
   },
   {
@@ -71,6 +73,7 @@ export const VOTERS: readonly Mutation[] = [
     name: 'a-restart-of-all-ends-every-claim',
     caughtBy: ONE_HOLDER,
     scenario: 'anything',
+    seed: 5,
     plant: both(
       getter(ClaimsMemory, 'leftMs', () => 0),
       getter(ClaimsMemory, 'formerBlocks', () => Blocks.NONE),
@@ -86,12 +89,15 @@ export const VOTERS: readonly Mutation[] = [
     name: 'voters-let-conditions-overtake-plain-writes',
     caughtBy,
     scenario: 'anything',
+    seed: 34,
+    isRare: true,
     plant: method(Registers, 'mayOvertake', () => false),
   },
   {
     name: 'expired-versions-are-forgotten',
     caughtBy,
     scenario: 'careful-operator',
+    seed: 5,
     plant: both(
       method(Slots, 'extend', () => undefined),
       method(ExpiredVersions, 'add', () => undefined),
@@ -101,6 +107,10 @@ export const VOTERS: readonly Mutation[] = [
     name: 'next-ignores-the-voters',
     caughtBy: NEXT_IS_SAFE,
     scenario: 'careful-operator',
-    plant: getter(VoterKeeper, 'report', () => ({ list: '', seats: 0, running: [], canVote: false })),
+    seed: 2,
+    plant: both(
+      getter(VoterKeeper, 'report', () => ({ list: '', seats: 0, running: [], canVote: false })),
+      getter(VoterKeeper, 'isJoining', () => false),
+    ),
   },
 ];

@@ -1,0 +1,68 @@
+import { CATALOGUE, CORPUS } from '../scenarios/catalogue.js';
+import { runScenario } from '../scenarios/scenario.js';
+import type { Violation } from '../world/observer.js';
+import type { Mutation } from './mutations.js';
+
+interface Fate {
+  /** `caught` means that the expected invariant caught the bug, and that the unmodified code passes the same run. */
+  readonly verdict: 'caught' | 'skipped' | 'SURVIVED';
+  readonly text: string;
+}
+
+/** Some bugs need a rare combination of events. If the known seed misses a bug, up to this many seeds are tried. */
+const SEEDS = 250;
+
+/** Results of the unmodified code, by scenario and seed. Many mutations share a run. */
+const controls = new Map<string, Violation | undefined>();
+
+/** @param isQuick see `--quick` in `main.ts` */
+export async function fateOf(mutation: Mutation, isQuick: boolean, seeds: number = SEEDS): Promise<Fate> {
+  const { name, scenario, caughtBy, seed: known = 1, isRare = false } = mutation;
+  const maySkip = isQuick && isRare;
+  const others = Array.from({ length: maySkip ? 0 : seeds }, (_, index) => index + 1).filter((seed) => seed !== known);
+  const { seed, last } = await search(mutation, [known, ...others]);
+  if (seed === undefined && maySkip) {
+    return { verdict: 'skipped', text: `seed ${known} misses it; find another: npm run sim:mutants -- --only ${name}` };
+  }
+  if (seed === undefined) return { verdict: 'SURVIVED', text: `${textOf(last)}; expected: ${caughtBy}` };
+  const isInCorpus = CORPUS.some((run) => run.scenario === scenario && run.seed === seed);
+  const sound = isQuick && isInCorpus ? undefined : await control(scenario, seed);
+  if (sound !== undefined) {
+    return { verdict: 'SURVIVED', text: `the unmodified code also fails in ${scenario}: ${textOf(sound)}` };
+  }
+  return { verdict: 'caught', text: seed === known ? caughtBy : `${caughtBy} (set its seed to ${seed} to save time)` };
+}
+
+/** Returns the first seed that exposes the bug, if any, and the violation of the last run. */
+async function search(
+  { scenario, caughtBy, plant }: Mutation,
+  seeds: readonly number[],
+): Promise<{ readonly seed?: number; readonly last: Violation | undefined }> {
+  let last: Violation | undefined;
+  const remedy = plant();
+  try {
+    for (const seed of seeds) {
+      last = await play(scenario, seed);
+      if (last?.invariant === caughtBy) return { seed, last };
+    }
+    return { last };
+  } finally {
+    remedy();
+  }
+}
+
+async function control(scenario: string, seed: number): Promise<Violation | undefined> {
+  const run = `${scenario} ${seed}`;
+  if (!controls.has(run)) controls.set(run, await play(scenario, seed));
+  return controls.get(run);
+}
+
+async function play(name: string, seed: number): Promise<Violation | undefined> {
+  const scenario = CATALOGUE.get(name);
+  if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
+  return (await runScenario(scenario, seed)).violation;
+}
+
+function textOf(violation: Violation | undefined): string {
+  return violation === undefined ? 'no invariant was violated' : `${violation.invariant}: ${violation.detail}`;
+}
