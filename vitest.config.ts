@@ -21,19 +21,26 @@ const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 /** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
 
-/** Contract tests that take over 20 s each. They run with the cluster tests, to keep `npm test` under two minutes. */
-const LONG_CONTRACT = ['rotation', 'stalled-clients', 'tree'].map((name) => `test/contract/${name}.test.ts`);
+/** Slow contract tests. They run with the cluster tests, to keep `npm test` well under three minutes on two cores. */
+const LONG_CONTRACT = [
+  ...['claims-of-nodes', 'client-sessions', 'client-tokens', 'consistency', 'fast-lane', 'forward-proxy'],
+  ...['neighbouring-rounds', 'old-peers', 'rollout', 'rotation', 'sessions', 'stalled-clients', 'transport', 'tree'],
+  'ws-links',
+].map((name) => `test/contract/${name}.test.ts`);
+
+/** The simulated clusters that a plain `npm test` runs. */
+const SIM_SAMPLE = ['mutations', 'scenarios'].map((name) => `test/sim/${name}.test.ts`);
 
 const filesIn = (folder: string): string => `test/${folder}/**/*.test.ts`;
 
 /**
- * Defines a Vitest project. Each project starts its own workers and loads the code again. To save time, similar folders
- * share one project.
+ * Defines a Vitest project, by default for the folder of the same name. Each project starts its own workers and loads
+ * the code again. To save time, similar folders share one project.
  */
-const project = (name: string, options: Record<string, unknown>, folders: readonly string[] = [name]) => ({
+const project = (name: string, options: Record<string, unknown>) => ({
   test: {
     name,
-    include: folders.map(filesIn),
+    include: [filesIn(name)],
     testTimeout: HANGS_MS,
     hookTimeout: HANGS_MS,
     expect: { poll: { timeout: HANGS_MS / 2, interval: 50 } },
@@ -44,10 +51,10 @@ const project = (name: string, options: Record<string, unknown>, folders: readon
 export default defineConfig({
   test: {
     projects: [
-      project('computing', COMPUTING, ['unit', 'property', 'compat']),
+      project('computing', { ...COMPUTING, include: [...['unit', 'property', 'compat'].map(filesIn), ...SIM_SAMPLE] }),
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
-      project('sim', { ...COMPUTING, ...NATIVE_IMPORTS }),
+      project('sim', { ...COMPUTING, ...NATIVE_IMPORTS, exclude: SIM_SAMPLE }),
       project('cluster', { ...TIMED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
       // Needs system programs. Its tests install packages and restart whole clusters, so they get more time.
       project('deploy', { ...TIMED, testTimeout: 3 * HANGS_MS, hookTimeout: 3 * HANGS_MS }),

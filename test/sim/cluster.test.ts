@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { SimNode } from '../../sim/world/node.js';
-import { startMany, World } from '../../sim/world/world.js';
+import type { SimNode } from './world/node.js';
+import { startMany, World } from './world/world.js';
 
 const SEED = 20_261_120;
 /** Enough jitter for messages sent together to arrive in any order. */
