@@ -29,7 +29,7 @@ const LONG_CONTRACT = [
 ].map((name) => `test/contract/${name}.test.ts`);
 
 /** The simulated clusters that a plain `npm test` runs. */
-const SIM_SAMPLE = ['mutations', 'scenarios'].map((name) => `test/sim/${name}.test.ts`);
+const SIM_SAMPLE = ['mutations', 'sample'].map((name) => `test/sim/${name}.test.ts`);
 
 const filesIn = (folder: string): string => `test/${folder}/**/*.test.ts`;
 

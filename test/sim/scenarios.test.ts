@@ -2,10 +2,8 @@ import { expect, test } from 'vitest';
 import { CATALOGUE } from './scenarios/catalogue.js';
 import { runScenario } from './scenarios/scenario.js';
 
-/** A sample for `npm test`. `npm run sim:ci` runs the full corpus of scenarios. */
-const SAMPLE = ['mixed', 'tree-faults', 'claims-quiet'];
-
-test.each(SAMPLE)('%s violates no invariant and is deterministic for a given seed', async (name) => {
+/** `npm run sim:ci` runs the full corpus of scenarios. */
+test.each(['mixed', 'tree-faults'])('%s violates no invariant and is deterministic for a given seed', async (name) => {
   const scenario = CATALOGUE.get(name);
   if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
   const logged = () => runScenario(scenario, 1, () => undefined);
