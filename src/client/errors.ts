@@ -95,6 +95,22 @@ export class Busy extends Refused {
   }
 }
 
+// A program that uses `require` or a bundler has two copies of these classes: its own, and an embedded node's. Let
+// `instanceof` accept both.
+for (const [name, Class] of Object.entries({
+  ...{ ClientError, BadUsage, NotReachable, OutcomeUnknown, ClaimLost, Refused, TooLarge, Full, Busy },
+  ...{ NotReadable, SecretNeeded, WrongSecret, NotEncrypted, Damaged },
+})) {
+  const mark = Symbol.for(`repram.${name}`);
+  Object.defineProperty(Class.prototype, mark, { value: true });
+  Object.defineProperty(Class, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      // A program's own subclasses inherit this method.
+      return this === Class ? mark in Object(value) : Function.prototype[Symbol.hasInstance].call(this, value);
+    },
+  });
+}
+
 /** Builds the error for a call whose nodes stay busy for longer than its timeout. */
 export function stillBusy({ message, status, retryAfterMs, isFromNode }: Busy, timeoutMs: number): Busy {
   const words = Number.isFinite(retryAfterMs)

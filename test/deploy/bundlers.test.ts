@@ -9,8 +9,8 @@ import { expect, onTestFinished, test } from 'vitest';
 
 const NAMES = '{ ApiClient, createHttpRequest, createHttpStreams, defaultConfig, startNode, VERSION }';
 const HEADS = {
-  import: `import ${NAMES} from 'repram-node'; import { connect } from 'repram-node/client';`,
-  require: `const ${NAMES} = require('repram-node'); const { connect } = require('repram-node/client');`,
+  import: `import ${NAMES} from 'repram-node'; import { BadUsage, Busy, ClientError, connect } from 'repram-node/client';`,
+  require: `const ${NAMES} = require('repram-node'); const { BadUsage, Busy, ClientError, connect } = require('repram-node/client');`,
 } as const;
 
 /** Uses the parts that read files or load packages on demand, and prints what they return. */
@@ -26,6 +26,7 @@ const PROGRAM = `
   const text = async (path, init) => (await fetch(first.url + path, init)).text();
   const seen = {
     version: VERSION,
+    classes: await first.client.get('').catch((error) => [BadUsage, ClientError, Busy].map((each) => error instanceof each)),
     value: await connect(second.url).get('note', { quorum: true }),
     status: await new ApiClient(ports, { url: first.url, timeoutMs: 60000 }).status(),
     page: await text('/', { headers: { accept: 'text/html' } }),
@@ -64,6 +65,7 @@ test.each([
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [outfile], { cwd: folder, env: {} });
   expect(JSON.parse(stdout)).toEqual({
     version: JSON.parse(readFileSync('package.json', 'utf8')).version,
+    classes: [true, true, false],
     value: 'it works',
     status: expect.objectContaining({ node_id: 'first' }),
     page: readFileSync(join('dist', 'page', 'index.html'), 'utf8'),
