@@ -17,7 +17,7 @@ install();
 build();
 const vitest = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
 const args = process.argv.slice(2);
-// Print the notice last, where it doesn't scroll away.
+// Print the notice last, so that it doesn't scroll away.
 if (args.length === 0 && !isPythonUsable()) process.on('exit', () => process.stderr.write(`${NO_PYTHON}\n`));
 const projects = args.some((arg) => /(^|[\\/])test([\\/]|$)/.test(arg)) ? [...USUAL, ...LONG] : USUAL;
 if (!args.some((arg) => arg.startsWith('--project'))) args.push(...projects.map((name) => `--project=${name}`));

@@ -10,10 +10,10 @@ import { StdioClientTransport } from '@modelcontextprotocol/sdk/client/stdio.js'
 import { StreamableHTTPClientTransport } from '@modelcontextprotocol/sdk/client/streamableHttp.js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CLI } from '../../scripts/lib/node-process.js';
+import { PYTHON } from '../../scripts/lib/python.mjs';
 import { connect, createSecret } from '../../src/client/index.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
-const PYTHON = process.env['PYTHON'] ?? 'python3';
 const PATH = process.env['PATH'];
 
 function run(program, args, env = {}) {

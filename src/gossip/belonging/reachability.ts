@@ -47,8 +47,8 @@ export interface ReachabilityOptions {
 
 /**
  * Determines whether other nodes can connect to this one. A seed tests this by connecting back to the joining node (a
- * dial-back). One successful dial-back or PING to this node's address is proof. A negative result is final and ends the node's
- * membership, so it requires several failures.
+ * dial-back). One successful dial-back or PING to this node's address is proof. A negative result is final and ends
+ * the node's membership, so it requires several failures.
  *
  * After the check, this class warns if other nodes answer this node but never contact it. Such a node has been evicted,
  * and wouldn't find out otherwise, because dead members get no updates.

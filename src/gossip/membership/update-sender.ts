@@ -1,3 +1,4 @@
+import { firstIndex } from '../basics/search.js';
 import {
   incarnationOf,
   isGone,
@@ -262,14 +263,7 @@ export class UpdateQueue {
 
   /** Finds an update's position in the queue by binary search. */
   #place(item: QueuedUpdate): number {
-    let [low, high] = [0, this.#queue.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const other = this.#queue[middle];
-      if (other !== undefined && order(other, item) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return firstIndex(this.#queue.length, (at) => order(this.#queue[at] as QueuedUpdate, item) < 0);
   }
 }
 

@@ -1,3 +1,4 @@
+import { firstIndex } from '../basics/search.js';
 import type { BlockedKey } from '../wire/votes.js';
 
 /** Returns a whole number that stands for a key. All nodes use the same function. */
@@ -92,13 +93,7 @@ export class Blocks {
   }
 
   #firstFrom(hash: number): number {
-    let [low, high] = [0, this.#hashes.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#hashes[middle] as number) < hash) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return firstIndex(this.#hashes.length, (at) => (this.#hashes[at] as number) < hash);
   }
 }
 

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { firstIndex } from '../../gossip/basics/search.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Ports, Timer } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
@@ -328,11 +329,6 @@ class Allowance {
 
 /** Whether one of the sorted keys starts with `prefix`. */
 function hasPrefix(keys: readonly string[], prefix: string): boolean {
-  let [low, high] = [0, keys.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((keys[middle] as string) < prefix) low = middle + 1;
-    else high = middle;
-  }
-  return keys[low]?.startsWith(prefix) ?? false;
+  const first = firstIndex(keys.length, (at) => (keys[at] as string) < prefix);
+  return keys[first]?.startsWith(prefix) ?? false;
 }
