@@ -175,7 +175,7 @@ export class Gossip {
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair);
     this.replication = options.replication;
     this.voterTable = peers.voters;
-    this.quorums = new Quorums(ports.clock, peers, options);
+    this.quorums = new Quorums(peers, options);
     const context = { peers, quorums: this.quorums };
     this.reader = new QuorumReader(ports, timeoutMs, context, client, applier, voting, belonging, this.repair);
     this.receiver = new Receiver(ports, peers, applier, voting.voters);

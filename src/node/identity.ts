@@ -25,6 +25,7 @@ export function createSelf(config: NodeConfig, boundPort: number, ports: Pick<Po
     incarnation: ports.clock.nowMs(),
     instance: randomHex(ports.rng, 16),
     ...(config.dataDir !== undefined && { canMigrate: true }),
+    ...(config.nodeId !== undefined && { isNamed: true }),
     conflicts: new Map(),
   };
 }

@@ -65,6 +65,8 @@ export interface Drainable {
  */
 const SHARE_OF_WRITES = 0.75;
 const SHARE_OF_DATA = 0.9;
+/** A voter may spend this fraction waiting to see whether the other nodes stop too. */
+const SHARE_OF_SIGNALS = 0.25;
 
 /**
  * Stops a node within `timeoutMs`, in this order:
@@ -121,7 +123,7 @@ export async function drainAndStop(
       steps.end('children', childrenMoved());
     });
     const given = isAttached || hasGivenAll ? settled : handOver.run(settled, over.signal);
-    const replaced = leaveVoters(gossip, over.signal);
+    const replaced = leaveVoters(gossip, over.signal, timeoutMs * SHARE_OF_SIGNALS);
     await Promise.race([Promise.all([given, replaced]), clock.sleep(timeoutMs * SHARE_OF_DATA, over.signal)]);
     // Record the number of unshared values now. It would be wrong later, because other members may also leave and pass
     // our values on.
@@ -157,9 +159,13 @@ export async function drainAndStop(
  * Resolves when another node has replaced this one as a voter. Members ignore a removed node and replace it on their
  * own, so the wait also ends if the node learns of its removal.
  */
-async function leaveVoters({ serving, voters }: Drainable['gossip'], signal: AbortSignal): Promise<void> {
+async function leaveVoters(
+  { serving, voters }: Drainable['gossip'],
+  signal: AbortSignal,
+  spareMs: number,
+): Promise<void> {
   if (serving.removal !== undefined) return;
-  await Promise.race([voters.leave(signal), new Promise((resolve) => serving.removals.subscribe(resolve))]);
+  await Promise.race([voters.leave(signal, spareMs), new Promise((resolve) => serving.removals.subscribe(resolve))]);
 }
 
 /** Starts tracking the current children. The returned function reports how many have moved to another parent. */

@@ -89,8 +89,7 @@ export class Roster {
   #isMajority(counts: (member: Member) => boolean): boolean {
     const { self, voters } = this.#peers;
     const { entries } = this;
-    const hasList =
-      voters.decidesFor(self.enclave) && !voters.isLarge && entries.every(({ enclave }) => enclave === self.enclave);
+    const hasList = voters.decidesFor(self.enclave) && entries.every(({ enclave }) => enclave === self.enclave);
     const nodes: readonly Counted[] = hasList
       ? voters.nodesIn(self.enclave)
       : ['self', ...entries.map(({ id }) => this.#live(id))];

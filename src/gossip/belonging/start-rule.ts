@@ -4,7 +4,7 @@ import type { Member } from '../peers/member.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Self } from '../peers/self.js';
 import { isAlive, type VoterTable } from '../peers/voter-table.js';
-import { MAX_VOTERS } from '../wire/voter-list.js';
+import { electorsOf, isNamed } from '../wire/voter-list.js';
 import type { ClusterRecord } from './memory.js';
 import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 
@@ -126,8 +126,8 @@ function judgeReturn(facts: StartFacts, remembered: ClusterRecord, what: Started
 }
 
 /**
- * Returns `undefined` if the list doesn't decide: an earlier release saved none, a large enclave can run without its
- * voters, and a node that has met no other node waits for the other enclaves too.
+ * Returns `undefined` if the list doesn't decide: an earlier release saved none, and a node that has met no other node
+ * waits for the other enclaves too.
  */
 function awaitedVoters(
   { self, members, voters }: StartFacts,
@@ -136,9 +136,13 @@ function awaitedVoters(
   const { list } = voters;
   const own = remembered.members.filter(({ enclave }) => enclave === self.enclave);
   const awaitsOthers = own.length < remembered.members.length && !members.live().some(({ verified }) => verified);
-  if (list === undefined || own.length >= MAX_VOTERS || awaitsOthers) return undefined;
-  const nodes = voters.nodesOf(list.voters);
-  return list.voters.map(({ id, address }, at) => ({ id, address, isBack: isAlive(nodes[at]) }));
+  if (list === undefined || awaitsOthers) return undefined;
+  const electors = electorsOf(list);
+  const nodes = voters.nodesOf(electors);
+  // The tie-breaker counts if it is back, but it may have stopped for good.
+  return electors
+    .map(({ id, address }, at) => ({ id, address, isBack: isAlive(nodes[at]) }))
+    .filter(({ isBack }, at) => isBack || at < list.voters.length);
 }
 
 function awaitedMembers({ self, members, book }: StartFacts, remembered: ClusterRecord): readonly Awaited[] {
@@ -149,7 +153,9 @@ function awaitedMembers({ self, members, book }: StartFacts, remembered: Cluster
   const others = counted.map(({ id, address }) => ({
     id,
     address: formatHostPort(address),
-    isBack: met.some((member) => member.id === id || sameHostPort(member.address, address)),
+    isBack: met.some(
+      (member) => member.id === id || (!isNamed(member.extension) && sameHostPort(member.address, address)),
+    ),
   }));
   return [{ id: self.id, address: formatHostPort(self.address), isBack: true }, ...others];
 }

@@ -24,6 +24,8 @@ export interface Self {
   learner?: true | undefined;
   /** This node supports migration. */
   readonly canMigrate?: true;
+  /** The operator chose this node's id. */
+  readonly isNamed?: true;
   /** A copy of `Belonging`'s state, for sending to peers. Local code should query `Belonging` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
@@ -142,6 +144,7 @@ function selfExtension(self: Self): NodeExtension {
     ...(heldSlot && { heldSlot }),
     ...(learner && { learner }),
     ...(canMigrate && { canMigrate }),
+    ...(self.isNamed && { isNamed: true }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),
   };

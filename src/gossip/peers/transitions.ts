@@ -256,7 +256,7 @@ function detailsOf(info: NodeInfo, known: Member): MemberDetails {
 }
 
 /**
- * Returns the extension data to store. Earlier releases drop `heldSlot` and `protocol` when they forward a description, so
+ * Returns the extension data to store. Earlier releases drop unknown fields when they forward a description, so
  * the known values are kept for the same process. An older node that replaces a manager doesn't inherit its slot.
  */
 function extensionOf({ extension }: NodeInfo, { extension: known }: Member): NodeExtension | undefined {
@@ -267,6 +267,7 @@ function extensionOf({ extension }: NodeInfo, { extension: known }: Member): Nod
   return {
     ...extension,
     ...(heldSlot && extension.heldSlot === undefined && { heldSlot }),
+    ...(known.isNamed && { isNamed: true }),
     ...(protocolOf(known) > protocolOf(extension) && { protocol: protocolOf(known) }),
   };
 }

@@ -2,7 +2,7 @@ import { formatHostPort } from '../basics/address.js';
 import { holdsForMajority, type Majority } from '../basics/majority.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Log } from '../ports/ports.js';
-import { MAX_VOTERS, type Voter, type VoterList, type Witness } from '../wire/voter-list.js';
+import { isIn, isNamed, type Voter, type VoterList, type Witness } from '../wire/voter-list.js';
 import { countsForQuorum, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
@@ -18,7 +18,6 @@ interface Counts {
   /** By enclave. Bounded by the number of enclaves that callers ask about. */
   readonly majorities: Map<string, Majority>;
   hasVoters?: boolean;
-  everybody?: readonly Counted[];
 }
 
 /**
@@ -36,6 +35,7 @@ export class VoterTable {
   readonly #members: MemberTable;
   readonly #address: string;
   #list: VoterList | undefined;
+  #earlier: readonly string[] = [];
   #hasSearched = false;
   #witness: Witness;
   #counts: Counts | undefined;
@@ -76,24 +76,15 @@ export class VoterTable {
     return this.#witness;
   }
 
+  /** Like `witness`, for a node of another enclave, which doesn't know the list. */
+  get witnessForOutsiders(): Witness {
+    const { voters = [] } = this.#list ?? {};
+    return isIn(voters, this.#self) ? { ...this.#witness, seats: voters.length } : this.#witness;
+  }
+
   /** Whether the enclave has older nodes or earlier releases, which don't count writes by the list. */
   get isMixed(): boolean {
     return this.#counted.isMixed;
-  }
-
-  /** Whether the list is full and the enclave has further nodes. */
-  get isLarge(): boolean {
-    return this.#list?.voters.length === MAX_VOTERS && this.everybody.length > MAX_VOTERS;
-  }
-
-  /** The replicas of this node's enclave, and the voters that died before this node started. */
-  get everybody(): readonly Counted[] {
-    const counts = this.#counted;
-    counts.everybody ??= [
-      ...this.replicasIn(this.#self.enclave),
-      ...this.nodesOf(this.#list?.voters ?? []).filter((node) => node === undefined),
-    ];
-    return counts.everybody;
   }
 
   /** Whether the list says who counts in this enclave. */
@@ -114,19 +105,28 @@ export class VoterTable {
   }
 
   /**
-   * Returns the node that now runs in a voter's place. That is the node with its id. A node without a fixed id gets a
-   * new id at every restart, so otherwise it is the node at the voter's address, unless that is another of the
+   * Returns the node that now runs in a voter's place. That is the node with its id. An unnamed node gets a new id at
+   * every restart, so an unnamed voter's place goes to the unnamed node at its address, unless that is another of the
    * `voters`.
    */
-  nodeOf({ id, address }: Voter, voters: readonly Voter[]): Counted {
+  nodeOf(voter: Voter, voters: readonly Voter[]): Counted {
+    const { id, address } = voter;
     if (id === this.#self.id) return 'self';
     const known = this.#members.get(id);
     const member = known?.enclave === this.#self.enclave ? known : undefined;
     if (member !== undefined && isLive(member)) return member;
-    const isFree = (other: string): boolean => !voters.some((voter) => voter.id === other);
-    if (address === this.#address && isFree(this.#self.id)) return 'self';
-    const isThere = (other: Member): boolean => formatHostPort(other.address) === address && isFree(other.id);
+    const isFree = (other: string): boolean => !voters.some((each) => each.id === other);
+    const mayBeSelf = this.#earlier.includes(voter.instance) || !(voter.isNamed || isNamed(this.#self));
+    if (mayBeSelf && address === this.#address && isFree(this.#self.id)) return 'self';
+    if (voter.isNamed) return member;
+    const isThere = (other: Member): boolean =>
+      !isNamed(other.extension) && formatHostPort(other.address) === address && isFree(other.id);
     return this.#members.enclavePeers().find(isThere) ?? member;
+  }
+
+  /** Names the processes that used this node's data directory before. They may have had another `--node-id`. */
+  descendFrom(instances: readonly string[]): void {
+    this.#earlier = instances;
   }
 
   /** Returns the nodes that decide for an enclave, including dead ones. */
@@ -142,13 +142,11 @@ export class VoterTable {
     return enclave === this.#self.enclave && this.#members.ownCopies > 0 ? ['self', ...others] : others;
   }
 
-  /** A large enclave also needs most of its nodes, because they may write without the voters (see `Quorums`). */
   majorityIn(enclave: string): Majority {
     const { majorities } = this.#counted;
     let majority = majorities.get(enclave);
     if (majority === undefined) {
-      const lacksNodes = enclave === this.#self.enclave && this.isLarge && this.majorityOf(this.everybody) === 'lost';
-      majority = lacksNodes ? 'lost' : this.majorityOf(this.nodesIn(enclave));
+      majority = this.majorityOf(this.nodesIn(enclave));
       majorities.set(enclave, majority);
     }
     return majority;

@@ -44,7 +44,6 @@ export type ReadOutcome =
   | { readonly kind: 'overloaded' }
   | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number; readonly why?: string };
 
-const ABSENT: ReadOutcome = { kind: 'absent' };
 const NO_LIST: ReadOutcome = { kind: 'unreached', answered: 0, needed: 1, why: NO_VOTERS };
 
 type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }>;
@@ -166,9 +165,7 @@ export class QuorumReader {
     // Without enough voters, the recall would only time out.
     const isHopeless = asksVoters && !this.#peers.voters.hasVoters;
     const [outcome, recalled] = await Promise.all([reading, isHopeless ? undefined : this.#voting.writer.recall(key)]);
-    // While a large enclave may be split, a lock still needs only its voters.
-    const isLock = !asksVoters && this.#quorums.writesNeedVoters && typeof recalled === 'object' && recalled.isDecided;
-    return combined(outcome.kind === 'unreached' && isLock ? ABSENT : outcome, recalled);
+    return combined(outcome, recalled);
   }
 
   /** Queries the voters until a majority has answered under this node's list. */
@@ -408,6 +405,4 @@ function stillAlive(entry: Entry | undefined, nowMs: number): Entry | undefined 
 export interface Recalled {
   readonly version: Version | undefined;
   readonly entry?: Entry | undefined;
-  /** Whether a conditional write or delete set this version. */
-  readonly isDecided: boolean;
 }

@@ -2,15 +2,12 @@ import { isDeletion } from '../basics/version.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Clock, Log } from '../ports/ports.js';
 import { Ticker } from '../ports/timers.js';
-import { FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from '../wire/voter-list.js';
-import type { Ballot, Decided } from '../wire/votes.js';
+import { electorsOf, FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from '../wire/voter-list.js';
+import type { Ballot, Decided, Scope } from '../wire/votes.js';
 import { Blocks, type KeyHash } from './blocks.js';
 import { type JournalWrite, SavedKeys } from './saved-keys.js';
 
-/**
- * A node that was a voter. It may restart under a different id, but a new process at its address proves that the old
- * one has exited.
- */
+/** A node that was a voter. */
 export interface FormerVoter {
   readonly id: string;
   /** Formatted as `host:port`. */
@@ -26,6 +23,12 @@ export interface Promised {
   readonly accepted?: { readonly ballot: Ballot; readonly next: VoterList } | undefined;
 }
 
+/** What a record answers for under its list, and under the list before it. Release 0.2 always saves a current `share`. */
+export interface Scopes {
+  readonly current?: Scope | undefined;
+  readonly previous?: Scope | undefined;
+}
+
 /** The voting state that a node keeps across restarts. Earlier releases save only `leftMs` and `voters`. */
 export interface ClaimsRecord {
   /** Time left until all conditional writes that this node voted for have expired. */
@@ -39,6 +42,7 @@ export interface ClaimsRecord {
   /** The instances of the processes whose promises are in this record, the latest first. */
   readonly instances?: readonly string[] | undefined;
   readonly promised?: Promised | undefined;
+  readonly scopes?: Scopes | undefined;
   /**
    * Set if the journal names the keys that matter after `allMs`. The journal has its own clock, which never jumps and
    * reads `endMs` when `leftMs` runs out. `serial` is the number of the journal's last finished write.
@@ -154,6 +158,7 @@ export class ClaimsMemory {
   #unknown: readonly Blocks[];
   #instances: readonly string[];
   #promised: Promised | undefined;
+  #scopes: Scopes = {};
   /** Counts the changes to the list and the promise. `#savedChanges` of them are on disk. */
   #changes = 0;
   #savedChanges = 0;
@@ -193,18 +198,27 @@ export class ClaimsMemory {
   }
 
   /** Takes over the previous process's list and promise, and returns them. Call it only if the cluster is the same. */
-  restore(): Pick<ClaimsRecord, 'list' | 'promised'> {
+  restore(): Pick<ClaimsRecord, 'list' | 'promised' | 'instances'> {
     const { list, promised, instances = [] } = this.#file?.former ?? {};
     this.#list = list;
     this.#isRestored = list !== undefined;
     this.#promised = promised;
     this.#instances = [...this.#instances, ...instances];
-    return { list, promised };
+    this.#scopes = this.formerScopes;
+    return { list, promised, instances };
   }
 
   /** Whether the voter is this process, or an earlier process whose promises this one has taken over. */
   isOwn({ instance }: Voter): boolean {
     return this.#instances.includes(instance);
+  }
+
+  get hasFile(): boolean {
+    return this.#file !== undefined;
+  }
+
+  get formerScopes(): Scopes {
+    return this.#file?.former?.scopes ?? {};
   }
 
   get hasFormerList(): boolean {
@@ -259,7 +273,8 @@ export class ClaimsMemory {
    * @param blocks the decisions that may exist although this node hasn't learned them
    * @param isWhole true if this node votes on everything else, so that the previous process's votes no longer matter
    */
-  knows(list: VoterList, blocks: readonly Blocks[], isWhole = false): void {
+  knows(list: VoterList, blocks: readonly Blocks[], isWhole = false, scopes: Scopes = {}): void {
+    this.#scopes = scopes;
     this.#list = list;
     if (isWhole && this.#isRestored) this.#formerBlocks = Blocks.NONE;
     // This process may exit too before the previous one's votes have expired.
@@ -414,8 +429,8 @@ export class ClaimsMemory {
 
   /** Captures what to save. The returned function builds the record at the moment at which it is written. */
   #record(ownEndMs: number, ownAllMs: number): (nowMs: number) => ClaimsRecord {
-    const [list, promised] = [this.#list, this.#promised];
-    const listed = [...(list?.voters ?? []), ...(promised?.accepted?.next.voters ?? [])];
+    const [list, promised, scopes] = [this.#list, this.#promised, this.#scopes];
+    const listed = [list, promised?.accepted?.next].flatMap((each) => (each ? electorsOf(each) : []));
     const voters = list?.voters.map(({ id, address }) => ({ id, address })) ?? this.formerVoters;
     const instances = this.#instances.filter((instance, at) => at < RECENT_INSTANCES || isIn(listed, { instance }));
     const allMs = Math.max(ownAllMs, ...this.#unknown.map((blocks) => blocks.allMs));
@@ -423,7 +438,16 @@ export class ClaimsMemory {
     return (nowMs) => {
       const leftMs = Math.max(0, Math.ceil(lastMs - nowMs));
       const journal = { allMs: this.#journalAt(allMs), endMs: this.#journalAt(nowMs + leftMs), serial: this.#serial };
-      return { leftMs, voters, clusterMs: this.#clock.clusterMs() + leftMs, list, instances, promised, journal };
+      return {
+        leftMs,
+        voters,
+        clusterMs: this.#clock.clusterMs() + leftMs,
+        list,
+        instances,
+        promised,
+        scopes,
+        journal,
+      };
     };
   }
 

@@ -163,22 +163,18 @@ export class ConditionalWriter {
     if (voters !== 'found') return voters === 'none' ? undefined : 'undecided';
     const seen = await this.#decider.look(key, true);
     const isAbsent = seen && !(seen.newest && isLive(seen.newest, this.#ports.clock.nowMs()));
-    const isDecided = seen !== undefined && isDecision(seen);
-    if (isAbsent) return { version: seen.newest?.version, isDecided };
+    if (isAbsent) return { version: seen.newest?.version };
     const held = this.#ports.store.get(key);
     if (held && seen?.newest && compareVersions(held.version, seen.newest.version) >= 0)
-      return { version: held.version, entry: held, isDecided };
-    return this.#recallByVote(key, seen !== undefined && !isDecided);
+      return { version: held.version, entry: held };
+    return this.#recallByVote(key, seen !== undefined && !isDecision(seen));
   }
 
   /** @param isPlain true if the key's newest state is known to be a plain write, which the replicas can supply too */
   async #recallByVote(key: string, isPlain: boolean): Promise<Recalled | 'undecided' | undefined> {
     const verdict = await this.#inTurn(key, RECALL);
     if (verdict.kind === 'waiting' && (isPlain || !verdict.isMinority)) return undefined;
-    if (verdict.kind !== 'kept') return 'undecided';
-    const { version, present, lineage } = verdict;
-    const isLast = version !== undefined && lineage[0] !== undefined && compareVersions(version, lineage[0]) === 0;
-    return { version, entry: present, isDecided: isLast || (version !== undefined && isDeletion(version)) };
+    return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';
   }
 
   /** See `Lineage`. Any conditional write in progress is either completed or aborted first. Never rejects. */

@@ -17,6 +17,7 @@ import {
   type Ballot,
   type Decided,
   entryOf,
+  INHERITED_MARK,
   isLive,
   MAX_FORMER,
   NO_CHANGE_SUFFIX,
@@ -488,13 +489,15 @@ function knowledgeOf(told: readonly VoterAnswer[]): Knowledge {
       last = each;
   }
   const accepted = last?.accepted;
-  const isAgreed = told.every((each) =>
-    accepted === undefined ? each.accepted === undefined : isSame(accepted, each.accepted),
+  const isAgreed =
+    !accepted?.origin.includes(INHERITED_MARK) &&
+    told.every((each) => (accepted === undefined ? each.accepted === undefined : isSame(accepted, each.accepted)));
+  const same = told.filter(
+    (each) => each.decided !== undefined && isSame(each.decided.version, last?.decided?.version),
   );
-  const isDecided = told.some((each) => each.isDecided && accepted !== undefined && isSame(accepted, each.accepted));
+  const isDecided = same.some((each) => each.isDecided);
   // Voters may compute slightly different expiry times for the same decision. Each is at or after the true expiry, so
   // use the earliest.
-  const same = told.filter((each) => accepted !== undefined && isSame(accepted, each.accepted));
   const decided = same.map((each) => each.decided).reduce(soonest, undefined);
   newest = decided;
   for (const { held } of told) {

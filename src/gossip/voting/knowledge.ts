@@ -2,7 +2,7 @@ import { isLive, type Member } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
-import { compareEras, follows, isIn, keptUnder, type Voter, type VoterList } from '../wire/voter-list.js';
+import { compareEras, follows, isIn, isLater, keptUnder, type Voter, type VoterList } from '../wire/voter-list.js';
 import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash } from './blocks.js';
 import type { ClaimsMemory } from './claims-memory.js';
 import { type Known, Learning, type LearningParts, type Term } from './learning.js';
@@ -17,10 +17,12 @@ export const TWO_LISTS_WARNING = 'two groups of nodes had separate voter lists; 
 
 /**
  * Tracks what this node knows about the time before the current list, and so whether it may vote, answer quorum reads
- * or teach a new voter. `Learning` fills the gaps when this node becomes a voter. After a merge, it also learns from
- * the voters of the list that lost.
+ * or teach a new voter. `Learning` fills the gaps after each change of the list. After a merge, this node also learns
+ * from the voters of the list that lost.
  */
 export class Knowledge {
+  /** Called with the longest TTL of the claims that came from a rival list. */
+  onRivalClaims: ((seconds: number) => void) | undefined;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #lessons: Lessons;
@@ -31,7 +33,9 @@ export class Knowledge {
    * This node's last two terms, the latest first. They may belong to a previous process with the same data directory.
    */
   #terms: readonly Term[] = [];
-  /** The term of this process under the current list. */
+  /** The term under the current list. */
+  #term: Term | undefined;
+  /** The same, but only if the list names this process. */
   #current: Term | undefined;
   #learning = new AbortController();
   #running = new AbortController();
@@ -46,7 +50,6 @@ export class Knowledge {
   #rivalBlocks = Blocks.NONE;
   /** The end of the wait that was last logged, in monotonic time. */
   #loggedMs = Number.NEGATIVE_INFINITY;
-  #rivalSeconds = 0;
   /** Caches `#blocks`, which every vote needs. */
   #both = { own: Blocks.NONE, rival: Blocks.NONE, blocks: Blocks.NONE };
 
@@ -68,7 +71,7 @@ export class Knowledge {
   }
 
   get isLearning(): boolean {
-    return this.#current?.isLearning === true || this.#merges > 0;
+    return this.#term?.isLearning === true || this.#merges > 0;
   }
 
   /** Whether this node is a voter and has the values that were written under earlier lists. */
@@ -107,7 +110,8 @@ export class Knowledge {
 
   /** What this node must not vote on. */
   get #blocks(): Blocks {
-    const own = this.#current === undefined || this.#current.keepsVoting ? Blocks.NONE : this.#current.blocks;
+    const term = this.#current;
+    const own = (term?.keepsVoting || term?.scope === 'all' ? term.blocks : term?.guess) ?? Blocks.NONE;
     const rival = this.#rivalBlocks;
     if (this.#both.own !== own || this.#both.rival !== rival) this.#both = { own, rival, blocks: own.or(rival) };
     return this.#both.blocks;
@@ -118,15 +122,11 @@ export class Knowledge {
     return this.#votingSinceMs;
   }
 
-  /** The longest TTL of the claims that came from a rival list. */
-  get rivalSeconds(): number {
-    return this.#rivalSeconds;
-  }
-
   start(): void {
     if (!this.#running.signal.aborted) return;
     this.#running = new AbortController();
-    if (this.#current !== undefined) this.#learn(this.#current);
+    if (this.#term?.isLearning) this.#learn(this.#term);
+    else if (this.#current !== undefined) this.#learn(this.#current);
   }
 
   stop(): void {
@@ -135,13 +135,15 @@ export class Knowledge {
   }
 
   /**
-   * Takes over the term of the previous process. Its values are gone, and its record says when its decisions expire.
+   * Takes over the terms of the previous process. Its values are gone, and its record says when its decisions expire.
    */
   restore(list: VoterList): void {
-    if (!list.voters.some((voter) => this.#memory.isOwn(voter))) return;
-    this.#terms = [
-      { list, blocks: this.#memory.formerBlocks, hasValues: false, isLearning: false, keepsVoting: false },
-    ];
+    const { formerBlocks: blocks, formerScopes } = this.#memory;
+    const { current = 'share', previous } = formerScopes;
+    const saved = { blocks, guess: this.#allKeysUnder(list), hasValues: false, isLearning: false, keepsVoting: false };
+    if (previous !== undefined)
+      this.#terms = [{ ...saved, list: { ...list, number: list.number - 1, voters: list.former }, scope: previous }];
+    if (this.#isAmong(list.voters)) this.#begin({ ...saved, list, scope: current, isLearning: current === 'votes' });
   }
 
   /**
@@ -156,46 +158,54 @@ export class Knowledge {
     if (list.former.length === 0 && list.era.losses > 0) this.#rivalBlocks = Blocks.NONE;
     const last = this.#terms.find(({ isLearning }) => !isLearning);
     if (isRival && last !== undefined) this.#rivalBlocks = this.#rivalBlocks.or(last.blocks);
-    const term = list.voters.some((voter) => this.#memory.isOwn(voter)) ? this.#termUnder(list, isVoter) : undefined;
-    if (term !== undefined) this.#terms = [term, ...this.#terms.slice(0, 1)];
+    const term = this.#isAmong(list.voters) ? this.#termUnder(list, isVoter) : undefined;
     this.#current = isVoter ? term : undefined;
-    if (term?.isLearning) {
-      if (!term.keepsVoting) this.#votingSinceMs = clock.clusterMs();
-      this.#learn(term);
-    }
+    if (this.#current?.keepsVoting === false) this.#votingSinceMs = clock.clusterMs();
+    this.#begin(term);
     this.#save();
+  }
+
+  #begin(term: Term | undefined): void {
+    this.#term = term;
+    if (term !== undefined) this.#terms = [term, ...this.#terms.slice(0, 1)];
+    if (term?.isLearning) this.#learn(term);
+  }
+
+  #isAmong(voters: readonly Voter[]): boolean {
+    return voters.some((voter) => this.#memory.isOwn(voter));
   }
 
   /** @param isVoter false if the list names a previous process of this node */
   #termUnder(list: VoterList, isVoter: boolean): Term {
-    const nowMs = this.#ports.clock.monotonicMs();
     const [before] = this.#terms;
-    const isSameProcess = (before === this.#current) === isVoter;
     const isNext = before !== undefined && list.former.length > 0 && follows(before.list, list);
-    const stays = isNext && isSameProcess;
-    const keepsNodes = isNext && keptUnder(byNode(before.list), byNode(list)) === 'all';
+    const knowsPast = isNext && before.scope !== 'votes';
+    const hasShare = knowsPast && keptUnder(byNode(before.list), byNode(list)) === 'all';
+    const stays = knowsPast && isVoter && before === this.#current && before.hasValues;
     const kept = stays ? keptUnder(before.list, list) : 'nothing';
-    const isWhole = stays && before.hasValues && before.blocks.endMs <= nowMs;
-    const known = kept === 'all' ? before : undefined;
     return {
       list,
-      blocks: known?.blocks ?? this.#allKeysUnder(list),
-      hasValues: known?.hasValues ?? false,
-      isLearning: isVoter && !(kept === 'all' && isWhole),
-      keepsVoting: kept === 'votes' && isWhole,
-      ownBlocks: keepsNodes ? savedBlocksOf(before) : undefined,
+      blocks: isNext ? before.blocks : this.#memory.formerBlocks,
+      scope: hasShare ? 'share' : 'votes',
+      guess: this.#allKeysUnder(list),
+      hasValues: kept === 'all',
+      isLearning: isVoter || !hasShare,
+      keepsVoting: kept !== 'nothing',
     };
   }
 
   /**
-   * Returns what this node can teach a new voter of `list`, or `undefined` if it must finish a merge first. The
-   * decisions are in the registers.
+   * Returns what this node can teach a voter of `list`, or `undefined` if it must finish a merge first. The decisions
+   * are in the registers.
+   *
+   * @param knowsScopes false if the learner would take any answer for a `share`
    */
-  lessonFor(list: VoterList): Known | undefined {
+  lessonFor(list: VoterList, knowsScopes: boolean): Known | undefined {
     if (this.#merges > 0) return undefined;
     const known = this.#knownBefore(list);
-    const blocks = known?.blocks.or(this.#rivalBlocks) ?? this.#allKeysUnder(list);
-    return { blocks, hasValues: known?.hasValues === true };
+    if (known === undefined || (known.scope === 'votes' && !knowsScopes))
+      return { blocks: this.#allKeysUnder(list), hasValues: known?.hasValues === true };
+    return { ...known, blocks: known.blocks.or(this.#rivalBlocks) };
   }
 
   /** The old claims that a list that this node has given up would still have waited for. */
@@ -247,8 +257,7 @@ export class Knowledge {
     if (list === undefined || lesson?.blocks === undefined) return false;
     const { instance, records, blocks } = lesson;
     this.#rivalBlocks = this.#rivalBlocks.or(blocks);
-    if (blocks.endMs > clock.monotonicMs() || records > 0)
-      this.#rivalSeconds = Math.max(this.#rivalSeconds, rival.longestSeconds);
+    if (blocks.endMs > clock.monotonicMs() || records > 0) this.onRivalClaims?.(rival.longestSeconds);
     if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });
     return this.#lessons.values(member, instance, signal);
@@ -257,20 +266,23 @@ export class Knowledge {
   #learn(term: Term): void {
     this.#learning = new AbortController();
     if (this.#running.signal.aborted) return;
-    const before = this.#terms.find((other) => follows(other.list, term.list));
-    void new Learning(this.#parts, term, before, this.#learning.signal).run();
+    void new Learning(this.#parts, term, this.#knownBefore(term.list), this.#learning.signal).run();
   }
 
   /** Combines this node's terms under the list before `list` and under later lists. */
   #knownBefore(list: VoterList): Known | undefined {
-    const isRecent = (other: VoterList): boolean =>
-      follows(other, list) || (compareEras(other.era, list.era) === 0 && other.number >= list.number);
-    const terms = this.#terms.filter((term) => isRecent(term.list));
-    if (terms.length === 0) return undefined;
-    return {
-      blocks: terms.map(({ blocks }) => blocks).reduce((a, b) => a.and(b)),
-      hasValues: terms.some(({ hasValues }) => hasValues),
-    };
+    const isRecent = ({ list: other, scope }: Term): boolean =>
+      follows(other, list) ||
+      (compareEras(other.era, list.era) === 0 && other.number >= list.number && scope !== 'votes');
+    const terms = this.#terms.filter(isRecent);
+    const [newest, oldest] = [terms[0], terms.at(-1)];
+    if (newest !== undefined && oldest !== undefined) {
+      const blocks = newest.scope === 'all' ? oldest.blocks.and(newest.blocks) : oldest.blocks;
+      return { blocks, scope: oldest.scope, hasValues: oldest.hasValues || newest.hasValues };
+    }
+    // This node has missed the previous list, but it still knows what it has voted for.
+    const knowsVotes = this.#isAmong(list.former) && !isLater(this.#peers.voters.list, list);
+    return knowsVotes ? { blocks: this.#memory.formerBlocks, scope: 'votes', hasValues: false } : undefined;
   }
 
   /** What a node that knows nothing must assume. */
@@ -296,16 +308,16 @@ export class Knowledge {
 
   #save(): void {
     const { list } = this.#peers.voters;
-    const [last] = this.#terms;
-    const own = last !== undefined && last.list === list ? [savedBlocksOf(last)] : [];
-    const isWhole = last !== undefined && last === this.#current && !this.isLearning;
-    if (list !== undefined) this.#memory.knows(list, [...own, this.#rivalBlocks], isWhole);
+    if (list === undefined) return;
+    const term = this.#term;
+    const hasLearned = term?.scope === 'all';
+    // If all nodes crash before the voters have learned, this node must be able to teach them after its restart.
+    const previous =
+      hasLearned || list.former.length === 0 ? undefined : this.#terms.find((each) => follows(each.list, list));
+    const blocks = [term?.blocks, previous?.blocks, this.#rivalBlocks].filter((each) => each !== undefined);
+    const isWhole = hasLearned && term === this.#current && !this.isLearning;
+    this.#memory.knows(list, blocks, isWhole, { current: term?.scope, previous: previous?.scope });
   }
-}
-
-/** Returns what a process must block if it takes over this term after a restart. */
-function savedBlocksOf({ blocks, ownBlocks, isLearning }: Term): Blocks {
-  return isLearning && ownBlocks !== undefined ? ownBlocks : blocks;
 }
 
 /** Names the voters by their nodes, so that a restarted process counts as the same voter. */

@@ -3,7 +3,8 @@ import { isLive, type Member, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { Clock } from '../ports/ports.js';
 import { ceilingMs } from '../ports/timers.js';
-import type { Voter, VoterList } from '../wire/voter-list.js';
+import { isIn, type Voter, type VoterList } from '../wire/voter-list.js';
+import type { Scope } from '../wire/votes.js';
 import { Blocks } from './blocks.js';
 import type { Lessons } from './lessons.js';
 
@@ -15,32 +16,36 @@ const WAITING = { baseMs: 100, capMs: 5000 } as const;
 /** A teacher's new answer counts only if it shortens the wait by this much, and not just by a faster reply. */
 const SHORTER_MS = 1000;
 
-/** What a voter knows about the time before its list. */
+/** How long a node that learns for its previous process waits for more previous voters to start. */
+const STARTING_MS = 5000;
+
+/** What a voter knows about the past. */
 export interface Known {
-  /** The keys that may have a decision that is missing from its registers. */
+  /** The keys that may have a decision within `scope` that is missing from its registers. */
   blocks: Blocks;
+  /** See the `scope` of a `learn` reply. */
+  scope?: Scope | undefined;
   /** Whether its store has the values that were written under earlier lists. */
   hasValues: boolean;
 }
 
-/** This node's time as a voter of one list. */
+/** This node's time as a voter of one list. The list may name a previous process with the same data directory. */
 export interface Term extends Known {
   readonly list: VoterList;
-  /** True until this node has the values and has asked every previous voter that is running. */
+  scope: Scope;
+  /** What this node must block if it can't learn the past: all keys, for the list's longest TTL. */
+  readonly guess: Blocks;
+  /** True until this node has the values and has asked enough previous voters. */
   isLearning: boolean;
   /** Whether this node knows enough to vote while it is learning. */
   readonly keepsVoting: boolean;
-  /**
-   * What this node's earlier votes block. Set if the list has so few new nodes that any half of it has a node from
-   * every earlier majority. A node that crashes while it is learning then needs to answer only for these.
-   */
-  readonly ownBlocks?: Blocks | undefined;
 }
 
 /** The progress with one voter of the previous list. */
-interface Teacher {
+interface Teacher extends Omit<Known, 'hasValues'> {
   readonly voter: Voter;
-  blocks: Blocks;
+  /** Whether the voter's own process has answered. Any other answer comes from a data directory. */
+  isSameProcess: boolean;
   /** `unknown` until the voter, or the node in its place, has answered. */
   values: 'unknown' | 'none' | 'offered' | 'copied';
   /** Monotonic time at which this node stops waiting for the voter. Set only if the last attempt failed. */
@@ -57,8 +62,8 @@ export interface LearningParts {
 }
 
 /**
- * Brings a new voter up to date. Every decision and every acknowledged write is on a majority of the previous list, so
- * it is enough to learn from a group that overlaps each majority.
+ * Brings a voter up to date after a change of the list. Every decision and every acknowledged write is on a majority of
+ * the previous list, so it is enough to learn from a group that overlaps each majority.
  *
  * A voter that has exited took its knowledge with it:
  *
@@ -74,6 +79,14 @@ export class Learning {
   readonly #signal: AbortSignal;
   readonly #teachers: readonly Teacher[];
   readonly #needed: number;
+  /** False if the list names a previous process. This one then learns only the decisions, to pass them on. */
+  readonly #isVoter: boolean;
+  /** What this node's previous process may have voted for under this list. */
+  readonly #formerVotes: Blocks;
+  /** Monotonic time at which this node was last seen looking for its cluster. */
+  #seekingMs: number;
+  /** Set when a teacher has said something that the term doesn't reflect yet. */
+  #hasNews = true;
   #isAskingAll = false;
 
   /**
@@ -81,23 +94,34 @@ export class Learning {
    * @param signal aborts when the list changes or the node stops
    */
   constructor(parts: LearningParts, term: Term, own: Known | undefined, signal: AbortSignal) {
-    const { former, longestSeconds } = term.list;
-    const blocks = Blocks.of(parts.clock.monotonicMs() + longestSeconds * 1000);
+    const { former, voters } = term.list;
+    const { self } = parts.peers;
+    this.#isVoter = isIn(voters, self);
+    this.#formerVotes = this.#isVoter ? Blocks.NONE : term.blocks;
+    this.#seekingMs = parts.clock.monotonicMs();
     this.#parts = parts;
     this.#term = term;
     this.#signal = signal;
     this.#needed = overlapOf(former.length);
     this.#teachers = former.map((voter) => {
-      const teacher: Teacher = { voter, blocks, values: 'unknown', giveUpMs: undefined };
+      const teacher: Teacher = {
+        voter,
+        blocks: term.guess,
+        isSameProcess: false,
+        values: 'unknown',
+        giveUpMs: undefined,
+      };
       if (parts.peers.voters.nodeOf(voter, former) !== 'self') return teacher;
-      return { ...teacher, blocks: own?.blocks ?? blocks, values: own?.hasValues ? 'copied' : 'none' };
+      const { blocks = term.guess, scope, hasValues } = own ?? {};
+      const isSameProcess = voter.instance === self.instance;
+      return { ...teacher, blocks, scope, isSameProcess, values: hasValues ? 'copied' : 'none' };
     });
   }
 
   /** Updates the term until there is nothing left to learn. Never rejects. */
   async run(): Promise<void> {
     const { clock } = this.#parts;
-    this.#judge(true);
+    this.#judge();
     for (const teacher of this.#teachers) void this.#learnFrom(teacher);
     while (this.#term.isLearning && !this.#signal.aborted) {
       await clock.sleep(AGAIN.baseMs, this.#signal);
@@ -106,8 +130,8 @@ export class Learning {
   }
 
   get #isOver(): boolean {
-    const { isLearning, blocks } = this.#term;
-    return this.#signal.aborted || (!isLearning && blocks.endMs <= this.#parts.clock.monotonicMs());
+    const { isLearning, blocks, scope } = this.#term;
+    return this.#signal.aborted || (!isLearning && scope === 'all' && blocks.endMs <= this.#parts.clock.monotonicMs());
   }
 
   async #learnFrom(teacher: Teacher): Promise<void> {
@@ -128,7 +152,7 @@ export class Learning {
     const { clock, lessons } = this.#parts;
     const isOpen = teacher.values === 'unknown' || teacher.blocks.allMs > clock.monotonicMs();
     if (isOpen && !(await this.#askForDecisions(teacher, member))) return false;
-    if (teacher.values !== 'offered' || this.#term.hasValues || !lessons.mayCopyValues) return true;
+    if (teacher.values !== 'offered' || !this.#lacksValues || !lessons.mayCopyValues) return true;
     if (!(await lessons.values(member, teacher.voter.instance, this.#signal))) return false;
     teacher.values = 'copied';
     return true;
@@ -140,29 +164,58 @@ export class Learning {
     if (lesson === undefined || (lesson.blocks === undefined && supports(member, 'lists'))) return false;
     const { blocks = teacher.blocks } = lesson;
     const isNews = teacher.values === 'unknown' || blocks.allMs < teacher.blocks.allMs - SHORTER_MS;
-    if (isNews) teacher.blocks = teacher.blocks.and(blocks);
-    const hasValues = lesson.hasValues && lesson.instance === teacher.voter.instance;
+    const isSameProcess = lesson.instance === teacher.voter.instance;
+    if (isNews) Object.assign(teacher, { blocks, scope: lesson.scope, isSameProcess });
+    this.#hasNews ||= isNews;
+    const hasValues = lesson.hasValues && isSameProcess;
     if (teacher.values !== 'copied') teacher.values = hasValues ? 'offered' : 'none';
-    this.#judge(isNews);
+    this.#judge();
     return true;
   }
 
-  /** @param hasNewBlocks whether a teacher's blocks have changed */
-  #judge(hasNewBlocks = false): void {
+  get #lacksValues(): boolean {
+    return this.#isVoter && !this.#term.hasValues;
+  }
+
+  #judge(): void {
     if (this.#signal.aborted) return;
-    const { clock, lessons, onProgress } = this.#parts;
     const term = this.#term;
     const before = { ...term };
-    if (hasNewBlocks) {
-      const taught = this.#teachers.map(({ blocks }) => blocks);
-      term.blocks = term.blocks.and(Blocks.untilFreeIn(this.#needed, taught));
-    }
+    if (this.#lacksValues) this.#judgeValues();
+    const hasDecisions = this.#judgeDecisions();
+    term.isLearning &&= this.#lacksValues || !hasDecisions;
+    if (term.blocks !== before.blocks || term.scope !== before.scope || term.isLearning !== before.isLearning)
+      this.#parts.onProgress();
+  }
+
+  #judgeValues(): void {
     const copied = this.#teachers.filter(({ values }) => values === 'copied').length;
-    term.hasValues ||= copied > 0 && copied >= this.#needed;
-    if (!term.hasValues && !this.#isAskingAll && lessons.mayCopyValues && this.#areValuesLost) void this.#askAll();
-    const isAwaited = (teacher: Teacher): boolean => teacher.values === 'unknown' && this.#mayAnswer(teacher);
-    term.isLearning &&= !term.hasValues || (term.blocks.endMs > clock.monotonicMs() && this.#teachers.some(isAwaited));
-    if (term.blocks !== before.blocks || term.isLearning !== before.isLearning) onProgress();
+    if (copied > 0 && copied >= this.#needed) this.#term.hasValues = true;
+    else if (!this.#isAskingAll && this.#parts.lessons.mayCopyValues && this.#areValuesLost) void this.#askAll();
+  }
+
+  /** Returns true when it is no longer worth waiting for an answer. */
+  #judgeDecisions(): boolean {
+    const { clock, peers } = this.#parts;
+    const [term, teachers, nowMs] = [this.#term, this.#teachers, clock.monotonicMs()];
+    const isSure = ({ isSameProcess, scope, blocks }: Teacher): boolean =>
+      isSameProcess && scope !== 'votes' && blocks.allMs <= nowMs;
+    const silent = teachers.filter(({ values }) => values === 'unknown');
+    if (teachers.filter(isSure).length < this.#needed && silent.some((each) => this.#mayAnswer(each))) return false;
+    const hasEnough = teachers.length - silent.length >= this.#needed;
+    const mustGuess = term.hasValues && !term.keepsVoting;
+    if (this.#hasNews && (hasEnough || mustGuess)) this.#adopt(blocksFrom(teachers, term.guess));
+    if (peers.self.seeking) this.#seekingMs = nowMs;
+    return this.#isVoter || hasEnough || nowMs - this.#seekingMs >= STARTING_MS;
+  }
+
+  /** A node that needn't guess keeps what it knew, because that may help the next list more. */
+  #adopt(blocks: Blocks): void {
+    const term = this.#term;
+    this.#hasNews = false;
+    if (blocks.allMs >= term.guess.allMs && (term.keepsVoting || !this.#isVoter)) return;
+    term.blocks = blocks.or(this.#formerVotes);
+    term.scope = 'all';
   }
 
   /** True if too few previous voters still have their values, and no other can answer. */
@@ -190,4 +243,21 @@ export class Learning {
     const node = this.#parts.peers.voters.nodeOf(voter, this.#term.list.former);
     return typeof node === 'object' && isLive(node) && supports(node, 'replicaRequests') ? node : undefined;
   }
+}
+
+/**
+ * Returns the keys that may have a decision that none of the teachers could pass on. Half of them cover the votes under
+ * their list. The time before it is covered by one teacher that has learned all of it, or by half that have a share.
+ */
+function blocksFrom(teachers: readonly Teacher[], guess: Blocks): Blocks {
+  const needed = overlapOf(teachers.length);
+  const ofHalf = (blocksOf: (teacher: Teacher) => Blocks): Blocks => Blocks.untilFreeIn(needed, teachers.map(blocksOf));
+  let earlier = ofHalf(({ scope, blocks }) => (scope === 'votes' ? guess : blocks));
+  for (const { scope, blocks } of teachers) if (scope === 'all') earlier = earlier.and(blocks);
+  let unknown = ofHalf(({ blocks }) => blocks).or(earlier);
+  // A data directory may be an old copy. If the result rests on one, a key stays blocked while any directory says so.
+  if (teachers.filter(({ isSameProcess }) => isSameProcess).length < needed) {
+    for (const { scope, blocks } of teachers) if (scope !== undefined) unknown = unknown.or(blocks);
+  }
+  return unknown.and(guess);
 }

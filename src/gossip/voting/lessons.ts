@@ -9,7 +9,7 @@ import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
 import { isIn, type VoterList } from '../wire/voter-list.js';
-import type { BlockedKey } from '../wire/votes.js';
+import type { BlockedKey, Scope } from '../wire/votes.js';
 import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
 import { Blocks } from './blocks.js';
 import type { ClaimsMemory } from './claims-memory.js';
@@ -24,6 +24,7 @@ export interface Lesson {
   readonly instance: string;
   /** The decisions that it couldn't pass on. `undefined` if it passed on nothing. */
   readonly blocks: Blocks | undefined;
+  readonly scope?: Scope | undefined;
   /** Whether it has the values that were written under its list. */
   readonly hasValues: boolean;
   /** Number of decisions that were copied. */
@@ -101,7 +102,8 @@ export class Lessons {
     const byKey = supports(member, 'blockedKeys') ? await this.#blocks(member, question) : 'unknown';
     if (byKey === undefined) return undefined;
     const lesson = await this.#records(member, question);
-    return lesson === undefined || byKey === 'unknown' ? lesson : { ...lesson, blocks: lesson.blocks?.and(byKey) };
+    if (lesson === undefined || byKey === 'unknown') return lesson;
+    return lesson.scope === byKey.scope ? { ...lesson, blocks: lesson.blocks?.and(byKey.blocks) } : undefined;
   }
 
   async #records(member: Member, question: QuestionOf<'learn'>): Promise<Lesson | undefined> {
@@ -111,7 +113,7 @@ export class Lessons {
       const position = this.#positions.get(instance);
       const answer = await this.#ask(member, { ...question, ...(position !== undefined && { position }) });
       if (answer === undefined) return undefined;
-      const { page, waitMs = 0, lacksValues } = answer;
+      const { page, waitMs = 0, lacksValues, scope } = answer;
       if (page === undefined) return { instance, blocks: undefined, hasValues: false, records };
       this.#registers.learn(page.records, page.floor);
       // The voters that saved these values may all be replaced before the values expire.
@@ -120,12 +122,15 @@ export class Lessons {
       records += page.records.length;
       if (!page.isLast) continue;
       const blocks = waitMs > 0 ? Blocks.of(clock.monotonicMs() + waitMs) : Blocks.NONE;
-      return { instance, blocks, hasValues: !lacksValues, records };
+      return { instance, blocks, scope, hasValues: !lacksValues, records };
     }
   }
 
   /** Returns `unknown` if the member can't tell yet, and `undefined` if it doesn't answer. */
-  async #blocks(member: Member, question: QuestionOf<'learn'>): Promise<Blocks | 'unknown' | undefined> {
+  async #blocks(
+    member: Member,
+    question: QuestionOf<'learn'>,
+  ): Promise<{ readonly blocks: Blocks; readonly scope: Scope | undefined } | 'unknown' | undefined> {
     const keys = new Map<number, number>();
     for (let [fromHash, allMs] = [0, Number.NEGATIVE_INFINITY]; ; ) {
       const answer = await this.#ask(member, { ...question, fromHash });
@@ -135,7 +140,7 @@ export class Lessons {
       if (waitMs > 0) allMs = Math.max(allMs, nowMs + waitMs);
       for (const [hash, leftMs] of blocked) keys.set(hash, nowMs + leftMs);
       const [lastHash = -1] = blocked.at(-1) ?? [];
-      if (blocked.length < MAX_REPLICA_ITEMS) return Blocks.of(allMs, keys);
+      if (blocked.length < MAX_REPLICA_ITEMS) return { blocks: Blocks.of(allMs, keys), scope: answer.scope };
       if (lastHash < fromHash) return undefined;
       fromHash = lastHash + 1;
     }

@@ -9,6 +9,7 @@ import type { RegisterPage } from '../wire/votes.js';
 import {
   type Ballot,
   type Decided,
+  INHERITED_MARK,
   NO_CHANGE_SUFFIX,
   type RegisterRecord,
   type StepResult,
@@ -51,6 +52,8 @@ interface Register {
   /** The highest version that a proposer has assigned to the key, or may still assign. */
   highest: Version;
   accepted: Ballot | undefined;
+  /** The value of `#lists` when this voter accepted the value. 0 if it copied the value from another voter. */
+  acceptedUnder: number;
   decided: Decided | undefined;
   /** Monotonic time of the last step. */
   steppedMs: number;
@@ -86,6 +89,9 @@ export class Registers {
   #bytes = 0;
   #floor = LOWEST;
   #serials = 1;
+  /** Counts the voter lists. */
+  #lists = 1;
+  readonly #instance: string;
   /** Registers whose accepted value hasn't reached the store yet. Bounded by `#registers`. */
   #unshared: Register[] = [];
   /** The unshared registers that hold a large value. */
@@ -97,7 +103,9 @@ export class Registers {
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics },
     timeoutMs = 0,
+    instance = '',
   ) {
+    this.#instance = instance;
     this.#idleMs = Math.max(REMEMBERED_MS, 2 * timeoutMs);
     this.#clock = ports.clock;
     this.#store = ports.store;
@@ -115,10 +123,12 @@ export class Registers {
 
   /** Yields the registers whose decision hasn't been replaced by a later write or delete in the store. */
   *current(): Generator<RegisterRecord, void, undefined> {
-    for (const register of this.#changes) {
-      const known = this.#store.lastVersion(register.key);
-      if (known === undefined || compareVersions(known, register.decided?.version ?? LOWEST) <= 0) yield register;
-    }
+    for (const register of this.#changes) if (!this.isReplaced(register)) yield register;
+  }
+
+  isReplaced({ key, decided }: RegisterRecord): boolean {
+    const known = this.#store.lastVersion(key);
+    return known !== undefined && compareVersions(known, decided?.version ?? LOWEST) > 0;
   }
 
   get size(): number {
@@ -179,6 +189,10 @@ export class Registers {
     return { records, next, isLast: node === undefined, floor: this.#floor };
   }
 
+  listChanged(): void {
+    this.#lists++;
+  }
+
   /** Merges records from another voter. */
   learn(records: readonly RegisterRecord[], floor: Ballot): void {
     if (compareVersions(floor, this.#floor) > 0) this.#floor = floor;
@@ -186,6 +200,7 @@ export class Registers {
       const node = this.#registers.get(key) ?? this.#add(key, accepted ?? LOWEST);
       if (accepted === undefined || compareVersions(accepted, node.value.accepted ?? LOWEST) <= 0) continue;
       this.#set(node, accepted, decided);
+      node.value.acceptedUnder = 0;
       // Otherwise voters could pass a finished key back and forth for as long as the list keeps changing.
       node.value.steppedMs -= this.#clock.sinceMs(accepted.ms);
     }
@@ -251,6 +266,7 @@ export class Registers {
       promised,
       highest: LOWEST,
       accepted: undefined,
+      acceptedUnder: 0,
       decided: undefined,
       steppedMs: this.#clock.monotonicMs(),
       untilMs: this.#clock.nowMs(),
@@ -268,6 +284,7 @@ export class Registers {
     const register = node.value;
     if (compareVersions(ballot, register.promised) > 0) register.promised = ballot;
     register.accepted = ballot;
+    register.acceptedUnder = this.#lists;
     register.decided = decided;
     this.#count(register);
     if (decided !== undefined) this.#raise(register, decided.version);
@@ -301,12 +318,12 @@ export class Registers {
 
   #tell({ key, withValue }: VoteStep, register: Register | undefined): StepResult {
     const decided = register?.decided;
-    const { accepted } = register ?? {};
     const known = this.#store.lastVersion(key);
     const order = known && decided ? compareVersions(known, decided.version) : 1;
     const held = known && order > 0 ? this.#heldAs(known, key, withValue) : undefined;
     // Only decided values reach the store, so a matching version proves that this one was decided.
     const isDecided = order === 0;
+    const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
     return {
       kind: 'told',
       ...(accepted && { accepted }),
@@ -314,6 +331,15 @@ export class Registers {
       ...(held && { held }),
       ...(isDecided && { isDecided }),
     };
+  }
+
+  /**
+   * Proposers take a value for decided if a majority reports the same ballot. That holds only for votes under one list.
+   * So a copied or older vote gets a suffix that no other voter uses, which keeps its order among all other ballots.
+   */
+  #reportedBallot({ accepted, acceptedUnder }: Register): Ballot | undefined {
+    if (accepted === undefined || acceptedUnder === this.#lists) return accepted;
+    return { ...accepted, origin: `${accepted.origin}${INHERITED_MARK}${this.#instance}` };
   }
 
   /** Describes a plain write in the store that has replaced the decided value. */

@@ -9,6 +9,7 @@ import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
 import {
   compareEras,
   compareLists,
+  electorsOf,
   isIn,
   isLater,
   type ListName,
@@ -18,6 +19,7 @@ import {
 import type { Ballot } from '../wire/votes.js';
 import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
 import type { ClaimsMemory, Promised } from './claims-memory.js';
+import type { TtlLimit } from './ttl-limit.js';
 
 type Question = QuestionOf<'succeed'>;
 type SuccessionReply = ReplicaReply<'succeed'>;
@@ -30,6 +32,7 @@ export interface ElectorView {
   readonly mayBegin: boolean;
   /** Whether so many voters' processes have exited that the others aren't a majority. */
   readonly isLost: boolean;
+  readonly ttlLimit: Pick<TtlLimit, 'promise'>;
 }
 
 /**
@@ -150,15 +153,21 @@ export class Succession {
     if (before && compareVersions(ballot, before.ballot) < 0) return { op: 'succeed', promised: before.ballot };
     const accepted = next === undefined ? before?.accepted : { ballot, next };
     const promised = { after: { era: after.era, number: after.number }, ballot, accepted };
+    const longestSeconds = question.longestSeconds && this.#view.ttlLimit.promise(question.longestSeconds);
     if (isFirst) this.#first = promised;
     else if (!(await this.#save(promised, before === undefined))) return { op: 'succeed' };
-    const hasForgotten = !isFirst && !list?.voters.some((voter) => this.#memory.isOwn(voter));
+    const hasForgotten = !isFirst && !this.#remembers(list);
     return {
       op: 'succeed',
       promised: ballot,
       ...(accepted && { accepted: accepted.ballot, next: accepted.next }),
       ...(hasForgotten && { hasForgotten }),
+      ...(longestSeconds && { longestSeconds }),
     };
+  }
+
+  #remembers(list: VoterList | undefined): boolean {
+    return list !== undefined && electorsOf(list).some((voter) => this.#memory.isOwn(voter));
   }
 
   /** Proposes `next` as the successor of `before`. A proposal that was already accepted takes precedence. */
@@ -168,12 +177,12 @@ export class Succession {
     const { self } = this.#peers;
     const after = before ?? { era: { losses: 0, sinceMs: 0, by: '' }, number: 0 };
     const ballot = clock.version(self.instance, this.#next?.ballot);
-    const promises = await this.#ask(before, { op: 'succeed', after, ballot });
+    const promises = await this.#ask(before, { op: 'succeed', after, ballot, ...lowering(before, next) });
     if (promises.known !== undefined) return { kind: 'decided', list: promises.known };
     const isShort = !promises.isMajority;
     if (isShort && !promises.isEnoughForEra(writtenOff)) return FAILED;
     if (isShort && !isForced) return { kind: 'short', isComplete: promises.isComplete };
-    const proposal = latestAccepted(promises.replies) ?? next;
+    const proposal = latestAccepted(promises.replies) ?? withPromisedLimit(before, next, promises.replies);
     const era = { losses: after.era.losses + 1, sinceMs: clock.clusterMs(), by: self.instance };
     const chosen = isShort && compareEras(proposal.era, after.era) === 0 ? { ...proposal, era } : proposal;
     const votes = await this.#ask(before, { op: 'succeed', after, ballot, next: chosen });
@@ -203,7 +212,7 @@ export class Succession {
   /** Resolves as soon as a majority agrees, a node reports a later list, or all nodes have answered. */
   #ask(before: VoterList | undefined, question: Question): Promise<Votes> {
     const { self, voters } = this.#peers;
-    const nodes = before === undefined ? voters.replicasIn(self.enclave) : voters.nodesOf(before.voters);
+    const nodes = before === undefined ? voters.replicasIn(self.enclave) : voters.nodesOf(electorsOf(before));
     const running = nodes.filter(isUp);
     const votes = new Votes(before, question.ballot, nodes.length);
     let open = running.length;
@@ -230,6 +239,20 @@ export class Succession {
 function couldAgree(node: Counted, list: VoterList | undefined): boolean {
   if (typeof node !== 'object' || supports(node, 'lists')) return true;
   return node.extension !== undefined && isIn(list?.voters ?? [], node.extension);
+}
+
+function lowering(before: VoterList | undefined, { longestSeconds }: VoterList): Pick<Question, 'longestSeconds'> {
+  return longestSeconds < (before?.longestSeconds ?? 0) ? { longestSeconds } : {};
+}
+
+/** The TTL limit goes down only as far as every reply allows (see `TtlLimit`). */
+function withPromisedLimit(
+  before: VoterList | undefined,
+  next: VoterList,
+  replies: readonly SuccessionReply[],
+): VoterList {
+  const limits = replies.map(({ longestSeconds }) => longestSeconds ?? before?.longestSeconds ?? 0);
+  return { ...next, longestSeconds: Math.max(next.longestSeconds, ...limits) };
 }
 
 function latestAccepted(replies: readonly SuccessionReply[]): VoterList | undefined {

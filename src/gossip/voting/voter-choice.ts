@@ -1,4 +1,3 @@
-import { majorityOf } from '../basics/majority.js';
 import { countsForQuorum, isAvailableFor, isGone, isLive, type Member, supports } from '../peers/member.js';
 import { DEAD_MEMORY_MS } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
@@ -8,7 +7,8 @@ import type { Clock } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { ReplicaReply } from '../wire/requests.js';
-import { isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../wire/voter-list.js';
+import { electorsOf, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../wire/voter-list.js';
+import { nextSeating, type Seating } from './next-list.js';
 import type { Voters } from './voters.js';
 
 /**
@@ -21,8 +21,8 @@ const STAYS_MS = 500;
 
 /** The voters that a list should have. */
 export interface Wanted {
-  /** Absent if the list should stay as it is. */
-  readonly voters?: readonly Voter[];
+  /** `undefined` if the list should stay as it is. */
+  readonly seating: Seating | undefined;
   /** Whether another node may soon be ready to become a voter. */
   readonly isLater: boolean;
 }
@@ -34,7 +34,7 @@ export interface Wanted {
  */
 type Standing = 'stays' | 'away' | 'out';
 
-/** Chooses which nodes should be voters. `VoterKeeper` then proposes the change. */
+/** Finds out which nodes could be voters. `nextSeating` picks among them, and `VoterKeeper` proposes the change. */
 export class VoterChoice {
   readonly #clock: Clock;
   readonly #peers: Peers;
@@ -59,10 +59,6 @@ export class VoterChoice {
     return this.#silent.has(id);
   }
 
-  /**
-   * Returns the voters that the list should have: every replica that is ready, up to the limit. A voter that is away
-   * stays on the list until it or a newcomer takes its place.
-   */
   async wanted(list: VoterList): Promise<Wanted> {
     const { voters } = list;
     const table = this.#peers.voters;
@@ -76,19 +72,13 @@ export class VoterChoice {
     const isUrgent = this.#voters.isLeaving && staying.length === 0 && !replies.some((reply) => reply?.isReady);
     const joining = candidates.filter((_, at) => replies[at]?.isReady || (isUrgent && isStaying(replies[at])));
     const able = [...staying, ...joining];
-    const away = those('away').filter((voter) => !joining.some(({ id }) => id === this.#idAt(voter, voters)));
-    const kept = voters.length - those('out').length;
-    // If voters go, the running ones must remain a majority. Otherwise the list could never change again.
-    const size = Math.min(Math.max(able.length, kept), kept < voters.length ? 2 * able.length - 1 : MAX_VOTERS);
-    const all = [...able, ...away];
-    const wanted = all.slice(0, votersFor(Math.max(0, Math.min(size, all.length)), table.isMixed));
-    const isSame = wanted.length === voters.length && wanted.every((voter) => isIn(voters, voter));
+    const roll = { staying, away: those('away'), joining, writtenOff: this.writtenOff(list), isMixed: table.isMixed };
     const isLeaving = (id: string): boolean =>
       those('out').some((voter) => voter.id === id) ||
       candidates.some((c, at) => c.id === id && replies[at]?.isLeaving);
     const isLater =
       able.length < most && this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
-    return { ...(!isSame && able.length >= majorityOf(wanted.length) && { voters: wanted }), isLater };
+    return { seating: nextSeating(list, roll), isLater };
   }
 
   /** Returns the nodes for a first list, or for the list that an operator starts. Current voters come first. */
@@ -125,8 +115,8 @@ export class VoterChoice {
    * Returns this node's position among the running voters, or `undefined` if it isn't one of them. The voter at
    * position 0 is responsible for changing the list, and the others step in if it doesn't.
    */
-  rankIn({ voters }: VoterList): number | undefined {
-    const rank = this.#peers.voters.nodesOf(voters).filter(isAlive).indexOf('self');
+  rankIn(list: VoterList): number | undefined {
+    const rank = this.#peers.voters.nodesOf(electorsOf(list)).filter(isAlive).indexOf('self');
     return rank < 0 ? undefined : rank;
   }
 

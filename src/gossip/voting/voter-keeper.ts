@@ -7,9 +7,19 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import { sample, type Timer } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import { compareLists, FIRST_LONGEST_S, isIn, longestFor, MAX_VOTERS, type VoterList } from '../wire/voter-list.js';
+import {
+  compareLists,
+  electorsOf,
+  FIRST_LONGEST_S,
+  isIn,
+  longestFor,
+  MAX_VOTERS,
+  type VoterList,
+} from '../wire/voter-list.js';
 import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from './blocks.js';
+import { keepsMajorities } from './next-list.js';
+import { UNUSED_MS } from './ttl-limit.js';
 import { VoterChoice } from './voter-choice.js';
 import type { Voters } from './voters.js';
 
@@ -21,6 +31,8 @@ const SETTLED_MS = 20;
 const TURN_MS = 200;
 /** How long a stopping voter waits for a replacement. The wait is limited because the whole cluster may be stopping. */
 const LEAVE_MS = 2000;
+/** Nodes that get their stop signals within this time count as stopping together. */
+const TOGETHER_MS = 2000;
 /** Number of members that a node without a list asks for one. */
 const ASKED = 3;
 /**
@@ -63,7 +75,7 @@ export interface VotersReport {
   readonly canVote: boolean;
 }
 
-type ListChange = Partial<Pick<VoterList, 'voters' | 'longestSeconds'>>;
+type ListChange = Partial<Pick<VoterList, 'voters' | 'tieBreaker' | 'longestSeconds'>>;
 
 /**
  * Maintains the enclave's voter list. It finds the current list, creates the first one if there is none, and keeps the
@@ -245,15 +257,27 @@ export class VoterKeeper {
     if (isNew) this.#reviewSoon();
   }
 
-  /** Before shutdown, takes this node off the voter list, unless all voters are stopping. Never rejects. */
-  async leave(signal: AbortSignal): Promise<void> {
+  /**
+   * Before shutdown, takes this node off the voter list, unless all voters are stopping. Never rejects.
+   *
+   * @param spareMs how long this node can afford to wait for the other nodes' stop signals
+   */
+  async leave(signal: AbortSignal, spareMs: number = TOGETHER_MS): Promise<void> {
     const { clock, rng } = this.#ports;
-    const endMs = clock.monotonicMs() + LEAVE_MS;
+    // Only a data directory remembers the list, and so which nodes a restart needs.
+    const aloneMs = clock.monotonicMs() + (this.#voters.hasDataDir ? Math.min(spareMs, TOGETHER_MS) : 0);
+    const isLate = (): boolean => clock.monotonicMs() >= aloneMs + LEAVE_MS;
+    const pause = (): Promise<void> => clock.sleep(SETTLED_MS * (1 + 2 * rng.next()), signal);
     this.#voters.isLeaving = true;
-    // If the whole cluster is stopping, give the other nodes time to get their signal.
     if (this.#isConcerned && this.#capable.length > 0) await clock.sleep(AGAIN_MS, signal);
-    while (!signal.aborted && !(await this.#hasHandedOn(clock.monotonicMs() >= endMs))) {
-      await clock.sleep(SETTLED_MS * (1 + 2 * rng.next()), signal);
+    while (!signal.aborted) {
+      const { list } = this;
+      if (await this.#hasHandedOn(clock.monotonicMs() < aloneMs, isLate())) {
+        // A change that is under way may rely on this node.
+        while (!signal.aborted && !isLate() && (await this.#isOtherChanging())) await pause();
+        if (this.list === list) break;
+      }
+      await pause();
     }
     await this.#voters.saved();
   }
@@ -287,20 +311,37 @@ export class VoterKeeper {
   /**
    * Tries to take this node off the list. Returns true when there is nothing left to wait for.
    *
+   * @param isEarly true while the other nodes may be about to stop too. Any majority must then be able to restart
    * @param isLate true once the wait for a replacement has timed out
    */
-  async #hasHandedOn(isLate: boolean): Promise<boolean> {
+  async #hasHandedOn(isEarly: boolean, isLate: boolean): Promise<boolean> {
     const { list, isLearning, cannotSave } = this.#voters;
     const { voters: table } = this.#peers;
     if (list === undefined || !this.#isConcerned || !table.hasVoters || !this.areThere) return true;
     // The new voters may still need to learn from this node.
     if (!table.nodesOf(list.voters).includes('self')) return this.#haveLearned(list);
-    const { voters, isLater } = await this.#choice.wanted(list);
-    if (this.list !== list) return false;
-    // A voter that stops while it is learning would wait for the longest TTL after a restart.
-    if (voters === undefined) return isLate || !(isLater || isLearning);
-    await this.#change(list, { voters }, true);
-    return this.list === list && (isLate || (cannotSave && list.voters.length <= 2));
+    return this.#whileChanging(async () => {
+      const { seating, isLater } = await this.#choice.wanted(list);
+      if (this.list !== list) return false;
+      if (seating === undefined) return isLate || !(isLater || isLearning);
+      if (isEarly && !keepsMajorities(list, seating)) return false;
+      await this.#change(list, seating, true);
+      return this.list === list && (isLate || (cannotSave && list.voters.length <= 2));
+    });
+  }
+
+  /** Keeps stopping nodes waiting, from before `work` asks who stays until it has changed the list. */
+  #whileChanging<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.#voters.changes++;
+    return work().finally(() => this.#voters.changes--);
+  }
+
+  async #isOtherChanging(): Promise<boolean> {
+    const { voters } = this.#peers;
+    const others = voters.nodesOf(this.list?.voters ?? []).filter((node) => typeof node === 'object');
+    const asked = others.filter((member) => isAvailableFor(member, 'scopes'));
+    const outcomes = await Promise.all(asked.map((member) => this.#choice.exchange(member, TURN_MS)));
+    return outcomes.some((outcome) => outcome.kind === 'ok' && outcome.answer.isChanging);
   }
 
   /** Whether a majority of the voters has finished learning, or all voters that answer have. */
@@ -366,26 +407,36 @@ export class VoterKeeper {
 
   /** Replaces voters that are gone, and adds voters if there are too few. */
   async #complete(list: VoterList): Promise<number | undefined> {
-    const { clock } = this.#ports;
     const { voters: table } = this.#peers;
-    const alive = table.nodesOf(list.voters).filter(isAlive).length;
+    const alive = table.nodesOf(electorsOf(list)).filter(isAlive).length;
     const left = list.voters.length - this.#choice.writtenOff(list).length;
     if (left > 0 && alive < majorityOf(left)) return undefined;
     // If voters were written off, any node may have to start the new era.
     const rank = this.#choice.rankIn(list) ?? (table.hasVoters ? undefined : MAX_VOTERS + this.#lowerIds);
-    if (rank === undefined) return undefined;
-    const { voters, isLater } = await this.#choice.wanted(list);
-    const longestSeconds = Math.max(list.longestSeconds, this.#voters.knowledge.rivalSeconds);
+    return rank === undefined ? undefined : this.#whileChanging(() => this.#changeInTurn(list, rank));
+  }
+
+  async #changeInTurn(list: VoterList, rank: number): Promise<number | undefined> {
+    const { clock } = this.#ports;
+    const { ttlLimit, succession } = this.#voters;
+    const { seating, isLater } = await this.#choice.wanted(list);
     if (this.list !== list) return AGAIN_MS;
-    if (voters === undefined && longestSeconds === list.longestSeconds && !this.#voters.succession.isClosed) {
+    const mayLower =
+      rank === 0 &&
+      list.longestSeconds > FIRST_LONGEST_S &&
+      this.#capable.every((member) => supports(member, 'lowerLimits'));
+    const longestSeconds = ttlLimit.wanted(mayLower);
+    const isUnfinished = succession.isClosed || ttlLimit.isPromised;
+    if (seating === undefined && longestSeconds === list.longestSeconds && !isUnfinished) {
       this.#turnMs = undefined;
-      return isLater ? AGAIN_MS : undefined;
+      if (isLater) return AGAIN_MS;
+      return mayLower ? UNUSED_MS / 2 : undefined;
     }
     this.#turnMs ??= clock.monotonicMs() + rank * TURN_MS;
     const leftMs = this.#turnMs - clock.monotonicMs();
     if (leftMs > 0) return leftMs;
     this.#turnMs = undefined;
-    await this.#change(list, { longestSeconds, ...(voters && { voters }) }, true);
+    await this.#change(list, { longestSeconds, ...seating }, true);
     return AGAIN_MS;
   }
 
@@ -394,13 +445,15 @@ export class VoterKeeper {
     const { succession } = this.#voters;
     const next: VoterList = { ...before, ...change, number: before.number + 1, former: before.voters };
     const writtenOff = this.#choice.writtenOff(before);
+    // A sole voter decides without asking anybody, and the list in its data directory may be from an old copy.
+    if (before.voters.length === 1 && !isIn(before.voters, this.#peers.self)) await this.#askAround();
     let election = await succession.decide(before, next, { writtenOff });
     if (election.kind === 'short' && mayStartEra && (await this.#isLastResort(before, election.isComplete))) {
       election = await succession.decide(before, next, { writtenOff, isForced: true });
     }
     if (election.kind === 'decided') return this.#decided(election.list);
     // The change may have failed because some voters never received the current list, so resend it.
-    for (const node of this.#peers.voters.nodesOf(before.voters))
+    for (const node of this.#peers.voters.nodesOf(electorsOf(before)))
       if (typeof node === 'object') void this.#askOnce(node);
   }
 

@@ -16,6 +16,7 @@ import {
   compareLists,
   haveNodeInCommon,
   isIn,
+  isNamed,
   type Voter,
   type VoterList,
   voterOf,
@@ -25,10 +26,12 @@ import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
 import type { Blocked, KeyHash } from './blocks.js';
 import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
 import { Knowledge, TWO_LISTS_WARNING } from './knowledge.js';
+import type { Known } from './learning.js';
 import { Lessons, pageOfBlocks } from './lessons.js';
 import type { VotersView } from './polls.js';
 import type { Registers } from './registers.js';
 import { type ElectorView, Succession } from './succession.js';
+import { TtlLimit } from './ttl-limit.js';
 
 /** Delay before telling the voters about a rival list again. */
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;
@@ -51,6 +54,9 @@ export class Voters implements VotersView, ElectorView {
   isLeaving = false;
   /** Whether the members that this node knows have answered its request for a list. */
   hasAsked = false;
+  /** Number of changes of the list that this node is preparing or proposing. */
+  changes = 0;
+  readonly ttlLimit: TtlLimit;
   readonly succession: Succession;
   readonly knowledge: Knowledge;
   readonly #ports: GossipPorts;
@@ -95,6 +101,8 @@ export class Voters implements VotersView, ElectorView {
     this.succession = new Succession(ports, peers, client, memory, this);
     const lessons = new Lessons(ports, peers, client, registers, memory, repair);
     this.knowledge = new Knowledge(ports, peers, lessons, memory, (voter) => this.isGoneForGood(voter), hashOf);
+    this.ttlLimit = new TtlLimit(ports.clock, peers.voters, registers, this.knowledge);
+    this.knowledge.onRivalClaims = (seconds) => this.ttlLimit.require(seconds);
     registers.onForgotten = (key) => memory.release({ key });
     ports.metrics.gauge(
       'repram_voters',
@@ -226,6 +234,10 @@ export class Voters implements VotersView, ElectorView {
     return this.#memory.isNew;
   }
 
+  get hasDataDir(): boolean {
+    return this.#memory.hasFile;
+  }
+
   get cannotSave(): boolean {
     return this.#memory.isFailing;
   }
@@ -237,9 +249,13 @@ export class Voters implements VotersView, ElectorView {
   get hasFormerVoters(): boolean {
     const { self, members } = this.#peers;
     const former = this.#memory.formerVoters;
-    const here = [self, ...members.live().filter(({ verified }) => verified)];
+    const met = members.live().filter(({ verified }) => verified);
     const isHere = (voter: FormerVoter): boolean =>
-      here.some(({ id, address }) => id === voter.id || formatHostPort(address) === voter.address);
+      voter.id === self.id ||
+      met.some(
+        ({ id, address, extension }) =>
+          id === voter.id || (!isNamed(extension) && formatHostPort(address) === voter.address),
+      );
     return former.length === 0 || holdsForMajority(former, isHere);
   }
 
@@ -276,6 +292,8 @@ export class Voters implements VotersView, ElectorView {
     const before = this.list;
     if (before !== undefined && !this.#supersedes(list, before)) return;
     this.#peers.voters.set(list);
+    this.#registers.listChanged();
+    this.ttlLimit.listChanged();
     this.#waits.clear();
     for (const instance of this.#gone) {
       if (!isIn([...list.voters, ...list.former], { instance })) this.#gone.delete(instance);
@@ -380,6 +398,7 @@ export class Voters implements VotersView, ElectorView {
       gone: this.gone,
       ...(!isKnown && { list: known }),
       ...(this.isLeaving && { isLeaving: true }),
+      ...((this.changes > 0 || this.succession.isClosed) && { isChanging: true }),
       ...(this.hasRival && { hasRival: true }),
       ...this.#wait,
     };
@@ -387,7 +406,7 @@ export class Voters implements VotersView, ElectorView {
 
   receiveSuccession(question: QuestionOf<'succeed'>): Promise<ReplicaReply<'succeed'>> {
     // Review the list later, in case the proposer dies before finishing the change.
-    if (question.next !== undefined) this.#ports.clock.setTimer(VOTE_TIMEOUT_MS, () => this.doubted());
+    if (question.next || question.longestSeconds) this.#ports.clock.setTimer(VOTE_TIMEOUT_MS, () => this.doubted());
     return this.succession.receive(question);
   }
 
@@ -398,16 +417,19 @@ export class Voters implements VotersView, ElectorView {
   receiveLearner({ from, list, position, isMerge, fromHash }: ReplicaRequest<'learn'>): ReplicaReply<'learn'> {
     this.heard(list);
     const { knowledge } = this;
-    const lesson = isMerge ? { blocks: knowledge.rivalBlocks, hasValues: true } : knowledge.lessonFor(list);
+    const lesson: Known | undefined = isMerge
+      ? { blocks: knowledge.rivalBlocks, hasValues: true }
+      : knowledge.lessonFor(list, this.#supports(from, 'scopes'));
     if (lesson === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
-    const { blocks, hasValues } = lesson;
+    const { blocks, scope, hasValues } = lesson;
+    const reply = { op: 'learn', ...(scope && { scope }) } as const;
     const nowMs = this.#ports.clock.monotonicMs();
-    if (fromHash !== undefined) return { op: 'learn', ...pageOfBlocks(blocks, fromHash, nowMs) };
+    if (fromHash !== undefined) return { ...reply, ...pageOfBlocks(blocks, fromHash, nowMs) };
     const waitMs = Math.ceil(blocks.endMs - nowMs);
     // An earlier release would take the page and ignore the wait.
     if (waitMs > 0 && !this.#supports(from, 'lists')) return { op: 'learn' };
     const page = this.#registers.page(position);
-    return { op: 'learn', page, ...(waitMs > 0 && { waitMs }), ...(!hasValues && { lacksValues: true }) };
+    return { ...reply, page, ...(waitMs > 0 && { waitMs }), ...(!hasValues && { lacksValues: true }) };
   }
 
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
@@ -449,7 +471,8 @@ export class Voters implements VotersView, ElectorView {
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
   #restore(): void {
     if (this.list !== undefined || !this.#belonging.isSameAsBefore) return;
-    const { list, promised } = this.#memory.restore();
+    const { list, promised, instances = [] } = this.#memory.restore();
+    this.#peers.voters.descendFrom(instances);
     this.succession.restore(promised);
     if (list === undefined) return;
     this.#peers.voters.set(list);
@@ -546,9 +569,11 @@ export class Voters implements VotersView, ElectorView {
     return results;
   }
 
-  #objectionTo({ kind, key, decided }: VoteStep): StepResult | undefined {
+  #objectionTo(step: VoteStep): StepResult | undefined {
+    const { kind, key, ballot, decided } = step;
     const waitMs = this.knowledge.waitMsOf(key);
     if (waitMs > 0) return { kind: 'waiting', waitMs };
+    if (!this.ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
     return this.#memory.isFailing && kind === 'prepare' && decided !== undefined ? { kind: 'unsaved' } : undefined;
   }
 

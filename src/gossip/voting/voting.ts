@@ -47,7 +47,7 @@ export class Voting {
     repair: Pick<Repair, 'hasCaughtUp' | 'unheld' | 'takeFrom'>,
     options: VotingOptions,
   ) {
-    this.registers = new Registers(ports, options.timeoutMs);
+    this.registers = new Registers(ports, options.timeoutMs, peers.self.instance);
     this.voters = new Voters(
       ports,
       peers,

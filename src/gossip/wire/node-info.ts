@@ -80,6 +80,7 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     ...readHeldSlotOf(fields),
     ...(fields.flag('learner') && { learner: true }),
     ...(fields.flag('moves') && { canMigrate: true }),
+    ...(fields.flag('named') && { isNamed: true }),
     ...(fields.flag('seeking') && { seeking: true }),
     ...(fields.flag('returning') && { returning: true }),
   };
@@ -149,6 +150,7 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
     ...(heldSlot && { seat: heldSlotJson(heldSlot) }),
     ...(learner && { learner }),
     ...(canMigrate && { moves: true }),
+    ...(extension.isNamed && { named: true }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),
   };

@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 5;
+export const PROTOCOL = 6;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -20,6 +20,12 @@ const SINCE = {
   lists: 4,
   /** Waits for old claims key by key, and passes on which keys those are. */
   blockedKeys: 5,
+  /** Says how much of the past its lessons cover, and accepts a lesson that covers only the teacher's own votes. */
+  scopes: 6,
+  /** Helps to lower the list's TTL limit. */
+  lowerLimits: 6,
+  /** Names its list when it acknowledges a write from another enclave. */
+  seats: 6,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -2,7 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from './conditional-change.js';
 import type { ListName, VoterList, Witness } from './voter-list.js';
-import type { Ballot, BlockedKey, RegisterPage, StepResult, VoteStep } from './votes.js';
+import type { Ballot, BlockedKey, RegisterPage, Scope, StepResult, VoteStep } from './votes.js';
 
 /**
  * Types for the replica channel, a request-reply protocol between members of an enclave. It carries the traffic that
@@ -70,7 +70,7 @@ export interface HeldKey extends KeyVersion {
  *   now. The receiver must learn from its voters before it votes again. `waitMs` is set while the sender waits for
  *   old claims to expire.
  * - `succeed`: proposes `next` as the list that follows `after`. Without `next`, it requests a promise to reject lower
- *   ballots.
+ *   ballots. With `longestSeconds`, it also asks the voter to accept no longer TTL under this list.
  * - `learn`: returns past decisions to a new voter of `list`. With `isMerge`, they come from a rival list.
  *   With `fromHash`, it returns the keys whose decisions the receiver doesn't know, starting at that hash.
  *
@@ -93,7 +93,13 @@ export type ReplicaQuestion =
       readonly rival?: VoterList;
       readonly waitMs?: number;
     }
-  | { readonly op: 'succeed'; readonly after: ListName; readonly ballot: Ballot; readonly next?: VoterList }
+  | {
+      readonly op: 'succeed';
+      readonly after: ListName;
+      readonly ballot: Ballot;
+      readonly next?: VoterList;
+      readonly longestSeconds?: number;
+    }
   | {
       readonly op: 'learn';
       readonly list: VoterList;
@@ -175,6 +181,8 @@ interface Replies {
     readonly list?: VoterList;
     readonly gone: readonly string[];
     readonly isLeaving?: true;
+    /** The responder may be about to propose the next list, or has accepted it. */
+    readonly isChanging?: true;
     /** The responder has given up another list that may still decide, or has yet to tell the voters about it. */
     readonly hasRival?: true;
     readonly waitMs?: number;
@@ -187,6 +195,8 @@ interface Replies {
     readonly list?: VoterList;
     /** The responder runs in a voter's place, but doesn't know what that voter has promised. */
     readonly hasForgotten?: true;
+    /** The responder knows no value with a longer TTL, and won't accept one under this list. */
+    readonly longestSeconds?: number;
   };
   readonly learn: {
     /** One page of past decisions. Absent if the responder can't tell anything about them. */
@@ -196,6 +206,8 @@ interface Replies {
     /** Decisions that are missing from the pages expire within this time. With `blocked`, those of all other keys. */
     readonly waitMs?: number;
     readonly lacksValues?: true;
+    /** Absent if the responder only guesses `waitMs`, or runs release 0.2. The answer then counts as a `share`. */
+    readonly scope?: Scope;
   };
 }
 

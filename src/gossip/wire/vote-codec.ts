@@ -32,7 +32,7 @@ import {
 } from './vote-rows.js';
 import type { Era, ListName, VoterList } from './voter-list.js';
 import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } from './voter-list-codec.js';
-import type { Ballot, Decided, RegisterPage, StepResult, VoteStep } from './votes.js';
+import { type Ballot, type Decided, type RegisterPage, readScope, type StepResult, type VoteStep } from './votes.js';
 
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
 export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpCodec<Op> } = {
@@ -106,11 +106,12 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         waitMs: readWait(fields),
       }),
     }),
-    reply: ({ isReady, list, gone, isLeaving, hasRival, waitMs }) => ({
+    reply: ({ isReady, list, gone, isLeaving, isChanging, hasRival, waitMs }) => ({
       ready: isReady,
       list: list && voterListFields(list),
       gone: gone.length > 0 ? gone : undefined,
       leaving: isLeaving,
+      changing: isChanging,
       merging: hasRival,
       wait: waitMs,
     }),
@@ -119,12 +120,14 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       isReady: fields.flag('ready'),
       gone: readGone(fields),
       ...(fields.flag('leaving') && { isLeaving: true }),
+      ...(fields.flag('changing') && { isChanging: true }),
       ...(fields.flag('merging') && { hasRival: true }),
       ...present({ list: fields.parsed('list', readVoterList), waitMs: readWait(fields) }),
     }),
   },
   succeed: {
-    question: ({ after, ballot, next }) => ({
+    question: ({ after, ballot, next, longestSeconds }) => ({
+      ttl: longestSeconds,
       ...listFields(after),
       ballot: versionFields(ballot),
       next: next && voterListFields(next),
@@ -133,9 +136,13 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       op: 'succeed',
       after: readListName(fields),
       ballot: fields.certain('ballot', readVersion) ?? NO_BALLOT,
-      ...present({ next: fields.parsed('next', readVoterList) }),
+      ...present({
+        next: fields.parsed('next', readVoterList),
+        longestSeconds: fields.parsed('ttl', upTo(MAX_WIRE_TTL_S)),
+      }),
     }),
-    reply: ({ promised, accepted, next, list, hasForgotten }) => ({
+    reply: ({ promised, accepted, next, list, hasForgotten, longestSeconds }) => ({
+      ttl: longestSeconds,
       forgot: hasForgotten,
       promised: versionFields(promised),
       accepted: versionFields(accepted),
@@ -146,6 +153,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       op: 'succeed',
       ...(fields.flag('forgot') && { hasForgotten: true }),
       ...present({
+        longestSeconds: fields.parsed('ttl', upTo(MAX_WIRE_TTL_S)),
         promised: fields.parsed('promised', readVersion),
         accepted: fields.parsed('accepted', readVersion),
         next: fields.parsed('next', readVoterList),
@@ -169,7 +177,8 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       }),
       ...(fields.flag('merge') && { isMerge: true }),
     }),
-    reply: ({ page, waitMs, lacksValues, blocked }) => ({
+    reply: ({ page, waitMs, lacksValues, blocked, scope }) => ({
+      scope,
       blocked: blocked && encodeBlockedKeys(blocked),
       wait: waitMs,
       behind: lacksValues,
@@ -181,7 +190,11 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     readReply: (fields) => {
       const reply = {
         op: 'learn',
-        ...present({ waitMs: readWait(fields), blocked: fields.parsed('blocked', rowsOf(decodeBlockedKeys)) }),
+        ...present({
+          waitMs: readWait(fields),
+          scope: fields.parsed('scope', readScope),
+          blocked: fields.parsed('blocked', rowsOf(decodeBlockedKeys)),
+        }),
         ...(fields.flag('behind') && ({ lacksValues: true } as const)),
       } as const;
       if (!fields.has('data')) return reply;

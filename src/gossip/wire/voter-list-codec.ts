@@ -19,40 +19,52 @@ export function readEra(row: unknown): Era | undefined {
   return isWhole && (by === '' || isName(by, MAX_INSTANCE_BYTES)) ? { losses, sinceMs, by } : undefined;
 }
 
-export function voterListFields({ era, number, voters, former, longestSeconds }: VoterList): readonly unknown[] {
-  return [eraRow(era), number, voters.map(voterRow), former.map(voterRow), longestSeconds];
+export function voterListFields({
+  era,
+  number,
+  voters,
+  former,
+  longestSeconds,
+  tieBreaker,
+}: VoterList): readonly unknown[] {
+  const fields = [eraRow(era), number, voters.map(voterRow), former.map(voterRow), longestSeconds];
+  return tieBreaker === undefined ? fields : [...fields, voterRow(tieBreaker)];
 }
 
 export function readVoterList(value: unknown): VoterList | undefined {
-  const [eraOf, number, votersOf, formerOf, longestSeconds] = Array.isArray(value) ? value : [];
+  const [eraOf, number, votersOf, formerOf, longestSeconds, tieBreakerOf] = Array.isArray(value) ? value : [];
   const era = readEra(eraOf);
   const voters = listOf(MAX_LISTED_VOTERS, readVoter)(votersOf);
   const former = listOf(MAX_LISTED_VOTERS, readVoter)(formerOf);
   if (era === undefined || voters === undefined || voters.length === 0 || former === undefined) return undefined;
   const isWhole = isCount(number, Number.MAX_SAFE_INTEGER) && isCount(longestSeconds, MAX_WIRE_TTL_S);
-  return isWhole ? { era, number, voters, former, longestSeconds } : undefined;
+  const tieBreaker = readVoter(tieBreakerOf);
+  const breaksTies = tieBreaker && voters.length % 2 === 0 && !voters.some(({ id }) => id === tieBreaker.id);
+  return isWhole ? { era, number, voters, former, longestSeconds, ...(breaksTies && { tieBreaker }) } : undefined;
 }
 
-function voterRow({ id, instance, incarnation, address }: Voter): readonly unknown[] {
-  return [id, instance, incarnation, address];
+function voterRow({ id, instance, incarnation, address, isNamed }: Voter): readonly unknown[] {
+  return [id, instance, incarnation, address, ...(isNamed ? [true] : [])];
 }
 
 function readVoter(row: unknown): Voter | undefined {
-  const [id, instance, incarnation, address] = Array.isArray(row) ? row : [];
+  const [id, instance, incarnation, address, named] = Array.isArray(row) ? row : [];
   const isWhole = isName(id) && isName(instance, MAX_INSTANCE_BYTES) && isCount(incarnation, Number.MAX_SAFE_INTEGER);
-  return isWhole && isName(address, MAX_ADDRESS_BYTES) ? { id, instance, incarnation, address } : undefined;
+  return isWhole && isName(address, MAX_ADDRESS_BYTES)
+    ? { id, instance, incarnation, address, ...(named === true && { isNamed: true }) }
+    : undefined;
 }
 
-export function witnessRow({ instance, list }: Witness): readonly unknown[] {
-  return list === undefined ? [instance] : [instance, eraRow(list.era), list.number];
+export function witnessRow({ instance, list, seats }: Witness): readonly unknown[] {
+  return list === undefined ? [instance] : [instance, eraRow(list.era), list.number, ...(seats ? [seats] : [])];
 }
 
 export function readWitness(row: unknown): Witness | undefined {
-  const [instance, eraOf, number] = Array.isArray(row) ? row : [];
+  const [instance, eraOf, number, seats] = Array.isArray(row) ? row : [];
   if (!isName(instance, MAX_INSTANCE_BYTES)) return undefined;
   if (eraOf === undefined) return { instance, list: undefined };
   const era = readEra(eraOf);
   return era !== undefined && isCount(number, Number.MAX_SAFE_INTEGER)
-    ? { instance, list: { era, number } }
+    ? { instance, list: { era, number }, ...(isCount(seats, MAX_LISTED_VOTERS) && { seats }) }
     : undefined;
 }

@@ -13,6 +13,8 @@ export interface Voter {
   readonly incarnation: number;
   /** Formatted as `host:port`. If any other process appears at this address, this voter has exited. */
   readonly address: string;
+  /** Set if the node keeps its id when it restarts. No other node can then take its place by using its address. */
+  readonly isNamed?: true;
 }
 
 /**
@@ -28,6 +30,26 @@ export interface VoterList {
   readonly former: readonly Voter[];
   /** The maximum TTL of a conditional write under this list. */
   readonly longestSeconds: number;
+  /**
+   * A former voter that still votes on the next list, but on nothing else. Only a list of even size has one, so a
+   * majority is as large with it as without it. A node that doesn't know this field therefore still counts safely.
+   */
+  readonly tieBreaker?: Voter | undefined;
+}
+
+/** Returns the nodes that vote on the next list. */
+export function electorsOf({ voters, tieBreaker }: Pick<VoterList, 'voters' | 'tieBreaker'>): readonly Voter[] {
+  return tieBreaker === undefined ? voters : [...voters, tieBreaker];
+}
+
+interface Naming {
+  readonly isNamed?: true;
+  readonly canMigrate?: true;
+}
+
+/** Whether a node keeps its id when it restarts. `canMigrate` means that it has a data directory. */
+export function isNamed(node: Naming | undefined): boolean {
+  return node?.isNamed === true || node?.canMigrate === true;
 }
 
 /** A sequence of voter lists that descend from the same first list. */
@@ -43,9 +65,10 @@ export interface Era {
 /** Describes a node's current process as a voter. */
 export function voterOf(
   { id, address }: { readonly id: string; readonly address: HostPort },
-  { instance, incarnation }: Pick<Voter, 'instance' | 'incarnation'>,
+  process: Pick<Voter, 'instance' | 'incarnation'> & Naming,
 ): Voter {
-  return { id, instance, incarnation, address: formatHostPort(address) };
+  const { instance, incarnation } = process;
+  return { id, instance, incarnation, address: formatHostPort(address), ...(isNamed(process) && { isNamed: true }) };
 }
 
 export type ListName = Pick<VoterList, 'era' | 'number'>;
@@ -54,6 +77,16 @@ export type ListName = Pick<VoterList, 'era' | 'number'>;
 export interface Witness {
   readonly instance: string;
   readonly list: ListName | undefined;
+  /** The size of that list, if the process is on it. Only nodes of other enclaves get this. */
+  readonly seats?: number;
+}
+
+/** Whether the witnesses include a majority of one list. */
+export function areMostVoters(witnesses: readonly Witness[]): boolean {
+  const voters = witnesses.flatMap(({ list, seats }) => (list && seats ? [{ list, seats }] : []));
+  return voters.some(
+    ({ list, seats }) => voters.filter((other) => compareLists(other.list, list) === 0).length >= majorityOf(seats),
+  );
 }
 
 /**
@@ -78,11 +111,14 @@ export function isLater(a: ListName | undefined, b: ListName | undefined): boole
   return a !== undefined && (b === undefined || compareLists(a, b) > 0);
 }
 
-/** Whether a voter of `own` has the id or address of a current or previous voter of `other`. */
+/** Whether two voters are processes of one node. The address counts only for nodes that don't keep their ids. */
+export function isSameNode(a: Voter, b: Voter): boolean {
+  return a.id === b.id || (a.address === b.address && !a.isNamed && !b.isNamed);
+}
+
+/** Whether a voter of `own` is the same node as a current or previous voter of `other`. */
 export function haveNodeInCommon(other: VoterList, own: VoterList): boolean {
-  return [...other.voters, ...other.former].some((voter) =>
-    own.voters.some(({ id, address }) => id === voter.id || address === voter.address),
-  );
+  return [...other.voters, ...other.former].some((voter) => own.voters.some((each) => isSameNode(each, voter)));
 }
 
 /** Whether `next` directly succeeds `before`, in the same era or as the first list of the next era. */
@@ -92,7 +128,7 @@ export function follows(before: VoterList, next: VoterList): boolean {
 }
 
 /**
- * What a voter that is on both lists can still do without learning from the others. From three voters to four, any two
+ * What a voter that is on both lists can do before it has learned from the others. From three voters to four, any two
  * of them still know everything. From three to two, both together do, but one alone doesn't.
  *
  * - `all`: it can vote, and teach new voters.

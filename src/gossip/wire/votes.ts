@@ -10,6 +10,9 @@ export type Ballot = Version;
  */
 export const NO_CHANGE_SUFFIX = '=';
 
+/** In a reported ballot's origin, marks a vote that the voter has copied, or has cast under an earlier list. */
+export const INHERITED_MARK = '+';
+
 /** Number of previous versions that a decision records. */
 export const MAX_FORMER = 8;
 
@@ -95,6 +98,20 @@ export function entryOf(key: string, { version, ttlSeconds, expiresAtMs, bytes =
 
 /** A key's hash, and the time until which that key is blocked. */
 export type BlockedKey = readonly [hash: number, untilMs: number];
+
+/**
+ * How much of the past a voter can answer for. Each such decision is in its registers, or its key is blocked.
+ *
+ * - `all`: its own votes, and everything that was decided before its list.
+ * - `share`: its own votes, and so much of the rest that any half of its list has everything.
+ * - `votes`: only its own votes.
+ */
+export type Scope = (typeof SCOPES)[number];
+const SCOPES = ['all', 'share', 'votes'] as const;
+
+export function readScope(value: unknown): Scope | undefined {
+  return SCOPES.find((scope) => scope === value);
+}
 
 /** One page of a voter's state, as sent to a new voter. */
 export interface RegisterPage {

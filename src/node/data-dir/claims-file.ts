@@ -4,6 +4,7 @@ import { type ClaimsRecord, type Clocks, leftSince, type Promised } from '../../
 import { isCount, isJsonObject, parseJsonText } from '../../gossip/wire/fields.js';
 import { listOf, readVersion, versionFields } from '../../gossip/wire/replica-fields.js';
 import { eraRow, readEra, readVoterList, voterListFields } from '../../gossip/wire/voter-list-codec.js';
+import { readScope } from '../../gossip/wire/votes.js';
 
 /** Maximum size of `claims.json`. It has room for two lists with the longest ids and addresses. */
 export const MAX_CLAIMS_BYTES: number = 64 * 1024;
@@ -18,12 +19,14 @@ const MAX_INSTANCES = 64;
  * them when they write the file.
  */
 export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: Clocks): string {
-  const { leftMs, voters, clusterMs, list, instances, promised, journal } = record;
+  const { leftMs, voters, clusterMs, list, instances, promised, scopes, journal } = record;
   const json = {
     ...{ format: FORMAT, at, until: at + Math.round(leftMs), up, voters },
     time: clusterMs,
     list: list && voterListFields(list),
-    instances,
+    // Release 0.2 would take these votes for a share of the past. Without `instances`, it treats them as lost.
+    [scopes?.current === 'votes' ? 'learners' : 'instances']: instances,
+    scopes,
     journal: journal && { all: journal.allMs, until: journal.endMs, serial: journal.serial },
     promised: promised && {
       era: eraRow(promised.after.era),
@@ -46,7 +49,9 @@ export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefi
   // Records written by earlier releases have no `up` field.
   const upMs = isCount(up, MAX_TIMESTAMP_MS) ? up : Number.POSITIVE_INFINITY;
   const promised = readPromised(rest['promised']);
-  const instances = listOf(MAX_INSTANCES, (item) => (isName(item) ? item : undefined))(rest['instances']);
+  const instances = listOf(MAX_INSTANCES, (item) => (isName(item) ? item : undefined))(
+    rest['instances'] ?? rest['learners'],
+  );
   return {
     leftMs: leftSince(until - at, { wallMs: at, upMs }, now),
     voters,
@@ -55,7 +60,18 @@ export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefi
     // If the promise is damaged, the node must not claim to remember it.
     instances: promised === undefined && rest['promised'] !== undefined ? undefined : instances,
     promised,
+    scopes: readScopes(rest['scopes']),
     journal: readJournalTimes(rest['journal']),
+  };
+}
+
+/** An unknown scope may come from a later release, and counts as the smallest. */
+function readScopes(value: unknown): ClaimsRecord['scopes'] {
+  if (!isJsonObject(value)) return undefined;
+  const { current, previous } = value;
+  return {
+    current: current === undefined ? undefined : (readScope(current) ?? 'votes'),
+    previous: readScope(previous),
   };
 }
 

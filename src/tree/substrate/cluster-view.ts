@@ -103,9 +103,9 @@ export class ClusterView {
    * quorum.
    */
   #replicasIn(enclave: string): number {
-    const { members, voterTable } = this.#gossip;
-    const voters = voterTable.decidesFor(enclave) ? (voterTable.list?.voters.length ?? 0) : 0;
-    return Math.max(members.replicaCount(enclave), voters);
+    const { members, voterTable, quorums } = this.#gossip;
+    if (!voterTable.decidesFor(enclave)) return members.replicaCount(enclave);
+    return Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0);
   }
 
   #isCutOff(enclave: string): boolean {

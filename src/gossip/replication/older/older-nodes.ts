@@ -95,7 +95,7 @@ export class OlderNodes {
 
   /** Applies a write, forwards it if its origin relies on forwarding, and acknowledges it. */
   receivePut(message: PutMessage): Receipt {
-    const { self, members, composer, sender } = this.#peers;
+    const { self, members, sender } = this.#peers;
     if (message.from === self.id || !this.#receiver.accepts(message)) return OK;
     // Only the origin sets `wantsReply`, so the flag proves that the origin is alive, even on a duplicate. A forwarded
     // write proves nothing about the origin.
@@ -110,19 +110,26 @@ export class OlderNodes {
     if (isNew && !isSpread) this.#forward(message);
     if (origin === undefined || isGone(origin)) return OK;
     // Acknowledge a duplicate too, because the first response must have been lost.
-    if (message.wantsReply) return { kind: 'ok', reply: composer.ack(message) };
-    if (isNew && !isSpread) void sender.send(origin, composer.ack(message));
+    if (message.wantsReply) return { kind: 'ok', reply: this.#ackFor(origin, message) };
+    if (isNew && !isSpread) void sender.send(origin, this.#ackFor(origin, message));
     return OK;
   }
 
+  #ackFor(origin: Member, message: PutMessage): AckMessage {
+    const { composer, voters } = this.#peers;
+    const ack = composer.ack(message);
+    return supports(origin, 'seats') ? { ...ack, witness: voters.witnessForOutsiders } : ack;
+  }
+
   /** Handles the ACK of a single write. Unverified members aren't replicas, so their ACKs don't count. */
-  receiveAck({ from, messageId }: AckMessage): void {
+  receiveAck({ from, messageId, witness }: AckMessage): void {
     const { self, members } = this.#peers;
     const member = members.get(from);
     if (member === undefined || isGone(member)) return;
     if (member.enclave === self.enclave) members.heard(from);
     const expected = this.#expected.get(messageId);
-    if (expected?.enclave === member.enclave && countsForQuorum(member)) expected.waiter.settled(member, true);
+    if (expected?.enclave === member.enclave && countsForQuorum(member))
+      expected.waiter.settled(member, true, undefined, witness);
   }
 
   /** Cached until the membership changes, so that an enclave without older nodes pays nothing per write. */

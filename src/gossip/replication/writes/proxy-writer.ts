@@ -8,6 +8,7 @@ import { counters, type Timer } from '../../ports/ports.js';
 import type { OnAck } from '../../ports/uplink.js';
 import type { AckMessage, PutMessage } from '../../wire/message.js';
 import { bothRemarks, remarkIn, withRemark } from '../../wire/remarks.js';
+import { areMostVoters, type Witness } from '../../wire/voter-list.js';
 import type { OlderNodes } from '../older/older-nodes.js';
 import type { AckWaiter, OutgoingWrite } from './outgoing-write.js';
 import { PendingWrite, type WriteContext } from './pending-write.js';
@@ -39,6 +40,8 @@ interface Proxied {
   readonly held: AckMessage[];
   /** Counts the ACKs. Absent for a write to another enclave, whose voters this node doesn't know. */
   readonly pending: PendingWrite | undefined;
+  /** What the members in `acked` said about their voter lists. */
+  readonly witnesses: Witness[];
   readonly waiter: AckWaiter;
   /** Kept only while more voters may have to be asked, because it holds the value. */
   write: OutgoingWrite | undefined;
@@ -122,12 +125,13 @@ export class ProxyWriter {
   }
 
   /** Passes on a member's ACK. If the write was repeated in the meantime, the latest sender gets the ACK. */
-  #acknowledged(member: Member, ack: AckMessage): void {
+  #acknowledged(member: Member, ack: AckMessage, witness: Witness | undefined): void {
     const proxied = this.#proxied.get(ack.messageId);
     if (proxied === undefined || isGone(member) || !countsForQuorum(member)) return;
     if (member.enclave !== proxied.enclave || proxied.acked.has(member.id)) return;
     proxied.acked.add(member.id);
     proxied.held.push(ack);
+    if (witness !== undefined) proxied.witnesses.push(witness);
   }
 
   /** The child may need only the first ACK, so each one carries the remarks of all voters. */
@@ -140,10 +144,12 @@ export class ProxyWriter {
   }
 
   /** True also if the write needs no majority. */
-  #hasMajority({ pending, enclave, acked }: Proxied): boolean {
+  #hasMajority({ pending, enclave, acked, witnesses }: Proxied): boolean {
     const { peers, quorums } = this.#context;
     if (pending !== undefined) return !quorums.writesNeedVoters || pending.isReached;
-    return !quorums.needsMostOf(enclave) || acked.size >= majorityOf(peers.members.replicaCount(enclave));
+    const hasMost = acked.size >= majorityOf(peers.members.replicaCount(enclave));
+    if (!quorums.needsVotersOf(enclave)) return hasMost || !quorums.needsMostOf(enclave);
+    return witnesses.some(({ list }) => list !== undefined) ? areMostVoters(witnesses) : hasMost;
   }
 
   #listChanged(): void {
@@ -186,7 +192,7 @@ export class ProxyWriter {
       },
       settled: (member, isTaken, remark, witness) => {
         const ack = withRemark({ type: 'ACK', from: member.id, timestampS, messageId, to, key }, remark);
-        if (isTaken) this.#acknowledged(member, ack);
+        if (isTaken) this.#acknowledged(member, ack, witness);
         pending?.settled(member, isTaken, remark, witness);
         this.#passOn(messageId);
       },
@@ -198,6 +204,7 @@ export class ProxyWriter {
       onAck,
       acked: new Set(),
       held: [],
+      witnesses: [],
       pending,
       waiter,
       write: isOurs ? write : undefined,

@@ -1,0 +1,55 @@
+import { majorityOf } from '../basics/majority.js';
+import { electorsOf, isIn, isSameNode, type Voter, type VoterList, votersFor } from '../wire/voter-list.js';
+
+/** Who is on a list. */
+export type Seating = Pick<VoterList, 'voters' | 'tieBreaker'>;
+
+/** The nodes that the next list can have. */
+export interface Roll {
+  /** The voters whose processes are running. */
+  readonly staying: readonly Voter[];
+  /** The voters whose processes have crashed or can't be reached. All other voters have left, or are leaving. */
+  readonly away: readonly Voter[];
+  /** The other nodes that are ready to vote, in order of preference. */
+  readonly joining: readonly Voter[];
+  /** The voters that an operator or the healer has given up on. */
+  readonly writtenOff: readonly Voter[];
+  /** Whether the enclave has older nodes or 0.1 nodes. */
+  readonly isMixed: boolean;
+}
+
+/**
+ * Picks the next list, or returns `undefined` if the list should stay. Every node that is ready votes, up to the limit.
+ * Safety doesn't depend on this choice.
+ *
+ * A list of even size survives no more failures than the next smaller one. So it drops a voter that is away, or else
+ * keeps a departed voter as its tie-breaker. Either way, every group that was a majority before still is one.
+ */
+export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
+  const { staying, away, joining, writtenOff, isMixed } = roll;
+  const able = [...staying, ...joining];
+  const all = [...able, ...without(away, joining)];
+  const voters = all.slice(0, votersFor(Math.min(sizeAfter(list, roll), all.length), isMixed));
+  const isSame = voters.length === list.voters.length && voters.every((voter) => isIn(list.voters, voter));
+  if (isSame || able.length < majorityOf(voters.length)) return undefined;
+  const [departed] = without(electorsOf(list), [...voters, ...writtenOff]);
+  return { voters, tieBreaker: voters.length % 2 === 0 ? departed : undefined };
+}
+
+function sizeAfter({ voters }: Seating, { staying, away, joining }: Roll): number {
+  const [able, kept] = [staying.length + joining.length, staying.length + away.length];
+  if (able >= kept) return able;
+  if (able >= majorityOf(kept)) return kept % 2 === 0 ? kept - 1 : kept;
+  // If voters go, the running ones must remain a majority. Otherwise the list could never change again.
+  return kept < voters.length ? Math.max(0, 2 * able - 1) : kept;
+}
+
+/** Whether every group of nodes that can elect a list before the change can still do so afterwards. */
+export function keepsMajorities(before: Seating, next: Seating): boolean {
+  const [old, electors] = [electorsOf(before), electorsOf(next)];
+  return majorityOf(old.length) - without(old, electors).length >= majorityOf(electors.length);
+}
+
+function without(voters: readonly Voter[], others: readonly Voter[]): readonly Voter[] {
+  return voters.filter((voter) => !others.some((other) => isSameNode(voter, other)));
+}
