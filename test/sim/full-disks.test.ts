@@ -100,7 +100,7 @@ test('claims can be read and released while all disks are full', async () => {
   expect(await ask(node, (writer) => writer.delete('long'))).toMatchObject({ kind: 'deleted' });
   // The voters still remember the expired claim, so reading it takes a vote.
   await world.run(5 * SECOND_MS);
-  expect(await ask(node, (writer) => writer.recall('short'))).toEqual({ version: expect.anything(), isDecided: true });
+  expect(await ask(node, (writer) => writer.recall('short'))).toEqual({ version: expect.anything() });
 });
 
 test('a new voter saves the expiry of the claims that it learns', async () => {

@@ -97,8 +97,10 @@ export class JoinAdmission {
     const { self } = this.#peers;
     const joiner = infoOf(request);
     if (joiner.id === self.id) return this.#receive(request);
-    // The joiner would take this node for the member whose id it has.
-    if (self.isIdTaken) return { kind: 'busy' };
+    // The joiner would take this node for the member whose id it has. If it expects another node at this address,
+    // the seeds may be about to say that this node's id is taken.
+    const isUnexpected = (request.links?.expects ?? self.id) !== self.id;
+    if (self.isIdTaken || (isUnexpected && this.#belonging.isHolding)) return { kind: 'busy' };
     if (!request.wantsReach && this.#namesakeOf(joiner) === undefined) return this.#receive(request);
     if (this.#hasAnswered(joiner)) return withReach(this.#receive(request));
     if (this.#dialBacks < MAX_DIAL_BACKS) return this.#receiveAfterLook(request);

@@ -55,12 +55,12 @@ describe('a majority', () => {
     expect(table.majorityIn(SELF.enclave)).toBe('lost');
   });
 
-  test('of a large enclave needs most voters and most nodes', async () => {
+  test('of a large enclave needs only most voters', async () => {
     const { members, table } = await following('self a b c d e f', 'a b c d e f g h');
-    await evict(members, 'a', 'b', 'c', 'g');
-    expect([table.isLarge, table.hasVoters, table.isMinority]).toEqual([true, true, false]);
-    await evict(members, 'h');
-    expect([table.hasVoters, table.isMinority]).toEqual([true, true]);
+    await evict(members, 'a', 'b', 'c', 'g', 'h');
+    expect([table.hasVoters, table.isMinority]).toEqual([true, false]);
+    await evict(members, 'd');
+    expect([table.hasVoters, table.isMinority]).toEqual([false, true]);
   });
 
   test('of another enclave is a majority of its replicas', async () => {

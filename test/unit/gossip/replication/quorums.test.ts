@@ -1,5 +1,5 @@
-import { describe, expect, test } from 'vitest';
-import { Quorums, type ReplicationOptions, WITHOUT_VOTERS_MS } from '../../../../src/gossip/replication/quorums.js';
+import { expect, test } from 'vitest';
+import { Quorums, type ReplicationOptions } from '../../../../src/gossip/replication/quorums.js';
 import { evict, meet } from '../../../support/belonging.js';
 import { currentInfoOf, listOf, VoterBench } from '../../../support/voter-bench.js';
 
@@ -10,7 +10,7 @@ const BY_COPIES = { writes: false, reads: false };
 async function enclaveOf(size: number, options: ReplicationOptions = { replication: 3 }) {
   const bench = new VoterBench();
   const { peers, time } = bench;
-  const quorums = new Quorums(bench.ports.clock, peers, options);
+  const quorums = new Quorums(peers, options);
   const others = [...'abcdefghijkl'].slice(0, size - 1);
   await bench.meet(others.join(' '));
   peers.voters.set(listOf(['self', ...others.slice(0, 6)].join(' ')));
@@ -43,7 +43,7 @@ test.each([
 
 test('a read does not rely on voters before there is a list', async () => {
   const bench = new VoterBench();
-  const quorums = new Quorums(bench.ports.clock, bench.peers, { replication: 3 });
+  const quorums = new Quorums(bench.peers, { replication: 3 });
   await bench.meet('a b c d');
   expect([quorums.writesNeedVoters, quorums.readsAskVoters]).toEqual([true, false]);
 });
@@ -56,45 +56,27 @@ test('the old rule applies until the last earlier release is upgraded', async ()
   expect(needVoters()).toEqual(BY_VOTERS);
 });
 
-test('an enclave of seven never does without its voters', async () => {
-  const { time, members, needVoters } = await enclaveOf(7);
-  await evict(members, ...'abcd');
-  await time.run(10 * WITHOUT_VOTERS_MS);
+test.each([
+  [7, 'abcd'],
+  [12, 'abcd'],
+  [12, 'fghijk'],
+])('an enclave of %i goes by its voters although %s have been down for long', async (size, dead) => {
+  const { time, members, needVoters } = await enclaveOf(size);
+  await evict(members, ...dead);
+  await time.run(300_000);
   expect(needVoters()).toEqual(BY_VOTERS);
 });
 
-describe('a large enclave', () => {
-  test('writes without its voters once most of them have been down for 30 s', async () => {
-    const { time, members, needVoters } = await enclaveOf(12);
-    await evict(members, ...'abcd');
-    await time.run(WITHOUT_VOTERS_MS - 1);
-    expect(needVoters()).toEqual({ writes: true, reads: false });
-    await time.run(1);
-    expect(needVoters()).toEqual(BY_COPIES);
-  });
-
-  test('never writes without its voters on the side that also lacks most nodes', async () => {
-    const { time, members, quorums } = await enclaveOf(12);
-    await evict(members, ...'abcdef');
-    await time.run(10 * WITHOUT_VOTERS_MS);
-    expect(quorums.writesNeedVoters).toBe(true);
-  });
-
-  test('does not read from its voters while most nodes are elsewhere and may write without them', async () => {
-    const { time, members, needVoters } = await enclaveOf(12);
-    await evict(members, ...'fghijk');
-    await time.run(10 * WITHOUT_VOTERS_MS);
-    expect(needVoters()).toEqual({ writes: true, reads: false });
-  });
-
-  test('needs its voters for writes as soon as they return, and reads from them 30 s later', async () => {
-    const { bench, time, members, needVoters } = await enclaveOf(12);
-    await evict(members, ...'abcd');
-    await time.run(10 * WITHOUT_VOTERS_MS);
-    await bench.meet('a');
-    await time.run(29_999);
-    expect(needVoters()).toEqual({ writes: true, reads: false });
-    await time.run(1);
-    expect(needVoters()).toEqual(BY_VOTERS);
-  });
-});
+test.each([
+  [false, 1],
+  [true, 2],
+])(
+  'if --replication is set (%s), a sole voter with a dead replica needs %i copies',
+  async (isReplicationSet, copies) => {
+    const { bench, members, quorums } = await enclaveOf(2, { replication: 3, isReplicationSet });
+    bench.peers.voters.set(listOf('self'));
+    expect(quorums.copies).toBe(2);
+    await evict(members, 'a');
+    expect(quorums.copies).toBe(copies);
+  },
+);

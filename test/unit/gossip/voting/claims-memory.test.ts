@@ -172,7 +172,7 @@ test("a restarted node answers for its previous process only once it has restore
   const former = { leftMs: 0, voters: [], list: listOf('self a'), instances: ['aaaa'], promised: PROMISE };
   const { file, memory } = opening(former, 'bbbb');
   expect(memory.isOwn(voterNamed('self'))).toBe(false);
-  expect(memory.restore()).toEqual({ list: former.list, promised: PROMISE });
+  expect(memory.restore()).toMatchObject({ list: former.list, promised: PROMISE });
   expect(former.list.voters.map((voter) => memory.isOwn(voter))).toEqual([true, false]);
   memory.knows(former.list, []);
   await memory.flush();

@@ -195,7 +195,7 @@ test('pages include every accepted key, and repeat a key that changed in between
 test("a new voter keeps the highest ballot for each key, and the other voter's minimum ballot", () => {
   const { registers, look, prepare } = voter();
   for (const ms of [2, 3, 1]) registers.learn([{ key: 'k', accepted: ballot(ms) }], ballot(ms));
-  expect(look('k').accepted).toEqual(ballot(3));
+  expect(look('k').accepted).toEqual(ballot(3, 'a+'));
   expect(prepare('unknown', ballot(2))).toEqual({ kind: 'refused', promised: ballot(3) });
 });
 

@@ -43,8 +43,8 @@ function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
   const choice = new VoterChoice(clock, { self, members, voters: table }, client, voters);
   /** `names` has the instances of the wanted voters, and is `undefined` if the list stays. */
   const wanted = async (names) => {
-    const { voters, isLater } = await choice.wanted(listOf(names));
-    return { names: voters?.map(({ instance }) => instance).join(''), isLater };
+    const { seating, isLater } = await choice.wanted(listOf(names));
+    return { names: seating?.voters.map(({ instance }) => instance).join(''), isLater };
   };
   return { clock, choice, members, wanted };
 }

@@ -24,7 +24,7 @@ async function writing({ others, voters, asked = others, isForwarded, isHeld, pr
   await meet(members, ...others.split(' ').map((id) => currentInfoOf(id, protocol ? { protocol } : {})));
   if (voters === undefined) peers.voters.foundNone();
   else peers.voters.set(listOf(voters, { number: 2 }));
-  const quorums = new Quorums(bench.ports.clock, peers, { replication: 3, ...options });
+  const quorums = new Quorums(peers, { replication: 3, ...options });
   const outcomes: boolean[] = [];
   const ids = isForwarded ? undefined : asked.split(' ');
   const write = new PendingWrite({ peers, quorums }, ids, (reached) => void outcomes.push(reached), isHeld);
