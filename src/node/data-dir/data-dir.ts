@@ -83,6 +83,8 @@ export async function openDataDir(path: string, identity: Identity): Promise<Dat
   // Run without a lock only if there can never be one.
   if (lock.kind === 'impossible' && isDiskFault(lock.reason)) throw cannotWrite(directory, lock.reason);
   try {
+    // A script or an interrupted start may have created the directory without syncing its parent.
+    await orRefuse(directory, syncDirectory(dirname(directory)));
     await orRefuse(directory, removeUnfinished(directory));
     const nodeId = identity.given ?? (await keptId(directory, identity.create));
     const files = new DataFiles(directory, (await stat(directory)).dev);
@@ -157,7 +159,6 @@ async function keptId(directory: string, create: () => string): Promise<string> 
   if (kept !== undefined) return kept;
   const id = create();
   await orRefuse(directory, replaceFile(join(directory, ID_FILE), `${id}\n`));
-  await orRefuse(directory, syncDirectory(dirname(directory)));
   return id;
 }
 
@@ -202,7 +203,8 @@ async function readCluster(directory: string): Promise<ClusterRecord | undefined
   if (file.kind === 'failed' && file.reason === 'ENOENT') return undefined;
   const record = file.kind === 'read' ? readClusterFile(file.text) : faultText(file.reason);
   if (typeof record !== 'string') return record;
-  const advice = 'Restore the file, or delete it to let the node find its cluster through its seeds';
+  const advice =
+    'Delete the file, and the node will find its cluster through its seeds. Never restore a backup of this directory';
   throw cannotStart(`cannot read ${quoted(path)}: ${record}. ${advice}`, mayBeReadLater(file));
 }
 

@@ -18,13 +18,15 @@ export async function makeDirectory(path: string): Promise<void> {
 async function tryMake(path: string): Promise<boolean> {
   try {
     await mkdir(path, { mode: 0o700 });
-    return true;
   } catch (error) {
     const code = platformCode(error);
     if (code === 'EEXIST') return true;
     if (code === 'ENOENT') return false;
     throw error;
   }
+  // Until its parent is synced, a power cut can undo the new directory and everything in it.
+  await syncDirectory(dirname(path));
+  return true;
 }
 
 /** A file that must not exist yet. */

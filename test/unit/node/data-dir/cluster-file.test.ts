@@ -129,7 +129,7 @@ test.each([
   ['has a member with a bad address', FORMAT_1.replace(':8081', ':port'), 'invalid "members"'],
 ])('fails to start with a clear error, and leaves the file untouched, if it %s', async (_, text, fault) => {
   await writeFile(path, text);
-  const message = expect.stringContaining(`cannot read "${path}": ${fault}. Restore the file, or delete it`);
+  const message = expect.stringContaining(`cannot read "${path}": ${fault}. Delete the file`);
   await expect(checkDataDir(directory, 'n1')).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
   await expect(open()).rejects.toMatchObject({ code: 'BAD_CONFIG', message });
   expect(await readFile(path, 'utf8')).toBe(text);
