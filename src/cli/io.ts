@@ -154,13 +154,16 @@ function aligned(rows: Rows, paint: (cell: string, row: readonly string[], colum
 /** The fields whose value is a state, or a state followed by a colon and the details. */
 const STATE_FIELDS: readonly string[] = ['state', 'status', 'quorum'];
 
+/** A quoted command stays on one line, so that it can be pasted. */
+const WORD_OR_COMMAND = /\s*(?:"repram-node [^"]+"\S*|\S+)/g;
+
 /** Formats rows of names and values. A long value continues on the next line, in its own column. */
 function fieldLines(output: CliOutput, rows: Rows): string[] {
   const room = columnsOf(output) - GAP.length - rows.reduce((most, [name = '']) => Math.max(most, widthOf(name)), 0);
   const lines = rows.flatMap((row) => {
     const [name = '', value = ''] = row;
     if (row.length !== 2 || widthOf(value) <= room) return [row];
-    return wrapped(value, room).map((line, at) => [at === 0 ? name : '', line]);
+    return wrapped(value, room, WORD_OR_COMMAND).map((line, at) => [at === 0 ? name : '', line]);
   });
   return aligned(lines, (cell, [name = ''], column) =>
     column === 1 && STATE_FIELDS.includes(name) ? cell.replace(/^[^:]+/, (state) => colored(output, state)) : cell,

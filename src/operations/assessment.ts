@@ -3,8 +3,9 @@ import { listed } from '../gossip/basics/text.js';
 import type { Gossip } from '../gossip/gossip.js';
 import type { Member, MemberState } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
+import type { Counted } from '../gossip/peers/voter-table.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/blocks.js';
-import { MAX_VOTERS } from '../gossip/wire/voter-list.js';
+import type { VotersReport } from '../gossip/voting/voter-keeper.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
 
@@ -14,7 +15,7 @@ export interface Assessment {
   readonly state: (typeof ASSESSMENT_STATES)[number];
   /** What is wrong and what still works, in one line. */
   readonly detail: string;
-  /** What to do about dead nodes and blocked claims. */
+  /** What to do about missing nodes and blocked claims. */
   readonly advice?: string;
   /** The worst wait for old claims that a node reports. */
   readonly blocked?: Blocked;
@@ -42,10 +43,29 @@ export interface NodeFacts {
   readonly state: MemberState;
   /** Set if the node's copies don't count towards a quorum. A learner still counts towards the enclave's size. */
   readonly standing?: 'unverified' | 'learner';
-  /** Set if writes need a majority of the enclave's voters, and the node is one of them. */
   readonly isVoter?: true;
+  /** Set for the assessing node, if it knows a voter list. */
+  readonly rules?: ListRules;
   /** What the node reported about itself. */
-  readonly answer?: Problems | undefined;
+  readonly answer?: (Problems & { readonly voters?: Pick<VotersReport, 'seats' | 'running'> }) | undefined;
+}
+
+/** What needs a majority of the voter list. Locks always do. */
+export interface ListRules {
+  /** The length of the list. It may name voters that are no longer members of the enclave. */
+  readonly seats: number;
+  /** False with a low `--replication` or older nodes. Applies to quorum reads too. */
+  readonly writesNeedVoters: boolean;
+  /** With older nodes or earlier releases, a removal needs a majority of the replicas instead. */
+  readonly isMixed: boolean;
+  /** The copies that a write needs in any case. If unknown, they follow from the number of replicas. */
+  readonly copies: number | undefined;
+}
+
+export interface VoterCount {
+  readonly total: number;
+  readonly live: number;
+  readonly needed: number;
 }
 
 /** A transient's link to its parent. A transient doesn't track the other nodes. */
@@ -69,23 +89,32 @@ export function standingOf({ verified, extension }: Member): Pick<NodeFacts, 'st
   return extension?.learner === undefined ? {} : { standing: 'learner' };
 }
 
-/**
- * Marks the nodes whose majority a write needs. This node doesn't know the lists of other enclaves, but in a small
- * enclave every replica is a voter.
- */
+/** Marks the voters. This node doesn't know the lists of other enclaves, but in a small enclave every replica votes. */
 export function withVoters<Facts extends NodeFacts>(
   nodes: readonly Facts[],
   { voterTable, quorums }: Pick<Gossip, 'voterTable' | 'quorums'>,
 ): readonly Facts[] {
   const self = nodes.find(({ isSelf }) => isSelf);
-  const ids = new Set<string | undefined>();
-  for (const enclave of new Set(nodes.map((node) => node.enclave))) {
-    const counted = voterTable.nodesIn(enclave);
-    const { voters = [] } = (voterTable.decidesFor(enclave) && voterTable.list) || {};
-    if (!(enclave === self?.enclave ? quorums.writesNeedVoters : quorums.needsMostOf(enclave))) continue;
-    for (const [at, node] of counted.entries()) ids.add(node === 'self' ? self?.id : (node ?? voters[at])?.id);
-  }
-  return nodes.map((node) => (ids.has(node.id) ? { ...node, isVoter: true } : node));
+  const listed = voterTable.list?.voters;
+  const idOf = (node: Counted) => (node === 'self' ? self : node)?.id;
+  const idsIn = (enclave: string): readonly (string | undefined)[] => {
+    const isHome = enclave === self?.enclave;
+    if (isHome && listed) return voterTable.nodesOf(listed).map((node, at) => idOf(node) ?? listed[at]?.id);
+    const doAllVote = isHome ? quorums.writesNeedVoters : quorums.needsMostOf(enclave);
+    return doAllVote ? voterTable.replicasIn(enclave).map(idOf) : [];
+  };
+  const ids = new Map([...new Set(nodes.map(({ enclave }) => enclave))].map((name) => [name, idsIn(name)]));
+  const rules: ListRules | undefined = listed && {
+    seats: listed.length,
+    writesNeedVoters: quorums.writesNeedVoters,
+    isMixed: voterTable.isMixed,
+    copies: quorums.copies,
+  };
+  return nodes.map((node) => ({
+    ...node,
+    ...(ids.get(node.enclave)?.includes(node.id) && { isVoter: true }),
+    ...(node.isSelf && rules && { rules }),
+  }));
 }
 
 /**
@@ -104,17 +133,16 @@ export function assess(nodes: readonly NodeFacts[], replication: number, attachm
   const enclaves = enclavesOf(nodes, replication);
   const home = enclaves.find(({ name }) => name === self?.enclave);
   const blocked = mostBlocked(nodes)?.answer?.blocked;
-  const tips = [adviceOnDead(nodes, self?.enclave), blocked && BEGIN_ADVICE].filter((tip) => tip !== undefined);
+  const tips = [adviceOnMissing(nodes), blocked && BEGIN_ADVICE].filter((tip) => tip !== undefined);
   const advice = { ...(tips.length > 0 && { advice: tips.join('; ') }), ...(blocked && { blocked }) };
+  const failing = home === undefined ? '' : failingCalls(nodes, home, replication);
   if (home !== undefined && home.live < home.quorum) {
-    return { state: 'no quorum', detail: [...problems, 'writes return 202'].join('; '), ...advice };
+    const result = `writes return 202${failing && `, and ${failing} fail`}`;
+    return { state: 'no quorum', detail: [...problems, result].join('; '), ...advice };
   }
-  if (problems.length === 0) return { state: 'healthy', detail: allUp(nodes) };
-  return {
-    state: 'degraded',
-    detail: [...problems, whatWorks(nodes, home, enclaves, replication)].join('; '),
-    ...advice,
-  };
+  if (problems.length === 0 && failing === '') return { state: 'healthy', detail: allUp(nodes) };
+  const others = enclaves.filter((enclave) => enclave !== home);
+  return { state: 'degraded', detail: [...problems, whatWorks(nodes, failing, others)].join('; '), ...advice };
 }
 
 /** Says what would be lost if the assessing node stopped gracefully now. Returns `undefined` if stopping is harmless. */
@@ -122,29 +150,82 @@ export function stopWarning(nodes: readonly NodeFacts[], replication: number): s
   const self = nodes.find(({ isSelf }) => isSelf);
   if (self === undefined || self.state !== 'alive' || self.standing !== undefined) return undefined;
   const others = nodes.filter(({ isSelf, enclave }) => !isSelf && enclave === self.enclave);
-  const [left] = enclavesOf(others, replication);
+  const after = afterStop(self, others);
+  const [left] = enclavesOf(after, replication);
   if (left === undefined) return 'it is the only node in its enclave, so its values will be lost';
   const because = (result: string): string => [...problemsOf(others), result].join('; ');
-  if (left.live === 0) return because('no other node in its enclave is up, so its values may be lost');
+  if (!others.some(isUp)) return because('no other node in its enclave is up, so its values may be lost');
+  if (left.live < left.quorum && self.rules?.isMixed === false && votersIn(after, self.enclave)?.total === 1) {
+    return because('one node will be left, so writes will have a single copy, or return 202 if you set --replication');
+  }
   if (left.live < left.quorum) return because('no quorum will be left, so writes will return 202');
-  return canRead(others, left, replication) ? undefined : because('too few nodes will be left for quorum reads');
+  const failing = failingCalls(after, left, replication);
+  return failing === '' ? undefined : because(`too few nodes will be left for ${failing}`);
+}
+
+/** A majority of the voters takes a stopping voter off the list, and keeps the running nodes in the majority. */
+function afterStop(self: NodeFacts, others: readonly NodeFacts[]): readonly NodeFacts[] {
+  const { isVoter, rules, ...stopped } = { ...self, state: 'left' as const };
+  if (rules === undefined) return others;
+  if (!isVoter || lacksVoters([self, ...others], self.enclave)) return [{ ...stopped, rules }, ...others];
+  const next = others.map(({ isVoter: _, ...node }): NodeFacts => (isUp(node) ? { ...node, isVoter: true } : node));
+  return [{ ...stopped, rules: { ...rules, copies: undefined, seats: others.filter(isUp).length } }, ...next];
 }
 
 /** Counts the replicas of each enclave, in the order of `nodes`. Enclaves without replicas are left out. */
 export function enclavesOf(nodes: readonly NodeFacts[], replication: number): readonly EnclaveCount[] {
-  const names = new Set(nodes.filter(isReplica).map(({ enclave }) => enclave));
+  const names = new Set(nodes.filter((node) => isReplica(node) || node.isVoter).map(({ enclave }) => enclave));
   return [...names].map((name) => {
-    const replicas = nodes.filter((node) => node.enclave === name && isReplica(node));
-    const voters = nodes.filter((node) => node.enclave === name && node.isVoter);
-    const [live, votes] = [replicas.filter(isUp).length, voters.filter(isUp).length];
-    const needed = voters.length === 0 ? 0 : majorityOf(voters.length);
-    const quorum = Math.max(needed, quorumSize(replicas.length, replication));
-    return { name, replicas: replicas.length, live: votes < needed ? votes : live, quorum };
+    const voters = votersForWrites(nodes, name);
+    const replicas = nodes.filter((node) => node.enclave === name && (isReplica(node) || (voters && node.isVoter)));
+    const live = replicas.filter(isUp).length;
+    const copies = rulesIn(nodes, name)?.copies ?? quorumSize(replicas.length, replication);
+    const quorum = Math.max(voters?.needed ?? 0, copies);
+    return {
+      name,
+      replicas: replicas.length,
+      live: voters && voters.live < voters.needed ? voters.live : live,
+      quorum,
+    };
   });
 }
 
-function isReplica({ state, standing, isSelf, isVoter }: NodeFacts): boolean {
-  return isVoter === true || !(standing === 'unverified' || state === 'left' || (state === 'removed' && !isSelf));
+/** Returns `undefined` if the enclave's voters are unknown. */
+export function votersIn(nodes: readonly NodeFacts[], enclave: string): VoterCount | undefined {
+  const voters = nodes.filter((node) => node.enclave === enclave && node.isVoter);
+  const total = rulesIn(nodes, enclave)?.seats ?? voters.length;
+  return total === 0 ? undefined : { total, live: voters.filter(isUp).length, needed: majorityOf(total) };
+}
+
+/** Whether `nodes rm --dead` removes the node. A voter that has left still counts while it is on the list. */
+export function isMissing({
+  state,
+  isVoter,
+}: {
+  readonly state: string;
+  readonly isVoter?: boolean | undefined;
+}): boolean {
+  return state === 'dead' || (state === 'left' && isVoter === true);
+}
+
+function rulesIn(nodes: readonly NodeFacts[], enclave: string): ListRules | undefined {
+  return nodes.find((node) => node.isSelf && node.enclave === enclave)?.rules;
+}
+
+function votersForWrites(nodes: readonly NodeFacts[], enclave: string): VoterCount | undefined {
+  return rulesIn(nodes, enclave)?.writesNeedVoters === false ? undefined : votersIn(nodes, enclave);
+}
+
+/** If this node doesn't know an enclave's voters, it relies on the reports of that enclave's nodes. */
+function lacksVoters(nodes: readonly NodeFacts[], enclave: string): boolean {
+  const voters = votersIn(nodes, enclave);
+  if (voters !== undefined) return voters.live < voters.needed;
+  const reports = nodes.flatMap((node) => (node.enclave === enclave && isUp(node) && node.answer?.voters) || []);
+  return reports.length > 0 && reports.every(({ seats, running }) => seats > 0 && running.length < majorityOf(seats));
+}
+
+function isReplica({ state, standing, isSelf }: NodeFacts): boolean {
+  return !(standing === 'unverified' || state === 'left' || (state === 'removed' && !isSelf));
 }
 
 function isUp({ state, standing }: NodeFacts): boolean {
@@ -213,47 +294,56 @@ function clause(nodes: readonly NodeFacts[], condition: string, reason?: string)
   return [`${listed(ids)} are ${condition}${reason === undefined ? '' : ` (${first.id}: ${reason})`}`];
 }
 
-function whatWorks(
-  nodes: readonly NodeFacts[],
-  home: EnclaveCount | undefined,
-  enclaves: readonly EnclaveCount[],
-  replication: number,
-): string {
-  const lost = enclaves.filter(({ live, quorum }) => live < quorum).map(({ name }) => name);
+function whatWorks(nodes: readonly NodeFacts[], failing: string, otherEnclaves: readonly EnclaveCount[]): string {
+  const lost = otherEnclaves
+    .filter(({ name, live, quorum }) => live < quorum || lacksVoters(nodes, name))
+    .map(({ name }) => name);
   const except = lost.length === 0 ? '' : ` outside ${lost.length === 1 ? 'enclave' : 'enclaves'} ${listed(lost)}`;
-  const canReadHome = home === undefined || canRead(nodes, home, replication);
-  if (reporting(nodes, 'full').length > 0)
-    return `writes may return 507${canReadHome ? '' : ', and quorum reads fail'}`;
-  // Conditional writes have their own voters, which may be among the missing nodes.
-  if (!canReadHome) return `plain writes still work${except}, but quorum reads fail`;
+  if (reporting(nodes, 'full').length > 0) return `writes may return 507${failing && `, and ${failing} fail`}`;
+  if (failing !== '') return `plain writes still work${except}, but ${failing} fail`;
   if (reporting(nodes, 'blocked').length > 0) return `plain writes and reads still work${except}`;
   const canVote = reporting(nodes, 'unwritable').length === 0;
   return canVote ? `writes still work${except}` : `plain writes still work${except}, but claims may fail`;
 }
 
-function canRead(
+/** Returns "locks", "quorum reads", both, or an empty text. */
+function failingCalls(
   nodes: readonly NodeFacts[],
-  { name, live, replicas, quorum }: EnclaveCount,
+  { name, live, replicas }: EnclaveCount,
   replication: number,
-): boolean {
-  const hasVoters = nodes.some(({ enclave, isVoter }) => enclave === name && isVoter);
-  const isSplit = replicas > MAX_VOTERS && live < majorityOf(replicas);
-  return live >= (hasVoters && !isSplit ? quorum : readQuorumSize(replicas, replication));
+): string {
+  const canLock = !lacksVoters(nodes, name);
+  const canRead = votersForWrites(nodes, name) ? canLock : live >= readQuorumSize(replicas, replication);
+  return [...(canLock ? [] : ['locks']), ...(canRead ? [] : ['quorum reads'])].join(' and ');
 }
 
-function adviceOnDead(nodes: readonly NodeFacts[], home: string | undefined): string | undefined {
-  const dead = nodes.filter(({ state }) => state === 'dead').length;
-  if (dead === 0) return undefined;
-  const [subject, them] = dead === 1 ? ['the dead node', 'it'] : ['the dead nodes', 'them'];
-  // Without a majority, a removal is rejected, and forcing it could split the cluster.
-  const replicas = nodes.filter((node) => node.enclave === home && isReplica(node));
-  const voters = replicas.filter(({ isVoter }) => isVoter);
-  const groups = voters.length === 0 || replicas.length > MAX_VOTERS ? [replicas] : [];
-  if (voters.length > 0) groups.push(voters);
-  if (home !== undefined && !groups.every((group) => holdsForMajority(group, isUp))) {
-    return `restart ${subject}, or check the network: this node may be cut off from ${them}`;
-  }
-  return `restart ${subject}, or remove ${them} with "repram-node nodes rm --dead"`;
+function adviceOnMissing(nodes: readonly NodeFacts[]): string | undefined {
+  const missing = nodes.filter(isMissing);
+  if (missing.length === 0) return adviceOnStrayVoters(nodes);
+  const [subject, them, they] = missing.length === 1 ? ['node', 'it', 'it is'] : ['nodes', 'them', 'they are'];
+  if (!needsForce(nodes)) return `restart the dead ${subject}, or remove ${them} with "repram-node nodes rm --dead"`;
+  return (
+    `restart the missing ${subject}, or check the network: this node may be cut off from ${them}. ` +
+    `If ${they} gone for good, run "repram-node nodes rm --dead --force". Recent writes may be lost, ` +
+    `and if ${they} still running, a lock can be granted twice`
+  );
+}
+
+/** Whether a missing node's enclave lacks the majority that an ordinary removal needs. */
+function needsForce(nodes: readonly NodeFacts[]): boolean {
+  const counted = nodes.filter((node) => isMissing(node) && (isReplica(node) || node.isVoter));
+  return [...new Set(counted.map(({ enclave }) => enclave))].some((name) => {
+    const replicas = nodes.filter((node) => node.enclave === name && isReplica(node) && node.standing === undefined);
+    return lacksVoters(nodes, name) || !(rulesIn(nodes, name)?.isMixed === false || holdsForMajority(replicas, isUp));
+  });
+}
+
+/** Voters that have restarted in another enclave are alive, so there is no dead node to remove. */
+function adviceOnStrayVoters(nodes: readonly NodeFacts[]): string | undefined {
+  const self = nodes.find(({ isSelf }) => isSelf);
+  const known = nodes.filter(({ enclave, isVoter }) => isVoter && enclave === self?.enclave);
+  if (self?.rules === undefined || known.length >= majorityOf(self.rules.seats)) return undefined;
+  return `too many voters have left this enclave; ${BEGIN_ADVICE}`;
 }
 
 function allUp(nodes: readonly NodeFacts[]): string {

@@ -42,8 +42,8 @@ export interface NodeReport extends NodeFacts {
  *
  * - `alive`: the node appears to be running; see `detail`. `force` overrides this.
  * - `outside`: this node has been removed itself, so other nodes ignore it.
- * - `below-quorum`: only `live` other nodes in the enclave answer, but `needed` make a majority. `force` overrides
- *   this.
+ * - `below-quorum`: only `live` other voters or nodes in the enclave answer, but `needed` make a majority. `force`
+ *   overrides this.
  */
 export type RemovalAnswer =
   | { readonly kind: 'accepted'; readonly task: Task }
@@ -54,6 +54,8 @@ export type RemovalAnswer =
 interface BelowQuorum {
   readonly kind: 'below-quorum';
   readonly enclave: string;
+  /** What `live` and `needed` count. */
+  readonly unit: 'voter' | 'node';
   readonly live: number;
   readonly needed: number;
 }
@@ -135,9 +137,9 @@ export class ClusterOperations implements Operations {
 
   async node(id: string): Promise<NodeReport | undefined> {
     const { self, gossip } = this.#parts;
-    if (id === self.id) return this.#ownReport();
+    if (id === self.id) return withVoters([this.#ownReport()], gossip)[0];
     const member = gossip.members.get(id) ?? (await this.#lost()).find((lost) => lost.id === id);
-    return member && this.#reportOf(member);
+    return member && withVoters([this.#ownReport(), await this.#reportOf(member)], gossip)[1];
   }
 
   /** Returns the dead members that other nodes know about but this node doesn't. */
@@ -231,7 +233,8 @@ export class ClusterOperations implements Operations {
     const unknown = voterTable.decidesFor(enclave) ? [] : lost.filter((member) => member.enclave === enclave);
     const live = (await presence.countAnswering(others, LIVES_MS)) + Number(counted.includes('self'));
     const needed = majorityOf(counted.length + unknown.length);
-    return live < needed ? { kind: 'below-quorum', enclave, live, needed } : undefined;
+    const unit = voterTable.decidesFor(enclave) ? 'voter' : 'node';
+    return live < needed ? { kind: 'below-quorum', enclave, unit, live, needed } : undefined;
   }
 
   #beginRemoval(target: string, isForced: boolean, finding?: PresenceFinding, member?: Member): RemovalAnswer {

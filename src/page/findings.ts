@@ -7,7 +7,7 @@ import { count, duration, names } from './format.js';
 const NEARLY_FULL = 0.9;
 
 /** Ids of the advice articles in page.html. */
-export type Topic = 'down' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'blocked' | 'silent' | 'other';
+export type Topic = 'down' | 'lost' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'blocked' | 'silent' | 'other';
 
 /** One statement about the cluster's health, written for a reader who doesn't know the system. */
 export interface HealthFinding {
@@ -54,9 +54,15 @@ const TOPICS: Readonly<Record<Exclude<Assessment['state'], 'healthy'>, Topic>> =
 };
 
 /** Shows the node's assessment in the same words as `repram-node status`. */
-function headline({ assessment: { state, detail, blocked }, role, nodes }: Overview): HealthFinding {
+function headline({ assessment: { state, detail, blocked, advice: tip }, role, nodes }: Overview): HealthFinding {
   const title = state.charAt(0).toUpperCase() + state.slice(1);
   if (state === 'healthy') return { tone: 'good', text: `${title}: ${detail}.` };
+  if (tip?.includes('--force'))
+    return {
+      tone: 'bad',
+      ...(blocked ? { text: `${title}: `, time: `${detail}.` } : { text: `${title}: ${detail}.` }),
+      advice: 'lost',
+    };
   // The detail counts down, which a screen reader would announce on every change.
   if (state === 'degraded' && blocked)
     return { tone: 'bad', text: `${title}: `, time: `${detail}.`, advice: 'blocked' };
@@ -74,6 +80,7 @@ function headline({ assessment: { state, detail, blocked }, role, nodes }: Overv
 /** Says how many more failures this node's enclave can survive. A transient only knows its queue. */
 function margin({
   enclaves: [own],
+  voters,
   nodes,
   assessment,
   parent,
@@ -89,6 +96,17 @@ function margin({
     const text = nodes.length === 1 ? 'This node is alone' : 'This node is the only one in its enclave';
     return [{ tone: 'warn', text: `${text}, so its writes are not replicated.`, advice: 'alone' }];
   }
+  if (voters === undefined) return replicaMargin(own);
+  return [voterMargin(voters), ...(quorum === voters.needed ? [] : replicaMargin(own))];
+}
+
+function voterMargin({ total, live, needed, may_fail: mayFail }: NonNullable<Overview['voters']>): HealthFinding {
+  const text = `${live} of ${total} ${total === 1 ? 'voter' : 'voters'} ${live === 1 ? 'is' : 'are'} up, and a majority is ${needed}.`;
+  if (mayFail > 0) return { tone: 'good', text: `${text} Up to ${mayFail}${live < total ? ' more' : ''} may fail.` };
+  return { tone: live === total ? 'good' : 'warn', text: live < needed ? text : `${text} None may fail.` };
+}
+
+function replicaMargin({ live, replicas, quorum }: Overview['enclaves'][number]): readonly HealthFinding[] {
   const text = `${live} of ${replicas} replicas ${live === 1 ? 'is' : 'are'} up, and a write needs ${quorum}.`;
   if (live === replicas || live > quorum) return [{ tone: 'good', text }];
   return [{ tone: 'warn', text: live < quorum ? text : `${text} One more failure would break the quorum.` }];

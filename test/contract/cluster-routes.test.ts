@@ -80,9 +80,9 @@ describe('removing a node', () => {
       'alive (it answered a probe). Use force=true to remove it anyway',
     ],
     [
-      { kind: 'below-quorum', enclave: 'e', live: 1, needed: 2 },
+      { kind: 'below-quorum', enclave: 'e', unit: 'voter', live: 1, needed: 2 },
       409,
-      'enclave "e" with 1 live node, but a majority is 2',
+      'enclave "e" with 1 live voter, but a majority is 2',
     ],
     [{ kind: 'already-removed' }, 200, '{"status":"already_removed"}'],
     [{ kind: 'outside' }, 503, 'This node was removed from its cluster'],

@@ -182,7 +182,7 @@ describe('a removal is refused', () => {
   test('for a node that the quorum needs, with the live and required counts', async () => {
     for (const node of [b, c, d, e]) world.kill(node);
     await world.run(30 * SECOND_MS);
-    expect(await remove(a, e)).toEqual({ kind: 'below-quorum', enclave: 'default', live: 1, needed: 3 });
+    expect(await remove(a, e)).toEqual({ kind: 'below-quorum', enclave: 'default', unit: 'voter', live: 1, needed: 3 });
   });
 
   test('for the node itself and for an unknown node', async () => {

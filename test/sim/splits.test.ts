@@ -18,7 +18,13 @@ describe('removing nodes without force during a partition', () => {
     const { site, nodes, remove } = await cluster(size);
     site.cut([1, 2]);
     await site.run(seconds);
-    expect(await remove(nodes[0], nodes[2])).toEqual({ kind: 'below-quorum', enclave: 'default', live: 2, needed: 3 });
+    expect(await remove(nodes[0], nodes[2])).toEqual({
+      kind: 'below-quorum',
+      enclave: 'default',
+      unit: 'voter',
+      live: 2,
+      needed: 3,
+    });
   });
 
   test('is accepted on the majority side', async () => {

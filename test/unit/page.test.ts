@@ -58,6 +58,21 @@ describe("the page's findings", () => {
     ]);
   });
 
+  test.each([
+    [7, 3, '7 of 7 voters are up, and a majority is 4. Up to 3 may fail.'],
+    [5, 1, '5 of 7 voters are up, and a majority is 4. Up to 1 more may fail.'],
+    [4, 0, '4 of 7 voters are up, and a majority is 4. None may fail.'],
+    [3, 0, '3 of 7 voters are up, and a majority is 4.'],
+  ])('say how many voters may fail if %i are up', (live, mayFail, text) => {
+    const voters = { total: 7, live, needed: 4, may_fail: mayFail };
+    expect(said(overview([node('a'), node('b')], { voters }))).toContain(text);
+  });
+
+  test('link to the forced removal if an ordinary one would be refused', () => {
+    const seen = overview([node('a'), node('b', { state: 'dead' }), dead]);
+    expect(findingsOf(seen, clusterOf(seen), CALM)[0]?.advice).toBe('lost');
+  });
+
   test('describe a single node', () => {
     expect(said(overview([node('a')]))).toEqual([
       'This node is alone, so its writes are not replicated.',
@@ -90,7 +105,7 @@ describe("the page's findings", () => {
   test('report a lost quorum first', () => {
     const suspect = node('b', { state: 'suspect', failed_probes: 2 });
     expect(said(overview([node('a'), suspect, dead]), { pending: 4, refused: 0 })).toEqual([
-      'No quorum: c is down; b is not answering; writes return 202.',
+      'No quorum: c is down; b is not answering; writes return 202, and quorum reads fail.',
       'c has not responded for 12 s.',
       '1 of 3 replicas is up, and a write needs 2.',
       'b may be down: it missed 2 probes.',
@@ -107,7 +122,7 @@ describe("the page's findings", () => {
     ];
     const seen = overview([node('a'), node('b'), node('c'), lost], { enclaves });
     expect(findingsOf(seen, clusterOf(seen), CALM).map(({ tone, text, advice }) => [tone, text, advice])).toEqual([
-      ['bad', 'Degraded: d is down; writes still work outside enclave reports.', 'down'],
+      ['bad', 'Degraded: d is down; writes still work outside enclave reports.', 'lost'],
       ['warn', 'd has not responded', undefined],
       ['good', '3 of 3 replicas are up, and a write needs 2.', undefined],
     ]);

@@ -9,6 +9,7 @@ import { type CliIo, readInput } from '../io.js';
 import { colored } from '../terminal.js';
 import type { ChangeFlags } from './following.js';
 import { isConfirmed, operatorClients, tell } from './operator-options.js';
+import { withUrl } from './status.js';
 
 export interface TokenFlags extends ClientFlags {
   readonly ttl?: string;
@@ -50,10 +51,10 @@ export interface NextFlags extends ClientFlags {
 export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const isOver = AbortSignal.timeout(flags.wait ?? 0);
-  let verdict = await ask(clients);
+  let verdict = await ask(clients, flags);
   while (!verdict.ok && flags.wait && !isOver.aborted) {
     await io.pause(AGAIN_MS, isOver);
-    verdict = await ask(clients);
+    verdict = await ask(clients, flags);
   }
   const line = `${colored(io.stdout, verdict.ok ? 'yes' : 'no')}: ${printable(verdict.detail)}`;
   await io.stdout.write(`${flags.json ? JSON.stringify(verdict) : line}\n`);
@@ -61,11 +62,12 @@ export async function runNext(io: CliIo, flags: NextFlags): Promise<number> {
 }
 
 /** Combines the verdicts of all nodes. An unreachable node counts as "no", because it may still be restarting. */
-async function ask(clients: NodeClients): Promise<Next> {
+async function ask(clients: NodeClients, flags: ClientFlags): Promise<Next> {
   const verdicts = await Promise.all(
     clients.map(async (client): Promise<Next> => {
       try {
-        return await client.next();
+        const verdict = await client.next();
+        return { ...verdict, detail: withUrl(verdict.detail, client.url, flags) };
       } catch (error) {
         if (!isTransient(error)) throw error;
         return { ok: false, detail: messageOf(error) };

@@ -1,6 +1,7 @@
 import { RepramError } from '../../gossip/basics/error.js';
 import type { ClusterNode } from '../../node/api-client/answers.js';
 import { counted, printable, quoted } from '../../node/text.js';
+import { isMissing } from '../../operations/assessment.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
@@ -109,7 +110,7 @@ async function removeDead(io: CliIo, clients: NodeClients, flags: RemoveFlags): 
       `${client.url} is an attached node and knows only itself; ask another node`,
     );
   }
-  const dead = nodes.filter(({ state }) => state === 'dead').sort(inOrder);
+  const dead = nodes.filter(isDead).sort(inOrder);
   const silent = nodes.filter((node) => stateText(node) === 'silent');
   for (const { id } of silent)
     await say(io, `${quoted(id)} is silent but not dead yet, so it stays; try again shortly`);
@@ -130,6 +131,10 @@ async function removeDead(io: CliIo, clients: NodeClients, flags: RemoveFlags): 
   return code;
 }
 
+function isDead({ state, voter }: ClusterNode): boolean {
+  return isMissing({ state, isVoter: voter });
+}
+
 /** Checks again, because the node may have returned since it was listed, and `--force` would remove it anyway. */
 async function removeIfDead(
   io: CliIo,
@@ -138,9 +143,9 @@ async function removeIfDead(
   flags: RemoveFlags,
   signal: AbortSignal,
 ): Promise<number> {
-  const state = (await clients[0].node(id))?.state;
-  if (state === 'dead') return remove(io, clients, id, flags, { signal });
-  await say(io, `skipped ${quoted(id)}, which is ${state === undefined ? 'no longer known' : `now ${state}`}`);
+  const node = await clients[0].node(id);
+  if (node !== undefined && isDead(node)) return remove(io, clients, id, flags, { signal });
+  await say(io, `skipped ${quoted(id)}, which is ${node === undefined ? 'no longer known' : `now ${node.state}`}`);
   return EXIT.ok;
 }
 

@@ -35,7 +35,7 @@ function addNodes(program: Command, io: CliIo, run: CommandRunner): void {
   );
 
   const rm = nodes.command('rm').description('Remove a dead node from the cluster').argument('[id]', 'Node ID');
-  rm.option('--dead', 'Remove all dead nodes');
+  rm.option('--dead', 'Remove all dead nodes and stopped voters');
   rm.option('-f, --force', 'Remove even if the node may be alive or quorum would be lost');
   addChangeOptions(rm).action((id: string | undefined, flags: RemoveFlags) =>
     run(async () => (await load()).runNodesRm(io, id, flags), FORCE_HINT),

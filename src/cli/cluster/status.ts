@@ -2,6 +2,7 @@ import { formatHostPort, normaliseHost } from '../../gossip/basics/address.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
 import type { EventMember } from '../../node/events/event-json.js';
+import { counted } from '../../node/text.js';
 import { sizeText } from '../../operations/migration/progress.js';
 import { clientOf } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
@@ -20,9 +21,22 @@ function fieldRows(fields: Readonly<Record<string, unknown>>): StatusRow[] {
   });
 }
 
-function quorumText({ needed, live }: NonNullable<NodeStatus['quorum']>): string {
-  const nodes = `${live} ${live === 1 ? 'node' : 'nodes'} alive, ${needed} needed per write`;
+function quorumText({ needed, live }: NonNullable<NodeStatus['quorum']>, voters: NodeStatus['voters']): string {
+  const lacksVoters = live < needed && live === voters?.live;
+  const nodes = `${counted(live, lacksVoters ? 'voter' : 'node')} alive, ${needed} needed per write`;
   return live >= needed ? `yes: ${nodes}` : `no: ${nodes}; writes return 202`;
+}
+
+function votersText({ total, live, needed, may_fail: mayFail }: NonNullable<NodeStatus['voters']>): string {
+  const margin = mayFail === 0 ? 'none may fail' : `${mayFail}${live < total ? ' more' : ''} may fail`;
+  return `${live} of ${total} up, ${needed} needed; ${live < needed ? 'locks fail' : margin}`;
+}
+
+/** Adds `--url` to the commands that a node advises. Without it, they would go to the default node. */
+export function withUrl(text: string, url: string, flags: ClientFlags): string {
+  if (flags.url === undefined) return text;
+  const word = /^[\w.:/-]+$/.test(url) ? url : `'${url.replaceAll("'", '%27')}'`;
+  return text.replace(/"(repram-node [^"]+)"/g, (_, command) => `"${command} --url ${word}"`);
 }
 
 function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage']>): string {
@@ -30,11 +44,21 @@ function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage'
 }
 
 /** Formats the status for a terminal. Fields that only other implementations report come last, unformatted. */
-function readableRows({ status, assessment, members, quorum, storage, memory, ...others }: NodeStatus): StatusRow[] {
+function readableRows({
+  status,
+  assessment,
+  members,
+  quorum,
+  voters,
+  storage,
+  memory,
+  ...others
+}: NodeStatus): StatusRow[] {
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
-  if (quorum !== undefined) rows.push(['quorum', quorumText(quorum)]);
+  if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);
+  if (voters !== undefined) rows.push(['voters', votersText(voters)]);
   if (storage !== undefined) rows.push(['keys', `${storage.keys}, ${storageText(storage)}`]);
   const { rss, ...rest } = memory ?? {};
   if (typeof rss === 'number') rows.push(['memory', sizeText(rss)]);
@@ -57,9 +81,11 @@ function stateOf({ status, assessment, stalled, waiting, quorum, members }: Node
 
 /** `status`: prints the status of the node and its cluster. */
 export async function runStatus(io: CliIo, flags: ClientFlags): Promise<number> {
-  const status = await clientOf(io, flags).status({ verbose: true });
+  const client = clientOf(io, flags);
+  const status = await client.status({ verbose: true });
   const rows = (io.stdout.isTty ? readableRows : fieldRows)({ ...status, status: stateOf(status) });
-  return print(io, flags, status, undefined, rows);
+  const shown = rows.map((row) => row.map((cell) => withUrl(cell, client.url, flags)));
+  return print(io, flags, status, undefined, shown);
 }
 
 /** Formats a node's address so that it can be passed to `--url`. */

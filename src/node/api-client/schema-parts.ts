@@ -40,8 +40,16 @@ export const storage = object({
 /** The node that this one is attached to. */
 export const parent = object({ ...texts('id', 'address'), http_port: whole });
 
+export const voters = object({
+  total: whole,
+  live: whole,
+  needed: whole,
+  may_fail: whole.describe('How many more voters may fail at once without losing the majority.'),
+});
+
 /** What the schemas in `STATUS_FIELDS` are built from. Add to it if a new field needs something else from zod. */
 export const parts = {
+  voters,
   text: z.string(),
   flag: z.boolean(),
   number: z.number(),

@@ -194,9 +194,9 @@ function refusalOf(
     case 'alive':
       return [409, `The node may be alive (${answer.detail}). Use force=true to remove it anyway`];
     case 'below-quorum': {
-      const { enclave, live, needed } = answer;
-      const left = `${live} live ${live === 1 ? 'node' : 'nodes'}, but a majority is ${needed}`;
-      const risk = 'The other nodes may still be running behind a partition';
+      const { enclave, unit, live, needed } = answer;
+      const left = `${live} live ${unit}${live === 1 ? '' : 's'}, but a majority is ${needed}`;
+      const risk = `The other ${unit}s may still be running behind a partition`;
       return [
         409,
         `Removing ${quoted(id)} would leave enclave ${quoted(enclave)} with ${left}. ${risk}. Use force=true to remove it anyway`,
@@ -222,6 +222,7 @@ function nodeJson({ answer, ...report }: NodeReport): ClusterNode {
     role: answer?.role,
     children: answer?.children,
     version: answer?.version,
+    voter: report.isVoter,
     self: report.isSelf,
   };
 }

@@ -1,7 +1,7 @@
 // The response of `GET /v1/overview`. The status page imports only its types, so the page doesn't bundle zod.
 import { z } from 'zod';
 import { ASSESSMENT_STATES, type Assessment } from '../../operations/assessment.js';
-import { type Infer, storage, texts, whole } from '../api-client/schema-parts.js';
+import { type Infer, storage, texts, voters, whole } from '../api-client/schema-parts.js';
 
 const overviewNode = z.object({
   ...texts('id', 'address', 'enclave'),
@@ -64,6 +64,7 @@ export const overview = z.object({
   assessment: assessment.describe('How well the cluster works.'),
   /** See `EnclaveCount`. Starts with the node's own enclave. Empty on a transient, which doesn't track quorums. */
   enclaves: z.array(z.object({ name: z.string(), replicas: whole, live: whole, quorum: whole })),
+  voters: voters.optional().describe("The voters of the node's enclave, if it knows them."),
   /** All known nodes, starting with the responding node. */
   nodes: z.array(overviewNode),
 });

@@ -11,7 +11,7 @@ import { VERSION } from '../version.js';
 import { byId, viewOf } from './cluster-view.js';
 import type { Overview, OverviewNode } from './overview-json.js';
 import { problemsOf, readinessOf } from './readiness.js';
-import { storageOf } from './status-fields.js';
+import { storageOf, votersOf } from './status-fields.js';
 import { Survey } from './survey.js';
 
 export interface OverviewParts {
@@ -62,6 +62,7 @@ export class ClusterOverview {
       unready: readinessOf(core).failed,
       assessment,
       enclaves: role === 'substrate' ? enclavesOf(facts, config.replication) : [],
+      voters: votersOf(facts),
       nodes: [this.#own(), ...others],
     };
   }

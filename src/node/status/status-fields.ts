@@ -1,7 +1,7 @@
 import type { z } from 'zod';
 import { isLive } from '../../gossip/peers/member.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
-import { ASSESSMENT_STATES, enclavesOf } from '../../operations/assessment.js';
+import { ASSESSMENT_STATES, enclavesOf, type NodeFacts, votersIn } from '../../operations/assessment.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Infer, parts } from '../api-client/schema-parts.js';
 import type { Core } from '../core.js';
@@ -47,7 +47,7 @@ export const STATUS_FIELDS = {
         state: text.describe(oneOf(ASSESSMENT_STATES)),
         /** What is wrong and what still works. Human-readable. */
         detail: text,
-        /** What to do about dead nodes and blocked claims. Human-readable. */
+        /** What to do about missing nodes and blocked claims. Human-readable. */
         advice: text.optional(),
         blocked: object({ seconds: whole, keys: whole.optional() })
           .optional()
@@ -81,15 +81,21 @@ export const STATUS_FIELDS = {
   }),
   /** A write returns 201 if `live` is at least `needed`. Transients omit this field. */
   quorum: field({
-    description: 'The number of copies a write needs, and the number of live replicas.',
+    description:
+      'The number of copies a write needs, and the number of live replicas (of live voters, if those are too few).',
     schema: ({ object, whole }) => object({ needed: whole, live: whole }),
     value: ({ core, view }) => {
       const { gossip, tree } = core;
       if (tree.role === 'transient') return undefined;
-      const facts = view?.facts ?? viewOf(core, undefined, { answerOf: () => undefined }).facts;
-      const [own] = enclavesOf(facts, gossip.replication);
+      const [own] = enclavesOf(factsOf(core, view), gossip.replication);
       return own && { needed: own.quorum, live: own.live };
     },
+  }),
+  voters: field({
+    description:
+      "The voters of the node's enclave. Locks fail while `live` is below `needed`. Absent on an attached node, and until the node knows the voters.",
+    schema: ({ voters }) => voters,
+    value: ({ core, view }) => votersOf(factsOf(core, view)),
   }),
   storage: field({
     schema: ({ storage }) => storage,
@@ -205,6 +211,16 @@ export const STATUS_FIELDS = {
 /** Computes every field in `STATUS_FIELDS`. */
 export function statusOf(source: StatusSource): Readonly<Record<string, unknown>> {
   return Object.fromEntries(Object.entries(STATUS_FIELDS).map(([name, { value }]) => [name, value(source)]));
+}
+
+function factsOf(core: Core, view: ClusterView | undefined): readonly NodeFacts[] {
+  return (view ?? viewOf(core, undefined, { answerOf: () => undefined })).facts;
+}
+
+export function votersOf(facts: readonly NodeFacts[]): Infer<typeof parts.voters> | undefined {
+  const [self] = facts;
+  const voters = self?.rules && self.state !== 'removed' ? votersIn(facts, self.enclave) : undefined;
+  return voters && { ...voters, may_fail: Math.max(0, voters.live - voters.needed) };
 }
 
 export function storageOf({ held, maxBytes }: Core['store']): Infer<typeof parts.storage> {

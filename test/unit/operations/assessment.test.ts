@@ -17,13 +17,16 @@ test.each<[readonly Other[], string]>([
   [['alive', 'alive'], 'healthy: all 3 nodes are up'],
   [['alive', 'left', 'removed'], 'healthy: both nodes are up'],
   [['dead', 'alive'], 'degraded: n2 is down; writes still work'],
-  [['dead', 'suspect'], 'no quorum: n2 is down; n3 is not answering; writes return 202'],
-  [['dead', { standing: 'learner' }], 'no quorum: n2 is down; writes return 202'],
+  [['dead', 'suspect'], 'no quorum: n2 is down; n3 is not answering; writes return 202, and quorum reads fail'],
+  [['dead', { standing: 'learner' }], 'no quorum: n2 is down; writes return 202, and quorum reads fail'],
   [[{ state: 'dead', standing: 'unverified' }], 'degraded: n2 is down; writes still work'],
   [['alive', { answer: { waiting: 'copying' } }], 'degraded: n3 is not ready (copying); writes still work'],
   [['alive', 'alive', 'dead', 'dead'], 'degraded: n4 and n5 are down; plain writes still work, but quorum reads fail'],
   [['alive', { state: 'dead', enclave: 'lab' }], 'degraded: n3 is down; writes still work outside enclave lab'],
-  [['dead', 'dead', 'dead', 'dead', 'dead'], 'no quorum: n2, n3, n4 and 2 more are down; writes return 202'],
+  [
+    ['dead', 'dead', 'dead', 'dead', 'dead'],
+    'no quorum: n2, n3, n4 and 2 more are down; writes return 202, and quorum reads fail',
+  ],
   [['alive', { answer: { full: true } }], 'degraded: n3 is out of storage; writes may return 507'],
   [
     ['alive', { answer: { unwritable: true } }],
@@ -63,8 +66,14 @@ test.each<[readonly Other[], string | undefined]>([
 
 test.each<[readonly MemberState[], string]>([
   [['alive', 'alive', 'dead', 'dead'], 'degraded: n4 and n5 are down; writes still work'],
-  [['alive', 'dead', 'dead', 'dead'], 'no quorum: n3, n4 and n5 are down; writes return 202'],
-  [['left', 'left'], 'no quorum: n2 and n3 are stopped, but still on the voter list; writes return 202'],
+  [
+    ['alive', 'dead', 'dead', 'dead'],
+    'no quorum: n3, n4 and n5 are down; writes return 202, and locks and quorum reads fail',
+  ],
+  [
+    ['left', 'left'],
+    'no quorum: n2 and n3 are stopped, but still on the voter list; writes return 202, and locks and quorum reads fail',
+  ],
 ])('assesses a voter whose fellow voters are %j as "%s"', (others, text) => {
   const voters = cluster(...others).map((node): NodeFacts => ({ ...node, isVoter: true }));
   const { state, detail } = assess(voters, 3);

@@ -231,6 +231,11 @@ describe('nodes rm --dead', () => {
     expect(await removeDead(cluster(nodes))).toMatchObject({ code: 0, stderr: '', deleted: ['b', 'd'] });
   });
 
+  test('also removes a node that has left but is still a voter', async () => {
+    const nodes = [{ ...other('b', 'left'), voter: true }, other('c', 'left')];
+    expect(await removeDead(cluster(nodes))).toMatchObject({ code: 0, deleted: ['b'] });
+  });
+
   test('asks once, and names the nodes', async () => {
     const world = { answer: script(cluster([other('b'), other('d')])), tty: true, typed: 'n\n' };
     const ran = await run(world, 'nodes', 'rm', '--dead');

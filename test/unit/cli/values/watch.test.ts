@@ -47,6 +47,27 @@ describe('status', () => {
     expect((await run(assessed, 'status')).stdout).toMatch(/^status\tdegraded\n/);
   });
 
+  test.each([
+    [7, 3, '3 may fail'],
+    [5, 1, '1 more may fail'],
+    [4, 0, 'none may fail'],
+    [3, 0, 'locks fail'],
+  ])('says how many voters may fail if %i are up', async (live, mayFail, text) => {
+    const world = { answer: () => jsonAnswer({ ...status, voters: { total: 7, live, needed: 4, may_fail: mayFail } }) };
+    expect((await run({ ...world, tty: true }, 'status')).stdout).toContain(`${live} of 7 up, 4 needed; ${text}\n`);
+    expect((await run(world, 'status')).stdout).toContain(`voters.may_fail\t${mayFail}\n`);
+  });
+
+  test.each([
+    ['a:1', 'http://a:1'],
+    ['[::1]:1', "'http://[::1]:1'"],
+  ])('prints an advised command on one line, with the URL of %s', async (url, word) => {
+    const advice = 'if all of the missing nodes are gone for good, run "repram-node nodes rm --dead"';
+    const answer = () => jsonAnswer({ ...status, assessment: { state: 'degraded', detail: 'b is down', advice } });
+    const { stdout } = await run({ answer, tty: true }, 'status', '--url', url);
+    expect(stdout).toContain(`"repram-node nodes rm --dead --url ${word}"`);
+  });
+
   test('shows an earlier release with a dead member as "degraded"', async () => {
     const earlier = { ...status, members: { up: 1, down: 1 }, quorum: { needed: 2, live: 2 } };
     expect((await run({ answer: () => jsonAnswer(earlier) }, 'status')).stdout).toMatch(/^status\tdegraded\n/);
