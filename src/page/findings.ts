@@ -54,27 +54,26 @@ const TOPICS: Readonly<Record<Exclude<Assessment['state'], 'healthy'>, Topic>> =
 };
 
 /** Shows the node's assessment in the same words as `repram-node status`. */
-function headline({ assessment: { state, detail, blocked, advice: tip }, role, nodes }: Overview): HealthFinding {
+function headline(overview: Overview): HealthFinding {
+  const { state, detail, blocked } = overview.assessment;
   const title = state.charAt(0).toUpperCase() + state.slice(1);
-  if (state === 'healthy') return { tone: 'good', text: `${title}: ${detail}.` };
-  if (tip?.includes('--force'))
-    return {
-      tone: 'bad',
-      ...(blocked ? { text: `${title}: `, time: `${detail}.` } : { text: `${title}: ${detail}.` }),
-      advice: 'lost',
-    };
-  // The detail counts down, which a screen reader would announce on every change.
-  if (state === 'degraded' && blocked)
-    return { tone: 'bad', text: `${title}: `, time: `${detail}.`, advice: 'blocked' };
-  // The advice for a degraded cluster is about missing nodes, so it doesn't fit a full store or disk.
-  if (state === 'degraded' && role === 'substrate' && !nodes.some((node) => ['dead', 'suspect'].includes(node.state))) {
-    return { tone: 'bad', text: `${title}: ${detail}.` };
-  }
+  const advice = topicOf(overview);
+  // These details contain counters, which a screen reader would announce on every change.
+  const words =
+    blocked || state === 'not ready' ? { text: `${title}: `, time: `${detail}.` } : { text: `${title}: ${detail}.` };
+  return { tone: state === 'healthy' ? 'good' : 'bad', ...words, ...(advice && { advice }) };
+}
+
+/** Picks the article that has the same command as the node's own advice. */
+function topicOf({ assessment: { state, advice = '' }, role, nodes }: Overview): Topic | undefined {
+  if (state === 'healthy') return undefined;
+  if (advice.includes('--force')) return 'lost';
+  if (advice.includes('repram-node begin')) return 'blocked';
   const topic = TOPICS[state];
-  const advice = topic === 'down' && role === 'transient' ? 'adrift' : topic;
-  // The reason for being unready contains counters, which a screen reader would announce on every change.
-  if (state === 'not ready') return { tone: 'bad', text: `${title}: `, time: `${detail}.`, advice };
-  return { tone: 'bad', text: `${title}: ${detail}.`, advice };
+  if (topic !== 'down') return topic;
+  if (role === 'transient') return 'adrift';
+  // This article is about missing nodes, so it doesn't fit a full store or disk.
+  return advice !== '' || nodes.some((node) => node.state === 'suspect') ? topic : undefined;
 }
 
 /** Says how many more failures this node's enclave can survive. A transient only knows its queue. */

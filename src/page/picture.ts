@@ -164,13 +164,16 @@ export class Picture {
 /**
  * The text in the centre: the live replicas in this node's enclave or, on a transient, the number of possible parents.
  */
-function middleTexts({ enclaves, nodes }: Overview): readonly string[] {
+function middleTexts({ enclaves, nodes, voters }: Overview): readonly string[] {
   const [own] = enclaves;
   if (own === undefined) {
     const others = nodes.filter(({ self, state }) => !self && state === 'alive');
     return [String(others.length), `${others.length === 1 ? 'node' : 'nodes'} to attach to`];
   }
   const { name, live, replicas, quorum } = own;
+  if (voters !== undefined && voters.live < voters.needed) {
+    return [`${voters.live}/${voters.total}`, 'voters up', `a majority is ${voters.needed}`];
+  }
   const answer = replicas === 1 ? 'replica up' : 'replicas up';
   const caption = enclaves.length > 1 ? `up in ${shortened(name, 12)}` : answer;
   return [`${live}/${replicas}`, caption, `a write needs ${quorum}`];
