@@ -27,7 +27,7 @@ const AGAIN = { baseMs: 5, capMs: 200 } as const;
 
 const NO_VOTERS = 'no majority of the voters is answering, or this node does not know the voters yet';
 const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';
-const DEAD_NODES = 'dead nodes count until they return or are removed with "repram-node nodes rm --dead"';
+const DEAD_NODES = 'dead nodes count until they return or are removed; "repram-node status" says how';
 const LEARNING = 'too few voters are answering or have caught up';
 const CATCHING_UP = 'one replica is still catching up and another is not answering';
 
