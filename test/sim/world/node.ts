@@ -101,6 +101,14 @@ export class SimDisk {
     return { former, write };
   }
 
+  /** Copies all files. Returns a function that restores the copy. */
+  backUp(): () => void {
+    const copy = [this.text, this.clusterText, this.#claims, this.#keysText] as const;
+    return () => {
+      [this.text, this.clusterText, this.#claims, this.#keysText] = copy;
+    };
+  }
+
   migrations(): { readonly memory: MigrationMemory; readonly remembered: Remembered } {
     const change = (text: string): Promise<boolean> => {
       if (this.fault !== undefined && text !== '') return Promise.resolve(false);
@@ -175,7 +183,7 @@ export function createNode(world: World, secret: string | undefined, options: No
   return node;
 }
 
-/** Reports a node's store writes and membership changes to an observer. */
+/** Reports a node's store writes, replica requests and membership changes to an observer. */
 export function watchNode(node: SimNode, observer: WorldObserver): void {
   const { store, gossip } = node.core;
   const put = store.put.bind(store);
@@ -183,6 +191,11 @@ export function watchNode(node: SimNode, observer: WorldObserver): void {
     const outcome = put(entry, isNew);
     observer.stored?.(node, entry, outcome);
     return outcome;
+  };
+  const receive = gossip.replica.receive.bind(gossip.replica);
+  gossip.replica.receive = (request) => {
+    observer.asked?.(node, request);
+    return receive(request);
   };
   gossip.members.subscribe((event) => observer.memberChanged?.(node, event));
 }
@@ -323,6 +336,20 @@ export class SimNode implements SimHost {
   get isReady(): boolean {
     const { gossip, tree } = this.core;
     return (gossip.repair.hasCaughtUp && !gossip.voters.isJoining) || tree.transient.hasCaughtUp;
+  }
+
+  /** For a voter, whether it has finished learning under its list. Asks the node as a peer would. */
+  get hasLearned(): boolean {
+    const { id: from, enclave } = this;
+    const receipt = this.core.gossip.replica.receiveOfAttached({
+      op: 'voters',
+      gone: [],
+      from,
+      enclave,
+      sentMs: 0,
+      clusterMs: 0,
+    });
+    return receipt.kind === 'ok' && receipt.answer.op === 'voters' && receipt.answer.isReady;
   }
 
   get peers(): readonly string[] {

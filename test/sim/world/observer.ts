@@ -6,6 +6,7 @@ import type { MemberEvent } from '../../../src/gossip/peers/member.js';
 import type { Log, LogFields } from '../../../src/gossip/ports/ports.js';
 import type { PutOutcome } from '../../../src/gossip/ports/store.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
+import type { ReplicaRequest } from '../../../src/gossip/wire/requests.js';
 import { VIRTUAL_START_MS } from '../../support/virtual-clock.js';
 import type { ReadOperation, SimHost, WriteOperation } from './host.js';
 import type { ExchangeResult, NetworkObserver, RequestInTransit } from './network.js';
@@ -144,6 +145,8 @@ export interface WorldObserver extends NetworkObserver, LinkObserver {
   /** A repram-node process offered an entry to its store, from a local write or from a peer. */
   stored?(node: SimNode, entry: Entry, outcome: PutOutcome): void;
   memberChanged?(node: SimNode, event: MemberEvent): void;
+  /** A member's request arrived on the replica channel, and is about to be handled. */
+  asked?(node: SimNode, request: ReplicaRequest): void;
   /** An operator removed a member through this node. */
   removed?(node: SimNode, tombstone: Tombstone): void;
   /** A client write started. `wrote` is called when it completes. */
@@ -171,6 +174,7 @@ const HOOKS = Object.keys({
   ended: true,
   stored: true,
   memberChanged: true,
+  asked: true,
   removed: true,
   writing: true,
   wrote: true,

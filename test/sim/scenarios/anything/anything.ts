@@ -6,12 +6,14 @@ import type { Scenario } from '../scenario.js';
 import { Clients } from './clients.js';
 import { Faults } from './faults.js';
 import { Fleet } from './fleet.js';
+import { Incidents } from './incidents.js';
 import { Lists } from './lists.js';
 import { Losses } from './losses.js';
 import { describePlan, drawPlan, type Plan } from './plan.js';
-import { ALL_SERVE, MAJORITY_SERVES, Recovery } from './recovery.js';
+import { ALL_SERVE, type Check, MAJORITY_SERVES, Recovery, SPARE_VOTES } from './recovery.js';
 import { Sides } from './sides.js';
-import { type Evidence, judge } from './verdict.js';
+import { type Evidence, type Finding, judge } from './verdict.js';
+import { Waits } from './waits.js';
 
 const SECOND_MS = 1000;
 
@@ -36,6 +38,14 @@ async function form(plan: Plan, { fleet, lists }: Evidence): Promise<void> {
   await world.run(between(rng, 0, 2 * SECOND_MS));
 }
 
+async function firstFailure(checks: readonly Check[]): Promise<Omit<Finding, 'history'> | undefined> {
+  for (const { invariant, run } of checks) {
+    const summary = await run();
+    if (summary !== undefined) return { invariant, summary };
+  }
+  return undefined;
+}
+
 async function play(world: World): Promise<void> {
   const plan = drawPlan(world.fork('plan'));
   const fleet = new Fleet(world, plan);
@@ -43,8 +53,9 @@ async function play(world: World): Promise<void> {
   const sides = new Sides(fleet, lists);
   const evidence = { fleet, lists, sides, losses: new Losses(fleet, lists) };
   const clients = new Clients(fleet, plan, sides);
-  const faults = new Faults(fleet, plan, sides);
-  const recovery = new Recovery(fleet, plan, lists);
+  const faults = new Faults(fleet, plan, sides, lists);
+  const waits = new Waits(fleet, plan, lists, sides);
+  const recovery = new Recovery(fleet, lists, waits);
   world.note('fault', describePlan(plan));
   await form(plan, evidence);
 
@@ -54,14 +65,21 @@ async function play(world: World): Promise<void> {
   faults.onFault = () => clients.burst();
   lists.onNewList.push(() => clients.burst());
   clients.start();
-  faults.start();
-  await world.run(plan.stormMs);
-  faults.stop();
+  const storm = async (): Promise<Check> => {
+    faults.start();
+    await world.run(plan.stormMs);
+    faults.stop();
+    return { invariant: MAJORITY_SERVES, run: () => recovery.majority() };
+  };
+  const check = await (plan.incident ? new Incidents(fleet, lists, recovery, waits).play(plan.incident) : storm());
 
   // The clients slow down, because the wait for old claims can take minutes.
   clients.slowDown();
-  const unserved = await recovery.majority();
-  const unhealed = unserved === undefined ? await recovery.everything() : undefined;
+  const outage = await firstFailure([
+    check,
+    { invariant: ALL_SERVE, run: () => recovery.everything() },
+    { invariant: SPARE_VOTES, run: () => recovery.spares() },
+  ]);
   clients.stop();
   clients.readAll();
   await world.run(SECOND_MS);
@@ -72,14 +90,14 @@ async function play(world: World): Promise<void> {
     const history = finding.history.map((call) => `  ${describeRegisterOperation(call)}`).join('\n');
     world.violated(finding.invariant, `${finding.summary}\n\n${story}\n\nThe key's history:\n${history}`);
   }
-  if (unserved !== undefined) world.violated(MAJORITY_SERVES, `${unserved}\n\n${story}`);
-  if (unhealed !== undefined) world.violated(ALL_SERVE, `${unhealed}\n\n${story}`);
+  if (outage !== undefined) world.violated(outage.invariant, `${outage.summary}\n\n${story}`);
   await world.run(0);
 }
 
 export const anything: Scenario = {
   name: 'anything',
-  summary: '1 to 7 nodes with any mix of faults, growth, removals and merges; answers fit one order; a majority serves',
+  summary:
+    '1 to 15 nodes with any mix of faults, growth, removals and merges; answers fit one order; a majority serves',
   isUnrestricted: true,
   play,
 };

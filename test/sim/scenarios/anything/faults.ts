@@ -3,10 +3,11 @@ import { mergeWith } from '../../../../src/operations/merge.js';
 import type { Override, Path } from '../../world/links.js';
 import type { SimNode } from '../../world/node.js';
 import { arrivalMs, between, chance, pick, wholeBetween } from '../random.js';
-import { type Fleet, idsOf, isAwake, type LinkFault, nodesOf, type Server } from './fleet.js';
-import { majorityOf } from './lists.js';
-import { type FaultKind, MAX_NODES, type Plan } from './plan.js';
+import { ENDINGS, type Ending, type Fleet, idsOf, isAwake, type LinkFault, nodesOf, type Server } from './fleet.js';
+import { type Lists, majorityOf } from './lists.js';
+import type { FaultKind, Plan } from './plan.js';
 import type { Sides } from './sides.js';
+import { atNextStep } from './steps.js';
 
 const SECOND_MS = 1000;
 const DAY_MS = 86_400_000;
@@ -14,6 +15,8 @@ const DAY_MS = 86_400_000;
 const LATEST_UPLINK_MS = 90 * SECOND_MS;
 /** New nodes copy slowly. That costs less to simulate than a cluster with gigabytes of values. */
 const SLOW_COPY_BYTES_PER_SECOND = 20_000;
+/** Replacements may exceed the plan's number of machines by this many. */
+const SPARE_MACHINES = 3;
 const PATHS: readonly Path[] = ['silent', 'silent', 'refused', 'refused', 'reset'];
 
 /** Starts random faults at random times, without regard for the faults that are still active. */
@@ -23,10 +26,12 @@ export class Faults {
   readonly #fleet: Fleet;
   readonly #plan: Plan;
   readonly #sides: Sides;
+  readonly #lists: Lists;
   readonly #rng: Rng;
   #isStopped = false;
 
-  constructor(fleet: Fleet, plan: Plan, sides: Sides) {
+  constructor(fleet: Fleet, plan: Plan, sides: Sides, lists: Lists) {
+    this.#lists = lists;
     this.#fleet = fleet;
     this.#plan = plan;
     this.#sides = sides;
@@ -36,6 +41,8 @@ export class Faults {
   start(): void {
     // A cluster that starts small grows early, so that later faults hit it while the new nodes copy.
     if (this.#plan.kinds.includes('grow') && chance(this.#rng, 0.6)) this.#after(0, () => this.#grow());
+    // A long absence must start early to end within the first phase.
+    if (this.#plan.kinds.includes('long absence')) this.#after(0, () => this.#stayAway());
     this.#schedule(between(this.#rng, 0, 2 * SECOND_MS));
   }
 
@@ -72,7 +79,7 @@ export class Faults {
     stop: () => this.#outage('stop'),
     'power cut': () => this.#outage('power cut'),
     'new address': () => this.#relocate(),
-    pause: () => this.#pause(),
+    pause: () => this.#pause(this.#group(), () => this.#durationMs() / 2),
     partition: () => this.#isolate(this.#group(), this.#durationMs()),
     'one-way cut': () => this.#cutOneWay(),
     'partial cut': () => this.#cutSomeLinks(),
@@ -85,6 +92,11 @@ export class Faults {
     remove: () => this.#remove(false),
     force: () => (chance(this.#rng, 0.2) ? this.#begin() : this.#remove(true)),
     merge: () => this.#merge(),
+    'reused address': () => this.#outage(pick(this.#rng, ENDINGS) ?? 'stop'),
+    replace: () => this.#replace(),
+    'stop of all': () => this.#stopAll(),
+    'interrupted change': () => this.#interruptChange(),
+    'long absence': () => this.#stayAway(),
   };
 
   #durationMs(): number {
@@ -118,12 +130,12 @@ export class Faults {
   /** Takes machines down, together or one after the other. They may return before their uplink does. */
   #outage(way: Ending): void {
     const rng = this.#rng;
-    const ways = chance(rng, 0.3) ? [way] : ENDINGS.filter((each) => this.#plan.kinds.includes(each));
+    const ways = chance(rng, 0.3) ? [way] : ENDINGS.filter((each) => each === way || this.#plan.kinds.includes(each));
     const isUplinkLate = chance(rng, this.#plan.lateUplinkShare);
     // A cut-off group is most dangerous if it just reaches a majority.
     const group = isUplinkLate && chance(rng, 0.6) ? this.#bareMajority() : this.#group();
     const gapMs = chance(rng, 0.3) ? 0 : between(rng, 0, 2 * SECOND_MS);
-    for (const [at, server] of group.entries()) this.#after(at * gapMs, () => this.#end(server, pick(rng, ways)));
+    for (const [at, server] of group.entries()) this.#after(at * gapMs, () => this.#fleet.end(server, pick(rng, ways)));
     this.#after(group.length * gapMs + this.#durationMs() / 3, () => {
       if (isUplinkLate) this.#isolate(group, between(rng, 0, LATEST_UPLINK_MS));
       const spreadMs = pick(rng, [0, SECOND_MS, this.#durationMs()]) ?? 0;
@@ -131,33 +143,87 @@ export class Faults {
     });
   }
 
-  #end({ id, node }: Server, how: Ending | undefined): void {
-    const { world } = this.#fleet;
-    if (node === undefined) return;
-    this.#fleet.log(`${how === 'stop' ? 'SIGTERM' : how}: ${id}`);
-    if (how === 'stop') void world.leave(node);
-    else if (how === 'crash') world.kill(node);
-    else world.cutPower(node);
-  }
-
   #restart(server: Server): void {
     if (server.isRetired) return;
     if (server.node?.isLeaving) this.#after(SECOND_MS, () => this.#restart(server));
-    else this.#fleet.start(server);
+    else this.#start(server);
+  }
+
+  #start(server: Server): void {
+    const fleet = this.#fleet;
+    if (this.#plan.kinds.includes('reused address')) {
+      const stopped = fleet.members.filter(({ node, home }) => node === undefined && home === server.home);
+      fleet.swapAddresses(server, pick(this.#rng, stopped) ?? server);
+    }
+    fleet.start(server);
+  }
+
+  #bounce(server: Server, how: Ending | undefined, downMs: number): void {
+    this.#fleet.end(server, how);
+    this.#after(downMs, () => this.#restart(server));
+  }
+
+  #stopAll(): void {
+    const rng = this.#rng;
+    const [gapMs, downMs] = [between(rng, 50, 600), 3 * SECOND_MS + this.#durationMs() / 3];
+    for (const [at, server] of shuffled(rng, this.#fleet.wanted).entries())
+      this.#after(at * gapMs, () => this.#bounce(server, 'stop', downMs));
+  }
+
+  /** Restarts a node so that the list changes, and ends one or more processes in the middle of a change. */
+  #interruptChange(): void {
+    const [fleet, rng] = [this.#fleet, this.#rng];
+    atNextStep(fleet, this.#lists, rng, (server) => {
+      this.#after(0, () => {
+        const [how, downMs] = [pick(rng, ['stop', ...ENDINGS] as const), this.#durationMs() / 3];
+        for (const each of new Set([server, ...(chance(rng, 0.4) ? this.#group() : [])]))
+          this.#bounce(each, how, downMs);
+      });
+    });
+    const server = pick(rng, fleet.wanted);
+    if (server !== undefined) this.#bounce(server, pick(rng, ENDINGS), between(rng, 0, 3 * SECOND_MS));
+  }
+
+  /** Freezes or cuts off a group, often most voters, for longer than the nodes' timeouts. One node may restart there. */
+  #stayAway(): void {
+    const [fleet, rng] = [this.#fleet, this.#rng];
+    const voters = shuffled(rng, pick(rng, this.#lists.current)?.voters ?? []).map(({ id }) => fleet.server(id));
+    const group = chance(rng, 0.7) ? voters.slice(0, majorityOf(voters.length)) : this.#group();
+    const ms = between(rng, 45 * SECOND_MS, this.#plan.stormMs);
+    if (chance(rng, 0.4)) return this.#pause(group, () => ms);
+    this.#isolate(group, ms);
+    const server = pick(rng, group);
+    if (server !== undefined && chance(rng, 0.7))
+      this.#after(between(rng, ms / 2, ms), () => this.#bounce(server, pick(rng, ENDINGS), SECOND_MS));
+  }
+
+  /** Adds a new machine, and switches an old one off at once or later. */
+  #replace(): void {
+    const [fleet, rng] = [this.#fleet, this.#rng];
+    const old = pick(rng, fleet.wanted);
+    if (old === undefined || fleet.members.length >= this.#plan.maxNodes + SPARE_MACHINES) return;
+    const added = fleet.add(old.home);
+    fleet.log(`replace: ${old.id} with ${added.id}`);
+    const scrap = (): void => {
+      if (this.#retire(old)) fleet.scrap(old);
+    };
+    if (chance(rng, 0.4)) scrap();
+    else this.#after(this.#durationMs() / 2, scrap);
+    this.#start(added);
   }
 
   #relocate(): void {
     const server = pick(this.#rng, this.#fleet.wanted);
     if (server === undefined) return;
-    this.#end(server, pick(this.#rng, ['crash', 'power cut']));
+    this.#fleet.end(server, pick(this.#rng, ['crash', 'power cut']));
     this.#fleet.relocate(server);
     this.#after(this.#durationMs() / 2, () => this.#restart(server));
   }
 
-  #pause(): void {
-    for (const node of nodesOf(this.#group()).filter(isAwake)) {
+  #pause(group: readonly Server[], durationMs: () => number): void {
+    for (const node of nodesOf(group).filter(isAwake)) {
       this.#fleet.pause(node);
-      this.#after(this.#durationMs() / 2, () => this.#fleet.resume(node));
+      this.#after(durationMs(), () => this.#fleet.resume(node));
     }
   }
 
@@ -238,8 +304,8 @@ export class Faults {
   #grow(): void {
     const [fleet, rng] = [this.#fleet, this.#rng];
     const home = pick(rng, fleet.wanted)?.home ?? 0;
-    const count = Math.min(wholeBetween(rng, 1, 3), MAX_NODES - fleet.members.length);
-    if (count === 0) return this.#rejoin();
+    const count = Math.min(wholeBetween(rng, 1, 3), this.#plan.maxNodes - fleet.members.length);
+    if (count <= 0) return this.#rejoin();
     const added = Array.from({ length: count }, () => fleet.add(home));
     fleet.log(`grow: ${idsOf(added)}`);
     if (chance(rng, 0.6)) {
@@ -253,7 +319,9 @@ export class Faults {
 
   /** Brings back a node that was scaled down or removed, with its old data directory. */
   #rejoin(): void {
-    const server = this.#fleet.members.find(({ isRetired, node }) => isRetired && node === undefined);
+    const server = this.#fleet.members.find(
+      ({ isRetired, isScrapped, node }) => isRetired && !isScrapped && node === undefined,
+    );
     if (server === undefined) return;
     server.isRetired = false;
     this.#fleet.start(server);
@@ -270,7 +338,7 @@ export class Faults {
     const server = node && this.#fleet.server(node.id);
     if (server === undefined || !this.#retire(server)) return;
     this.#fleet.log(`shrink: ${server.id}`);
-    this.#end(server, 'stop');
+    this.#fleet.end(server, 'stop');
   }
 
   /** Removes the nodes that one node can't reach. If it reaches all, removes a random node, which may crash first. */
@@ -284,7 +352,7 @@ export class Faults {
     const away = others.filter((other) => other.node === undefined || !fleet.areConnected(node, other.node));
     const targets = away.length > 0 && chance(rng, 0.7) ? away : shuffled(rng, others).slice(0, 1);
     for (const target of targets) {
-      if (away.length === 0 && chance(rng, 0.6)) this.#end(target, 'crash');
+      if (away.length === 0 && chance(rng, 0.6)) this.#fleet.end(target, 'crash');
       node.process.input(() => void this.#removeAt(node, target, force));
     }
   }
@@ -298,7 +366,7 @@ export class Faults {
     this.#fleet.log(`${force ? 'forced removal' : 'removal'} of ${target.id} through ${node.id}: ${kind}`);
     if (kind === 'accepted' && chance(this.#rng, 0.5)) this.#retire(target);
     this.#after(this.#durationMs(), () => {
-      if (target.node?.refusesClients) this.#end(target, 'stop');
+      if (target.node?.refusesClients) this.#fleet.end(target, 'stop');
       this.#after(SECOND_MS, () => this.#restart(target));
     });
   }
@@ -320,9 +388,6 @@ export class Faults {
     merge(fleet, node, pick(this.#rng, others));
   }
 }
-
-const ENDINGS = ['crash', 'stop', 'power cut'] as const;
-type Ending = (typeof ENDINGS)[number];
 
 /** Runs the operator's `merge` command on the node. */
 export function merge(fleet: Fleet, node: SimNode, other: Server | undefined): void {

@@ -26,7 +26,12 @@ export interface Server {
   node: SimNode | undefined;
   /** Set once the operator has scaled the node down or removed it. */
   isRetired: boolean;
+  /** Set once the machine was replaced and switched off. */
+  isScrapped?: boolean;
 }
+
+export const ENDINGS = ['crash', 'stop', 'power cut'] as const;
+export type Ending = (typeof ENDINGS)[number];
 
 /** A network fault. Faults overlap, and each ends separately. */
 export interface LinkFault {
@@ -106,6 +111,14 @@ export class Fleet {
     this.applyLinks();
   }
 
+  /** Gives each of two stopped nodes the other's address. Both keep their ids and data directories. */
+  swapAddresses(a: Server, b: Server): void {
+    if (a === b || a.node !== undefined || b.node !== undefined) return;
+    [a.address, a.machine, b.address, b.machine] = [b.address, b.machine, a.address, a.machine];
+    this.log(`${a.id} and ${b.id} swap addresses`);
+    this.applyLinks();
+  }
+
   #freshAddress(): HostPort {
     return { host: `10.1.0.${++this.#addresses}`, port: 8080 };
   }
@@ -120,6 +133,22 @@ export class Fleet {
     server.node = this.world.makeNode({ id, address, seeds, config, ...(disk && { disk }) });
     this.world.adopt(server.node);
     this.onChange();
+  }
+
+  end({ id, node }: Server, how: Ending | undefined): void {
+    if (node === undefined) return;
+    this.log(`${how === 'stop' ? 'SIGTERM' : how}: ${id}`);
+    if (how === 'stop') void this.world.leave(node);
+    else if (how === 'crash') this.world.kill(node);
+    else this.world.cutPower(node);
+  }
+
+  /** Switches a machine off for good. Nobody removes its node from the cluster. */
+  scrap(server: Server): void {
+    server.isRetired = true;
+    server.isScrapped = true;
+    this.log(`switched off for good: ${server.id}`);
+    this.end(server, 'power cut');
   }
 
   pause(node: SimNode): void {

@@ -30,7 +30,9 @@ export class Lists {
   /** Called after every fault and list change, and four times a second. */
   readonly onReview: (() => void)[] = [];
   /** The lists that any node has known since the cluster was last quiet. */
-  readonly recent = new Set<KnownList>();
+  readonly #recent = new Set<KnownList>();
+  /** By era, the number of the last list whose running voters were a majority and had all learned. */
+  readonly #learned = new Map<string, number>();
   readonly #fleet: Fleet;
   readonly #eras = new Map<string, string>();
   readonly #byName = new Map<string, KnownList>();
@@ -82,6 +84,16 @@ export class Lists {
     return nodes.filter((node) => isVoter(list, node) && node.isReady && this.#countedIn.get(node) === list.era);
   }
 
+  /** Whether the process has adopted the list and finished learning under it, and can save that. */
+  hasLearned(node: SimNode, list: KnownList): boolean {
+    return this.of(node) === list && node.hasLearned && this.#fleet.server(node.id).disk?.fault === undefined;
+  }
+
+  /** The last list of each recent era, and the earlier lists that its voters may still have to learn from. */
+  get needed(): readonly KnownList[] {
+    return [...this.#recent].filter(({ era, number }) => number >= (this.#learned.get(era) ?? 0));
+  }
+
   /** The list that all running members have, provided that no stopped member would return with another era. */
   get agreed(): KnownList | undefined {
     const { wanted, members } = this.#fleet;
@@ -102,11 +114,19 @@ export class Lists {
     const { agreed } = this;
     if (agreed !== undefined) this.#agreedMs.push(fleet.world.elapsedMs);
     for (const listener of this.onReview) listener();
-    if (agreed === undefined || this.recent.size === 1) return;
+    for (const list of this.#latest.values()) this.#reviewLearning(list);
+    if (agreed === undefined || this.#recent.size === 1) return;
     const voting = this.caughtUp(agreed).filter((node) => isAwake(node) && node.core.gossip.voters.report.canVote);
     if (fleet.largestGroup(voting) < agreed.voters.length) return;
-    this.recent.clear();
-    this.recent.add(agreed);
+    this.#recent.clear();
+    this.#recent.add(agreed);
+  }
+
+  #reviewLearning(list: KnownList): void {
+    if (this.#learned.get(list.era) === list.number) return;
+    const running = nodesOf(this.#fleet.members).filter((node) => isVoter(list, node));
+    if (running.length >= majorityOf(list.voters.length) && running.every((node) => this.hasLearned(node, list)))
+      this.#learned.set(list.era, list.number);
   }
 
   #look(node: SimNode): void {
@@ -138,7 +158,7 @@ export class Lists {
     if (list.number > (latest?.number ?? -1)) this.#latest.set(list.era, list);
     this.#ofNode.set(node, list);
     this.#ofServer.set(node.id, list);
-    this.recent.add(list);
+    this.#recent.add(list);
     for (const listener of this.onAdopted) listener(node, list, latest === undefined);
     if (list === seen) for (const listener of this.onNewList) listener();
   }

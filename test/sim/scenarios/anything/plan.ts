@@ -1,9 +1,10 @@
 import type { Rng } from '../../../../src/gossip/ports/ports.js';
+import { MAX_VOTERS } from '../../../../src/gossip/wire/voter-list.js';
 import { between, chance, pick, wholeBetween } from '../random.js';
 
-export const MAX_NODES = 7;
+const MAX_NODES = 15;
 
-export const FAULT_KINDS = [
+const COMMON_KINDS = [
   'crash',
   'stop',
   'power cut',
@@ -22,7 +23,16 @@ export const FAULT_KINDS = [
   'force',
   'merge',
 ] as const;
-export type FaultKind = (typeof FAULT_KINDS)[number];
+const RARE_KINDS = ['reused address', 'replace', 'stop of all', 'interrupted change'] as const;
+export type FaultKind = (typeof COMMON_KINDS | typeof RARE_KINDS)[number] | 'long absence';
+
+export type IncidentKind =
+  | 'crash during a restart'
+  | 'stop of all'
+  | 'new machines'
+  | 'scale to zero'
+  | 'restored disk'
+  | 'dead voters';
 
 /** How often some kinds are on. Most hard cases need a restart, and a second cluster leaves few nodes for the first. */
 const SHARES: Partial<Record<FaultKind, number>> = { crash: 0.5, stop: 0.6, merge: 0.12 };
@@ -31,6 +41,10 @@ const SHARES: Partial<Record<FaultKind, number>> = { crash: 0.5, stop: 0.6, merg
 export interface Plan {
   /** The number of nodes that each cluster starts with. There is a second cluster only if `merge` is on. */
   readonly sizes: readonly number[];
+  /** The cluster grows to at most this many machines. */
+  readonly maxNodes: number;
+  /** If set, this incident happens instead of the random faults. */
+  readonly incident?: IncidentKind;
   readonly hasDisks: boolean;
   readonly hasTransient: boolean;
   /** The kinds of fault that are on. Leaving kinds out lets the others go deeper (Groce et al., "Swarm Testing"). */
@@ -48,19 +62,57 @@ export interface Plan {
   readonly oldValueBytes: number;
 }
 
+/** Large enclaves and long absences are rare, because each makes a run several times as expensive. */
 export function drawPlan(rng: Rng): Plan {
+  const common = drawCommon(rng);
+  const plan = { ...common, kinds: [...common.kinds, ...RARE_KINDS.filter(() => chance(rng, 0.15))] };
+  const drawn = rng.next();
+  if (drawn < 0.2) return withIncident(rng, plan);
+  if (drawn < 0.23) return withLongAbsence(rng, plan);
+  if (drawn >= 0.28) return plan;
+  const large = { ...plan, sizes: plan.sizes.with(0, drawLargeSize(rng)), maxNodes: MAX_NODES };
+  return chance(rng, 0.5) ? withLongAbsence(rng, large) : large;
+}
+
+function drawLargeSize(rng: Rng): number {
+  return wholeBetween(rng, MAX_VOTERS + 1, pick(rng, [10, 10, MAX_NODES]) ?? MAX_NODES);
+}
+
+function withLongAbsence(rng: Rng, plan: Plan): Plan {
+  const stormMs = between(rng, 55_000, 85_000);
+  return { ...plan, kinds: [...plan.kinds, 'long absence'], stormMs, faultsPerSecond: plan.faultsPerSecond / 4 };
+}
+
+function withIncident(rng: Rng, plan: Plan): Plan {
+  const calm = { ...plan, kinds: [], oldValueBytes: 0 };
+  const drawn = rng.next();
+  if (drawn < 0.08) return { ...calm, incident: 'dead voters', sizes: [drawLargeSize(rng)] };
+  if (drawn < 0.2) return { ...calm, incident: 'new machines', sizes: [pick(rng, [2, 3, 3, 3, 4, 5]) ?? 3] };
+  const restarts = ['crash during a restart', 'stop of all', 'stop of all', 'scale to zero', 'restored disk'] as const;
+  return {
+    ...calm,
+    incident: pick(rng, restarts) ?? 'stop of all',
+    sizes: [pick(rng, [2, 3, 3, 3, 3, 3, 4, 5, 5, 6, 7]) ?? 3],
+    hasDisks: true,
+    // Only long claims tell a wait for all keys from a wait for the held keys.
+    longestClaimSeconds: chance(rng, 0.6) ? 600 : plan.longestClaimSeconds,
+  };
+}
+
+function drawCommon(rng: Rng): Plan {
   const hasDisks = chance(rng, 0.8);
   const share = pick(rng, [0.1, 0.2, 0.35, 0.6]) ?? 1;
-  const possible = FAULT_KINDS.filter((kind) => hasDisks || kind !== 'full disk');
+  const possible = COMMON_KINDS.filter((kind) => hasDisks || kind !== 'full disk');
   const certain = pick(rng, possible);
   const shareOf = (kind: FaultKind): number => SHARES[kind] ?? share;
   const kinds = possible.filter((kind) => chance(rng, shareOf(kind)) || kind === certain);
   const drawnSize = pick(rng, [1, 2, 3, 3, 3, 4, 4, 5, 5, 6, 7]) ?? 3;
   // Leave room for the nodes that join later.
   const size = kinds.includes('grow') ? wholeBetween(rng, 1, drawnSize) : drawnSize;
-  const first = kinds.includes('merge') ? wholeBetween(rng, 1, Math.min(size, MAX_NODES - 1)) : size;
+  const first = kinds.includes('merge') ? wholeBetween(rng, 1, Math.min(size, MAX_VOTERS - 1)) : size;
   return {
-    sizes: kinds.includes('merge') ? [first, wholeBetween(rng, 1, Math.min(3, MAX_NODES - first))] : [first],
+    sizes: kinds.includes('merge') ? [first, wholeBetween(rng, 1, Math.min(3, MAX_VOTERS - first))] : [first],
+    maxNodes: MAX_VOTERS,
     hasDisks,
     hasTransient: chance(rng, 0.15),
     kinds,
@@ -74,7 +126,8 @@ export function drawPlan(rng: Rng): Plan {
   };
 }
 
-export function describePlan({ sizes, hasDisks, hasTransient, kinds }: Plan): string {
+export function describePlan({ sizes, hasDisks, hasTransient, kinds, incident }: Plan): string {
   const nodes = `${sizes.join(' + ')} nodes ${hasDisks ? 'with' : 'without'} data directories`;
-  return `${nodes}${hasTransient ? ' and an attached node' : ''}; faults: ${kinds.join(', ')}`;
+  const events = incident === undefined ? `faults: ${kinds.join(', ')}` : `incident: ${incident}`;
+  return `${nodes}${hasTransient ? ' and an attached node' : ''}; ${events}`;
 }

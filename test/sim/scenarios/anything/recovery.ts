@@ -2,24 +2,35 @@ import { type Rng, shuffled } from '../../../../src/gossip/ports/ports.js';
 import type { ContenderAnswer, TaggedValue } from '../../world/contenders.js';
 import type { SimNode } from '../../world/node.js';
 import { merge } from './faults.js';
-import { type Fleet, idsOf, nodesOf, type Server } from './fleet.js';
-import { describeList, type Lists, majorityOf } from './lists.js';
-import type { Plan } from './plan.js';
+import { type Fleet, idsOf, isAwake, nodesOf, type Server } from './fleet.js';
+import { describeList, isVoter, type Lists, majorityOf } from './lists.js';
+import { SHORT_WAIT_MS, type Waits } from './waits.js';
 
 export const MAJORITY_SERVES = 'a healthy majority serves every kind of call';
 export const ALL_SERVE = 'after all faults end, all nodes have one list and serve every kind of call';
+export const SPARE_VOTES = 'a dead voter gives way to a live node within 30 s';
 
 const SECOND_MS = 1000;
+const SPARE_MS = 30 * SECOND_MS;
 /** The time that a cluster gets to serve plain writes and quorum reads. */
 const SOON_MS = 60 * SECOND_MS;
-/** The saved expiry of a voter's claims is padded by this much. */
-const PADDING_MS = 10 * SECOND_MS;
 const MERGE_EVERY_MS = 15 * SECOND_MS;
 const SETTLE_MS = 20 * SECOND_MS;
 const PROBE_TTL_S = 5;
 
+/** A check of progress. `run` returns what failed, or `undefined` if it passed. */
+export interface Check {
+  readonly invariant: string;
+  readonly run: () => Promise<string | undefined>;
+}
+
 const CALLS = ['PUT', 'quorum read', 'create', 'replace', 'delete'] as const;
 type CallName = (typeof CALLS)[number];
+
+function describeWait({ core }: SimNode): string {
+  const { blocked } = core.gossip.voters;
+  return blocked === undefined ? 'no wait' : `${blocked.keys ?? 'all'} keys wait ${blocked.seconds} s`;
+}
 
 /** Repeats each kind of call on one process until it has succeeded. */
 class Probe {
@@ -63,25 +74,25 @@ export class Recovery {
   readonly #fleet: Fleet;
   readonly #lists: Lists;
   readonly #rng: Rng;
-  /** The documented wait for old claims after a majority of the voters is lost. */
-  readonly #claimsMs: number;
+  readonly #waits: Waits;
   /** When the operator last repaired something. Deadlines count from here. */
   #repairedMs = 0;
   #keys = 0;
 
-  constructor(fleet: Fleet, plan: Plan, lists: Lists) {
+  constructor(fleet: Fleet, lists: Lists, waits: Waits) {
     this.#fleet = fleet;
     this.#lists = lists;
     this.#rng = fleet.world.fork('recovery');
-    this.#claimsMs = Math.max(60, plan.longestClaimSeconds) * SECOND_MS + PADDING_MS;
+    this.#waits = waits;
   }
 
-  /** Repairs a majority of every recent list, and leaves the other machines as they are. */
+  /** Repairs a majority of the last voters, and leaves the other machines as they are. */
   async majority(): Promise<string | undefined> {
     const fleet = this.#fleet;
-    const order = shuffled(this.#rng, fleet.members).toSorted((a, b) => Number(a.isRetired) - Number(b.isRetired));
+    const rank = ({ isRetired, isScrapped = false }: Server): number => Number(isRetired) + Number(isScrapped);
+    const order = shuffled(this.#rng, fleet.members).toSorted((a, b) => rank(a) - rank(b));
     const choose = (): void => {
-      for (const { voters } of this.#lists.recent) {
+      for (const { voters } of this.#lists.needed) {
         const servers = order.filter(({ id }) => voters.some((voter) => voter.id === id));
         const others = servers.filter((server) => !fleet.healthy.has(server));
         const lacking = majorityOf(voters.length) - (servers.length - others.length);
@@ -100,6 +111,33 @@ export class Recovery {
       merge();
     };
     return this.#serve(operate, () => undefined);
+  }
+
+  /** Repairs exactly these machines. They must serve without any other help from the operator. */
+  only(servers: readonly Server[]): Promise<string | undefined> {
+    this.#declareHealthy(servers);
+    return this.#serve(
+      () => undefined,
+      () => undefined,
+    );
+  }
+
+  /** Waits until no voter is down or frozen while a running node has no seat. */
+  async spares(): Promise<string | undefined> {
+    const fleet = this.#fleet;
+    const hasFreeSeatFor = (spare: SimNode): boolean => {
+      const list = this.#lists.of(spare);
+      const seated = nodesOf(fleet.members).filter((node) => list && isVoter(list, node) && isAwake(node));
+      return !seated.includes(spare) && seated.length !== list?.voters.length;
+    };
+    for (let waitedMs = 0; ; waitedMs += SECOND_MS) {
+      const spares = nodesOf(fleet.wanted).filter(
+        (node) => isAwake(node) && !node.refusesClients && hasFreeSeatFor(node),
+      );
+      if (spares.length === 0) return undefined;
+      if (waitedMs >= SPARE_MS) return `no seat for ${idsOf(spares)}\n${this.#state()}`;
+      await fleet.world.run(SECOND_MS);
+    }
   }
 
   /** Repairs everything. The operator merges clusters that are still separate. */
@@ -128,22 +166,16 @@ export class Recovery {
     }
   }
 
-  /**
-   * The docs name two things that a majority of the list needs besides. A node that remembers no list needs most of
-   * its seeds to start. And a write needs a second copy as long as a dead replica counts, even if the list has one voter.
-   */
+  /** A node that remembers no list also needs most of its seeds to start. */
   #repairNeeded(node: SimNode): void {
     const { members, healthy, world } = this.#fleet;
     if (node.isTransient || world.elapsedMs - this.#repairedMs < SETTLE_MS) return;
     const list = this.#lists.of(node);
     const isSeed = ({ address }: Server): boolean => node.config.peers.some(({ host }) => host === address.host);
-    const isReplica = ({ id }: Server): boolean => node.core.gossip.members.get(id)?.verified === true;
-    const isAlone = list?.voters.length === 1 && node.peers.length === 0;
     const isNew = list === undefined || (node.self.seeking === true && this.#fleet.server(node.id).disk === undefined);
-    const needed = isNew ? members.filter(isSeed) : members.filter((each) => isAlone && isReplica(each));
-    const broken = needed.find((server) => !healthy.has(server));
-    if (broken === undefined) return;
-    world.count(isNew ? 'seeds repaired for a node without a list' : 'second replicas repaired', 1);
+    const broken = members.find((server) => isSeed(server) && !healthy.has(server));
+    if (!isNew || broken === undefined) return;
+    world.count('seeds repaired for a node without a list');
     this.#declareHealthy([broken]);
   }
 
@@ -180,6 +212,8 @@ export class Recovery {
     if (servers.length > 0) fleet.log(`healthy from now on: ${idsOf(servers)}`);
     for (const server of servers) {
       fleet.healthy.add(server);
+      if (server.isScrapped) fleet.world.count('replaced machines that had to be switched on again');
+      server.isScrapped = false;
       server.isRetired = false;
       if (server.disk !== undefined) server.disk.fault = undefined;
       if (server.node !== undefined) fleet.resume(server.node);
@@ -221,7 +255,8 @@ export class Recovery {
       const open = [...lacking(CALLS), objection() ?? []].flat();
       if (open.length === 0) return undefined;
       const waitedMs = world.elapsedMs - this.#repairedMs;
-      const late = waitedMs > SOON_MS + this.#claimsMs ? open : lacking(waitedMs > SOON_MS ? CALLS.slice(0, 2) : []);
+      const isOverdue = waitedMs > SOON_MS + SHORT_WAIT_MS && !this.#waits.excuses(waitedMs - SOON_MS);
+      const late = isOverdue ? open : lacking(waitedMs > SOON_MS ? CALLS.slice(0, 2) : []);
       if (late.length > 0) return `after ${Math.round(waitedMs / SECOND_MS)} s, ${late.join('; ')}\n${this.#state()}`;
     }
   }
@@ -238,6 +273,7 @@ export class Recovery {
         node.refusesClients ? 'rejects clients' : [],
         node.isReady ? 'ready' : 'not ready',
         node.core.gossip.voters.report.canVote ? 'can vote' : 'cannot vote',
+        describeWait(node),
         `list ${describeList(this.#lists.of(node))}`,
         `peers [${node.peers.join(' ')}]`,
       ];

@@ -24,6 +24,8 @@ interface Force {
 export class Sides {
   /** When the two clusters of the plan first had the same list. */
   mergedMs = Number.POSITIVE_INFINITY;
+  /** Set once an operator has overruled a majority. */
+  wasForced = false;
   readonly #fleet: Fleet;
   readonly #lists: Lists;
   readonly #first: Side = { excuse: undefined, sinceMs: 0, hasBegun: true };
@@ -220,6 +222,7 @@ export class Sides {
     if (target !== undefined && list !== undefined && fleet.largestGroup(voters) >= majorityOf(list.voters.length))
       return list.voters.some(({ id }) => id === target);
     fleet.log(`    excuse forced: ${node.id} ${target === undefined ? 'was told to begin' : 'has no majority'}`);
+    this.wasForced = true;
     this.#overruled = list;
     this.#forced = { excuse: 'forced', sinceMs: fleet.world.elapsedMs, hasBegun: true };
     for (const other of near) if (other.id !== target) this.#move(other, this.#forced);
