@@ -132,7 +132,14 @@ export class Clients {
       this.#fleet.world.after(between(rng, 0, RACE_MS), () => this.#call(key, pick(rng, kinds) ?? 'read'));
   }
 
-  #call(key: Key, kind: CallKind): void {
+  #thinOut({ isLock }: Key, kind: CallKind): CallKind {
+    const { plainShare } = this.#plan;
+    if (plainShare === undefined || kind === 'read' || !chance(this.#rng, plainShare)) return kind;
+    return isLock ? 'read' : 'put';
+  }
+
+  #call(key: Key, drawn: CallKind): void {
+    const kind = this.#thinOut(key, drawn);
     const rng = this.#rng;
     const { contenders } = this.#fleet.world;
     const { name, known } = key;

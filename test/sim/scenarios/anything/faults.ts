@@ -41,8 +41,7 @@ export class Faults {
   start(): void {
     // A cluster that starts small grows early, so that later faults hit it while the new nodes copy.
     if (this.#plan.kinds.includes('grow') && chance(this.#rng, 0.6)) this.#after(0, () => this.#grow());
-    // A long absence must start early to end within the first phase.
-    if (this.#plan.kinds.includes('long absence')) this.#after(0, () => this.#stayAway());
+    if (this.#plan.hasLongAbsence) this.#after(0, () => this.#stayAway());
     this.#schedule(between(this.#rng, 0, 2 * SECOND_MS));
   }
 
@@ -96,7 +95,6 @@ export class Faults {
     replace: () => this.#replace(),
     'stop of all': () => this.#stopAll(),
     'interrupted change': () => this.#interruptChange(),
-    'long absence': () => this.#stayAway(),
   };
 
   #durationMs(): number {

@@ -14,6 +14,7 @@ const MAJORITY_RESTARTS = 'after a stop of all nodes, any majority serves every 
 const NEW_MACHINES_SERVE = 'new machines serve after the old ones were switched off one by one';
 
 const SECOND_MS = 1000;
+const LONG_LOCK_S = 600;
 /** Nodes count as stopping together if their signals arrive within 2 s. */
 const TOGETHER_MS = 1900;
 
@@ -66,6 +67,8 @@ export class Incidents {
   /** The last signal may arrive in the middle of a list change that the earlier signals caused. */
   async #stopAll(voters: readonly Server[]): Promise<Check> {
     const [fleet, rng] = [this.#fleet, this.#rng];
+    // Slow disks stretch the steps of a change.
+    if (chance(rng, 0.5)) for (const { disk } of voters.slice(0, -1)) if (disk) disk.syncMs = between(rng, 50, 150);
     const running = new Set(voters);
     const stop = (server: Server): void => {
       if (running.delete(server)) fleet.end(server, 'stop');
@@ -97,13 +100,21 @@ export class Incidents {
     return this.#served(NEW_MACHINES_SERVE, added);
   }
 
-  /** The nodes return at each other's addresses, and the last voter returns late. */
+  /** The last voter grants a lock. The nodes return at each other's addresses, and that voter returns late. */
   async #scaleToZero(voters: readonly Server[]): Promise<Check> {
     const fleet = this.#fleet;
-    await this.#stopInTurn(voters);
+    const [others, last] = [voters.slice(0, -1), voters.slice(-1)];
+    const lockThrough = (servers: readonly Server[]): Promise<void> => {
+      for (const node of nodesOf(servers)) fleet.world.contenders.create(node, 'default/last-lock', LONG_LOCK_S);
+      return this.#wait(1, 2);
+    };
+    await this.#stopInTurn(others);
+    await lockThrough(last);
+    await this.#stopInTurn(last);
     for (const [at, server] of shuffled(this.#rng, voters).entries()) fleet.swapAddresses(server, voters[at] ?? server);
-    for (const server of voters.slice(0, -1)) fleet.start(server);
-    await this.#wait(0, 90);
+    for (const server of others) fleet.start(server);
+    await this.#wait(0, 100);
+    await lockThrough(others);
     return this.#served(MAJORITY_SERVES, voters);
   }
 

@@ -24,7 +24,7 @@ const COMMON_KINDS = [
   'merge',
 ] as const;
 const RARE_KINDS = ['reused address', 'replace', 'stop of all', 'interrupted change'] as const;
-export type FaultKind = (typeof COMMON_KINDS | typeof RARE_KINDS)[number] | 'long absence';
+export type FaultKind = (typeof COMMON_KINDS | typeof RARE_KINDS)[number];
 
 export type IncidentKind =
   | 'crash during a restart'
@@ -45,6 +45,8 @@ export interface Plan {
   readonly maxNodes: number;
   /** If set, this incident happens instead of the random faults. */
   readonly incident?: IncidentKind;
+  /** If set, the faults start with a freeze or partition of at least 45 s. */
+  readonly hasLongAbsence?: true;
   readonly hasDisks: boolean;
   readonly hasTransient: boolean;
   /** The kinds of fault that are on. Leaving kinds out lets the others go deeper (Groce et al., "Swarm Testing"). */
@@ -56,6 +58,8 @@ export interface Plan {
   readonly longestFaultMs: number;
   /** The duration of the first phase, in which faults start and end. */
   readonly stormMs: number;
+  /** The share of conditional writes that become plain calls. Their retries make long outages costly to simulate. */
+  readonly plainShare?: number;
   /** The maximum TTL of a conditional write. */
   readonly longestClaimSeconds: number;
   /** The size of the values that are stored first. New nodes take seconds to copy large values. */
@@ -68,23 +72,30 @@ export function drawPlan(rng: Rng): Plan {
   const plan = { ...common, kinds: [...common.kinds, ...RARE_KINDS.filter(() => chance(rng, 0.15))] };
   const drawn = rng.next();
   if (drawn < 0.2) return withIncident(rng, plan);
-  if (drawn < 0.23) return withLongAbsence(rng, plan);
-  if (drawn >= 0.28) return plan;
-  const large = { ...plan, sizes: plan.sizes.with(0, drawLargeSize(rng)), maxNodes: MAX_NODES };
+  if (drawn < 0.22) return withLongAbsence(rng, plan);
+  if (drawn >= 0.26) return plan;
+  const size = drawLargeSize(rng);
+  const large = { ...plan, sizes: plan.sizes.with(0, size), maxNodes: Math.min(size + 1, MAX_NODES), plainShare: 0.7 };
   return chance(rng, 0.5) ? withLongAbsence(rng, large) : large;
 }
 
 function drawLargeSize(rng: Rng): number {
-  return wholeBetween(rng, MAX_VOTERS + 1, pick(rng, [10, 10, MAX_NODES]) ?? MAX_NODES);
+  return wholeBetween(rng, MAX_VOTERS + 1, pick(rng, [9, 9, 10, MAX_NODES]) ?? MAX_NODES);
 }
 
 function withLongAbsence(rng: Rng, plan: Plan): Plan {
   const stormMs = between(rng, 55_000, 85_000);
-  return { ...plan, kinds: [...plan.kinds, 'long absence'], stormMs, faultsPerSecond: plan.faultsPerSecond / 4 };
+  return {
+    ...plan,
+    hasLongAbsence: true,
+    stormMs,
+    plainShare: 0.9,
+    faultsPerSecond: plan.faultsPerSecond / 4,
+  };
 }
 
 function withIncident(rng: Rng, plan: Plan): Plan {
-  const calm = { ...plan, kinds: [], oldValueBytes: 0 };
+  const calm = { ...plan, kinds: [], oldValueBytes: 0, plainShare: 0.5 };
   const drawn = rng.next();
   if (drawn < 0.08) return { ...calm, incident: 'dead voters', sizes: [drawLargeSize(rng)] };
   if (drawn < 0.2) return { ...calm, incident: 'new machines', sizes: [pick(rng, [2, 3, 3, 3, 4, 5]) ?? 3] };
@@ -126,8 +137,9 @@ function drawCommon(rng: Rng): Plan {
   };
 }
 
-export function describePlan({ sizes, hasDisks, hasTransient, kinds, incident }: Plan): string {
+export function describePlan({ sizes, hasDisks, hasTransient, kinds, incident, hasLongAbsence }: Plan): string {
   const nodes = `${sizes.join(' + ')} nodes ${hasDisks ? 'with' : 'without'} data directories`;
-  const events = incident === undefined ? `faults: ${kinds.join(', ')}` : `incident: ${incident}`;
+  const faults = [...kinds, ...(hasLongAbsence ? ['long absence'] : [])];
+  const events = incident === undefined ? `faults: ${faults.join(', ')}` : `incident: ${incident}`;
   return `${nodes}${hasTransient ? ' and an attached node' : ''}; ${events}`;
 }
