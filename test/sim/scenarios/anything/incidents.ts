@@ -2,7 +2,7 @@ import { type Rng, shuffled } from '../../../../src/gossip/ports/ports.js';
 import { MAX_VOTERS } from '../../../../src/gossip/wire/voter-list.js';
 import { reached } from '../cluster.js';
 import { between, chance, wholeBetween } from '../random.js';
-import { type Fleet, nodesOf, type Server } from './fleet.js';
+import { type Fleet, idsOf, nodesOf, type Server } from './fleet.js';
 import { type Lists, majorityOf } from './lists.js';
 import type { IncidentKind } from './plan.js';
 import { type Check, MAJORITY_SERVES, type Recovery, SPARE_VOTES } from './recovery.js';
@@ -51,6 +51,7 @@ export class Incidents {
     'new machines': (voters) => this.#replaceAll(voters),
     'scale to zero': (voters) => this.#scaleToZero(voters),
     'restored disk': (voters) => this.#restoreDisk(voters),
+    'absent voters': (voters) => this.#loseMajority(voters),
     'dead voters': (voters) => this.#loseMinority(voters),
   };
 
@@ -133,6 +134,24 @@ export class Incidents {
     this.#waits.loseDisk();
     await this.#wait(0, 90);
     return this.#served(MAJORITY_SERVES, voters);
+  }
+
+  /** Most voters are cut off from most nodes for a long time. They are frozen at first, or one restarts later. */
+  async #loseMajority(voters: readonly Server[]): Promise<Check> {
+    const fleet = this.#fleet;
+    const group = voters.slice(0, majorityOf(voters.length));
+    const isFrozen = chance(this.#rng, 0.5);
+    fleet.log(`partition: ${idsOf(group)} cut off`);
+    fleet.breakLinks({ affects: (a, b) => group.includes(a) !== group.includes(b), conditions: { path: 'silent' } });
+    if (isFrozen) for (const node of nodesOf(group)) fleet.pause(node);
+    await this.#wait(45, 60);
+    for (const node of nodesOf(group)) fleet.resume(node);
+    for (const server of isFrozen ? [] : group.slice(0, 1)) {
+      this.#crash(server);
+      fleet.start(server);
+    }
+    await this.#wait(10, 15);
+    return this.#served(MAJORITY_SERVES, group);
   }
 
   #loseMinority(voters: readonly Server[]): Check {

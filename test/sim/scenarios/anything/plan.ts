@@ -32,6 +32,7 @@ export type IncidentKind =
   | 'new machines'
   | 'scale to zero'
   | 'restored disk'
+  | 'absent voters'
   | 'dead voters';
 
 /** How often some kinds are on. Most hard cases need a restart, and a second cluster leaves few nodes for the first. */
@@ -73,7 +74,7 @@ export function drawPlan(rng: Rng): Plan {
   const drawn = rng.next();
   if (drawn < 0.2) return withIncident(rng, plan);
   if (drawn < 0.22) return withLongAbsence(rng, plan);
-  if (drawn >= 0.26) return plan;
+  if (drawn >= 0.25) return plan;
   const size = drawLargeSize(rng);
   const large = { ...plan, sizes: plan.sizes.with(0, size), maxNodes: Math.min(size + 1, MAX_NODES), plainShare: 0.7 };
   return chance(rng, 0.5) ? withLongAbsence(rng, large) : large;
@@ -97,6 +98,7 @@ function withLongAbsence(rng: Rng, plan: Plan): Plan {
 function withIncident(rng: Rng, plan: Plan): Plan {
   const calm = { ...plan, kinds: [], oldValueBytes: 0, plainShare: 0.5 };
   const drawn = rng.next();
+  if (drawn < 0.04) return { ...calm, incident: 'absent voters', sizes: [wholeBetween(rng, 9, 10)], plainShare: 0.9 };
   if (drawn < 0.08) return { ...calm, incident: 'dead voters', sizes: [drawLargeSize(rng)] };
   if (drawn < 0.2) return { ...calm, incident: 'new machines', sizes: [pick(rng, [2, 3, 3, 3, 4, 5]) ?? 3] };
   const restarts = ['crash during a restart', 'stop of all', 'stop of all', 'scale to zero', 'restored disk'] as const;
