@@ -161,6 +161,12 @@ const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
   { scenario: 'anything', seed: 1258, protects: 'the saved list of a node that restarts with changed seeds' },
   { scenario: 'anything', seed: 2375, protects: 'a node that returns with the list from before a merge' },
   { scenario: 'anything', seed: 1412, protects: 'two lists that must not supersede each other' },
+  { scenario: 'anything', seed: 62, protects: 'quorum reads while most nodes of a large enclave lack the voters' },
+  { scenario: 'anything', seed: 88, protects: 'a node that gets the old address of the only voter' },
+  { scenario: 'anything', seed: 82, protects: 'a crash while another voter restarts gracefully' },
+  { scenario: 'anything', seed: 85, protects: 'old machines that are switched off one by one' },
+  { scenario: 'anything', seed: 231, protects: 'locks on unused keys after a stop of all nodes' },
+  { scenario: 'anything', seed: 21, protects: 'the restart of a majority after a stop of all nodes' },
 ];
 
 /** Every scenario with seed 1, then the regressions. */

@@ -14,7 +14,7 @@ const MAJORITY_RESTARTS = 'after a stop of all nodes, any majority serves every 
 const NEW_MACHINES_SERVE = 'new machines serve after the old ones were switched off one by one';
 
 const SECOND_MS = 1000;
-const LONG_LOCK_S = 600;
+const LONG_TTL_S = 600;
 /** Nodes count as stopping together if their signals arrive within 2 s. */
 const TOGETHER_MS = 1900;
 
@@ -106,7 +106,7 @@ export class Incidents {
     const fleet = this.#fleet;
     const [others, last] = [voters.slice(0, -1), voters.slice(-1)];
     const lockThrough = (servers: readonly Server[]): Promise<void> => {
-      for (const node of nodesOf(servers)) fleet.world.contenders.create(node, 'default/last-lock', LONG_LOCK_S);
+      for (const node of nodesOf(servers)) fleet.world.contenders.create(node, 'default/last-lock', LONG_TTL_S);
       return this.#wait(1, 2);
     };
     await this.#stopInTurn(others);
@@ -144,13 +144,20 @@ export class Incidents {
     fleet.log(`partition: ${idsOf(group)} cut off`);
     fleet.breakLinks({ affects: (a, b) => group.includes(a) !== group.includes(b), conditions: { path: 'silent' } });
     if (isFrozen) for (const node of nodesOf(group)) fleet.pause(node);
-    await this.#wait(45, 60);
+    await this.#wait(40, 55);
+    const [{ contenders }, key] = [fleet.world, 'default/without-voters'];
+    const [writer] = nodesOf(fleet.members.filter((server) => !group.includes(server)));
+    if (writer !== undefined) contenders.put(writer, key, LONG_TTL_S);
+    await this.#wait(1, 5);
     for (const node of nodesOf(group)) fleet.resume(node);
     for (const server of isFrozen ? [] : group.slice(0, 1)) {
       this.#crash(server);
       fleet.start(server);
     }
-    await this.#wait(10, 15);
+    for (let round = 0; round < 5; round++) {
+      for (const node of nodesOf(group)) contenders.readOnQuorum(node, key);
+      await this.#wait(0, 4);
+    }
     return this.#served(MAJORITY_SERVES, group);
   }
 
