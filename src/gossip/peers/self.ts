@@ -26,6 +26,7 @@ export interface Self {
   readonly canMigrate?: true;
   /** The operator chose this node's id. */
   readonly isNamed?: true;
+  readonly zone?: string;
   /** A copy of `Belonging`'s state, for sending to peers. Local code should query `Belonging` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
@@ -145,6 +146,7 @@ function selfExtension(self: Self): NodeExtension {
     ...(learner && { learner }),
     ...(canMigrate && { canMigrate }),
     ...(self.isNamed && { isNamed: true }),
+    ...(self.zone && { zone: self.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),
   };

@@ -268,6 +268,7 @@ function extensionOf({ extension }: NodeInfo, { extension: known }: Member): Nod
     ...extension,
     ...(heldSlot && extension.heldSlot === undefined && { heldSlot }),
     ...(known.isNamed && { isNamed: true }),
+    ...(known.zone && { zone: known.zone }),
     ...(protocolOf(known) > protocolOf(extension) && { protocol: protocolOf(known) }),
   };
 }

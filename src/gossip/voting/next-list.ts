@@ -1,8 +1,11 @@
 import { majorityOf } from '../basics/majority.js';
-import { electorsOf, isIn, isSameNode, type Voter, type VoterList, votersFor } from '../wire/voter-list.js';
+import { electorsOf, isIn, isSameNode, MAX_VOTERS, type Voter, type VoterList, votersFor } from '../wire/voter-list.js';
 
 /** Who is on a list. */
 export type Seating = Pick<VoterList, 'voters' | 'tieBreaker'>;
+
+/** Returns a node's zone. The nodes without a zone count as one more zone. */
+export type ZoneOf = (voter: Voter) => string | undefined;
 
 /** The nodes that the next list can have. */
 export interface Roll {
@@ -12,6 +15,9 @@ export interface Roll {
   readonly away: readonly Voter[];
   /** The other nodes that are ready to vote, in order of preference. */
   readonly joining: readonly Voter[];
+  /** Those of `joining` that may replace a running voter. */
+  readonly steady: readonly Voter[];
+  readonly zoneOf: ZoneOf;
   /** The voters that an operator or the healer has given up on. */
   readonly writtenOff: readonly Voter[];
   /** Whether the enclave has older nodes or 0.1 nodes. */
@@ -20,18 +26,21 @@ export interface Roll {
 
 /**
  * Picks the next list, or returns `undefined` if the list should stay. Every node that is ready votes, up to the limit.
- * Safety doesn't depend on this choice.
+ * The seats are spread over the zones. Safety doesn't depend on this choice.
  *
  * A list of even size survives no more failures than the next smaller one. So it drops a voter that is away, or else
  * keeps a departed voter as its tie-breaker. Either way, every group that was a majority before still is one.
  */
 export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
-  const { staying, away, joining, writtenOff, isMixed } = roll;
-  const able = [...staying, ...joining];
+  const { staying, away, joining, writtenOff, isMixed, zoneOf } = roll;
+  const newcomers = without(joining, away);
+  const seated = [...staying, ...without(joining, newcomers)];
+  const able = [...seated, ...spread(seated, newcomers, zoneOf)];
   const all = [...able, ...without(away, joining)];
   const voters = all.slice(0, votersFor(Math.min(sizeAfter(list, roll), all.length), isMixed));
   const isSame = voters.length === list.voters.length && voters.every((voter) => isIn(list.voters, voter));
-  if (isSame || able.length < majorityOf(voters.length)) return undefined;
+  if (isSame) return away.length === 0 ? swapped(voters, roll) : undefined;
+  if (able.length < majorityOf(voters.length)) return undefined;
   const [departed] = without(electorsOf(list), [...voters, ...writtenOff]);
   return { voters, tieBreaker: voters.length % 2 === 0 ? departed : undefined };
 }
@@ -42,6 +51,35 @@ function sizeAfter({ voters }: Seating, { staying, away, joining }: Roll): numbe
   if (able >= majorityOf(kept)) return kept % 2 === 0 ? kept - 1 : kept;
   // If voters go, the running ones must remain a majority. Otherwise the list could never change again.
   return kept < voters.length ? Math.max(0, 2 * able - 1) : kept;
+}
+
+/** Replaces one voter of the fullest zone, if that improves the spread. The first voters stay longest. */
+function swapped(voters: readonly Voter[], { steady, zoneOf }: Roll): Seating | undefined {
+  const [better] = spread(voters, improving(voters, steady, zoneOf), zoneOf);
+  const seats = voters.map((voter) => seatsOf(voter, voters, zoneOf));
+  return better && { voters: [...voters.toSpliced(seats.lastIndexOf(Math.max(...seats)), 1), better] };
+}
+
+/** Returns the candidates whose zone has at least two seats fewer than the fullest. Any other swap would gain nothing. */
+export function improving(voters: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
+  const most = Math.max(...voters.map((voter) => seatsOf(voter, voters, zoneOf)));
+  return candidates.filter((candidate) => seatsOf(candidate, voters, zoneOf) <= most - 2);
+}
+
+/** Picks up to `MAX_VOTERS` candidates, each from the zone with the fewest seats so far. Ties keep their order. */
+export function spread(seated: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
+  const [all, left] = [[...seated], [...candidates]];
+  while (left.length > 0 && all.length < seated.length + MAX_VOTERS) {
+    const seats = left.map((candidate) => seatsOf(candidate, all, zoneOf));
+    all.push(...left.splice(seats.indexOf(Math.min(...seats)), 1));
+  }
+  return all.slice(seated.length);
+}
+
+/** Returns the number of voters in the node's zone. */
+function seatsOf(node: Voter, voters: readonly Voter[], zoneOf: ZoneOf): number {
+  const zone = zoneOf(node);
+  return voters.filter((voter) => zoneOf(voter) === zone).length;
 }
 
 /** Whether every group of nodes that can elect a list before the change can still do so afterwards. */

@@ -7,17 +7,14 @@ import type { Clock } from '../ports/ports.js';
 import type { ReplicaOutcome } from '../ports/transport.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { ReplicaReply } from '../wire/requests.js';
-import { electorsOf, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../wire/voter-list.js';
-import { nextSeating, type Seating } from './next-list.js';
+import { electorsOf, isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../wire/voter-list.js';
+import { improving, nextSeating, type Seating, spread, type ZoneOf } from './next-list.js';
 import type { Voters } from './voters.js';
 
-/**
- * How long a candidate has to confirm that it is ready. The timeout is short so that a stalled node doesn't delay the
- * change.
- */
-const READY_MS = 200;
-/** How long a voter has to confirm that it stays while this node leaves. */
-const STAYS_MS = 500;
+/** How long a node has to say that it is ready or stays. A stalled node delays a change of the list by this much. */
+const READY_MS = 500;
+/** How long a node must have been ready before it replaces a running voter. */
+const STEADY_MS = 10_000;
 
 /** The voters that a list should have. */
 export interface Wanted {
@@ -43,6 +40,8 @@ export class VoterChoice {
   readonly #startedMs: number;
   /** Ids of members that reject voter list requests. Bounded by the size of the enclave. */
   readonly #silent = new Set<string>();
+  /** Monotonic time since which each of the last candidates has been ready, by instance. */
+  #readyMs: ReadonlyMap<string, number> = new Map();
   /** Ids of the dead managers that the healer has replaced. */
   replaced: readonly string[] = [];
 
@@ -66,18 +65,29 @@ export class VoterChoice {
     const those = (standing: Standing): readonly Voter[] => voters.filter((_, at) => standings[at] === standing);
     const staying = those('stays');
     const most = votersFor(MAX_VOTERS, table.isMixed);
-    const candidates = staying.length < most ? this.#candidates(voters) : [];
+    const isFull = staying.length >= most;
+    const candidates = this.#candidates(voters, staying, isFull);
     const replies = await Promise.all(candidates.map((voter) => this.#askCandidate(voter, list)));
     // A node that is still catching up is better than no voter at all.
     const isUrgent = this.#voters.isLeaving && staying.length === 0 && !replies.some((reply) => reply?.isReady);
     const joining = candidates.filter((_, at) => replies[at]?.isReady || (isUrgent && isStaying(replies[at])));
     const able = [...staying, ...joining];
-    const roll = { staying, away: those('away'), joining, writtenOff: this.writtenOff(list), isMixed: table.isMixed };
+    const steady = await this.#steadyOf(isFull ? joining : [], list);
+    const roll = {
+      steady,
+      zoneOf: this.#zoneOf,
+      staying,
+      away: those('away'),
+      joining,
+      writtenOff: this.writtenOff(list),
+      isMixed: table.isMixed,
+    };
     const isLeaving = (id: string): boolean =>
       those('out').some((voter) => voter.id === id) ||
       candidates.some((c, at) => c.id === id && replies[at]?.isLeaving);
-    const isLater =
-      able.length < most && this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
+    const isLater = isFull
+      ? this.#maySpread(staying)
+      : able.length < most && this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
     return { seating: nextSeating(list, roll), isLater };
   }
 
@@ -86,8 +96,9 @@ export class VoterChoice {
     const { self } = this.#peers;
     const own = voterOf(self, self);
     if (this.#peers.voters.isMixed) return [own];
-    const others = [...voters.filter((voter) => this.#voters.isRunning(voter)), ...this.#candidates(voters)];
-    return [own, ...others.filter(({ instance }) => instance !== self.instance)].slice(0, MAX_VOTERS);
+    const isOther = ({ instance }: Voter): boolean => instance !== self.instance;
+    const seated = [own, ...voters.filter((voter) => isOther(voter) && this.#voters.isRunning(voter))];
+    return [...seated, ...this.#candidates(voters, seated)].slice(0, MAX_VOTERS);
   }
 
   /** Returns the voters that no longer count even without a majority, because an operator or the healer said so. */
@@ -131,7 +142,7 @@ export class VoterChoice {
     if (node === undefined || !isLive(node) || this.#voters.isGoneForGood(voter) || node.id !== voter.id) return 'away';
     if (!this.#voters.isLeaving) return 'stays';
     // Others may be stopping or have just died. The list must not shrink to them.
-    const outcome = await this.exchange(node, STAYS_MS);
+    const outcome = await this.exchange(node, READY_MS);
     if (outcome.kind !== 'ok') return 'away';
     return outcome.answer.isLeaving ? 'out' : 'stays';
   }
@@ -149,8 +160,38 @@ export class VoterChoice {
     return node === 'self' ? this.#peers.self.id : node?.id;
   }
 
-  /** Returns the nodes that could become voters: first those in a voter's place, then the longest-running. */
-  #candidates(voters: readonly Voter[]): readonly Voter[] {
+  readonly #zoneOf: ZoneOf = ({ id }) => {
+    const { self, members } = this.#peers;
+    return id === self.id ? self.zone : members.get(id)?.extension?.zone;
+  };
+
+  /** Whether a running node could improve the spread over the zones, now or once it is ready. */
+  #maySpread(voters: readonly Voter[]): boolean {
+    const free = this.#peers.members
+      .enclavePeers()
+      .filter((member) => supports(member, 'lists'))
+      .map((member) => voterOf(member, member.extension))
+      .filter((voter) => !isIn(voters, voter));
+    return improving(voters, free, this.#zoneOf).length > 0;
+  }
+
+  /** Returns the candidates that have been ready for a while, but none unless all voters answer and have learned. */
+  async #steadyOf(ready: readonly Voter[], list: VoterList): Promise<readonly Voter[]> {
+    const nowMs = this.#clock.monotonicMs();
+    const sinceMs = ({ instance }: Voter): number => this.#readyMs.get(instance) ?? nowMs;
+    this.#readyMs = new Map(ready.map((voter) => [voter.instance, sinceMs(voter)]));
+    const steady = ready.filter((voter) => nowMs - sinceMs(voter) >= STEADY_MS);
+    if (steady.length === 0) return steady;
+    const replies = await Promise.all(list.voters.map((voter) => this.#askCandidate(voter, list)));
+    return replies.every((reply) => reply?.isReady && isStaying(reply)) ? steady : [];
+  }
+
+  /**
+   * Returns the nodes that are worth asking: first those in a voter's place, then the longest-running of each zone.
+   *
+   * @param isFull true if a node could get a seat only by improving the spread
+   */
+  #candidates(voters: readonly Voter[], seated: readonly Voter[], isFull = false): readonly Voter[] {
     const { self, members } = this.#peers;
     const placed = voters.map((voter) => this.#idAt(voter, voters));
     const isFit = (member: Member): boolean =>
@@ -164,11 +205,14 @@ export class VoterChoice {
     // The list may name a later process of a node than the member table does.
     const isListed = ({ id, instance }: Voter): boolean =>
       voters.some((voter) => voter.instance === instance || (voter.id === id && !this.#voters.isGoneForGood(voter)));
-    const order = ({ id }: Voter): number => Number(!placed.includes(id)) + 2 * Number(this.#silent.has(id));
-    return able
-      .filter((voter) => !isListed(voter))
-      .sort((a, b) => order(a) - order(b) || a.incarnation - b.incarnation)
-      .slice(0, MAX_VOTERS);
+    const order = ({ id }: Voter): number => Number(this.#silent.has(id));
+    const free = able
+      .filter((voter) => !isListed(voter) && !isIn(seated, voter))
+      .sort((a, b) => order(a) - order(b) || a.incarnation - b.incarnation);
+    const useful = isFull ? improving(seated, free, this.#zoneOf) : free;
+    const returned = useful.filter(({ id }) => placed.includes(id));
+    const newcomers = useful.filter(({ id }) => !placed.includes(id));
+    return [...returned, ...spread([...seated, ...returned], newcomers, this.#zoneOf)].slice(0, MAX_VOTERS);
   }
 
   /** A verified member without voting support can't become a voter until it restarts. */

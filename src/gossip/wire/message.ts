@@ -49,6 +49,8 @@ export interface NodeExtension {
   readonly canMigrate?: true;
   /** The operator chose the node's id, so it stays the same after a restart. */
   readonly isNamed?: true;
+  /** Nodes in the same zone can fail together. */
+  readonly zone?: string;
   /** The node is still looking for a cluster. Other nodes that meet it must not conclude that they have found one. */
   readonly seeking?: true;
   /** The node is looking for its cluster, and is waiting for the members recorded in its data directory. */

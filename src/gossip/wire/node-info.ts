@@ -13,6 +13,7 @@ import {
   MAX_TIMESTAMP_MS,
 } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
+import { isZone } from '../basics/zone.js';
 import {
   decodeBase64,
   encodeBase64,
@@ -81,6 +82,8 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     ...(fields.flag('learner') && { learner: true }),
     ...(fields.flag('moves') && { canMigrate: true }),
     ...(fields.flag('named') && { isNamed: true }),
+    // A later release may allow more names.
+    ...fields.parsed('zone', (zone) => (isZone(zone) ? { zone } : {})),
     ...(fields.flag('seeking') && { seeking: true }),
     ...(fields.flag('returning') && { returning: true }),
   };
@@ -151,6 +154,7 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
     ...(learner && { learner }),
     ...(canMigrate && { moves: true }),
     ...(extension.isNamed && { named: true }),
+    ...(extension.zone && { zone: extension.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),
   };
