@@ -17,6 +17,7 @@ import {
   haveNodeInCommon,
   isIn,
   isNamed,
+  MAX_VOTERS,
   type Voter,
   type VoterList,
   voterOf,
@@ -35,6 +36,12 @@ import { TtlLimit } from './ttl-limit.js';
 
 /** Delay before telling the voters about a rival list again. */
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;
+
+/**
+ * A node that has lost its seat waits this long before it takes another node's. In a partial partition, the voters
+ * disagree on who is dead, and would otherwise swap the same seats without a pause.
+ */
+const UNSEATED_MS = 10_000;
 
 /** The results of a request's steps, or `undefined` if this node didn't vote. */
 type Results = readonly StepResult[] | undefined;
@@ -69,6 +76,8 @@ export class Voters implements VotersView, ElectorView {
   /** This node's address, in the format of `Voter.address`. */
   readonly #address: string;
   #isStopped = false;
+  /** Monotonic time at which this process last gave up a list that it was on. */
+  #seatedMs = Number.NEGATIVE_INFINITY;
   /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
   readonly #gone = new Set<string>();
   /**
@@ -291,15 +300,7 @@ export class Voters implements VotersView, ElectorView {
     this.#restore();
     const before = this.list;
     if (before !== undefined && !this.#supersedes(list, before)) return;
-    this.#peers.voters.set(list);
-    this.#registers.listChanged();
-    this.ttlLimit.listChanged();
-    this.#waits.clear();
-    for (const instance of this.#gone) {
-      if (!isIn([...list.voters, ...list.former], { instance })) this.#gone.delete(instance);
-    }
-    const voters = list.voters.map(({ id }) => id).join(', ');
-    this.#ports.log.info('voter list changed', { number: list.number, voters });
+    this.#setList(list);
     const isOtherEra = before !== undefined && compareEras(before.era, list.era) !== 0;
     // If the era was started to replace this node's list, its voters already wait as long as they have to.
     const isReplacement = isOtherEra && list.era.losses > before.era.losses && haveNodeInCommon(list, before);
@@ -309,6 +310,19 @@ export class Voters implements VotersView, ElectorView {
     if (!isOtherEra) return;
     if (this.#works(before) && !isBegun && this.#registers.size > 0) this.#ports.log.warn(TWO_LISTS_WARNING);
     void this.#handOver(before);
+  }
+
+  #setList(list: VoterList): void {
+    if (isIn(this.list?.voters ?? [], this.#peers.self)) this.#seatedMs = this.#ports.clock.monotonicMs();
+    this.#peers.voters.set(list);
+    this.#registers.listChanged();
+    this.ttlLimit.listChanged();
+    this.#waits.clear();
+    for (const instance of this.#gone) {
+      if (!isIn([...list.voters, ...list.former], { instance })) this.#gone.delete(instance);
+    }
+    const voters = list.voters.map(({ id }) => id).join(', ');
+    this.#ports.log.info('voter list changed', { number: list.number, voters });
   }
 
   /** What this node tells another node about the list. */
@@ -461,7 +475,8 @@ export class Voters implements VotersView, ElectorView {
    */
   #isReady({ voters }: VoterList): boolean {
     if (isIn(voters, this.#peers.self)) return !this.isLearning;
-    if (this.isLeaving) return false;
+    const isResting = voters.length === MAX_VOTERS && this.#ports.clock.monotonicMs() - this.#seatedMs < UNSEATED_MS;
+    if (this.isLeaving || isResting) return false;
     const hasValues = this.isSettled && this.#repair.hasCaughtUp && this.#repair.unheld === 0;
     const own = voters[this.#peers.voters.nodesOf(voters).indexOf('self')];
     // At another address, a node that is still starting may turn out to be a second node with the voter's id.
