@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Runs a tool. First compiles the tool if it is out of date, and builds dist if the tool needs it and it is missing:
-//   node scripts/run-tool.mjs live-wire-compat|bench|drill|healing-demo|migration-demo|sim|sim-measure|sim-mutants [arguments]
+//   node scripts/run-tool.mjs TOOL [arguments]
 import { existsSync } from 'node:fs';
 import { compile } from './lib/compile.mjs';
 import { build, CLI } from './lib/prepare.mjs';
@@ -15,6 +15,7 @@ const TOOLS = {
   sim: { project: 'sim', entry: 'test/sim/cli/main.js', needsProduct: false },
   'sim-measure': { project: 'sim', entry: 'test/sim/measure/main.js', needsProduct: false },
   'sim-mutants': { project: 'sim', entry: 'test/sim/mutations/main.js', needsProduct: false },
+  model: { project: 'sim', entry: 'test/model/main.js', needsProduct: false },
 };
 
 const [name = '', ...args] = process.argv.slice(2);

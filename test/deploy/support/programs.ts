@@ -101,11 +101,22 @@ export function findChromium(): string | undefined {
 
 /** Installs Wine if needed. Throws instead of skipping, because no Windows test can run without it. */
 export function needWine(): void {
-  if (isThere('wine')) return;
+  need(['wine'], ['wine', 'wine64']);
+}
+
+/** Installs the Spin model checker and a C compiler if needed. */
+export function needSpin(): void {
+  need(['spin', 'cc'], ['spin', 'gcc', 'libc6-dev']);
+}
+
+function need(programs: readonly string[], packages: readonly string[]): void {
+  const lacking = programs.find((program) => !isThere(program));
+  if (lacking === undefined) return;
   if (!isThere('apt-get') || process.getuid?.() !== 0) {
-    throw new Error('Wine is missing. Install it (on Debian: apt-get install wine wine64), or run this as root');
+    const command = `apt-get install ${packages.join(' ')}`;
+    throw new Error(`${lacking} is missing. Install it (on Debian: ${command}), or run this as root`);
   }
-  apt(['install', '--yes', '--no-install-recommends', 'wine', 'wine64']);
+  apt(['install', '--yes', '--no-install-recommends', ...packages]);
 }
 
 function pathOf(program: string): string {

@@ -1,0 +1,58 @@
+/** One exhaustive search. The models explain their bounds. */
+export interface Search {
+  readonly title: string;
+  readonly model: 'register' | 'succession';
+  readonly bounds: Readonly<Record<string, number>>;
+  /** Deliberate defects that this search must find. Those of the simulation have the same names. */
+  readonly defects?: readonly string[];
+}
+
+/** @param lists the first list and the second, such as `abc abd` */
+function register(
+  lists: string,
+  extras: readonly ('crash' | 'offers' | 'plain write')[],
+  ...defects: string[]
+): Search {
+  const maskOf = (ids: string): number => [...ids].reduce((mask, id) => mask | (1 << 'abcde'.indexOf(id)), 0);
+  const [OLD = 0, NEW = 0] = lists.split(' ').map(maskOf);
+  const bounds = {
+    ...{ N: (OLD | NEW).toString(2).length, OLD, NEW },
+    CRASHES: Number(extras.includes('crash')),
+    OFFERS: extras.includes('offers') ? 2 : 0,
+    PLAIN: Number(extras.includes('plain write')),
+  };
+  return { title: [lists.replace(' ', ' to '), ...extras].join(', '), model: 'register', bounds, defects };
+}
+
+function succession(VOTERS: number, N: number, ...defects: string[]): Search {
+  const title = `election by ${VOTERS} voters${N > VOTERS ? ' and a tie-breaker' : ''}`;
+  return { title, model: 'succession', bounds: { VOTERS, N }, defects };
+}
+
+export const QUICK: readonly Search[] = [
+  succession(2, 3, 'one-node-alone-changes-the-voters', 'wiped-electors-count'),
+  register(
+    'abc',
+    ['crash', 'offers', 'plain write'],
+    'voters-that-have-forgotten-vote',
+    'a-promise-is-broken',
+    'a-write-counts-before-it-is-accepted',
+    'voters-let-conditions-overtake-plain-writes',
+    'a-majority-of-takers-decides',
+  ),
+  register('abc ab', ['crash'], 'a-restart-of-all-ends-every-claim'),
+  register('abc abd', [], 'new-voters-vote-without-having-learnt'),
+];
+
+export const LARGE: readonly Search[] = [
+  succession(3, 3),
+  succession(4, 5),
+  register('abcd', ['crash', 'offers'], 'restarted-voters-keep-their-seat', 'open-offers-are-ignored'),
+  register('abcd', ['offers', 'plain write'], 'one-taker-makes-an-offer-count', 'offers-ignore-plain-writes'),
+  register('abcde', ['offers']),
+  register('abc a', ['offers', 'plain write'], 'shrunken-lists-keep-voting', 'teachers-keep-the-old-list'),
+  register('abc ab', ['crash', 'offers'], 'ballots-lag-behind-the-list', 'copied-votes-count-as-agreement'),
+  register('abc abc', ['crash', 'offers']),
+  register('abc abd', ['crash', 'offers'], 'offers-are-not-learned'),
+  register('abcd abc', ['offers']),
+];

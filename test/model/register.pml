@@ -1,0 +1,374 @@
+/*
+ * One key under the voting protocol (docs/voting.md), for the Spin model checker.
+ *
+ * Two proposers each try to replace the key's value once. Proposer p uses ballot p and writes value p. Value 0 is the
+ * empty key. A request that was sent can be delivered at any later time, any number of times, and any reply can be lost.
+ * `check` plays a third proposer and a reader, on every majority in every state.
+ *
+ * Bounds, set with -D. Sets of nodes are bit masks.
+ *   N        the number of nodes
+ *   OLD      the first list
+ *   NEW      the second list, or 0 if the list never changes
+ *   CRASHES  how many nodes may crash and restart, with or without their data directory
+ *   OFFERS   the highest kind of proposal to try
+ *   PLAIN    1 if a client also makes a plain write, whose version is below both ballots
+ */
+
+#define BIT(n) (1 << (n))
+#define HAS(set, n) (((set) >> (n)) & 1)
+#define SIZE(set) (HAS(set, 0) + HAS(set, 1) + HAS(set, 2) + HAS(set, 3) + HAS(set, 4))
+#define VOTERS(list) ((list) -> NEW : OLD)
+#define MAJORITY(list) (SIZE(VOTERS(list)) / 2 + 1)
+#define HALF(list) ((SIZE(VOTERS(list)) + 1) / 2)
+
+/* The kinds of proposal. */
+#define TWO_ROUNDS 0
+#define VOUCHED 1
+#define UNANIMOUS 2
+
+/* A proposer's phases. */
+#define IDLE 0
+#define PREPARING 1
+#define ACCEPTING 2
+
+typedef Register {
+  byte promised;
+  byte accepted;
+  bit isInherited;
+  byte takers[3]; /* for each proposer's open offer, the nodes that are known to have taken it */
+  byte teachers   /* the old voters that this node has learned the key from */
+}
+
+typedef Proposer {
+  byte phase;
+  byte kind;
+  bit list;
+  byte base;      /* the value that it replaces */
+  bit sawPlain;
+  byte replies;
+  byte takers;    /* who is known to have taken the other proposer's offer */
+  byte accepts;
+  byte voucher
+}
+
+Register node[N];
+Proposer proposer[3];
+
+bit isChanged;
+byte changeTime;  /* the highest ballot that the electors had seen. The news of the list carries that time */
+byte adopted;     /* the nodes that have stopped voting under the first list */
+byte informed;    /* those of them whose ACKs name the second list */
+byte restarted;
+byte unseated;    /* the nodes whose list names an earlier process */
+byte blocked;     /* the restarted nodes that can't rule out a vote for a value */
+byte reported;    /* the values that a client was told about */
+byte hasPlain;
+byte plainAcks;
+
+hidden byte group, theirs, at, best, first, second, isAgreed, isOpen, ok;
+
+#define LIST(n) HAS(adopted, n)
+#define STAYING (OLD & NEW & ~restarted)
+#ifdef shrunken_lists_keep_voting
+#define KEEPS_VOTING(n) HAS(STAYING, n)
+#else
+#define KEEPS_VOTING(n) (HAS(STAYING, n) && (SIZE(OLD & NEW) < MAJORITY(1) || MAJORITY(1) >= HALF(0)))
+#endif
+#define HAS_LEARNED(n) (!LIST(n) || SIZE(node[n].teachers) >= HALF(0))
+#define VOTES(n, under) \
+  (LIST(n) == under && HAS(VOTERS(under) & ~unseated, n) && (HAS_LEARNED(n) || KEEPS_VOTING(n)))
+#ifdef one_taker_makes_an_offer_count
+#define COUNTS(p, takers) (takers != 0)
+#else
+#define COUNTS(p, takers) (SIZE(takers) >= HALF(proposer[p].list))
+#endif
+#define HISTORY(value) (BIT(value) | BIT(proposer[value].base))
+#define IS_PLAIN_CONFIRMED (SIZE(plainAcks) >= MAJORITY(0))
+#define P proposer[p]
+#define R node[n]
+
+inline store(n, value, inherited) {
+  R.accepted = value;
+  R.isInherited = inherited;
+  R.promised = (R.promised > value -> R.promised : value);
+  R.takers[1] = 0;
+  R.takers[value] = 0
+}
+
+/* Combines the registers of `group`, as a proposer combines replies. */
+inline combine() {
+  theirs = (group & adopted) != 0;
+  best = 0; first = 0; second = 0; isAgreed = 1;
+  isOpen = SIZE(group) == MAJORITY(theirs);
+  for (at : 0 .. N - 1) {
+    if
+    :: isOpen && HAS(group, at) ->
+      isOpen = VOTES(at, theirs);
+      best = best | BIT(node[at].accepted);
+      first = first | node[at].takers[1];
+      second = second | node[at].takers[2];
+#ifndef copied_votes_count_as_agreement
+      isAgreed = isAgreed && !node[at].isInherited
+#endif
+    :: else
+    fi
+  }
+#ifndef open_offers_are_ignored
+  best = best | (COUNTS(1, first) -> 3 : 0) | (COUNTS(2, second) -> 5 : 0);
+#endif
+  isAgreed = isAgreed && SIZE(best) == 1;
+  best = (HAS(best, 2) -> 2 : HAS(best, 1))
+}
+
+inline check() {
+  for (group : 1 .. BIT(N) - 1) {
+    combine();
+    if
+    :: isOpen ->
+      /* A reader may report a value that a majority agrees on. */
+      reported = reported | (isAgreed -> HISTORY(best) & 6 : 0);
+      /* The next proposer builds on everything that was reported. */
+      assert((reported & ~HISTORY(best)) == 0);
+      /* A quorum read sees a plain write that got 201, unless a crash may have erased a copy. */
+      assert(!IS_PLAIN_CONFIRMED || (group & hasPlain) || restarted)
+    :: else
+    fi
+  }
+  /* No value is replaced twice, and fencing numbers rise. */
+  assert(reported != 6 || proposer[2].base == 1);
+  assert(!HAS(reported, 1) || proposer[1].base == 0);
+  /* A conditional write doesn't overwrite a confirmed plain write unseen. */
+  assert(!IS_PLAIN_CONFIRMED || !reported || restarted || proposer[(HAS(reported, 1) -> 1 : 2)].sawPlain)
+}
+
+/* Whether the offer replaces the newest state that the node knows. */
+#ifdef offers_ignore_plain_writes
+#define KNOWS_NO_PLAIN(n) true
+#else
+#define KNOWS_NO_PLAIN(n) (P.base || P.sawPlain || !HAS(hasPlain, n))
+#endif
+#define FITS(n) (R.promised < p && R.accepted <= P.base && !R.takers[3 - p] && KNOWS_NO_PLAIN(n) && HAS_LEARNED(n))
+
+inline begin(p, how, under) {
+  P.phase = PREPARING;
+  P.kind = how;
+  P.list = under
+}
+
+/* An offer replaces the empty key, or a value that is known to be decided. */
+inline offer(p, how, under) {
+  begin(p, how, under);
+  if
+  :: skip
+  :: p == 2 && HAS(reported, 1) -> P.base = 1
+  :: hasPlain -> P.sawPlain = 1
+  fi
+}
+
+inline promise(p, n, isHeard) {
+  R.promised = p;
+  if
+  :: isHeard && P.phase == PREPARING ->
+    P.replies = P.replies | BIT(n);
+#ifndef voters_that_have_forgotten_vote
+    P.base = (R.accepted > P.base -> R.accepted : P.base);
+#endif
+    P.takers = P.takers | R.takers[3 - p];
+    P.sawPlain = P.sawPlain || HAS(hasPlain, n)
+  :: else
+  fi
+}
+
+inline accept(p, n) {
+  store(n, p, 0);
+  P.accepts = P.accepts | BIT(n);
+#ifdef a_write_counts_before_it_is_accepted
+  reported = reported | HISTORY(p) & 6
+#else
+  reported = reported | (SIZE(P.accepts) >= MAJORITY(P.list) -> HISTORY(p) & 6 : 0)
+#endif
+}
+
+/* Losing these replies would only keep the proposer from reporting, so they always arrive. */
+inline take(p, n) {
+  ok = FITS(n);
+  R.promised = p;
+  if
+  :: ok && P.kind == VOUCHED && n != P.voucher -> P.phase = ACCEPTING; accept(p, n)
+  :: ok && P.kind == UNANIMOUS ->
+    R.takers[p] = BIT(n);
+    P.replies = P.replies | BIT(n);
+    P.phase = (COUNTS(p, P.replies) -> ACCEPTING : PREPARING);
+#ifdef a_majority_of_takers_decides
+    reported = reported | (SIZE(P.replies) >= MAJORITY(P.list) -> HISTORY(p) & 6 : 0)
+#else
+    reported = reported | (P.replies == VOTERS(P.list) -> HISTORY(p) & 6 : 0)
+#endif
+  :: else
+  fi
+}
+
+#ifdef a_promise_is_broken
+#define MAY_ACCEPT true
+#else
+#define MAY_ACCEPT (R.promised <= p)
+#endif
+
+#ifdef ballots_lag_behind_the_list
+#define MAY_USE(under) (!under || isChanged)
+#else
+#define MAY_USE(under) (!under || isChanged && p > changeTime)
+#endif
+
+proctype Propose(byte p) {
+end:
+  do
+  :: d_step { P.phase == IDLE -> begin(p, TWO_ROUNDS, 0) }
+  :: d_step { P.phase == IDLE && MAY_USE(1) -> begin(p, TWO_ROUNDS, 1) }
+  :: atomic { P.phase == IDLE && OFFERS >= UNANIMOUS -> offer(p, UNANIMOUS, 0) }
+  :: atomic { P.phase == IDLE && OFFERS >= UNANIMOUS && MAY_USE(1) -> offer(p, UNANIMOUS, 1) }
+  :: d_step {
+      P.kind == TWO_ROUNDS && P.phase == PREPARING && SIZE(P.replies) >= MAJORITY(P.list) ->
+      P.base = (COUNTS(3 - p, P.takers) -> 3 - p : P.base);
+      P.phase = ACCEPTING; P.replies = 0; P.takers = 0
+    }
+  od
+}
+
+/* Delivers proposer p's requests to node n. */
+proctype Deliver(byte p, n) {
+#define IS_ASKED (P.phase != IDLE && VOTES(n, P.list))
+end:
+  do
+  :: d_step { IS_ASKED && P.kind == TWO_ROUNDS && R.promised < p -> promise(p, n, false) }
+  :: d_step { IS_ASKED && P.kind == TWO_ROUNDS && R.promised <= p && !HAS(P.replies, n) -> promise(p, n, true) }
+  :: d_step { IS_ASKED && P.kind != TWO_ROUNDS && R.promised < p -> take(p, n); check() }
+  :: d_step { IS_ASKED && P.phase == ACCEPTING && MAY_ACCEPT && !HAS(P.accepts, n) -> accept(p, n); check() }
+  /* The proposer runs on this voter, and vouches that its own register fits. */
+  :: d_step {
+      P.phase == IDLE && OFFERS >= VOUCHED && MAY_USE(LIST(n)) && VOTES(n, LIST(n)) && HALF(LIST(n)) <= 2 &&
+      HAS_LEARNED(n) && R.promised < p && !R.takers[3 - p] && (!R.accepted || HAS(reported, R.accepted)) ->
+      begin(p, VOUCHED, LIST(n));
+      P.voucher = n; P.base = R.accepted; P.sawPlain = HAS(hasPlain, n);
+      R.promised = p
+    }
+  od
+}
+
+inline adopt(m) {
+  node[m].isInherited = node[m].isInherited || (!LIST(m) && node[m].accepted);
+  adopted = adopted | BIT(m);
+  node[m].teachers = node[m].teachers | BIT(m) & OLD & NEW & ~blocked
+}
+
+/* Node n learns from the old voter t. It may do so again, and also after it has started to vote. */
+proctype Learn(byte n, t) {
+end:
+  do
+  :: d_step {
+      LIST(n) && !HAS(unseated, n) ->
+      adopt(t);
+#ifndef teachers_keep_the_old_list
+      informed = informed | PLAIN * (BIT(n) | BIT(t));
+#endif
+#ifndef new_voters_vote_without_having_learnt
+      if
+      :: node[t].accepted > R.accepted -> best = node[t].accepted; store(n, best, 1)
+      :: else
+      fi;
+#ifndef offers_are_not_learned
+      for (at : 1 .. 2) {
+        R.takers[at] = (at > R.accepted -> R.takers[at] | node[t].takers[at] : 0);
+        R.promised = (R.takers[at] && at > R.promised -> at : R.promised)
+      }
+#endif
+#endif
+      hasPlain = hasPlain | (HAS(hasPlain, t) << n);
+      R.teachers = R.teachers | BIT(t) & ~blocked;
+      R.teachers = (HAS_LEARNED(n) -> OLD : R.teachers);
+      check()
+    }
+  od
+}
+
+/* Without its data directory, a node blocks the key in any case. That is like a teacher that never answers. */
+inline crash(n) {
+#ifndef a_restart_of_all_ends_every_claim
+  blocked = blocked | (R.accepted || R.takers[1] || R.takers[2] -> BIT(n) : 0);
+#endif
+  /* The promise stands for cluster time here, which a restart doesn't turn back. */
+  R.accepted = 0; R.isInherited = 0; R.takers[1] = 0; R.takers[2] = 0; R.teachers = 0;
+  hasPlain = hasPlain & ~BIT(n);
+  restarted = restarted | BIT(n);
+#ifndef restarted_voters_keep_their_seat
+  unseated = unseated | BIT(n);
+#endif
+  check()
+}
+
+proctype Node(byte n) {
+#define MAY_ACK HAS(OLD & ~informed & ~restarted, n)
+end:
+  do
+  :: d_step { isChanged && !LIST(n) && HAS(NEW, n) -> adopt(n); check() }
+  :: d_step { SIZE(restarted) < CRASHES && !HAS(restarted, n) -> crash(n) }
+  /* An ACK counts only under the writer's list. After a promise it has a remark, and the writer checks again. */
+  :: d_step {
+      PLAIN && !HAS(hasPlain, n) ->
+      hasPlain = hasPlain | BIT(n);
+#ifdef voters_let_conditions_overtake_plain_writes
+      plainAcks = plainAcks | (MAY_ACK -> BIT(n) : 0);
+#else
+      plainAcks = plainAcks | (MAY_ACK && !R.promised -> BIT(n) : 0);
+#endif
+      check()
+    }
+  od
+}
+
+/*
+ * A majority accepts the second list, which names the processes that are running now. succession.pml checks that there
+ * is no other second list.
+ */
+proctype Change(byte electors) {
+end:
+  do
+  :: d_step {
+      !isChanged ->
+      for (at : 0 .. N - 1) {
+        changeTime = (HAS(electors, at) && node[at].promised > changeTime -> node[at].promised : changeTime);
+        if
+        :: HAS(electors | restarted, at) -> adopt(at)
+        :: else
+        fi
+      }
+      isChanged = 1; unseated = 0;
+      check()
+    }
+  od
+}
+
+init {
+  byte n, t;
+  atomic {
+    run Propose(1);
+    run Propose(2);
+    for (t : 1 .. OLD) {
+      if
+      :: NEW && (t & ~OLD) == 0 && SIZE(t) == MAJORITY(0) -> run Change(t)
+      :: else
+      fi
+    }
+    for (n : 0 .. N - 1) {
+      run Node(n);
+      run Deliver(1, n);
+      run Deliver(2, n);
+      for (t : 0 .. N - 1) {
+        if
+        :: HAS(NEW, n) && HAS(OLD, t) && n != t -> run Learn(n, t)
+        :: else
+        fi
+      }
+    }
+  }
+}
