@@ -195,7 +195,7 @@ export class Gossip {
 
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
-    voting.onDecided = (entry, isOnlyCopy) => this.writer.spread(entry, isOnlyCopy);
+    voting.replicas = this.writer;
     peers.sender.replies.subscribe((reply) => this.#receiveReply(reply));
     members.subscribe((event) => this.#memberChanged(event));
     this.serving.removals.subscribe((tombstone) => this.#removed(tombstone));

@@ -33,14 +33,14 @@ export const QUICK: readonly Search[] = [
   succession(2, 3, 'one-node-alone-changes-the-voters', 'wiped-electors-count'),
   register(
     'abc',
-    ['crash', 'offers', 'plain write'],
+    ['offers', 'plain write'],
     'voters-that-have-forgotten-vote',
     'a-promise-is-broken',
     'a-write-counts-before-it-is-accepted',
     'voters-let-conditions-overtake-plain-writes',
     'a-majority-of-takers-decides',
   ),
-  register('abc ab', ['crash'], 'a-restart-of-all-ends-every-claim'),
+  register('abc ab', ['crash', 'offers'], 'a-restart-of-all-ends-every-claim'),
   register('abc abd', [], 'new-voters-vote-without-having-learnt'),
 ];
 
@@ -51,8 +51,8 @@ export const LARGE: readonly Search[] = [
   register('abcd', ['offers', 'plain write'], 'one-taker-makes-an-offer-count', 'offers-ignore-plain-writes'),
   register('abcde', ['offers']),
   register('abc a', ['offers', 'plain write'], 'shrunken-lists-keep-voting', 'teachers-keep-the-old-list'),
-  register('abc ab', ['crash', 'offers'], 'ballots-lag-behind-the-list', 'copied-votes-count-as-agreement'),
+  register('abc ab', ['crash', 'offers'], 'copied-votes-count-as-agreement'),
   register('abc abc', ['crash', 'offers']),
-  register('abc abd', ['crash', 'offers'], 'offers-are-not-learned'),
+  register('abc abd', ['crash', 'offers'], 'offers-are-not-learned', 'ballots-lag-behind-the-list'),
   register('abcd abc', ['offers']),
 ];

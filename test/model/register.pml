@@ -296,7 +296,7 @@ inline crash(n) {
 #ifndef a_restart_of_all_ends_every_claim
   blocked = blocked | (R.accepted || R.takers[1] || R.takers[2] -> BIT(n) : 0);
 #endif
-  /* The promise stands for cluster time here, which a restart doesn't turn back. */
+  /* Until the list changes, the promise stands for cluster time, which a restart doesn't turn back. */
   R.accepted = 0; R.isInherited = 0; R.takers[1] = 0; R.takers[2] = 0; R.teachers = 0;
   hasPlain = hasPlain & ~BIT(n);
   restarted = restarted | BIT(n);
@@ -337,6 +337,7 @@ end:
       !isChanged ->
       for (at : 0 .. N - 1) {
         changeTime = (HAS(electors, at) && node[at].promised > changeTime -> node[at].promised : changeTime);
+        node[at].promised = (HAS(restarted, at) -> 0 : node[at].promised);
         if
         :: HAS(electors | restarted, at) -> adopt(at)
         :: else

@@ -18,6 +18,7 @@ interface Counts {
   /** By enclave. Bounded by the number of enclaves that callers ask about. */
   readonly majorities: Map<string, Majority>;
   hasVoters?: boolean;
+  knowsOffers?: boolean;
 }
 
 /**
@@ -85,6 +86,15 @@ export class VoterTable {
   /** Whether the enclave has older nodes or earlier releases, which don't count writes by the list. */
   get isMixed(): boolean {
     return this.#counted.isMixed;
+  }
+
+  /** Whether every running member that can propose values also knows offers. */
+  get knowsOffers(): boolean {
+    const counts = this.#counted;
+    counts.knowsOffers ??= this.#members
+      .enclavePeers()
+      .every((member) => supports(member, 'offers') || !supports(member, 'replicaRequests'));
+    return counts.knowsOffers;
   }
 
   /** Whether the list says who counts in this enclave. */

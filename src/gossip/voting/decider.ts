@@ -10,8 +10,8 @@ import {
 import type { Self } from '../peers/self.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Ports } from '../ports/ports.js';
-import type { Store } from '../ports/store.js';
 import { backoffMs } from '../ports/timers.js';
+import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import { KEEP_TTL, type NewValue } from '../wire/conditional-change.js';
 import {
   type Ballot,
@@ -20,12 +20,14 @@ import {
   INHERITED_MARK,
   isLive,
   MAX_FORMER,
+  mergedOffers,
   NO_CHANGE_SUFFIX,
-  type StepResult,
+  type Told,
   type VoteStep,
 } from '../wire/votes.js';
 import type { PollOutcome, Polls } from './polls.js';
-import { REMEMBERED_MS } from './registers.js';
+import { REMEMBERED_MS, type Registers } from './registers.js';
+import type { VoterLink } from './voter-links.js';
 
 /** Backoff between attempts, since other proposers may be competing for the key. */
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
@@ -93,8 +95,6 @@ export type ProposalResult =
   | { readonly kind: 'too-long'; readonly seconds: number }
   | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
 
-type VoterAnswer = Extract<StepResult, { readonly kind: 'told' }>;
-
 /** The voters' replies, combined. */
 interface Knowledge {
   /** The most recently accepted proposal. It may or may not have reached a majority. */
@@ -108,18 +108,26 @@ interface Knowledge {
   readonly newest: Decided | undefined;
 }
 
+/** The step that decided a value, and the voters that have that value. */
+export interface WonVote {
+  readonly step: VoteStep & { readonly decided: Decided };
+  readonly holders: readonly VoterLink[];
+}
+
 /** Replicates a decided value or deletion. If it returns a promise, the verdict is delayed until that resolves. */
-type OnDecided = (entry: Entry) => Promise<unknown> | undefined;
+type OnDecided = (entry: Entry, vote?: WonVote) => Promise<unknown> | undefined;
 
 interface DeciderPorts extends Pick<Ports, 'rng'> {
   readonly clock: ClusterClock;
-  readonly store: Store;
+  readonly registers: Pick<Registers, 'look'>;
 }
 
 /**
  * The CASPaxos proposer. It asks a majority of the voters for their last accepted value, applies the change to it, and
  * asks a majority to accept the result. Unfinished proposals from other nodes are completed or aborted first. `Polls`
  * carries the messages, and `Registers` is the acceptor on each voter.
+ *
+ * This node usually knows the key's state already. It then first offers the change, which takes only one round.
  */
 export class Decider {
   readonly #ports: DeciderPorts;
@@ -147,8 +155,8 @@ export class Decider {
     const deadlineMs = this.#ports.clock.monotonicMs() + this.#timeoutMs;
     let mayHaveLost = isLikelyKept;
     for (let attempts = 0; ; attempts++) {
-      const verdict =
-        (mayHaveLost ? await this.#afterLoss(key, proposal, attempt) : undefined) ?? (await attempt.run());
+      const shortcut = mayHaveLost ? this.#afterLoss(key, proposal, attempt) : attempt.offer();
+      const verdict = (shortcut && (await shortcut)) ?? (await attempt.run());
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
       mayHaveLost = verdict === 'refused';
       if (this.#ports.clock.monotonicMs() >= deadlineMs) return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
@@ -168,9 +176,9 @@ export class Decider {
     return changed ?? (attempt.isOpen ? undefined : this.keepWithoutVote(key, proposal));
   }
 
-  #told({ finished }: ProposalState, verdict: ProposalResult): ProposalResult | Promise<ProposalResult> {
+  #told({ finished, won }: ProposalState, verdict: ProposalResult): ProposalResult | Promise<ProposalResult> {
     if (finished !== undefined) void this.#onDecided(finished);
-    const spreading = verdict.kind === 'changed' ? this.#onDecided(verdict.entry) : undefined;
+    const spreading = verdict.kind === 'changed' ? this.#onDecided(verdict.entry, won) : undefined;
     return spreading?.then(() => verdict) ?? verdict;
   }
 
@@ -221,6 +229,7 @@ interface AcceptRequest {
 class ProposalState {
   /** Another proposer's unfinished write, if this proposal completed one. */
   finished: Entry | undefined;
+  won: WonVote | undefined;
   /** The size of the value that the voters were last asked to accept. */
   valueBytes = 0;
   readonly #ports: DeciderPorts;
@@ -232,6 +241,7 @@ class ProposalState {
   #asked: AcceptRequest[] = [];
   /** The next ballot must be higher than this. */
   #above: ClockReading | undefined;
+  #mayOffer = true;
   #needsValue = false;
   #isFull = false;
   /** The value that expired during an earlier attempt. */
@@ -250,7 +260,39 @@ class ProposalState {
     return this.#asked.length > 0;
   }
 
+  /** Offers the change, if this is the first attempt and this node knows the key's last decision. */
+  offer(): Promise<ProposalResult | Again> | undefined {
+    const { clock, registers } = this.#ports;
+    if (!this.#mayOffer) return undefined;
+    this.#mayOffer = false;
+    const { decided: last, held, isDecided, offers } = registers.look(this.#key);
+    // The store lacks a decision's history, which only the voters are sure to get.
+    const isKnown = last ? isDecided : held === undefined || (this.#polls.isVoter && !isShareable(held.version));
+    if (!isKnown || offers !== undefined) return undefined;
+    const newest = last ?? held;
+    const present = presentOf(this.#key, newest, clock.nowMs());
+    const plan = this.#proposal.plan(present);
+    if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return undefined;
+    const ballot = clock.version(this.#self.instance, {
+      ms: Math.max(clock.clusterMs(), (newest?.version.ms ?? 0) + 1),
+      logical: 0,
+    });
+    const step = {
+      ...this.#acceptStep(ballot, newest, plan),
+      kind: 'offer',
+      replacesValue: present !== undefined,
+    } as const;
+    if (isShareable(ballot) || this.#isTooLong(step) || (step.decided.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES)
+      return undefined;
+    return this.#polls.offer(step)?.then((outcome) => {
+      if (outcome.kind === 'majority') return this.#win(step, present, outcome.holders);
+      if (outcome.kind !== 'void') this.#asked.push({ decided: step.decided, former: present });
+      return 'refused';
+    });
+  }
+
   async run(): Promise<ProposalResult | Again> {
+    this.#mayOffer = false;
     const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
     const ballot = this.#ports.clock.version(origin, this.#above);
     const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
@@ -398,16 +440,30 @@ class ProposalState {
       this.#above = ballot;
       return 'at-once';
     }
-    const decided = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
-    const keepsExpiry = plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL;
-    if (keepsExpiry && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0))
+    const step = this.#acceptStep(ballot, newest, plan);
+    const { decided, keepsExpiry } = step;
+    if (this.#isTooLong(step))
       return this.isOpen ? { kind: 'unknown' } : { kind: 'too-long', seconds: decided.ttlSeconds };
-    const asked = { decided, former: present };
-    this.#asked.push(asked);
+    this.#asked.push({ decided, former: present });
     const votes = await this.#accept(ballot, decided, keepsExpiry);
-    if (votes.kind === 'majority') return changed(this.#key, asked);
+    if (votes.kind === 'majority') return this.#win(step, present, votes.holders);
     this.#isFull = votes.kind === 'full';
     return votes.kind;
+  }
+
+  #acceptStep(ballot: Ballot, newest: Decided | undefined, plan: Exclude<ProposedValue, 'keep'>): WonVote['step'] {
+    const decided = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
+    const keepsExpiry = (plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL) || undefined;
+    return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry };
+  }
+
+  #isTooLong({ decided, keepsExpiry }: WonVote['step']): boolean {
+    return keepsExpiry === true && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0);
+  }
+
+  #win(step: WonVote['step'], former: Present, holders: readonly VoterLink[] = []): ProposalResult {
+    this.won = { step, holders };
+    return changed(this.#key, { decided: step.decided, former });
   }
 
   #value({ ms, logical }: Ballot, newest: Decided | undefined, { bytes, ttlSeconds: ttl }: NewValue): Decided {
@@ -477,7 +533,15 @@ function isSame(a: Version, b: Version | undefined): boolean {
   return b !== undefined && compareVersions(a, b) === 0;
 }
 
-function knowledgeOf(told: readonly VoterAnswer[]): Knowledge {
+/** Returns the offers that have enough takers, as if one more voter had accepted each of them. */
+function countingOffers(replies: readonly Told[]): readonly Told[] {
+  return mergedOffers(replies.flatMap(({ offers = [] }) => offers))
+    .filter(({ takers, needed }) => takers.length >= needed)
+    .map(({ ballot, decided }) => ({ kind: 'told', accepted: ballot, decided }));
+}
+
+function knowledgeOf(replies: readonly Told[]): Knowledge {
+  const told = [...replies, ...countingOffers(replies)];
   const [first] = told;
   let last = first;
   let newest: Decided | undefined;

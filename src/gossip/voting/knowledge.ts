@@ -85,6 +85,11 @@ export class Knowledge {
     return this.hasValues && this.#blocks.allMs <= this.#ports.clock.monotonicMs();
   }
 
+  /** Whether this voter knows the past without the help of other voters. */
+  get knowsAll(): boolean {
+    return this.#current?.scope === 'all' && this.#current.hasValues;
+  }
+
   /** How long this voter must still wait for claims that it couldn't learn to expire. 0 until it has the values. */
   get waitMs(): number {
     return this.hasValues ? this.#leftUntil(this.#blocks.allMs) : 0;

@@ -115,9 +115,9 @@ export class Lessons {
       if (answer === undefined) return undefined;
       const { page, waitMs = 0, lacksValues, scope } = answer;
       if (page === undefined) return { instance, blocks: undefined, hasValues: false, records };
-      this.#registers.learn(page.records, page.floor);
+      this.#registers.learn(page.records, page.floor, page.offers);
       // The voters that saved these values may all be replaced before the values expire.
-      this.#memory.covers(page.records);
+      this.#memory.covers([...page.records, ...(page.offers ?? [])]);
       this.#positions.set(instance, page.next);
       records += page.records.length;
       if (!page.isLast) continue;

@@ -1,28 +1,22 @@
-import { majorityOf } from '../basics/majority.js';
+import { majorityOf, overlapOf } from '../basics/majority.js';
 import { compareVersions } from '../basics/version.js';
+import { isAvailableFor } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import { type Deadline, Deadlines } from '../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
-import type { QuestionOf, ReplicaAnswer } from '../wire/requests.js';
-import type { Voter, VoterList } from '../wire/voter-list.js';
-import type { Ballot, StepResult, VoteStep } from '../wire/votes.js';
-import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
+import type { VoterList } from '../wire/voter-list.js';
+import type { Ballot, Decided, StepResult, Told, VoteStep } from '../wire/votes.js';
+import { OfferPoll } from './offer-poll.js';
+import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
 
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
-/** For this long after a voter answers late or not at all, it is asked last. */
-const SILENT_MS = 5000;
-/**
- * Limits on the steps and value bytes per request, since larger messages need their own connection. The last step may
- * exceed `bytes`.
- */
-const BATCH = { steps: 1024, bytes: 48 * 1024 } as const;
-
-type PollAnswer = Extract<StepResult, { readonly kind: 'told' }>;
+/** After a voter has kept an offer from being decided by all, proposals take two rounds for this long. */
+const TWO_ROUNDS_MS = 5000;
 
 /**
- * - `majority`: a majority performed the step. `told` holds their replies.
+ * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
  * - `refused`: a voter has promised a higher ballot, or has reserved the key for another proposer.
  * - `full`: the voters have no room for the value.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
@@ -32,39 +26,16 @@ type PollAnswer = Extract<StepResult, { readonly kind: 'told' }>;
  * - `none`: there is no usable voter list yet.
  */
 export type PollOutcome =
-  | { readonly kind: 'majority'; readonly told: readonly PollAnswer[] }
+  | { readonly kind: 'majority'; readonly told: readonly Told[]; readonly holders?: readonly VoterLink[] }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
   | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
 
-/** The part of `Voters` that polls use. */
-export interface VotersView {
-  readonly list: VoterList | undefined;
-  readonly mayUseList: boolean;
-  /** How long this node must still wait for old claims to expire before it votes. */
-  readonly waitMs: number;
-  /** Casts this node's own vote. Returns `undefined` if it can't vote right now, and a promise if it must save first. */
-  vote(step: VoteStep): StepResult | undefined | Promise<StepResult | undefined>;
-  /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
-  ask(voter: Voter, question: QuestionOf<'vote'>): Promise<ReplicaAnswer<'vote'> | undefined>;
-  /** Called when a voter reports a different list. */
-  heard(list: VoterList): void;
-  /** Called when a voter has restarted or doesn't answer. */
-  doubted(): void;
-}
-
-/** A voter that a poll can ask: this node, or a `VoteSender` for another node. */
-interface Acceptor {
-  readonly isSelf: boolean;
-  /** Whether the voter has recently answered late or not at all. */
-  readonly isSilent: boolean;
-  /** How long the voter must still wait for old claims to expire, as of its last reply. */
-  readonly waitMs: number;
-  /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
-  ask(poll: Poll): void;
-  /** Called if the voter hasn't answered within `LATE_MS`. */
-  markSilent(): void;
-}
+/**
+ * - `void`: the offer can never be decided.
+ * - `contested`: another proposal got in its way, but it may still be decided.
+ */
+export type OfferOutcome = PollOutcome | { readonly kind: 'void' | 'contested' };
 
 /**
  * Counts the votes for one step. For each voter that fails or refuses, it asks another.
@@ -73,16 +44,17 @@ interface Acceptor {
  * and refuses the others. They stop at once, without voting themselves, so enough voters stay free for the winner. This
  * only saves time: any majority can decide, with or without the lead.
  */
-class Poll {
+class Poll implements Asking {
   readonly step: VoteStep;
   /** All voters, in the order in which they are asked. The first is the lead. */
-  readonly #acceptors: readonly Acceptor[];
+  readonly #links: readonly VoterLink[];
   #asked = 0;
   /** The voters that were asked and haven't answered. */
-  readonly #pending: Acceptor[] = [];
+  readonly #pending: VoterLink[] = [];
   readonly #needed: number;
-  readonly #told: PollAnswer[] = [];
+  readonly #told: Told[] = [];
   #taken = 0;
+  #holders: readonly VoterLink[] | undefined;
   #promised: Ballot | undefined;
   #isFull = false;
   /** Number of voters that haven't answered `unsaved`. */
@@ -99,17 +71,24 @@ class Poll {
 
   constructor(
     step: VoteStep,
-    acceptors: readonly Acceptor[],
+    links: readonly VoterLink[],
     countsWaiting: boolean,
     settle: (outcome: PollOutcome) => void,
   ) {
     this.#countsWaiting = countsWaiting;
     this.step = step;
-    this.#acceptors = acceptors;
-    this.#needed = majorityOf(acceptors.length);
-    this.#able = acceptors.length;
+    this.#links = links;
+    this.#needed = majorityOf(links.length);
+    this.#able = links.length;
     this.#waitsForLead = step.kind === 'prepare';
     this.#settle = settle;
+  }
+
+  /** Counts the first voters as having accepted the step's value already. */
+  skip(count: number): void {
+    this.#holders = this.#links.slice(0, count);
+    this.#asked = count;
+    this.#taken = count;
   }
 
   get isOver(): boolean {
@@ -118,18 +97,19 @@ class Poll {
 
   /** Ends the poll if its outcome is certain. Otherwise asks as many more voters as it needs. */
   advance(): void {
-    const open = this.#acceptors.length - this.#asked + this.#pending.length;
-    if (this.#taken >= this.#needed) this.#end({ kind: 'majority', told: this.#told });
+    const open = this.#links.length - this.#asked + this.#pending.length;
+    if (this.#taken >= this.#needed)
+      this.#end({ kind: 'majority', told: this.#told, ...(this.#holders && { holders: this.#holders }) });
     else if (this.#taken + open < this.#needed) this.#end(this.#failure);
     while (!this.isOver && this.#wantsNextVoter()) {
-      const acceptor = this.#acceptors[this.#asked++] as Acceptor;
-      this.#pending.push(acceptor);
-      acceptor.ask(this);
+      const link = this.#links[this.#asked++] as VoterLink;
+      this.#pending.push(link);
+      link.ask(this);
     }
   }
 
   #wantsNextVoter(): boolean {
-    const next = this.#acceptors[this.#asked];
+    const next = this.#links[this.#asked];
     if (next === undefined) return false;
     // This node's own vote needs no round trip, so it can wait for the lead at no cost.
     if (this.#waitsForLead) return this.#asked === 0 || (this.#asked < this.#needed && !next.isSelf);
@@ -138,34 +118,38 @@ class Poll {
 
   /** Called when `LATE_MS` has passed without a result. */
   late(): void {
-    for (const acceptor of this.#pending) acceptor.markSilent();
+    for (const link of this.#pending) link.markSilent();
     this.#isLate = true;
     this.#waitsForLead = false;
     this.advance();
   }
 
   /** @param result `undefined` if the voter didn't vote */
-  add(acceptor: Acceptor, result: StepResult | undefined): void {
+  add(link: VoterLink, result: StepResult | undefined): void {
     if (this.isOver) return;
-    this.#pending.splice(this.#pending.indexOf(acceptor), 1);
-    if (result?.kind === 'waiting' || (result === undefined && acceptor.waitMs > 0))
-      this.#addWaiting(acceptor, result?.waitMs);
-    if (result?.kind === 'told' || result?.kind === 'accepted') this.#taken++;
-    if (result?.kind === 'told') this.#told.push(result);
-    if (result?.kind === 'full') this.#isFull = true;
-    if (result?.kind === 'unsaved') this.#able--;
-    if (result?.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
-    if (this.#waitsForLead && acceptor === this.#acceptors[0]) {
+    this.#pending.splice(this.#pending.indexOf(link), 1);
+    if (result?.kind === 'waiting' || (result === undefined && link.waitMs > 0)) this.#addWaiting(link, result?.waitMs);
+    if (result !== undefined) this.#count(link, result);
+    if (this.#waitsForLead && link === this.#links[0]) {
       this.#waitsForLead = false;
       if (result?.kind === 'refused') this.#end(this.#failure);
     }
     this.advance();
   }
 
+  #count(link: VoterLink, result: StepResult): void {
+    if (result.kind === 'told' || result.kind === 'accepted') this.#taken++;
+    if (result.kind === 'told') this.#told.push(result);
+    if (result.kind === 'accepted') this.#holders = [...(this.#holders ?? []), link];
+    if (result.kind === 'full') this.#isFull = true;
+    if (result.kind === 'unsaved') this.#able--;
+    if (result.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
+  }
+
   /** @param keyWaitMs set if the voter waits only for this key */
-  #addWaiting(acceptor: Acceptor, keyWaitMs: number | undefined): void {
+  #addWaiting(link: VoterLink, keyWaitMs: number | undefined): void {
     this.#waiting++;
-    if (keyWaitMs === undefined) this.#waitMs = Math.max(this.#waitMs, acceptor.waitMs);
+    if (keyWaitMs === undefined) this.#waitMs = Math.max(this.#waitMs, link.waitMs);
     else this.#keyWaitMs = Math.max(this.#keyWaitMs, keyWaitMs);
     if (!this.#countsWaiting) return;
     this.#taken++;
@@ -180,7 +164,7 @@ class Poll {
       kind: 'waiting',
       waitMs: Math.max(this.#waitMs, this.#keyWaitMs),
       ...(this.#keyWaitMs > this.#waitMs && { isOneKey: true }),
-      ...(this.#acceptors.length - this.#waiting >= this.#needed && { isMinority: true }),
+      ...(this.#links.length - this.#waiting >= this.#needed && { isMinority: true }),
     };
   }
 
@@ -204,9 +188,11 @@ export class Polls {
   readonly #peers: Peers;
   readonly #voters: VotersView;
   /** Running polls, which ask more voters after `LATE_MS`. Bounded by the number of decisions in progress. */
-  readonly #late: Deadlines<Poll>;
-  /** One acceptor for each voter in `#list`. */
-  #acceptors: readonly Acceptor[] = [];
+  readonly #late: Deadlines<Poll | OfferPoll>;
+  /** Monotonic time until which offers that need all voters are skipped. */
+  #twoRoundsMs = Number.NEGATIVE_INFINITY;
+  /** One link for each voter in `#list`. */
+  #links: readonly VoterLink[] = [];
   #list: VoterList | undefined;
 
   constructor(clock: ClusterClock, peers: Peers, voters: VotersView) {
@@ -229,158 +215,140 @@ export class Polls {
   ask(step: VoteStep, countsWaiting = false): Promise<PollOutcome> {
     const { list, mayUseList } = this.#voters;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
+    return this.#poll(step, askingOrder(this.#linksOf(list)), countsWaiting);
+  }
+
+  /** Whether this node is on the list. */
+  get isVoter(): boolean {
+    return this.list !== undefined && this.#linksOf(this.list).some(({ isSelf }) => isSelf);
+  }
+
+  /**
+   * Tries to decide an `offer` step in one round. Returns `undefined`, and sends nothing, if that isn't possible now.
+   *
+   * An offer counts once half of the list has taken it. If this voter and one other are enough for that, the others
+   * accept it at once, and this voter's accept completes the majority. Otherwise it is decided if all voters take it.
+   */
+  offer(offer: VoteStep): Promise<OfferOutcome> | undefined {
+    const { list, mayUseList, acceptor } = this.#voters;
+    const { isVoter } = this;
+    if (list === undefined || !mayUseList || !takesOffers(list, isVoter) || !this.#peers.voters.knowsOffers)
+      return undefined;
+    const links = askingOrder(this.#linksOf(list));
+    const others = links.filter((link) => this.#isAvailable(link));
+    if (isVoter && !acceptor.mayTake(offer)) return undefined;
+    const half = overlapOf(links.length);
+    if (isVoter && half <= 2) {
+      const count = majorityOf(links.length) - 1;
+      if (others.length < count || !acceptor.vouch(offer)) return undefined;
+      return this.#offer({ ...offer, needed: 1 }, links, others.slice(0, count), others.slice(count));
+    }
+    const areAllThere =
+      others.length + Number(isVoter) === links.length && this.#clock.monotonicMs() >= this.#twoRoundsMs;
+    return areAllThere ? this.#offer({ ...offer, needed: half }, links, links, []) : undefined;
+  }
+
+  /**
+   * Tells the voters that a step's value is decided. Returns the ids of those that therefore don't need it as a write.
+   *
+   * @param onMissed called with the id of a voter that needs the write after all
+   */
+  commit(
+    step: VoteStep & { readonly decided: Decided },
+    holders: readonly VoterLink[],
+    onMissed: (id: string) => void,
+  ): readonly string[] {
+    const { key, ballot, decided, keepsExpiry } = step;
+    const { bytes = NO_BYTES } = decided;
+    const whole: VoteStep = { kind: 'commit', key, ballot, decided: { ...decided, bytes }, keepsExpiry };
+    const short: VoteStep = { kind: 'commit', key, ballot, decided: { ...decided, former: [], bytes: undefined } };
+    const add = ({ voter }: VoterLink, result: StepResult | undefined): void => {
+      if (result?.kind !== 'accepted') onMissed(voter.id);
+    };
+    this.#voters.acceptor.commit(whole);
+    const isSmall = bytes.byteLength <= LARGE_VALUE_BYTES;
+    const told = this.#links.filter(
+      (link) => this.#isAvailable(link) && (holders.includes(link) || (isSmall && !link.isSilent)),
+    );
+    for (const link of told) link.ask({ step: holders.includes(link) ? short : whole, isOver: false, add });
+    return told.map(({ voter }) => voter.id);
+  }
+
+  #isAvailable({ voter }: VoterLink): boolean {
+    const member = this.#peers.members.get(voter.id);
+    return member?.extension?.instance === voter.instance && isAvailableFor(member, 'offers');
+  }
+
+  #offer(
+    step: VoteStep,
+    links: readonly VoterLink[],
+    first: readonly VoterLink[],
+    spare: readonly VoterLink[],
+  ): Promise<OfferOutcome> {
     return new Promise((resolve) => {
-      const poll = new Poll(step, askingOrder(this.#acceptorsOf(list)), countsWaiting, (outcome) => {
+      const poll: OfferPoll = new OfferPoll(step, spare, () => {
+        this.#late.delete(deadline);
+        if (poll.isOver) resolve(this.#afterOffer(poll, links));
+        else deadline = this.#late.add(poll);
+      });
+      let deadline = this.#late.add(poll);
+      poll.ask(first);
+    });
+  }
+
+  #afterOffer(poll: OfferPoll, links: readonly VoterLink[]): OfferOutcome | Promise<PollOutcome> {
+    const { step, takers } = poll;
+    if (takers.length === links.length) return { kind: 'majority', told: [], holders: takers };
+    if (poll.pending.length > 0 && !poll.isContested) this.#twoRoundsMs = this.#clock.monotonicMs() + TWO_ROUNDS_MS;
+    if (!poll.counts) return { kind: poll.isVoid ? 'void' : 'contested' };
+    const order = new Set([...takers, ...links.filter(({ isSelf }) => isSelf), ...askingOrder(links)]);
+    return this.#poll({ ...step, kind: 'accept' }, [...order], false, step.needed === 1 ? takers.length : 0);
+  }
+
+  /** @param accepted how many of the first `links` have accepted the step's value already */
+  #poll(step: VoteStep, links: readonly VoterLink[], countsWaiting: boolean, accepted = 0): Promise<PollOutcome> {
+    return new Promise((resolve) => {
+      const poll = new Poll(step, links, countsWaiting, (outcome) => {
         if (deadline !== undefined) this.#late.delete(deadline);
         resolve(outcome);
       });
-      let deadline: Deadline<Poll> | undefined;
+      let deadline: Deadline<Poll | OfferPoll> | undefined;
+      if (accepted > 0) poll.skip(accepted);
       poll.advance();
       if (!poll.isOver) deadline = this.#late.add(poll);
     });
   }
 
-  #acceptorsOf(list: VoterList): readonly Acceptor[] {
+  #linksOf(list: VoterList): readonly VoterLink[] {
     if (list !== this.#list) {
       this.#list = list;
-      this.#acceptors = list.voters.map((voter) =>
+      this.#links = list.voters.map((voter) =>
         voter.instance === this.#peers.self.instance
-          ? new OwnAcceptor(this.#voters, list)
-          : new VoteSender(this.#clock, this.#voters, list, voter),
+          ? new OwnLink(this.#voters, list, voter)
+          : new RemoteLink(this.#clock, this.#voters, list, voter),
       );
     }
-    return this.#acceptors;
+    return this.#links;
   }
+}
+
+const NO_BYTES = new Uint8Array(0);
+
+/**
+ * A sole voter needs no messages anyway. And with a tie-breaker, half of the voters can elect the next list without
+ * hearing of a ballot that the other half has taken. That can't happen if one of two voters offers to the other.
+ */
+function takesOffers({ voters, tieBreaker }: VoterList, isVoter: boolean): boolean {
+  return voters.length > 1 && (tieBreaker === undefined || (voters.length === 2 && isVoter));
 }
 
 /**
  * Returns the voters in list order, with two exceptions. Silent voters go last. And unless this node is the lead, it
  * takes the last place of the first majority, because its own vote needs no round trip.
  */
-function askingOrder(acceptors: readonly Acceptor[]): readonly Acceptor[] {
-  const order = acceptors.toSorted((a, b) => Number(a.isSilent) - Number(b.isSilent));
+function askingOrder(links: readonly VoterLink[]): readonly VoterLink[] {
+  const order = links.toSorted((a, b) => Number(a.isSilent) - Number(b.isSilent));
   const own = order.findIndex(({ isSelf }) => isSelf);
   if (own > 0) order.splice(majorityOf(order.length) - 1, 0, ...order.splice(own, 1));
   return order;
-}
-
-/** Casts this node's own votes. */
-class OwnAcceptor implements Acceptor {
-  readonly isSelf = true;
-  readonly isSilent = false;
-  readonly #voters: VotersView;
-  readonly #list: VoterList;
-
-  constructor(voters: VotersView, list: VoterList) {
-    this.#voters = voters;
-    this.#list = list;
-  }
-
-  get waitMs(): number {
-    return this.#voters.waitMs;
-  }
-
-  /** Doesn't vote if the list has changed since the poll started, like any other voter. */
-  ask(poll: Poll): void {
-    const result = this.#voters.list === this.#list ? this.#voters.vote(poll.step) : undefined;
-    if (result instanceof Promise) void result.then((saved) => poll.add(this, saved));
-    else poll.add(this, result);
-  }
-
-  markSilent(): void {
-    // This node is only late while it waits for its disk, and its vote is still the cheapest.
-  }
-}
-
-/** Sends steps to one voter in batches. */
-class VoteSender implements Acceptor {
-  readonly isSelf = false;
-  waitMs = 0;
-  readonly #clock: ClusterClock;
-  readonly #voters: VotersView;
-  readonly #list: VoterList;
-  readonly #voter: Voter;
-  /** The polls whose step is waiting to be sent. Bounded by the number of decisions in progress. */
-  #queue: Poll[] = [];
-  #isBusy = false;
-  /** Monotonic time of the last late or unanswered request. */
-  #silentMs = Number.NEGATIVE_INFINITY;
-
-  constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter) {
-    this.#clock = clock;
-    this.#voters = voters;
-    this.#list = list;
-    this.#voter = voter;
-  }
-
-  get isSilent(): boolean {
-    return this.#clock.monotonicMs() - this.#silentMs < SILENT_MS;
-  }
-
-  markSilent(): void {
-    this.#silentMs = this.#clock.monotonicMs();
-  }
-
-  ask(poll: Poll): void {
-    // A large value goes alone and at once. In a round it would delay the small steps. Behind a slow voter, such values
-    // would also pile up in the queue and then be encoded all together.
-    if ((poll.step.decided?.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES) return void this.#sendBatch([poll]);
-    this.#queue.push(poll);
-    this.#arm();
-  }
-
-  /**
-   * Schedules a send, keeping one round of requests in flight at a time. Waiting one event loop turn lets the batch
-   * include the steps triggered by the last reply.
-   */
-  #arm(): void {
-    if (this.#isBusy || this.#queue.length === 0) return;
-    this.#isBusy = true;
-    this.#clock.setTimer(0, () => void this.#send());
-  }
-
-  async #send(): Promise<void> {
-    const batches: Promise<void>[] = [];
-    while (this.#queue.length > 0) batches.push(this.#sendBatch(this.#next()));
-    await Promise.all(batches);
-    this.#isBusy = false;
-    this.#arm();
-  }
-
-  async #sendBatch(polls: readonly Poll[]): Promise<void> {
-    const results = polls.length === 0 ? [] : await this.#request(polls.map(({ step }) => step));
-    for (const [at, poll] of polls.entries()) poll.add(this, results[at]);
-  }
-
-  /** Takes the next batch from the queue. Skips steps whose poll has already finished, except for `accept`. */
-  #next(): readonly Poll[] {
-    const polls: Poll[] = [];
-    let [taken, bytes] = [0, 0];
-    for (const poll of this.#queue) {
-      if (polls.length >= BATCH.steps || bytes >= BATCH.bytes) break;
-      taken++;
-      if (poll.isOver && poll.step.kind !== 'accept') continue;
-      polls.push(poll);
-      bytes += poll.step.decided?.bytes?.byteLength ?? 0;
-    }
-    this.#queue = this.#queue.slice(taken);
-    return polls;
-  }
-
-  async #request(steps: readonly VoteStep[]): Promise<readonly StepResult[]> {
-    const { era, number } = this.#list;
-    const answer = await this.#voters.ask(this.#voter, { op: 'vote', era, number, steps });
-    this.waitMs = answer?.waitMs ?? 0;
-    if (answer === undefined) {
-      this.markSilent();
-      this.#voters.doubted();
-      return [];
-    }
-    const { results = [], list, clusterMs } = answer;
-    if (list !== undefined) this.#voters.heard(list);
-    // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused
-    // since.
-    const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS;
-    return results.length === steps.length && !isLate ? results : [];
-  }
 }

@@ -10,9 +10,15 @@ import {
   type Ballot,
   type Decided,
   INHERITED_MARK,
+  isLive,
+  type KeyOffer,
+  MAX_FORMER,
+  mergedOffers,
   NO_CHANGE_SUFFIX,
+  type Offer,
   type RegisterRecord,
   type StepResult,
+  type Told,
   type VoteStep,
 } from '../wire/votes.js';
 
@@ -43,6 +49,7 @@ const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 const COURTESY_MS = 25;
 
 const LOWEST: Ballot = { ms: 0, logical: 0, origin: '' };
+const DECLINED: StepResult = { kind: 'declined' };
 
 interface Register {
   readonly key: string;
@@ -55,6 +62,10 @@ interface Register {
   /** The value of `#lists` when this voter accepted the value. 0 if it copied the value from another voter. */
   acceptedUnder: number;
   decided: Decided | undefined;
+  /** The offers above `accepted`. This voter takes one at a time, but may learn more. Never empty. */
+  offers: readonly Offer[] | undefined;
+  /** Set from a `prepare` until the next value. */
+  isReserved: boolean;
   /** Monotonic time of the last step. */
   steppedMs: number;
   untilMs: number;
@@ -74,7 +85,7 @@ interface Register {
  * A live value keeps its register, because the store's copy may expire early if a clock has jumped.
  */
 export class Registers {
-  /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
+  /** Called if a key's accepted or offered value doesn't reach the store, for example because its proposer died. */
   onUnshared: ((key: string, valueBytes: number) => void) | undefined;
   onForgotten: ((key: string) => void) | undefined;
   readonly #clock: ClusterClock;
@@ -117,13 +128,22 @@ export class Registers {
     );
   }
 
-  get(key: string): RegisterRecord | undefined {
+  get(key: string): (RegisterRecord & Pick<Told, 'offers'>) | undefined {
     return this.#registers.get(key)?.value;
   }
 
-  /** Yields the registers whose decision hasn't been replaced by a later write or delete in the store. */
+  /** Yields the accepted and offered values that haven't been replaced by a later write or delete in the store. */
   *current(): Generator<RegisterRecord, void, undefined> {
-    for (const register of this.#changes) if (!this.isReplaced(register)) yield register;
+    for (const register of this.#changes) {
+      if (!this.isReplaced(register)) yield register;
+      for (const { decided } of register.offers ?? []) yield { key: register.key, decided };
+    }
+  }
+
+  /** Returns the local time at which the last open offer expires, or 0. */
+  get offersEndMs(): number {
+    const offers = this.#unshared.flatMap((register) => register.offers ?? []);
+    return offers.reduce((endMs, { decided }) => Math.max(endMs, decided.untilMs), 0);
   }
 
   isReplaced({ key, decided }: RegisterRecord): boolean {
@@ -143,15 +163,47 @@ export class Registers {
     return bytes;
   }
 
-  take(step: VoteStep): StepResult {
+  /** @param mayTakeOffer false if this voter must decline an offer */
+  take(step: VoteStep, mayTakeOffer = true): StepResult {
     const { kind, key, ballot } = step;
     const node = this.#registers.get(key);
     const register = node?.value;
     if (kind === 'look') return this.#tell(step, register);
     const promised = register?.promised ?? this.#floor;
-    if (compareVersions(ballot, promised) < 0) return { kind: 'refused', promised };
-    if (kind === 'prepare' && register && this.#isAwaited(register, ballot)) return { kind: 'refused', promised };
-    return kind === 'prepare' ? this.#promise(step, register) : this.#accept(step, node);
+    const order = compareVersions(ballot, promised);
+    // A repeated offer is refused, because the first answer must stand.
+    if (order < 0 || (order === 0 && kind === 'offer')) return { kind: 'refused', promised };
+    if (kind === 'accept') return this.#accept(step, node);
+    if (register && this.#isAwaited(register, ballot)) return { kind: 'refused', promised };
+    return kind === 'offer' ? this.#consider(step, node, mayTakeOffer) : this.#prepare(step, register);
+  }
+
+  /** Returns what this node knows about the key. */
+  look(key: string): Told {
+    return this.#tell({ key }, this.#registers.get(key)?.value);
+  }
+
+  /** Promises the ballot of this node's own offer, and returns whether it could take that offer. */
+  vouch(step: VoteStep): boolean {
+    const node = this.#registers.get(step.key);
+    const isFree = node === undefined ? this.#hasRoomFor(step, true) : !this.#isAwaited(node.value, step.ballot);
+    const isHigher = compareVersions(step.ballot, node?.value.promised ?? this.#floor) > 0;
+    if (!isFree || !isHigher || !this.#fits(step, node?.value)) return false;
+    this.#promise((node ?? this.#add(step.key, step.ballot)).value, step);
+    return true;
+  }
+
+  /** Records a final decision. Returns it with its value, or `undefined` if neither the step nor this voter has that. */
+  commit(step: VoteStep): Decided | undefined {
+    const { key, ballot, decided } = step;
+    const register = this.#registers.get(key)?.value;
+    const offered = register?.offers?.find((offer) => isSame(offer.decided, decided))?.decided;
+    const own = isSame(register?.decided, decided) ? register?.decided : offered;
+    const whole = own ?? (decided?.bytes && withOwnExpiry(step, register?.decided));
+    if (decided === undefined || whole === undefined) return undefined;
+    if (register !== undefined || this.#hasRoomFor(step, false)) this.#copy({ key, accepted: ballot, decided: whole });
+    const bytes = decided.bytes ?? whole.bytes;
+    return bytes !== undefined || isDeletion(decided.version) ? { ...decided, bytes } : undefined;
   }
 
   /**
@@ -172,21 +224,23 @@ export class Registers {
    */
   page(from = 0): RegisterPage {
     const records: RegisterRecord[] = [];
+    const offers: KeyOffer[] = [];
     const resumed = this.#pageEnds.get(from);
     this.#pageEnds.delete(from);
     let node = resumed?.value.serial === from && resumed.list === this.#changes ? resumed : this.#changes.head;
     let [last, bytes] = [node, 0];
     for (; node !== undefined && records.length < PAGE.records && bytes < PAGE.bytes; node = node.next) {
-      const { key, serial, accepted, decided } = node.value;
-      if (serial <= from || accepted === undefined) continue;
+      const { key, serial, accepted, decided, offers: open = [] } = node.value;
+      if (serial <= from || (accepted === undefined && open.length === 0)) continue;
+      offers.push(...open.map((offer) => ({ key, ...offer })));
       records.push({ key, accepted, decided });
-      bytes += key.length + sizeOf(decided);
+      bytes += key.length + sizeOf(decided) + offerBytesOf(node.value);
       last = node;
     }
     const next = records.length > 0 && last !== undefined ? last.value.serial : from;
     if (this.#pageEnds.size >= MAX_LEARNERS) this.#pageEnds.clear();
     if (node !== undefined && last !== undefined) this.#pageEnds.set(next, last);
-    return { records, next, isLast: node === undefined, floor: this.#floor };
+    return { records, ...(offers.length > 0 && { offers }), next, isLast: node === undefined, floor: this.#floor };
   }
 
   listChanged(): void {
@@ -194,16 +248,23 @@ export class Registers {
   }
 
   /** Merges records from another voter. */
-  learn(records: readonly RegisterRecord[], floor: Ballot): void {
+  learn(records: readonly RegisterRecord[], floor: Ballot, offers: readonly KeyOffer[] = []): void {
     if (compareVersions(floor, this.#floor) > 0) this.#floor = floor;
-    for (const { key, accepted, decided } of records) {
-      const node = this.#registers.get(key) ?? this.#add(key, accepted ?? LOWEST);
-      if (accepted === undefined || compareVersions(accepted, node.value.accepted ?? LOWEST) <= 0) continue;
-      this.#set(node, accepted, decided);
-      node.value.acceptedUnder = 0;
-      // Otherwise voters could pass a finished key back and forth for as long as the list keeps changing.
-      node.value.steppedMs -= this.#clock.sinceMs(accepted.ms);
+    for (const record of records) this.#copy(record);
+    for (const { key, ...offer } of offers) {
+      const node = this.#registers.get(key) ?? this.#add(key, this.#floor);
+      if (compareVersions(offer.ballot, node.value.accepted ?? LOWEST) > 0) this.#addOffer(node, offer);
     }
+  }
+
+  #copy({ key, accepted, decided }: RegisterRecord): void {
+    if (accepted === undefined) return;
+    const node = this.#registers.get(key) ?? this.#add(key, this.#floor);
+    if (compareVersions(accepted, node.value.accepted ?? LOWEST) <= 0) return;
+    this.#set(node, accepted, decided);
+    node.value.acceptedUnder = 0;
+    // Otherwise voters could pass a finished key back and forth for as long as the list keeps changing.
+    node.value.steppedMs -= this.#clock.sinceMs(accepted.ms);
   }
 
   stop(): void {
@@ -217,19 +278,54 @@ export class Registers {
    * Whether another proposer has just prepared this key and is about to send its `accept`. That proposer is allowed to
    * finish, so that competing proposers don't block each other forever.
    */
-  #isAwaited({ promised, accepted, steppedMs }: Register, { origin }: Ballot): boolean {
-    const isOpen = accepted === undefined || compareVersions(promised, accepted) > 0;
-    return isOpen && promised.origin !== origin && this.#clock.monotonicMs() - steppedMs < COURTESY_MS;
+  #isAwaited({ isReserved, promised, steppedMs }: Register, { origin }: Ballot): boolean {
+    return isReserved && promised.origin !== origin && this.#clock.monotonicMs() - steppedMs < COURTESY_MS;
   }
 
-  #promise(step: VoteStep, known: Register | undefined): StepResult {
+  #prepare(step: VoteStep, known: Register | undefined): StepResult {
     if (known === undefined && !this.#hasRoomFor(step, step.decided !== undefined)) return { kind: 'full' };
-    const { key, ballot } = step;
-    const register = known ?? this.#add(key, ballot).value;
+    const register = known ?? this.#add(step.key, step.ballot).value;
+    this.#promise(register, step);
+    return this.#tell(step, register);
+  }
+
+  #promise(register: Register, { kind, ballot }: VoteStep): void {
     register.promised = ballot;
+    register.isReserved = kind === 'prepare';
     register.steppedMs = this.#clock.monotonicMs();
     if (!ballot.origin.endsWith(NO_CHANGE_SUFFIX)) this.#raise(register, ballot);
-    return this.#tell(step, register);
+  }
+
+  /** Promises an offer's ballot in any case, so that a late copy of a declined offer is never taken. */
+  #consider(step: VoteStep, known: Node<Register> | undefined, mayTake: boolean): StepResult {
+    const { key, ballot, needed = 0 } = step;
+    if (known === undefined && !this.#hasRoomFor(step, true)) {
+      this.#floor = ballot;
+      return DECLINED;
+    }
+    const node = known ?? this.#add(key, ballot);
+    this.#promise(node.value, step);
+    const decided = withOwnExpiry(step, node.value.decided);
+    if (!mayTake || decided === undefined || !this.#fits(step, node.value)) return DECLINED;
+    if (needed <= 1) return this.#accept(step, node);
+    this.#addOffer(node, { ballot, decided, needed, takers: [this.#instance] });
+    return { kind: 'taken' };
+  }
+
+  /** Whether the proposer would have made the same offer after hearing what this voter knows. */
+  #fits({ key, decided, replacesValue }: VoteStep, register: Register | undefined): boolean {
+    if (decided === undefined || register?.offers !== undefined || sizeOf(decided) > this.#store.capacity) return false;
+    const own = register?.decided;
+    if (own !== undefined && !continuesHistory(decided, own)) return false;
+    const newest = this.#tell({ key }, register).held ?? own;
+    if (newest === undefined) return true;
+    const order = compareVersions(newest.version, decided.former[0] ?? LOWEST);
+    return order < 0 || (order === 0 && isLive(newest, this.#clock.nowMs()) === replacesValue);
+  }
+
+  #addOffer(node: Node<Register>, offer: Offer): void {
+    node.value.offers = mergedOffers([...(node.value.offers ?? []), offer]);
+    this.#changed(node, offer.ballot, offer.decided);
   }
 
   #raise(register: Register, version: Version): void {
@@ -253,7 +349,7 @@ export class Registers {
   }
 
   /** Updates what the register counts towards the storage cap. */
-  #count(register: Register, bytes = bytesOf(register.key, register.decided)): void {
+  #count(register: Register, bytes = bytesOf(register.key, register.decided) + offerBytesOf(register)): void {
     this.#store.countBeside(bytes - register.bytes);
     this.#bytes += bytes - register.bytes;
     register.bytes = bytes;
@@ -268,6 +364,8 @@ export class Registers {
       accepted: undefined,
       acceptedUnder: 0,
       decided: undefined,
+      offers: undefined,
+      isReserved: false,
       steppedMs: this.#clock.monotonicMs(),
       untilMs: this.#clock.nowMs(),
       unsharedMs: undefined,
@@ -282,10 +380,20 @@ export class Registers {
 
   #set(node: Node<Register>, ballot: Ballot, decided: Decided | undefined): void {
     const register = node.value;
-    if (compareVersions(ballot, register.promised) > 0) register.promised = ballot;
+    const offers = register.offers?.filter((offer) => compareVersions(offer.ballot, ballot) > 0);
+    register.offers = offers?.length ? offers : undefined;
     register.accepted = ballot;
     register.acceptedUnder = this.#lists;
     register.decided = decided;
+    this.#changed(node, ballot, decided);
+  }
+
+  #changed(node: Node<Register>, ballot: Ballot, decided: Decided | undefined): void {
+    const register = node.value;
+    if (compareVersions(ballot, register.promised) >= 0) {
+      register.promised = ballot;
+      register.isReserved = false;
+    }
     this.#count(register);
     if (decided !== undefined) this.#raise(register, decided.version);
     register.serial = this.#serials++;
@@ -316,7 +424,7 @@ export class Registers {
     return !decided || (known !== undefined && compareVersions(known, decided.version) >= 0);
   }
 
-  #tell({ key, withValue }: VoteStep, register: Register | undefined): StepResult {
+  #tell({ key, withValue }: Pick<VoteStep, 'key' | 'withValue'>, register: Register | undefined): Told {
     const decided = register?.decided;
     const known = this.#store.lastVersion(key);
     const order = known && decided ? compareVersions(known, decided.version) : 1;
@@ -330,6 +438,11 @@ export class Registers {
       ...(decided && { decided: withValue ? this.#withValue(key, decided) : withoutValue(decided) }),
       ...(held && { held }),
       ...(isDecided && { isDecided }),
+      ...(register?.offers && {
+        offers: register.offers.map((offer) =>
+          withValue ? offer : { ...offer, decided: withoutValue(offer.decided) },
+        ),
+      }),
     };
   }
 
@@ -373,9 +486,9 @@ export class Registers {
     const unshared = this.#unshared;
     this.#unshared = [];
     for (const register of unshared) {
-      const { key, decided, unsharedMs = monotonicMs } = register;
-      const isOver = (decided?.untilMs ?? 0) <= this.#clock.nowMs();
-      if (isOver || this.#isShared(register)) {
+      const { key, decided, offers, unsharedMs = monotonicMs } = register;
+      const isOver = ((offers ? register : decided)?.untilMs ?? 0) <= this.#clock.nowMs();
+      if (isOver || (offers === undefined && this.#isShared(register))) {
         register.unsharedMs = undefined;
         this.#dropValue(register);
         continue;
@@ -392,9 +505,9 @@ export class Registers {
    * Whether the store's entry can stand for the register. That is so for a deletion that is as new as the accepted
    * ballot, because it then outranks every proposal that the register would have outranked.
    */
-  #isSettled({ key, accepted, untilMs }: Register): boolean {
+  #isSettled({ key, accepted, untilMs, offers }: Register): boolean {
     const version = this.#store.lastVersion(key);
-    if (accepted === undefined || version === undefined || !isDeletion(version)) return false;
+    if (offers !== undefined || accepted === undefined || version === undefined || !isDeletion(version)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
     return entry !== undefined && endOf(entry) + TRANSIT_MS >= untilMs;
   }
@@ -426,6 +539,18 @@ function bytesOf(key: string, decided: Decided | undefined): number {
   if (decided === undefined) return bytes;
   for (const { origin } of [decided.version, ...decided.former]) bytes += VERSION_BYTES + 2 * origin.length;
   return bytes + (sizeOf(decided) > LARGE_VALUE_BYTES ? 0 : sizeOf(decided));
+}
+
+function offerBytesOf({ offers }: Register): number {
+  return offers?.reduce((sum, { decided }) => sum + bytesOf('', decided), 0) ?? 0;
+}
+
+/** Whether `next` names `own` and its predecessors, as far as it has room. Their proposers may still look for them. */
+function continuesHistory({ former }: Decided, own: Decided): boolean {
+  const oldest = former[MAX_FORMER - 1] ?? LOWEST;
+  const isKept = (version: Version): boolean =>
+    compareVersions(version, oldest) < 0 || former.some((each) => compareVersions(each, version) === 0);
+  return isKept(own.version) && own.former.every(isKept);
 }
 
 function isSame(a: Decided | undefined, b: Decided | undefined): boolean {

@@ -47,7 +47,7 @@ export class TtlLimit {
 
   /** Whether this voter may vote on the step. If not, it asks for a list that allows the step. */
   allows(step: VoteStep): boolean {
-    const asked = step.kind === 'accept' ? this.#ttlOf(step) : 0;
+    const asked = step.kind === 'prepare' ? 0 : this.#ttlOf(step);
     const seconds = Math.max(asked, this.#ttlOf(this.#registers.get(step.key)));
     if (seconds === 0) return true;
     if (longestFor(seconds) >= this.#seconds) this.#usedMs = this.#clock.monotonicMs();

@@ -6,7 +6,7 @@ import { isGone, isLive, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { type Counted, isUp } from '../peers/voter-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import { ceilingMs, within } from '../ports/timers.js';
+import { ceilingMs } from '../ports/timers.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import type { Feature } from '../wire/protocol.js';
@@ -22,17 +22,17 @@ import {
   type VoterList,
   voterOf,
 } from '../wire/voter-list.js';
-import type { StepResult, VoteStep } from '../wire/votes.js';
 import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
-import type { Blocked, KeyHash } from './blocks.js';
+import { Acceptor } from './acceptor.js';
+import { type Blocked, Blocks, type KeyHash } from './blocks.js';
 import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
 import { Knowledge, TWO_LISTS_WARNING } from './knowledge.js';
 import type { Known } from './learning.js';
 import { Lessons, pageOfBlocks } from './lessons.js';
-import type { VotersView } from './polls.js';
 import type { Registers } from './registers.js';
 import { type ElectorView, Succession } from './succession.js';
 import { TtlLimit } from './ttl-limit.js';
+import type { VotersView } from './voter-links.js';
 
 /** Delay before telling the voters about a rival list again. */
 const AGAIN = { baseMs: 50, capMs: 1000 } as const;
@@ -43,11 +43,8 @@ const AGAIN = { baseMs: 50, capMs: 1000 } as const;
  */
 const UNSEATED_MS = 10_000;
 
-/** The results of a request's steps, or `undefined` if this node didn't vote. */
-type Results = readonly StepResult[] | undefined;
-
 /**
- * Adopts the voter lists that this node hears of, and casts its votes if it is on the current one.
+ * Adopts the voter lists that this node hears of, and says whether it may vote. `Acceptor` casts the votes.
  *
  * 1. A majority of all replicas decides the first list, and a majority of each list decides the next (`Succession`).
  * 2. A voter that has accepted a successor stops voting and answering quorum reads under the old list.
@@ -63,6 +60,7 @@ export class Voters implements VotersView, ElectorView {
   hasAsked = false;
   /** Number of changes of the list that this node is preparing or proposing. */
   changes = 0;
+  readonly acceptor: Acceptor;
   readonly ttlLimit: TtlLimit;
   readonly succession: Succession;
   readonly knowledge: Knowledge;
@@ -112,7 +110,7 @@ export class Voters implements VotersView, ElectorView {
     this.knowledge = new Knowledge(ports, peers, lessons, memory, (voter) => this.isGoneForGood(voter), hashOf);
     this.ttlLimit = new TtlLimit(ports.clock, peers.voters, registers, this.knowledge);
     this.knowledge.onRivalClaims = (seconds) => this.ttlLimit.require(seconds);
-    registers.onForgotten = (key) => memory.release({ key });
+    this.acceptor = new Acceptor(ports.clock, peers, registers, memory, this);
     ports.metrics.gauge(
       'repram_voters',
       'Number of nodes on the voter list, or 0 if none is known.',
@@ -283,11 +281,6 @@ export class Voters implements VotersView, ElectorView {
     return this.#memory.keepOnly(this.#registers.current());
   }
 
-  vote(step: VoteStep): StepResult | undefined | Promise<StepResult | undefined> {
-    const results = this.#vote([step]);
-    return results instanceof Promise ? results.then((saved) => saved?.[0]) : results?.[0];
-  }
-
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
   mayOvertake(key: string, version: Version): boolean {
     return version.ms <= this.knowledge.votingSinceMs || this.#registers.mayOvertake(key, version);
@@ -315,6 +308,8 @@ export class Voters implements VotersView, ElectorView {
   #setList(list: VoterList): void {
     if (isIn(this.list?.voters ?? [], this.#peers.self)) this.#seatedMs = this.#ports.clock.monotonicMs();
     this.#peers.voters.set(list);
+    // The news of the list carried the time of the old list's last ballots. The new list's ballots must be higher.
+    this.#ports.clock.version('', { ms: this.#ports.clock.clusterMs() + 1, logical: 0 });
     this.#registers.listChanged();
     this.ttlLimit.listChanged();
     this.#waits.clear();
@@ -368,30 +363,8 @@ export class Voters implements VotersView, ElectorView {
     this.knowledge.stop();
   }
 
-  /**
-   * Handles a vote request. A request older than the vote timeout is ignored, because its values would expire too late.
-   * If the request only looks old because the sender's clock is behind, the reply corrects that clock and the sender
-   * retries.
-   */
   receiveVote(request: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>> {
-    const { list } = this;
-    const { steps, clusterMs } = request;
-    if (clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'vote' };
-    if (list === undefined || compareLists(list, request) !== 0) {
-      this.#peers.voters.doubts.add(this.#peers.members.get(request.from));
-      return { op: 'vote', ...(list && { list }) };
-    }
-    const results = this.#vote(steps);
-    const reply = (saved: Results): ReplicaReply<'vote'> => this.#voteReply(request.from, saved);
-    return results instanceof Promise ? results.then(reply) : reply(results);
-  }
-
-  #voteReply(proposer: string, results: Results): ReplicaReply<'vote'> {
-    if (results === undefined) return { op: 'vote', ...(this.waitMs > 0 && { waitMs: this.waitMs }) };
-    const waits = results.flatMap((result) => (result.kind === 'waiting' ? [result.waitMs] : []));
-    if (waits.length === 0 || this.#supports(proposer, 'blockedKeys')) return { op: 'vote', results };
-    // An earlier release can't read that one key is blocked. It gets no result, and retries the other steps.
-    return { op: 'vote', ...(waits.length === results.length && { waitMs: Math.min(...waits) }) };
+    return this.acceptor.receive(request);
   }
 
   #supports(id: string, feature: Feature): boolean {
@@ -435,7 +408,9 @@ export class Voters implements VotersView, ElectorView {
       ? { blocks: knowledge.rivalBlocks, hasValues: true }
       : knowledge.lessonFor(list, this.#supports(from, 'scopes'));
     if (lesson === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
-    const { blocks, scope, hasValues } = lesson;
+    const { scope, hasValues } = lesson;
+    const knowsOffers = this.#supports(from, 'offers');
+    const blocks = knowsOffers ? lesson.blocks : lesson.blocks.or(this.#offerBlocks);
     const reply = { op: 'learn', ...(scope && { scope }) } as const;
     const nowMs = this.#ports.clock.monotonicMs();
     if (fromHash !== undefined) return { ...reply, ...pageOfBlocks(blocks, fromHash, nowMs) };
@@ -443,7 +418,18 @@ export class Voters implements VotersView, ElectorView {
     // An earlier release would take the page and ignore the wait.
     if (waitMs > 0 && !this.#supports(from, 'lists')) return { op: 'learn' };
     const page = this.#registers.page(position);
-    return { ...reply, page, ...(waitMs > 0 && { waitMs }), ...(!hasValues && { lacksValues: true }) };
+    return {
+      ...reply,
+      page: knowsOffers ? page : { ...page, offers: undefined },
+      ...(waitMs > 0 && { waitMs }),
+      ...(!hasValues && { lacksValues: true }),
+    };
+  }
+
+  /** A learner that can't read offers must wait until they are settled. It keeps asking meanwhile. */
+  get #offerBlocks(): Blocks {
+    const { clock } = this.#ports;
+    return Blocks.of(clock.monotonicMs() + this.#registers.offersEndMs - clock.nowMs());
   }
 
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
@@ -556,48 +542,5 @@ export class Voters implements VotersView, ElectorView {
       return reply !== undefined && compareLists(reply.list ?? list, list) === 0;
     };
     return holdsForMajority(await Promise.all(list.voters.map(tell)), (isTold) => isTold);
-  }
-
-  /** Returns a promise if a record that covers the steps has to be saved first. */
-  #vote(steps: readonly VoteStep[]): Results | Promise<Results> {
-    if (!this.mayVote) return undefined;
-    const open = steps.filter((step) => this.#objectionTo(step) === undefined);
-    if (this.#memory.covers(open)) return this.#take(steps);
-    return this.#memory.isFailing ? undefined : this.#voteOnceSaved(steps, open);
-  }
-
-  async #voteOnceSaved(steps: readonly VoteStep[], open: readonly VoteStep[]): Promise<Results> {
-    const { list } = this;
-    const late = new AbortController();
-    await within(this.#ports.clock, this.#memory.cover(open, late.signal), VOTE_TIMEOUT_MS);
-    late.abort();
-    const mayVote = this.list === list && this.mayVote;
-    if (mayVote && this.#memory.covers(steps.filter((step) => this.#objectionTo(step) === undefined)))
-      return this.#take(steps);
-    this.#release(steps);
-    return undefined;
-  }
-
-  #take(steps: readonly VoteStep[]): Results {
-    const results = steps.map((step) => this.#objectionTo(step) ?? this.#registers.take(step));
-    this.#release(steps);
-    return results;
-  }
-
-  #objectionTo(step: VoteStep): StepResult | undefined {
-    const { kind, key, ballot, decided } = step;
-    const waitMs = this.knowledge.waitMsOf(key);
-    if (waitMs > 0) return { kind: 'waiting', waitMs };
-    if (!this.ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
-    return this.#memory.isFailing && kind === 'prepare' && decided !== undefined ? { kind: 'unsaved' } : undefined;
-  }
-
-  /** Frees the keys that no longer have a long-lived value, or didn't get the one that was announced. */
-  #release(steps: readonly VoteStep[]): void {
-    for (const { kind, key, decided } of steps) {
-      if (kind !== 'accept' && decided === undefined) continue;
-      const register = this.#registers.get(key);
-      if (register === undefined || kind === 'accept') this.#memory.release(register ?? { key });
-    }
   }
 }

@@ -4,11 +4,11 @@ import type { Peers } from '../peers/peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
-import { PendingValues } from '../replication/writes/writer.js';
+import { PendingValues, type Writer } from '../replication/writes/writer.js';
 import type { KeyHash } from './blocks.js';
 import { type ClaimsFile, ClaimsMemory } from './claims-memory.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
-import { Decider, RECALL } from './decider.js';
+import { Decider, RECALL, type WonVote } from './decider.js';
 import { Polls } from './polls.js';
 import { Registers } from './registers.js';
 import { VoterKeeper } from './voter-keeper.js';
@@ -33,11 +33,9 @@ export class Voting {
   readonly keeper: VoterKeeper;
   readonly writer: ConditionalWriter;
   readonly decider: Decider;
-  /**
-   * Sends a decision to all replicas. If there is only one voter, it returns a promise that delays the reply to the
-   * client.
-   */
-  onDecided: ((entry: Entry, isOnlyCopy: boolean) => Promise<unknown> | undefined) | undefined;
+  /** Stores decisions and sends them to the replicas. Set once the write path exists, which needs the voters too. */
+  replicas: Pick<Writer, 'keep' | 'spread' | 'announce'> | undefined;
+  readonly #polls: Polls;
 
   constructor(
     ports: GossipPorts,
@@ -59,18 +57,34 @@ export class Voting {
       options.hashOf,
     );
     this.keeper = new VoterKeeper(ports, peers, client, this.voters);
-    const polls = new Polls(ports.clock, peers, this.voters);
-    this.decider = new Decider(ports, peers.self, polls, options.timeoutMs, (entry) =>
-      this.onDecided?.(entry, this.voters.list?.voters.length === 1),
+    this.#polls = new Polls(ports.clock, peers, this.voters);
+    const proposing = { clock: ports.clock, rng: ports.rng, registers: this.registers };
+    this.decider = new Decider(proposing, peers.self, this.#polls, options.timeoutMs, (entry, vote) =>
+      this.#share(entry, vote),
     );
+    this.voters.acceptor.onCommitted = (entry) => this.replicas?.keep(entry);
     this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
     const recalls = new PendingValues(ports);
     // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
     this.registers.onUnshared = (key, valueBytes) => {
       // A new voter learns the decisions before it copies their values, so those are no sign of a dead proposer.
       if (this.voters.isLearning) return;
+      // Only a node that takes part in the recall's vote gets rid of its offers.
+      if (this.registers.get(key)?.offers !== undefined && !this.voters.mayVote) return;
       const bytes = RECALL_BYTES + valueBytes;
       if (recalls.take(bytes, valueBytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
     };
+  }
+
+  /** Sends a decision to all replicas. A sole voter's decision would be lost with it, so its client waits for a copy. */
+  #share(entry: Entry, vote: WonVote | undefined): Promise<unknown> | undefined {
+    const { replicas } = this;
+    if (replicas === undefined) return undefined;
+    const message = replicas.keep(entry);
+    if (this.voters.list?.voters.length === 1) return replicas.spread(message);
+    const resend = (missed: string): void => replicas.announce(message, (id) => id === missed);
+    const told = vote ? this.#polls.commit(vote.step, vote.holders, resend) : [];
+    replicas.announce(message, (id) => !told.includes(id));
+    return undefined;
   }
 }

@@ -26,6 +26,8 @@ const SINCE = {
   lowerLimits: 6,
   /** Names its list when it acknowledges a write from another enclave. */
   seats: 6,
+  /** Decides in one round, with the steps `offer` and `commit`. */
+  offers: 6,
 } as const;
 
 export type Feature = keyof typeof SINCE;

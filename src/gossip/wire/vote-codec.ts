@@ -22,10 +22,12 @@ import {
 } from './replica-fields.js';
 import {
   decodeBlockedKeys,
+  decodeOffers,
   decodeRecords,
   decodeResults,
   decodeSteps,
   encodeBlockedKeys,
+  encodeOffers,
   encodeRecords,
   encodeResults,
   encodeSteps,
@@ -183,6 +185,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       wait: waitMs,
       behind: lacksValues,
       data: page && encodeRecords(page.records),
+      offers: page?.offers && encodeOffers(page.offers),
       floor: versionFields(page?.floor),
       next: page?.next,
       last: page?.isLast,
@@ -201,7 +204,8 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       const records = fields.certain('data', rowsOf(decodeRecords)) ?? [];
       const floor = fields.certain('floor', readBallot) ?? NO_BALLOT;
       const next = fields.count('next', Number.MAX_SAFE_INTEGER);
-      return { ...reply, page: { records, floor, next, isLast: fields.flag('last') } };
+      const offers = fields.parsed('offers', rowsOf(decodeOffers));
+      return { ...reply, page: { records, ...present({ offers }), floor, next, isLast: fields.flag('last') } };
     },
   },
 };
@@ -277,13 +281,19 @@ export function decidedByOwnTime<Message extends object>(message: Message, byMs:
   return {
     ...message,
     ...(steps && { steps: steps.map(withMoved) }),
-    ...(page && { page: { ...page, records: page.records.map(withMoved) } }),
+    ...(page && {
+      page: { ...page, records: page.records.map(withMoved), ...present({ offers: page.offers?.map(withMoved) }) },
+    }),
     ...(outcome && { outcome: movedOutcome(outcome, byMs) }),
     ...(results && {
       results: results.map((result) => {
         if (result.kind !== 'told') return result;
-        const { held } = result;
-        return { ...withMoved(result), ...(held && { held: moved(held) }) };
+        const { held, offers } = result;
+        return {
+          ...withMoved(result),
+          ...(held && { held: moved(held) }),
+          ...(offers && { offers: offers.map(withMoved) }),
+        };
       }),
     }),
   };

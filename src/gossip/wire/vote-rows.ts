@@ -10,23 +10,35 @@ import {
 import { MAX_LOGICAL, type Version } from '../basics/version.js';
 import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
 import { isKey } from './fields.js';
-import type { BlockedKey } from './votes.js';
+import { MAX_LISTED_VOTERS } from './voter-list-codec.js';
+import type { BlockedKey, KeyOffer, Offer, Told } from './votes.js';
 import { type Decided, MAX_FORMER, type RegisterRecord, type StepResult, type VoteStep } from './votes.js';
 
 /**
  * The encoding of per-key voting data. A message can contain thousands of rows, so they are packed into one byte string
  * as CBOR items without field names. An optional field is a list of zero or one items.
  *
- *     step = kind, key, ballot, with value, [decided]
+ *     step = kind, key, ballot, with value, [decided], and for `offer` needed, replaces value
  *     result = kind, and for `told` [ballot], [decided], [held], is decided; for `refused` the ballot; for
- *              `waiting` the milliseconds
+ *              `waiting` the milliseconds. If `is decided` has bit 2 set, [offer, …] follows
+ *     offer = ballot, decided, needed, [taker, …]
  *     record = key, [ballot], [decided]
  *     decided = version, [former version, …], ttl, expires, until, [value]
  *     blocked key = hash, milliseconds
  *     ballot, version = ms, logical, origin
  */
-const KINDS: readonly VoteStep['kind'][] = ['look', 'prepare', 'accept'];
-const RESULTS: readonly StepResult['kind'][] = ['told', 'refused', 'accepted', 'full', 'unsaved', 'waiting'];
+const KINDS: readonly VoteStep['kind'][] = ['look', 'prepare', 'accept', 'offer', 'commit'];
+const RESULTS: readonly StepResult['kind'][] = [
+  'told',
+  'refused',
+  'accepted',
+  'full',
+  'unsaved',
+  'waiting',
+  'taken',
+  'declined',
+];
+const HAS_OFFERS = 2;
 
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const MAX_UNIT_BYTES = 3;
@@ -37,12 +49,15 @@ export function encodeSteps(steps: readonly VoteStep[]): Uint8Array {
   const size = steps.reduce((sum, { key, ballot, decided }) => sum + sizeOf(key, [ballot], [decided]), HEAD_BYTES);
   const out = new CborOutput(size);
   out.list(steps.length);
-  for (const { kind, key, ballot, withValue, decided } of steps) {
+  for (const { kind, key, ballot, withValue, decided, needed = 0, replacesValue } of steps) {
     out.count(KINDS.indexOf(kind));
     out.text(key);
     writeVersion(out, ballot);
     out.count(withValue ? 1 : 0);
     writeOptional(out, decided, writeDecided);
+    if (kind !== 'offer') continue;
+    out.count(needed);
+    out.count(replacesValue ? 1 : 0);
   }
   return out.take();
 }
@@ -54,13 +69,23 @@ export function decodeSteps(bytes: Uint8Array): readonly VoteStep[] | undefined 
     const ballot = readVersion(input);
     const withValue = input.count(1) === 1;
     const decided = readOptional(input, readDecided);
+    if (kind === 'offer')
+      return {
+        kind,
+        key,
+        ballot,
+        decided,
+        needed: input.count(MAX_LISTED_VOTERS),
+        replacesValue: input.count(1) === 1,
+      };
     return { kind, key, ballot, ...(decided && { decided }), ...(withValue && { withValue }) };
   });
 }
 
 export function encodeResults(results: readonly StepResult[]): Uint8Array {
   const size = results.reduce((sum, result) => {
-    if (result.kind === 'told') return sum + sizeOf('', [result.accepted], [result.decided, result.held]);
+    if (result.kind === 'told')
+      return sum + sizeOf('', [result.accepted], [result.decided, result.held]) + sizeOfOffers(result.offers);
     return sum + sizeOf('', result.kind === 'refused' ? [result.promised] : [], []);
   }, HEAD_BYTES);
   const out = new CborOutput(size);
@@ -69,13 +94,19 @@ export function encodeResults(results: readonly StepResult[]): Uint8Array {
     out.count(RESULTS.indexOf(result.kind));
     if (result.kind === 'refused') writeVersion(out, result.promised);
     if (result.kind === 'waiting') out.count(result.waitMs);
-    if (result.kind !== 'told') continue;
-    writeOptional(out, result.accepted, writeVersion);
-    writeOptional(out, result.decided, writeDecided);
-    writeOptional(out, result.held, writeDecided);
-    out.count(result.isDecided ? 1 : 0);
+    if (result.kind === 'told') writeTold(out, result);
   }
   return out.take();
+}
+
+function writeTold(out: CborOutput, { accepted, decided, held, isDecided, offers }: Told): void {
+  writeOptional(out, accepted, writeVersion);
+  writeOptional(out, decided, writeDecided);
+  writeOptional(out, held, writeDecided);
+  out.count((isDecided ? 1 : 0) | (offers ? HAS_OFFERS : 0));
+  if (offers === undefined) return;
+  out.list(offers.length);
+  for (const offer of offers) writeOffer(out, offer);
 }
 
 export function decodeResults(bytes: Uint8Array): readonly StepResult[] | undefined {
@@ -87,13 +118,15 @@ export function decodeResults(bytes: Uint8Array): readonly StepResult[] | undefi
     const accepted = readOptional(input, readVersion);
     const decided = readOptional(input, readDecided);
     const held = readOptional(input, readDecided);
-    const isDecided = input.count(1) === 1;
+    const flags = input.count(1 | HAS_OFFERS);
+    const isDecided = (flags & 1) === 1;
     return {
       kind,
       ...(accepted && { accepted }),
       ...(decided && { decided }),
       ...(held && { held }),
       ...(isDecided && { isDecided }),
+      ...(flags >= HAS_OFFERS && { offers: readList(input, MAX_REPLICA_ITEMS, readOffer) }),
     };
   });
 }
@@ -122,6 +155,43 @@ export function decodeRecords(bytes: Uint8Array): readonly RegisterRecord[] | un
   });
 }
 
+export function encodeOffers(offers: readonly KeyOffer[]): Uint8Array {
+  const out = new CborOutput(
+    offers.reduce((sum, { key }) => sum + sizeOf(key, [], []), HEAD_BYTES + sizeOfOffers(offers)),
+  );
+  out.list(offers.length);
+  for (const offer of offers) {
+    out.text(offer.key);
+    writeOffer(out, offer);
+  }
+  return out.take();
+}
+
+export function decodeOffers(bytes: Uint8Array): readonly KeyOffer[] | undefined {
+  return rowsIn(bytes, (input) => ({ key: readKey(input), ...readOffer(input) }));
+}
+
+function sizeOfOffers(offers: readonly Offer[] = []): number {
+  return offers.reduce((sum, { ballot, decided, takers }) => sum + sizeOf(takers.join(), [ballot], [decided]), 0);
+}
+
+function writeOffer(out: CborOutput, { ballot, decided, needed, takers }: Offer): void {
+  writeVersion(out, ballot);
+  writeDecided(out, decided);
+  out.count(needed);
+  out.list(takers.length);
+  for (const taker of takers) out.text(taker);
+}
+
+function readOffer(input: CborInput): Offer {
+  return {
+    ballot: readVersion(input),
+    decided: readDecided(input),
+    needed: input.count(MAX_LISTED_VOTERS),
+    takers: readList(input, MAX_LISTED_VOTERS, (from) => from.text(MAX_ID_BYTES)),
+  };
+}
+
 export function encodeBlockedKeys(keys: readonly BlockedKey[]): Uint8Array {
   const out = new CborOutput((2 * keys.length + 1) * HEAD_BYTES);
   out.list(keys.length);
@@ -139,9 +209,14 @@ export function decodeBlockedKeys(bytes: Uint8Array): readonly BlockedKey[] | un
 /** Returns `undefined` unless the input is exactly a list of valid rows. Never throws. */
 function rowsIn<Row>(bytes: Uint8Array, read: (input: CborInput) => Row): readonly Row[] | undefined {
   const input = new CborInput(bytes);
-  const rows: Row[] = [];
-  for (let left = input.list(MAX_REPLICA_ITEMS); left > 0 && !input.isFaulty; left--) rows.push(read(input));
+  const rows = readList(input, MAX_REPLICA_ITEMS, read);
   return input.isWhole ? rows : undefined;
+}
+
+function readList<Item>(input: CborInput, most: number, read: (input: CborInput) => Item): readonly Item[] {
+  const items: Item[] = [];
+  for (let left = input.list(most); left > 0 && !input.isFaulty; left--) items.push(read(input));
+  return items;
 }
 
 /** Returns an upper bound on the encoded size of a row, in bytes. */
@@ -203,8 +278,7 @@ function writeDecided(out: CborOutput, decided: Decided): void {
 
 function readDecided(input: CborInput): Decided {
   const version = readVersion(input);
-  const former: Version[] = [];
-  for (let left = input.list(MAX_FORMER); left > 0 && !input.isFaulty; left--) former.push(readVersion(input));
+  const former = readList(input, MAX_FORMER, readVersion);
   const ttlSeconds = input.count(MAX_WIRE_TTL_S);
   const expiresAtMs = input.count(MAX_EXPIRY_MS);
   const untilMs = input.count(MAX_EXPIRY_MS);

@@ -1,5 +1,5 @@
 import type { Entry } from '../basics/entry.js';
-import { isDeletion, type Version } from '../basics/version.js';
+import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 
 /** Identifies and orders an attempt to decide a key. It consists of a cluster time and the proposer's instance. */
 export type Ballot = Version;
@@ -39,11 +39,13 @@ export interface Decided {
  * - `prepare`: do the same, and promise to reject lower ballots. If the proposer may write a value, `decided` announces
  *   its expiry, so that the voter can save that first.
  * - `accept`: accept `decided`, or an empty state if `decided` is absent.
+ * - `offer`: promise like `prepare`, and take `decided` if it builds on the newest state that the voter knows.
+ * - `commit`: store `decided`, which is final. Its value and history are left out if the voter has them.
  *
  * With `withValue`, the reply includes the value's bytes.
  */
 export interface VoteStep {
-  readonly kind: 'look' | 'prepare' | 'accept';
+  readonly kind: 'look' | 'prepare' | 'accept' | 'offer' | 'commit';
   readonly key: string;
   readonly ballot: Ballot;
   readonly decided?: Decided | undefined;
@@ -52,12 +54,39 @@ export interface VoteStep {
    * Set if `decided` expires together with the value that it replaces. A voter then keeps its own reading of that time,
    * because each message would add its transit time.
    */
-  readonly keepsExpiry?: true;
+  readonly keepsExpiry?: true | undefined;
+  /** For an offer, how many more voters must take it before it counts. If that is only one, the voter accepts it. */
+  readonly needed?: number | undefined;
+  /** For an offer, whether the state that it replaces is a live value. */
+  readonly replacesValue?: boolean | undefined;
+}
+
+/** An offer that a voter has taken or learned. It counts as an accepted proposal once it has `needed` takers. */
+export interface Offer {
+  readonly ballot: Ballot;
+  readonly decided: Decided;
+  readonly needed: number;
+  /** The instances that are known to have taken it. */
+  readonly takers: readonly string[];
+}
+
+/** Combines the reports on the same offers. */
+export function mergedOffers(offers: readonly Offer[]): readonly Offer[] {
+  const merged: Offer[] = [];
+  for (const offer of offers) {
+    const at = merged.findIndex(({ ballot }) => compareVersions(ballot, offer.ballot) === 0);
+    const known = merged[at];
+    if (known === undefined) merged.push(offer);
+    else merged[at] = { ...known, takers: [...new Set([...known.takers, ...offer.takers])] };
+  }
+  return merged;
 }
 
 /**
  * - `told`: the voter's last accepted value. `held` is the value in its store, if that is newer.
  * - `accepted`: the voter accepted the value.
+ * - `taken`: the voter took the offer, which needs more takers.
+ * - `declined`: the voter hasn't taken the offer and never will, or lacks the value of a commit.
  * - `refused`: the voter has promised a higher ballot.
  * - `full`: the voter has no room for the value, or for the key's register.
  * - `unsaved`: the voter can't write to its data directory. This only answers a `prepare` that announces a value.
@@ -72,10 +101,14 @@ export type StepResult =
       readonly held?: Decided | undefined;
       /** Set if the voter knows that a majority has accepted `decided`. */
       readonly isDecided?: boolean | undefined;
+      /** The open offers above `accepted`. */
+      readonly offers?: readonly Offer[] | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'waiting'; readonly waitMs: number }
-  | { readonly kind: 'accepted' | 'full' | 'unsaved' };
+  | { readonly kind: 'accepted' | 'taken' | 'declined' | 'full' | 'unsaved' };
+
+export type Told = Extract<StepResult, { readonly kind: 'told' }>;
 
 /** A voter's state for one key, as sent to a new voter. */
 export interface RegisterRecord {
@@ -113,9 +146,13 @@ export function readScope(value: unknown): Scope | undefined {
   return SCOPES.find((scope) => scope === value);
 }
 
+export type KeyOffer = Offer & { readonly key: string };
+
 /** One page of a voter's state, as sent to a new voter. */
 export interface RegisterPage {
   readonly records: readonly RegisterRecord[];
+  /** The open offers for the keys in the page's range. */
+  readonly offers?: readonly KeyOffer[] | undefined;
   readonly floor: Ballot;
   readonly next: number;
   readonly isLast: boolean;

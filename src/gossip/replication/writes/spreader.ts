@@ -39,8 +39,6 @@ export class Spreader implements BatchListener {
   readonly #batcher: WriteBatcher;
   readonly #ticker: Ticker;
   #connecting: Timer | undefined;
-  /** Decided writes waiting to be announced. Flushed on the next turn of the event loop. */
-  #decided: OutgoingWrite[] = [];
   /** Time until which each member is skipped as a relay, by member id. Bounded by the size of the enclave. */
   readonly #passedOver = new Map<string, number>();
   #known: { readonly enclave: readonly Member[]; readonly place: RingPosition } | undefined;
@@ -74,7 +72,6 @@ export class Spreader implements BatchListener {
     this.#ticker.stop();
     this.#connecting?.cancel();
     this.#connecting = undefined;
-    this.#announce();
     this.#batcher.flush();
   }
 
@@ -108,12 +105,16 @@ export class Spreader implements BatchListener {
   }
 
   /**
-   * Sends a write that the voters have decided to the enclave. Waits one event loop turn first, so that the client gets
-   * its answer sooner.
+   * Sends a write that the voters have decided to the members that lack it. If those are too many for one node, it goes
+   * through the relays, which reach every member.
    */
-  announce(message: PutMessage): void {
-    this.#decided.push({ message });
-    if (this.#decided.length === 1) this.#ports.clock.setTimer(0, () => this.#announce());
+  announce(message: PutMessage, lacks: (id: string) => boolean): void {
+    const { members } = this.#place;
+    const lacking = members.filter(({ id }) => lacks(id));
+    const writes = [{ message }];
+    if (lacking.length > FULL_FAN_OUT) return this.#start(writes, 0);
+    this.#sendTo(lacking, writes, 0, this.#quorums.replication - 1 - (members.length - lacking.length));
+    this.#older.send(lacking, writes);
   }
 
   /** Relays writes to the part of the enclave that the sender specified. */
@@ -198,12 +199,6 @@ export class Spreader implements BatchListener {
     const untilMs = this.#passedOver.get(member.id);
     const isPassedOver = untilMs !== undefined && untilMs > this.#ports.clock.monotonicMs();
     return supports(member, 'batches') && member.state === 'alive' && !isPassedOver;
-  }
-
-  #announce(): void {
-    const decided = this.#decided;
-    this.#decided = [];
-    if (decided.length > 0) this.#start(decided, 0);
   }
 
   /** @param soon number of further members that `--replication` asks for */

@@ -140,22 +140,24 @@ export class Writer {
     this.#uplink = uplink;
   }
 
-  /**
-   * Sends a decision of the voters to all replicas.
-   *
-   * @param isOnlyCopy true if there is only one voter, so the decision would be lost with it. The returned promise then
-   * resolves when a quorum has the entry, or on failure or timeout
-   */
-  spread(entry: Entry, isOnlyCopy: boolean): Promise<unknown> | undefined {
+  /** Stores a decision of the voters, and returns it as a write. */
+  keep(entry: Entry): PutMessage {
     const { key, bytes, ttlSeconds, version } = entry;
     const put = this.#peers.composer.put(key, bytes, ttlSeconds, version);
     const message = { ...put, ageMs: Math.max(0, this.#clock.nowMs() - entry.createdMs) };
     if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
-    if (isOnlyCopy && this.#enclave.copies.length > 0) {
-      return within(this.#clock, new Promise((resolve) => this.#replicate(message, resolve)), VOTE_TIMEOUT_MS);
-    }
-    this.#spreader.announce(message);
-    return undefined;
+    return message;
+  }
+
+  /** Sends a decision to the replicas that lack it. */
+  announce(message: PutMessage, lacks: (id: string) => boolean): void {
+    this.#spreader.announce(message, lacks);
+  }
+
+  /** Sends a decision to all replicas. If there are any, the promise resolves when a quorum has it, or on failure. */
+  spread(message: PutMessage): Promise<unknown> | undefined {
+    if (this.#enclave.copies.length === 0) return void this.announce(message, () => true);
+    return within(this.#clock, new Promise((resolve) => this.#replicate(message, resolve)), VOTE_TIMEOUT_MS);
   }
 
   /** Promise version of `begin`, for callers off the hot path. Never rejects. */

@@ -24,8 +24,14 @@ function deciding(answer) {
     steps.push(step);
     return (await answer(step, steps)) ?? majority();
   };
-  const ports = { clock, rng: new SeededRng(1) };
-  const decider = new Decider(ports, { id: 'a', instance: 'a' }, { ask }, 1000, (entry) => void announced.push(entry));
+  const ports = { clock, rng: new SeededRng(1), registers: { look: () => ({}) } };
+  const decider = new Decider(
+    ports,
+    { id: 'a', instance: 'a' },
+    { ask, offer: () => undefined },
+    1000,
+    (entry) => void announced.push(entry),
+  );
   const decide = async (proposal) => {
     const verdict = decider.decide('k', proposal);
     await time.run(2000);
@@ -45,7 +51,7 @@ function written(ms, fields = {}) {
 
 const OLD = written(NOW_MS - 5000);
 
-test('a write takes two round trips under one ballot, and is announced', async () => {
+test('without an offer, a write takes two round trips under one ballot, and is announced', async () => {
   const { decide, steps, kinds, announced } = deciding(() => undefined);
   const { kind, entry } = await decide(WRITE);
   expect([kind, kinds(), announced]).toEqual(['changed', ['prepare', 'accept'], [entry]]);

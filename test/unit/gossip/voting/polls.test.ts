@@ -24,9 +24,11 @@ function polling(replies = {}, self = 'a', ids = ['a', 'b', 'c']) {
     waitMs: 0,
     doubts: 0,
     votes: 0,
-    vote() {
-      view.votes++;
-      return TOLD;
+    acceptor: {
+      vote() {
+        view.votes++;
+        return TOLD;
+      },
     },
     async ask({ id }, { steps }) {
       requests.push(`${id}: ${steps.map(({ key }) => key).join(' ')}`);

@@ -21,7 +21,13 @@ function voterWithStore(maxBytes) {
     return result.kind === 'full' ? result : { kind: 'majority', told: [result] };
   };
   const spread = (entry) => void (state.isSpreading && store.put(entry));
-  const decider = new Decider(ports, { id: 'a', instance: 'a' }, { ask, list: { longestSeconds: 3600 } }, 5000, spread);
+  const decider = new Decider(
+    { ...ports, registers },
+    { id: 'a', instance: 'a' },
+    { ask, offer: () => undefined, list: { longestSeconds: 3600 } },
+    5000,
+    spread,
+  );
   const write = (key, ttlSeconds) =>
     decider.decide(key, { plan: () => ({ bytes: new Uint8Array(1), ttlSeconds }), ttlSeconds });
   const remove = (key) => decider.decide(key, { plan: () => 'nothing' });

@@ -1,0 +1,167 @@
+import type { Entry } from '../basics/entry.js';
+import { supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
+import { within } from '../ports/timers.js';
+import type { ReplicaReply, ReplicaRequest } from '../wire/requests.js';
+import { compareLists } from '../wire/voter-list.js';
+import { entryOf, type StepResult, VOTE_TIMEOUT_MS, type VoteStep } from '../wire/votes.js';
+import type { ClaimsMemory } from './claims-memory.js';
+import type { Knowledge } from './knowledge.js';
+import type { Registers } from './registers.js';
+import type { TtlLimit } from './ttl-limit.js';
+
+/** The results of a request's steps, or `undefined` if this node didn't vote. */
+type Results = readonly StepResult[] | undefined;
+
+/** The part of `Voters` that says what this node may vote on. */
+interface Standing {
+  readonly mayVote: boolean;
+  readonly knowledge: Knowledge;
+  readonly ttlLimit: TtlLimit;
+}
+
+/**
+ * Casts this node's votes. It checks that the node may vote on a key, waits until the data directory covers the value,
+ * and then passes the step to `Registers`.
+ */
+export class Acceptor {
+  /** Stores a decision that another node has committed. */
+  onCommitted: ((entry: Entry) => void) | undefined;
+  readonly #clock: ClusterClock;
+  readonly #peers: Peers;
+  readonly #registers: Registers;
+  readonly #memory: ClaimsMemory;
+  readonly #standing: Standing;
+
+  constructor(clock: ClusterClock, peers: Peers, registers: Registers, memory: ClaimsMemory, standing: Standing) {
+    this.#clock = clock;
+    this.#peers = peers;
+    this.#registers = registers;
+    this.#memory = memory;
+    this.#standing = standing;
+    registers.onForgotten = (key) => memory.release({ key });
+  }
+
+  /** Votes on this node's own step. Returns `undefined` if it can't vote right now, and a promise if it must save first. */
+  vote(step: VoteStep): StepResult | undefined | Promise<StepResult | undefined> {
+    const results = this.#vote([step], 0);
+    return results instanceof Promise ? results.then((saved) => saved?.[0]) : results?.[0];
+  }
+
+  /** Whether this voter could take the offer, if its register fits. */
+  mayTake(step: VoteStep): boolean {
+    return this.#standing.mayVote && this.#objectionTo(step) === undefined;
+  }
+
+  /** See `Registers.vouch`. The value is saved while the offer is under way. */
+  vouch(step: VoteStep): boolean {
+    if (!this.#registers.vouch(step)) return false;
+    this.#memory.covers([step]);
+    return true;
+  }
+
+  /** Records a decision that this node has proposed. */
+  commit(step: VoteStep): void {
+    this.#registers.commit(step);
+    this.#release([step]);
+  }
+
+  /**
+   * Handles a vote request. A request older than the vote timeout is ignored, because its values would expire too late.
+   * If the request only looks old because the sender's clock is behind, the reply corrects that clock and the sender
+   * retries.
+   */
+  receive(request: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>> {
+    const { voters, members } = this.#peers;
+    const { list } = voters;
+    const transitMs = request.clusterMs === undefined ? 0 : this.#clock.sinceMs(request.clusterMs);
+    if (transitMs > VOTE_TIMEOUT_MS) return { op: 'vote' };
+    if (list === undefined || compareLists(list, request) !== 0) {
+      voters.doubts.add(members.get(request.from));
+      return { op: 'vote', ...(list && { list }) };
+    }
+    const results = this.#vote(request.steps, transitMs);
+    return results instanceof Promise
+      ? results.then((saved) => this.#reply(request, saved))
+      : this.#reply(request, results);
+  }
+
+  #reply({ from }: ReplicaRequest<'vote'>, results: Results): ReplicaReply<'vote'> {
+    if (results === undefined) {
+      const { waitMs } = this.#standing.knowledge;
+      return { op: 'vote', ...(waitMs > 0 && { waitMs }) };
+    }
+    const proposer = this.#peers.members.get(from);
+    if (proposer !== undefined && supports(proposer, 'offers')) return { op: 'vote', results };
+    // An earlier release gets no result that it can't read, and retries. An open offer is settled within seconds.
+    if (results.some((result) => result.kind === 'told' && result.offers !== undefined)) return { op: 'vote' };
+    const waits = results.flatMap((result) => (result.kind === 'waiting' ? [result.waitMs] : []));
+    if (waits.length === 0 || (proposer !== undefined && supports(proposer, 'blockedKeys')))
+      return { op: 'vote', results };
+    return { op: 'vote', ...(waits.length === results.length && { waitMs: Math.min(...waits) }) };
+  }
+
+  /** Returns a promise if a record that covers the steps has to be saved first. */
+  #vote(steps: readonly VoteStep[], transitMs: number): Results | Promise<Results> {
+    if (!this.#standing.mayVote) return undefined;
+    if (this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
+    return this.#memory.isFailing ? undefined : this.#voteOnceSaved(steps, transitMs);
+  }
+
+  /** A commit is no vote, so nothing relies on this node's record of it. */
+  #toSave(steps: readonly VoteStep[]): readonly VoteStep[] {
+    return steps.filter((step) => step.kind !== 'commit' && this.#objectionTo(step) === undefined);
+  }
+
+  async #voteOnceSaved(steps: readonly VoteStep[], transitMs: number): Promise<Results> {
+    const { voters } = this.#peers;
+    const { list } = voters;
+    const late = { aborted: false };
+    await within(this.#clock, this.#memory.cover(this.#toSave(steps), late), VOTE_TIMEOUT_MS);
+    late.aborted = true;
+    const mayVote = voters.list === list && this.#standing.mayVote;
+    if (mayVote && this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
+    this.#release(steps);
+    return undefined;
+  }
+
+  #take(steps: readonly VoteStep[], transitMs: number): Results {
+    const results = steps.map((step) => {
+      if (step.kind === 'commit') return this.#store(step, transitMs);
+      const objection = this.#objectionTo(step);
+      return step.kind === 'offer' ? this.#registers.take(step, !objection) : (objection ?? this.#registers.take(step));
+    });
+    this.#release(steps);
+    return results;
+  }
+
+  /** A vote's lifetime starts on arrival, but all stored copies expire together. */
+  #store(step: VoteStep, transitMs: number): StepResult {
+    const decided = this.#registers.commit(step);
+    if (decided === undefined) return { kind: 'declined' };
+    this.onCommitted?.(entryOf(step.key, { ...decided, expiresAtMs: decided.expiresAtMs - transitMs }));
+    return { kind: 'accepted' };
+  }
+
+  #objectionTo(step: VoteStep): StepResult | undefined {
+    const { kind, key, ballot, decided } = step;
+    const { knowledge, ttlLimit } = this.#standing;
+    const waitMs = knowledge.waitMsOf(key);
+    if (waitMs > 0) return { kind: 'waiting', waitMs };
+    if (!ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
+    // An offer counts with half of the list, so its takers can't rely on the rest of a majority to know the past.
+    if (kind === 'offer' && !knowledge.knowsAll) return { kind: 'declined' };
+    return this.#memory.isFailing && kind !== 'accept' && decided !== undefined ? { kind: 'unsaved' } : undefined;
+  }
+
+  /** Frees the keys that no longer have a long-lived value, or didn't get the one that was announced. */
+  #release(steps: readonly VoteStep[]): void {
+    for (const { kind, key, decided } of steps) {
+      if (kind !== 'accept' && decided === undefined) continue;
+      const register = this.#registers.get(key);
+      if (register === undefined) this.#memory.release({ key });
+      else if (kind !== 'prepare' && register.offers === undefined) this.#memory.release(register);
+    }
+  }
+}

@@ -1,0 +1,83 @@
+import { describe, expect, test } from 'vitest';
+import { SimDisk } from './world/node.js';
+import { Site } from './world/site.js';
+
+const ROUND_MS = 40;
+const IF_ABSENT = { ifNoneMatch: '*' };
+const IF_PRESENT = { ifMatch: '*' };
+const VALUE = { bytes: Buffer.from('value'), ttlSeconds: 30 };
+
+async function cluster(size, roundMs = ROUND_MS) {
+  const site = new Site();
+  const { world } = site;
+  const machines = Array.from({ length: size }, (_, index) => index + 1);
+  const nodes = await site.startAll('n', machines, () => ({ seeds: [1], disk: new SimDisk() }));
+  /** Returns the outcome, and the number of round trips that it took. */
+  const change = async (node, key, condition, value) => {
+    const startMs = world.elapsedMs;
+    const outcome = node.change({ key, condition, value });
+    return site.result(outcome.then(({ kind }) => `${kind} in ${Math.floor((world.elapsedMs - startMs) / roundMs)}`));
+  };
+  // This opens the connections.
+  for (const node of nodes) await change(node, node.id, IF_ABSENT, VALUE);
+  await site.run(1);
+  world.network.setBase({ delay: { kind: 'uniform', minMs: roundMs / 2, maxMs: roundMs / 2 + 1 } });
+  const voters = nodes[0].core.gossip.voters.list.voters.map(({ id }) => nodes.find((node) => node.id === id));
+  return { site, world, nodes, voters, change };
+}
+
+describe.each([2, 3, 4, 5, 9])('a quiet cluster of %i', (size) => {
+  test.each([ROUND_MS, 160])('decides in one round trip of %i ms, on every node', async (roundMs) => {
+    const { nodes, change } = await cluster(size, roundMs);
+    for (const node of nodes) {
+      const key = `lock of ${node.id}`;
+      expect([
+        await change(node, key, IF_ABSENT, VALUE),
+        await change(node, key, IF_PRESENT, VALUE),
+        await change(node, key, IF_PRESENT),
+        await change(node, key, IF_ABSENT, VALUE),
+      ]).toEqual(['written in 1', 'written in 1', 'deleted in 1', 'written in 1']);
+    }
+  });
+
+  test('needs one round if the voters take turns on a key, and sends them no writes', async () => {
+    const { site, nodes, voters, change } = await cluster(size);
+    for (const voter of [...voters, ...voters]) {
+      expect(await change(voter, 'shared', {}, VALUE)).toBe('written in 1');
+      await site.run(0.1);
+    }
+    expect(site.holders('shared').split(' ')).toHaveLength(nodes.length);
+    const writesOf = ({ metrics }) =>
+      metrics.value('repram_writes_received_total') + metrics.value('repram_writes_repeated_total');
+    expect(voters.map(writesOf)).toEqual(voters.map(() => 0));
+  });
+});
+
+describe.each([3, 5, 9])('a cluster of %i', (size) => {
+  test.each(['kill', 'cutPower'])("goes on at once after the first voter's %s", async (fault) => {
+    const { world, voters, change } = await cluster(size);
+    world[fault](voters[0]);
+    expect(await change(voters[1], 'lock', IF_ABSENT, VALUE)).toMatch(/^written in [1-6]$/);
+    expect(await change(voters[1], 'lock', IF_PRESENT)).toMatch(/^deleted in [12]$/);
+  });
+
+  test.each([0, 5])('keeps a lock for %i s whose proposer was cut off before it could commit', async (seconds) => {
+    const { site, world, nodes, voters, change } = await cluster(size);
+    const [proposer, rival] = [voters[0], voters.at(-1)];
+    const granted = proposer.change({ key: 'lock', condition: IF_ABSENT, value: VALUE });
+    await world.run(ROUND_MS * 0.75);
+    for (const { machine } of nodes) world.network.setLink(proposer.machine, machine, { path: 'silent' });
+    expect((await site.result(granted)).kind).toBe('written');
+    world.kill(proposer);
+    await site.run(seconds);
+    expect(await change(rival, 'lock', IF_ABSENT, VALUE)).toMatch(/^unmet/);
+  });
+
+  test("doesn't create a key over a plain write that the proposer has missed", async () => {
+    const { site, world, voters, change } = await cluster(size);
+    const [writer, proposer] = [voters[0], voters.at(-1)];
+    world.network.setLink(writer.machine, proposer.machine, { path: 'silent' });
+    expect([await site.put(writer, 'plain'), proposer.get('plain')]).toEqual([201, undefined]);
+    expect(await change(proposer, 'plain', IF_ABSENT, VALUE)).toMatch(/^unmet/);
+  });
+});
