@@ -20,6 +20,7 @@ export function createSelf(config: NodeConfig, boundPort: number, ports: Pick<Po
     address: { host: config.address, port: boundPort },
     gossipPort: config.gossipPort,
     enclave: config.enclave,
+    ...(config.zone && { zone: config.zone }),
     ...(config.cluster !== undefined && { cluster: config.cluster }),
     identity: NO_IDENTITY,
     incarnation: ports.clock.nowMs(),

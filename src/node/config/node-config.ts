@@ -38,6 +38,8 @@ export interface NodeConfig {
   /** Domains to look up more seeds in. At most 8. The port is used for DNS records that have no port of their own. */
   readonly seedDomains?: readonly HostPort[] | undefined;
   readonly enclave: string;
+  /** Nodes in the same zone can fail together. Empty or unset means no zone. */
+  readonly zone?: string | undefined;
   /** Cluster name. A node without one can join any cluster. */
   readonly cluster?: string | undefined;
   /** Whether unknown nodes need a join token. Defaults to `open`. */

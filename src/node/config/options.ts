@@ -20,6 +20,7 @@ import {
   seedDomainList,
   YES_NO_WORDS,
   yesNo,
+  zoneName,
 } from './text-types.js';
 import { bearerToken } from './tokens.js';
 import {
@@ -109,6 +110,11 @@ export const OPTIONS: OptionsOf<SettingName> = {
       summary: 'Enclave whose data this node stores',
       type: identifier,
       fallback: DEFAULT_ENCLAVE,
+    },
+    zone: {
+      name: 'zone',
+      summary: 'Zone or rack of this node; voters are spread over the zones',
+      type: zoneName,
     },
     cluster: {
       name: 'cluster',

@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { formatHostPort, type HostPort, normaliseHost, parseHostPort } from '../../gossip/basics/address.js';
 import { MAX_ID_BYTES } from '../../gossip/basics/limits.js';
 import { DELETED } from '../../gossip/basics/version.js';
+import { isZone } from '../../gossip/basics/zone.js';
 import { accept, refuse } from '../text.js';
 import { type Completion, itemsOf, parseAddresses, type ValueType } from './value-types.js';
 
@@ -93,6 +94,14 @@ export const identifier: ValueType<string> = {
     if (bytes > MAX_ID_BYTES) return refuse(`it is ${bytes} bytes long`);
     return bytes === 0 ? refuse() : accept(text);
   },
+  isName: true,
+};
+
+/** May be empty, so that `--zone "$ZONE"` also works on a machine without a zone. */
+export const zoneName: ValueType<string> = {
+  placeholder: 'name',
+  allowed: 'up to 63 ASCII letters, digits, hyphens, underscores and dots, starting with a letter or digit',
+  parse: (text) => (text === '' || isZone(text) ? accept(text) : refuse()),
   isName: true,
 };
 
