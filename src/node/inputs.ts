@@ -2,7 +2,14 @@ import { RepramError } from '../gossip/basics/error.js';
 import { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { FileRead } from '../omega/ports.js';
-import { groupProblems, hasRootListSource, hasSeeds, missingSecretProblems, tlsProblems } from './config/checks.js';
+import {
+  groupProblems,
+  hasRootListSource,
+  hasSeeds,
+  missingSecretProblems,
+  tlsProblems,
+  zoneProblems,
+} from './config/checks.js';
 import type { NodeConfig } from './config/node-config.js';
 import { checkDataDir } from './data-dir/data-dir.js';
 import { ClusterKeys } from './envelope/authentication.js';
@@ -34,7 +41,12 @@ export interface Inputs {
 
 /** @throws RepramError `BAD_CONFIG` if options conflict or a configured file is unusable */
 export async function readInputs(config: NodeConfig): Promise<Inputs> {
-  const [problem] = [...missingSecretProblems(config), ...groupProblems(config), ...tlsProblems(config)];
+  const [problem] = [
+    ...missingSecretProblems(config),
+    ...groupProblems(config),
+    ...zoneProblems(config),
+    ...tlsProblems(config),
+  ];
   if (problem !== undefined) throw new RepramError('BAD_CONFIG', problem);
   const clientTokens = await ClientTokens.open(config, systemFiles);
   const isTls = config.tlsCertFile !== undefined;

@@ -99,6 +99,12 @@ export function tlsProblems(config: NodeConfig, origins?: Origins): readonly str
   return [`${nameOf(given, origins)} also requires ${missing}`];
 }
 
+/** An embedded node's options aren't parsed, and its peers would silently ignore a bad zone. */
+export function zoneProblems({ zone = '' }: NodeConfig): readonly string[] {
+  const { type } = OPTIONS.zone;
+  return type.parse(zone).ok ? [] : [`${flagOf(OPTIONS.zone)} must be ${type.allowed}`];
+}
+
 /** Reports a root list that is configured without a key to verify it. */
 function missingKeyProblems(config: NodeConfig, origins: Origins, faulty: ReadonlySet<SettingName>): readonly string[] {
   const source = ROOT_LIST_SOURCES.find((name) => config[name] !== undefined);
