@@ -40,6 +40,7 @@ export interface NodeFacts {
   readonly id: string;
   readonly isSelf: boolean;
   readonly enclave: string;
+  readonly zone?: string | undefined;
   readonly state: MemberState;
   /** Set if the node's copies don't count towards a quorum. A learner still counts towards the enclave's size. */
   readonly standing?: 'unverified' | 'learner';
@@ -224,11 +225,11 @@ function lacksVoters(nodes: readonly NodeFacts[], enclave: string): boolean {
   return reports.length > 0 && reports.every(({ seats, running }) => seats > 0 && running.length < majorityOf(seats));
 }
 
-function isReplica({ state, standing, isSelf }: NodeFacts): boolean {
+export function isReplica({ state, standing, isSelf }: NodeFacts): boolean {
   return !(standing === 'unverified' || state === 'left' || (state === 'removed' && !isSelf));
 }
 
-function isUp({ state, standing }: NodeFacts): boolean {
+export function isUp({ state, standing }: NodeFacts): boolean {
   return state === 'alive' && standing === undefined;
 }
 

@@ -324,6 +324,7 @@ export class ClusterOperations implements Operations {
       state,
       strikes,
       ...standingOf(member),
+      ...(member.extension?.zone && { zone: member.extension.zone }),
       ...(!supports(member, 'lists') && { isEarlier: true }),
       ...(member.extension && { incarnation: member.extension.incarnation }),
       ...(lastMs > Number.NEGATIVE_INFINITY && { silentMs: Math.round(clock.monotonicMs() - lastMs) }),
@@ -332,9 +333,9 @@ export class ClusterOperations implements Operations {
   }
 }
 
-export function ownFacts({ id, enclave, learner }: Self, { serving }: Pick<Gossip, 'serving'>): NodeFacts {
+export function ownFacts({ id, enclave, zone, learner }: Self, { serving }: Pick<Gossip, 'serving'>): NodeFacts {
   const state = serving.removal === undefined ? 'alive' : 'removed';
-  return { id, isSelf: true, enclave, state, ...(learner && { standing: 'learner' }) };
+  return { id, isSelf: true, enclave, state, ...(zone && { zone }), ...(learner && { standing: 'learner' }) };
 }
 
 /**

@@ -41,7 +41,18 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
     ...writes(recent),
     ...storage(overview),
   ];
-  return all.sort((a, b) => URGENCY[a.tone] - URGENCY[b.tone]);
+  return [...all.sort((a, b) => URGENCY[a.tone] - URGENCY[b.tone]), ...zoneFindings(overview)];
+}
+
+/** This is only advice, so it comes last and never replaces the headline. */
+function zoneFindings({ zones }: Overview): readonly HealthFinding[] {
+  if (zones === undefined) return [];
+  const sentences = [zones.detail, zones.advice].flatMap((text) => (text ? `${capitalised(text)}.` : []));
+  return [{ tone: zones.survives ? 'good' : 'warn', text: sentences.join(' ') }];
+}
+
+function capitalised(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 /** The advice to link to for each state. */
@@ -56,7 +67,7 @@ const TOPICS: Readonly<Record<Exclude<Assessment['state'], 'healthy'>, Topic>> =
 /** Shows the node's assessment in the same words as `repram-node status`. */
 function headline(overview: Overview): HealthFinding {
   const { state, detail, blocked } = overview.assessment;
-  const title = state.charAt(0).toUpperCase() + state.slice(1);
+  const title = capitalised(state);
   const advice = topicOf(overview);
   // These details contain counters, which a screen reader would announce on every change.
   const words =

@@ -11,6 +11,8 @@ interface NodeRow {
   readonly state: string;
   readonly place: string;
   readonly enclave: string;
+  readonly zone: string;
+  readonly voter: string;
   readonly keys: string;
   readonly version: string;
 }
@@ -37,9 +39,11 @@ export class NodeTable {
     const sorted = [...substrates].sort((a, b) => URGENCY[a.state] - URGENCY[b.state]);
     const attached = (parent: string | undefined) =>
       transients.filter((transient) => transient.parent === parent).map(rowOfTransient);
-    const rows = sorted.flatMap((node) => [rowOf(node), ...attached(node.id)]);
+    const withVoters = new Set(substrates.filter(({ voter }) => voter).map(({ enclave }) => enclave));
+    const rows = sorted.flatMap((node) => [rowOf(node, withVoters.has(node.enclave)), ...attached(node.id)]);
     const enclaves = new Set(substrates.map(({ enclave }) => enclave));
     this.#body.parentElement?.classList.toggle('one-enclave', enclaves.size < 2);
+    this.#body.parentElement?.classList.toggle('no-zones', !substrates.some(({ zone }) => zone));
     const known = new Set(substrates.map(({ id }) => id));
     const others = transients.filter(({ parent }) => parent === undefined || !known.has(parent)).map(rowOfTransient);
     this.#rows.show(
@@ -50,11 +54,13 @@ export class NodeTable {
   }
 }
 
-function rowOf(node: OverviewNode): NodeRow {
-  const { id, state, self, address, http_port: port, enclave, keys, version = '' } = node;
+function rowOf(node: OverviewNode, areVotersKnown: boolean): NodeRow {
+  const { id, state, self, address, http_port: port, enclave, zone = '', keys, version = '' } = node;
+  const voter = node.voter ? 'yes' : 'no';
   const host = address.includes(':') ? `[${address}]` : address;
   return {
-    ...{ id, enclave, version, state: stateText(node), place: `${host}:${port}` },
+    ...{ id, enclave, zone, version, state: stateText(node), place: `${host}:${port}` },
+    voter: areVotersKnown ? voter : '',
     keys: keys === undefined || !isLive(node) ? '' : count(keys),
     className: `${state}${self ? ' self' : ''}`,
   };
@@ -68,6 +74,8 @@ function rowOfTransient(transient: Transient): NodeRow {
     state: transientText(transient),
     place: '',
     enclave: '',
+    zone: '',
+    voter: '',
     keys: '',
     version: '',
   };
@@ -76,7 +84,7 @@ function rowOfTransient(transient: Transient): NodeRow {
 function newRow(id: string): HTMLElement {
   const head = html('th', 'id', html('span'), html('b'), html('span'));
   head.setAttribute('scope', 'row');
-  const cells = ['state', 'place', 'enclave', 'keys', 'version'].map((name) => html('td', name));
+  const cells = ['state', 'place', 'enclave', 'zone', 'voter', 'keys', 'version'].map((name) => html('td', name));
   const row = html('tr', '', head, ...cells);
   row.dataset['id'] = id;
   return row;
@@ -84,7 +92,7 @@ function newRow(id: string): HTMLElement {
 
 function drawRow(
   row: HTMLElement,
-  { id, className, state, place, enclave, keys, version }: NodeRow,
+  { id, className, state, place, enclave, zone, voter, keys, version }: NodeRow,
   names: ShortNames,
 ): void {
   if (row.className !== className) row.className = className;
@@ -92,7 +100,7 @@ function drawRow(
     const part = row.firstElementChild?.children[index];
     if (part !== undefined) setText(part, text);
   }
-  for (const [index, text] of [names.inText(state), place, enclave, keys, version].entries()) {
+  for (const [index, text] of [names.inText(state), place, enclave, zone, voter, keys, version].entries()) {
     const cell = row.children[index + 1];
     if (cell !== undefined) setText(cell, text);
   }

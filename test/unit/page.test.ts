@@ -50,6 +50,13 @@ function said(seen: Overview, recent = CALM): readonly string[] {
 describe("the page's findings", () => {
   const dead = node('c', { state: 'dead', last_heard_ms: 12_000, children: ['laptop'] });
 
+  test('keep the healthy headline above advice on zones', () => {
+    const zones = { survives: false, detail: 'losing zone a would stop locks', advice: 'add a node', list: [] };
+    const texts = said(overview([node('a'), node('b')], { zones }));
+    expect(texts[0]).toBe('Healthy: both nodes are up.');
+    expect(texts.at(-1)).toBe('Losing zone a would stop locks. Add a node.');
+  });
+
   test('describe a healthy cluster', () => {
     expect(said(overview([node('a'), node('b', { children: ['laptop'] }), node('c')]))).toEqual([
       'Healthy: all 3 nodes are up.',

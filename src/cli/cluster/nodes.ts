@@ -36,6 +36,12 @@ function stateText({ self, state, role }: ClusterNode): string {
   return isSilent ? 'silent' : state;
 }
 
+/** Returns `-` if the queried node doesn't know the voters of the node's enclave. */
+function voterText({ voter, enclave }: ClusterNode, nodes: readonly ClusterNode[]): string {
+  if (voter) return 'yes';
+  return nodes.some((node) => node.voter && node.enclave === enclave) ? 'no' : '-';
+}
+
 /** Natural sort order: `n2` comes before `n10`. */
 function inOrder(a: ClusterNode, b: ClusterNode): number {
   return a.id.localeCompare(b.id, 'en', { numeric: true });
@@ -47,8 +53,9 @@ export async function runNodesLs(io: CliIo, flags: ClientFlags): Promise<number>
   const rows = [...nodes.slice(0, 1), ...nodes.slice(1).sort(inOrder)].map((node) => [
     ...[node.id, addressOf(node), node.enclave, stateText(node), heardText(node)],
     ...[node.role ?? '-', String(node.children?.length ?? '-'), node.version ?? '-'],
+    ...[node.zone ?? '-', voterText(node, nodes)],
   ]);
-  const header = ['ID', 'ADDRESS', 'ENCLAVE', 'STATE', 'HEARD', 'ROLE', 'CHILDREN', 'VERSION'];
+  const header = ['ID', 'ADDRESS', 'ENCLAVE', 'STATE', 'HEARD', 'ROLE', 'CHILDREN', 'VERSION', 'ZONE', 'VOTER'];
   return print(io, flags, { nodes }, header, rows);
 }
 

@@ -32,6 +32,14 @@ function votersText({ total, live, needed, may_fail: mayFail }: NonNullable<Node
   return `${live} of ${total} up, ${needed} needed; ${live < needed ? 'locks fail' : margin}`;
 }
 
+function zoneRows({ detail, advice, list }: NonNullable<NodeStatus['zones']>): StatusRow[] {
+  const rows = list.map(({ name, voting, standby, down }) => {
+    const groups = Object.entries({ voting, 'not voting': standby, down }).filter(([, ids]) => ids.length > 0);
+    return [`  ${name ?? '(no zone)'}`, groups.map(([label, ids]) => `${label}: ${ids.join(', ')}`).join('; ')];
+  });
+  return [['zones', detail], ...rows, ...(advice === undefined ? [] : [['zone advice', advice]])];
+}
+
 /** Adds `--url` to the commands that a node advises. Without it, they would go to the default node. */
 export function withUrl(text: string, url: string, flags: ClientFlags): string {
   if (flags.url === undefined) return text;
@@ -50,6 +58,7 @@ function readableRows({
   members,
   quorum,
   voters,
+  zones,
   storage,
   memory,
   ...others
@@ -59,6 +68,7 @@ function readableRows({
   if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);
   if (voters !== undefined) rows.push(['voters', votersText(voters)]);
+  if (zones !== undefined) rows.push(...zoneRows(zones));
   if (storage !== undefined) rows.push(['keys', `${storage.keys}, ${storageText(storage)}`]);
   const { rss, ...rest } = memory ?? {};
   if (typeof rss === 'number') rows.push(['memory', sizeText(rss)]);

@@ -113,6 +113,7 @@ export const clusterNode = openObject({
   incarnation: whole.optional(),
   /** Omitted if the node was never heard from. */
   last_heard_ms: z.number().optional().describe('Milliseconds since the node was last heard from.'),
+  zone: z.string().optional().describe('Absent if the node has no zone.'),
   voter: z.boolean().optional().describe('True if the responding node counts this node as a voter.'),
   failed_probes: whole,
   /** `substrate` or `transient`. This field, `children` and `version` are omitted if the node doesn't respond. */

@@ -47,9 +47,28 @@ export const voters = object({
   may_fail: whole.describe('How many more voters may fail at once without losing the majority.'),
 });
 
+export const zones = object({
+  survives: z
+    .boolean()
+    .describe('True if every running node has a zone, and a majority of the voters survives the loss of any one zone.'),
+  detail: z.string(),
+  advice: z.string().optional(),
+  list: z
+    .array(
+      object({
+        name: z.string().nullable().describe('Null for the nodes without a zone.'),
+        voting: z.array(z.string()).describe('Ids of the voters that are up.'),
+        standby: z.array(z.string()).describe('Ids of the other nodes that are up.'),
+        down: z.array(z.string()).describe('Ids of the nodes that are down or not answering.'),
+      }),
+    )
+    .describe('Empty if no node has a zone.'),
+});
+
 /** What the schemas in `STATUS_FIELDS` are built from. Add to it if a new field needs something else from zod. */
 export const parts = {
   voters,
+  zones,
   text: z.string(),
   flag: z.boolean(),
   number: z.number(),

@@ -222,6 +222,7 @@ function nodeJson({ answer, ...report }: NodeReport): ClusterNode {
     role: answer?.role,
     children: answer?.children,
     version: answer?.version,
+    zone: report.zone,
     voter: report.isVoter,
     self: report.isSelf,
   };

@@ -26,7 +26,15 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
   const members = [...gossip.members.all(), ...lostMembers(gossip, self, answers)].sort(byId);
   const others = members.map((member): NodeFacts => {
     const { id, enclave, state } = member;
-    return { id, isSelf: false, enclave, state, ...standingOf(member), answer: survey.answerOf(id) };
+    return {
+      id,
+      isSelf: false,
+      enclave,
+      zone: member.extension?.zone,
+      state,
+      ...standingOf(member),
+      answer: survey.answerOf(id),
+    };
   });
   const facts = withVoters([own, ...others], gossip);
   return { members, facts, assessment: assess(facts, gossip.replication) };

@@ -1,7 +1,7 @@
 // The response of `GET /v1/overview`. The status page imports only its types, so the page doesn't bundle zod.
 import { z } from 'zod';
 import { ASSESSMENT_STATES, type Assessment } from '../../operations/assessment.js';
-import { type Infer, storage, texts, voters, whole } from '../api-client/schema-parts.js';
+import { type Infer, storage, texts, voters, whole, zones } from '../api-client/schema-parts.js';
 
 const overviewNode = z.object({
   ...texts('id', 'address', 'enclave'),
@@ -13,6 +13,8 @@ const overviewNode = z.object({
   last_heard_ms: whole.exactOptional(),
   failed_probes: whole,
   self: z.boolean(),
+  zone: z.string().exactOptional(),
+  voter: z.boolean().exactOptional().describe('True if the responding node counts this node as a voter.'),
   /** Ids of the node's children. This field, `keys` and `version` are absent until the node has responded. */
   children: z.array(z.string()).exactOptional(),
   keys: whole.exactOptional(),
@@ -65,6 +67,7 @@ export const overview = z.object({
   /** See `EnclaveCount`. Starts with the node's own enclave. Empty on a transient, which doesn't track quorums. */
   enclaves: z.array(z.object({ name: z.string(), replicas: whole, live: whole, quorum: whole })),
   voters: voters.optional().describe("The voters of the node's enclave, if it knows them."),
+  zones: zones.optional().describe("Whether the node's enclave survives the loss of a zone."),
   /** All known nodes, starting with the responding node. */
   nodes: z.array(overviewNode),
 });

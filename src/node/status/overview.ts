@@ -1,8 +1,9 @@
 import { formatHostPort } from '../../gossip/basics/address.js';
 import { lastSignMs, type Member } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
-import { enclavesOf } from '../../operations/assessment.js';
+import { enclavesOf, type NodeFacts } from '../../operations/assessment.js';
 import type { AskNode, NodeAnswer } from '../../operations/node-answer.js';
+import { zoneReport } from '../../operations/zones.js';
 import type { Candidate } from '../../tree/frame.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
@@ -63,7 +64,8 @@ export class ClusterOverview {
       assessment,
       enclaves: role === 'substrate' ? enclavesOf(facts, config.replication) : [],
       voters: votersOf(facts),
-      nodes: [this.#own(), ...others],
+      zones: zoneReport(facts),
+      nodes: withZonesAndVotes([this.#own(), ...others], facts),
     };
   }
 
@@ -131,6 +133,14 @@ export class ClusterOverview {
     const word = ownWord(this.#survey.answerOf(id));
     return { id, address, http_port: httpPort, enclave, state, failed_probes: 0, self: false, ...word };
   }
+}
+
+function withZonesAndVotes(nodes: readonly OverviewNode[], facts: readonly NodeFacts[]): readonly OverviewNode[] {
+  const known = new Map(facts.map((node) => [node.id, node]));
+  return nodes.map((node) => {
+    const { zone, isVoter } = known.get(node.id) ?? {};
+    return { ...node, ...(zone && { zone }), ...(isVoter && { voter: true }) };
+  });
 }
 
 function ownWord(answer: NodeAnswer | undefined): Partial<OverviewNode> {

@@ -2,6 +2,7 @@ import type { z } from 'zod';
 import { isLive } from '../../gossip/peers/member.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
 import { ASSESSMENT_STATES, enclavesOf, type NodeFacts, votersIn } from '../../operations/assessment.js';
+import { zoneReport } from '../../operations/zones.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Infer, parts } from '../api-client/schema-parts.js';
 import type { Core } from '../core.js';
@@ -205,6 +206,17 @@ export const STATUS_FIELDS = {
     description: 'Number of writes on this node that are not yet known to have reached a quorum.',
     schema: ({ whole }) => whole,
     value: ({ core }) => asTransient(core)?.outbox.writes,
+  }),
+  zone: field({
+    description: "The node's zone, if it has one.",
+    schema: ({ text }) => text,
+    value: ({ core }) => core.self.zone,
+  }),
+  zones: field({
+    description:
+      "Whether the node's enclave survives the loss of a zone. Never affects `assessment`. Sent only with `verbose`, if the enclave has zones or more than seven nodes.",
+    schema: ({ zones }) => zones,
+    value: ({ view }) => view && zoneReport(view.facts),
   }),
 };
 

@@ -23,19 +23,34 @@ function task(state: string, ...steps: readonly StepRow[]) {
   };
 }
 
+test('status shows zones and their advice, and still succeeds', async () => {
+  const list = [{ name: 'a', voting: ['n1', 'n2'], standby: ['n3'], down: [] }];
+  const zones = { survives: false, detail: 'at risk', advice: 'add a node', list };
+  const status = { status: 'healthy', node_id: 'n1', network: 'private', enclave: 'default', zones };
+  const { code, stdout } = await run({ answer: () => jsonAnswer(status), tty: true }, 'status');
+  expect(stdout).toMatch(/zones +at risk\n +a +voting: n1, n2; not voting: n3\nzone advice +add a node/);
+  expect(code).toBe(0);
+});
+
 describe('nodes', () => {
   const world = { answer: script({ 'GET /v1/cluster/nodes': [jsonAnswer({ nodes: NODES })] }) };
 
   test('ls prints an aligned table on a terminal, and tab-separated rows otherwise', async () => {
     expect((await run({ ...world, tty: true }, 'nodes', 'ls')).stdout.split('\n')).toEqual([
-      'ID     ADDRESS        ENCLAVE  STATE  HEARD      ROLE       CHILDREN  VERSION',
-      'a      10.0.0.1:8080  default  alive  this node  -          -         -',
-      'b\\x1b  [::1]:1        e        dead   3 min ago  transient  2         1.2.3',
+      'ID     ADDRESS        ENCLAVE  STATE  HEARD      ROLE       CHILDREN  VERSION  ZONE  VOTER',
+      'a      10.0.0.1:8080  default  alive  this node  -          -         -        -     -',
+      'b\\x1b  [::1]:1        e        dead   3 min ago  transient  2         1.2.3    -     -',
       '',
     ]);
     const { stdout } = await run(world, 'nodes', 'ls');
-    expect(stdout).toContain('b\\x1b\t[::1]:1\te\tdead\t3 min ago\ttransient\t2\t1.2.3\n');
+    expect(stdout).toContain('b\\x1b\t[::1]:1\te\tdead\t3 min ago\ttransient\t2\t1.2.3\t-\t-\n');
     expect(JSON.parse((await run(world, 'nodes', 'ls', '--json')).stdout)).toEqual({ nodes: NODES });
+  });
+
+  test('ls appends the zone, and whether the node votes if that is known', async () => {
+    const nodes = [{ zone: 'z', voter: true }, {}, { enclave: 'lab' }].map((parts) => ({ ...NODES[0], ...parts }));
+    const { stdout } = await run({ answer: () => jsonAnswer({ nodes }) }, 'nodes', 'ls');
+    expect(stdout.split('\n').map((line) => line.split('\t').slice(8).join())).toEqual(['z,yes', '-,no', '-,-', '']);
   });
 
   test('ls lists the queried node first, and the rest in natural order', async () => {
