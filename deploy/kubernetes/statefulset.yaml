@@ -35,6 +35,12 @@ spec:
           nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: { app.kubernetes.io/name: repram }
+        # Only a preference: with DoNotSchedule, no pod could run on a machine without a zone label.
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: repram }
       containers:
         - name: node
           # Build this image from deploy/docker and replace the name with the one in your registry.
@@ -47,6 +53,9 @@ spec:
             - { name: REPRAM_NODE_ID, value: $(POD_NAME) }
             # Use the pod's IP, not its DNS name. DNS records appear late for a new pod and linger for the old one.
             - { name: REPRAM_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            # Kubernetes 1.35 and later copy this label from the machine. Without it, the value is empty: no zone.
+            - name: REPRAM_ZONE
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             - { name: REPRAM_SEED_DOMAIN, value: repram-nodes.$(NAMESPACE).svc.cluster.local }
             - { name: REPRAM_INBOUND, value: "true" }
             - { name: REPRAM_NETWORK, value: private }

@@ -78,6 +78,14 @@ describe('Kubernetes manifests', () => {
     expect(pod?.securityContext?.fsGroup).toBe(pod?.securityContext?.runAsGroup);
   });
 
+  it('spread pods over zones without requiring any, and pass the zone to the node', () => {
+    const label = 'topology.kubernetes.io/zone';
+    const constraint = pod?.topologySpreadConstraints?.find(({ topologyKey }) => topologyKey === label);
+    expect(constraint).toMatchObject({ whenUnsatisfiable: 'ScheduleAnyway', labelSelector: spec?.selector });
+    const variable = container.env?.find(({ name }) => name === 'REPRAM_ZONE');
+    expect(variable?.valueFrom?.fieldRef?.fieldPath).toBe(`metadata.labels['${label}']`);
+  });
+
   it('start all pods together, because a restarted node waits for a majority', () => {
     expect(spec?.podManagementPolicy).toBe('Parallel');
   });
