@@ -70,9 +70,9 @@ describe.each([1, 2, 3, 5, 8])('an enclave of %i nodes', (count) => {
     const times: number[] = [];
     for (const seed of [3, 4, 5, 6, 7]) times.push(await raceMs(count, seed));
     const [, , median, , worst] = times.sort((a, b) => a - b);
-    // A simulated round trip takes up to 4 ms. Some races need one more attempt.
-    expect(median).toBeLessThan(25);
-    expect(worst).toBeLessThan(33);
+    // A simulated round trip takes up to 4 ms. The colliding offers cost one, and some races need one more attempt.
+    expect(median).toBeLessThan(29);
+    expect(worst).toBeLessThan(37);
   });
 });
 

@@ -287,7 +287,7 @@ class ProposalState {
     return this.#polls.offer(step)?.then((outcome) => {
       if (outcome.kind === 'majority') return this.#win(step, present, outcome.holders);
       if (outcome.kind !== 'void') this.#asked.push({ decided: step.decided, former: present });
-      return 'refused';
+      return 'at-once';
     });
   }
 

@@ -95,7 +95,13 @@ test('a proposer sends a large value only a few times a second', async () => {
     accepts++;
     return { kind: 'silent' };
   };
-  const decider = new Decider(ports, { id: 'a', instance: 'a' }, { ask }, 5000, () => undefined);
+  const decider = new Decider(
+    { ...ports, registers: { look: () => ({}) } },
+    { id: 'a', instance: 'a' },
+    { ask },
+    5000,
+    () => undefined,
+  );
   void decider.decide('k', { plan: () => ({ bytes: LARGEST, ttlSeconds: 60 }) });
   await time.run(1000);
   expect(accepts).toBeOneOf([3, 4]);

@@ -103,13 +103,14 @@ test('a proposer prepares again if the voter list changes before the accept phas
   const steps = [];
   const polls = {
     list: { number: 1 },
+    offer: () => undefined,
     async ask({ kind }) {
       steps.push(`${kind} under ${this.list.number}`);
       if (steps.length === 1) this.list = { number: 2 };
       return { kind: 'majority', told: [] };
     },
   };
-  const ports = { clock: new ClusterClock(new VirtualClock()), rng: new SeededRng(1) };
+  const ports = { clock: new ClusterClock(new VirtualClock()), rng: new SeededRng(1), registers: { look: () => ({}) } };
   const decider = new Decider(ports, { id: 'a', instance: 'a' }, polls, 5000, () => undefined);
   await decider.decide('k', { plan: () => ({ bytes: new Uint8Array(1), ttlSeconds: 1 }) });
   expect(steps).toEqual(['prepare under 1', 'prepare under 2', 'accept under 2']);

@@ -89,7 +89,8 @@ describe('in an enclave with one group', () => {
   });
 
   it('stores a decided write immediately, and spreads it shortly afterwards or on stop', async () => {
-    const decide = (key) => bench.gossip.writer.spread(entry(bench.clock.nowMs(), { key }));
+    const { writer } = bench.gossip;
+    const decide = (key) => writer.announce(writer.keep(entry(bench.clock.nowMs(), { key })), () => true);
     decide('a');
     expect(bench.store.get('a')).toBeDefined();
     expect(told()).toEqual([]);
