@@ -9,7 +9,7 @@ import { Fleet } from './fleet.js';
 import { Incidents } from './incidents.js';
 import { Lists } from './lists.js';
 import { Losses } from './losses.js';
-import { describePlan, drawPlan, type Plan } from './plan.js';
+import { describePlan, drawPlan, type Plan, withZones } from './plan.js';
 import { ALL_SERVE, type Check, MAJORITY_SERVES, Recovery, SPARE_VOTES } from './recovery.js';
 import { Sides } from './sides.js';
 import { type Evidence, type Finding, judge } from './verdict.js';
@@ -47,7 +47,7 @@ async function firstFailure(checks: readonly Check[]): Promise<Omit<Finding, 'hi
 }
 
 async function play(world: World): Promise<void> {
-  const plan = drawPlan(world.fork('plan'));
+  const plan = withZones(world.fork('zones'), drawPlan(world.fork('plan')));
   const fleet = new Fleet(world, plan);
   const lists = new Lists(fleet);
   const sides = new Sides(fleet, lists);

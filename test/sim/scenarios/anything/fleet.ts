@@ -4,7 +4,7 @@ import type { NodeConfig } from '../../../../src/node/config/node-config.js';
 import type { Machine, Override } from '../../world/links.js';
 import { SimDisk, type SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
-import { between, wholeBetween } from '../random.js';
+import { between, chance, wholeBetween } from '../random.js';
 import type { Plan } from './plan.js';
 
 const SITES = 2;
@@ -119,6 +119,13 @@ export class Fleet {
     this.applyLinks();
   }
 
+  /** The zone belongs to the machine, so a node may change zones when it moves. Faults don't follow the zones. */
+  #zoneOf({ address }: Server): string | undefined {
+    const { zones } = this.#plan;
+    const rng = this.world.fork(`zone of ${address.host}`);
+    return zones && chance(rng, zones.share) ? `z${wholeBetween(rng, 1, zones.count)}` : undefined;
+  }
+
   #freshAddress(): HostPort {
     return { host: `10.1.0.${++this.#addresses}`, port: 8080 };
   }
@@ -128,8 +135,14 @@ export class Fleet {
     if (server.node !== undefined) return;
     const { id, address, disk, home, isTransient } = server;
     const seeds = this.wanted.filter((each) => each.home === home).map((each) => each.address);
-    const config = { minTtlSeconds: 1, ...options, ...(isTransient && { inbound: 'false' as const }) };
-    this.log(`${id} starts`);
+    const zone = this.#zoneOf(server);
+    const config = {
+      minTtlSeconds: 1,
+      ...(zone && { zone }),
+      ...options,
+      ...(isTransient && { inbound: 'false' as const }),
+    };
+    this.log(`${id} starts${zone ? ` in zone ${zone}` : ''}`);
     server.node = this.world.makeNode({ id, address, seeds, config, ...(disk && { disk }) });
     this.world.adopt(server.node);
     this.onChange();

@@ -38,6 +38,12 @@ export type IncidentKind =
 /** How often some kinds are on. Most hard cases need a restart, and a second cluster leaves few nodes for the first. */
 const SHARES: Partial<Record<FaultKind, number>> = { crash: 0.5, stop: 0.6, merge: 0.12 };
 
+interface Zones {
+  readonly count: number;
+  /** The share of the nodes that have a zone. */
+  readonly share: number;
+}
+
 /** The choices that a seed makes before its run starts. */
 export interface Plan {
   /** The number of nodes that each cluster starts with. There is a second cluster only if `merge` is on. */
@@ -48,6 +54,7 @@ export interface Plan {
   readonly incident?: IncidentKind;
   /** If set, the faults start with a freeze or partition of at least 45 s. */
   readonly hasLongAbsence?: true;
+  readonly zones?: Zones | undefined;
   readonly hasDisks: boolean;
   readonly hasTransient: boolean;
   /** The kinds of fault that are on. Leaving kinds out lets the others go deeper (Groce et al., "Swarm Testing"). */
@@ -78,6 +85,12 @@ export function drawPlan(rng: Rng): Plan {
   const size = drawLargeSize(rng);
   const large = { ...plan, sizes: plan.sizes.with(0, size), maxNodes: Math.min(size + 1, MAX_NODES), plainShare: 0.7 };
   return chance(rng, 0.5) ? withLongAbsence(rng, large) : large;
+}
+
+/** Zones matter most if some nodes don't vote. */
+export function withZones(rng: Rng, plan: Plan): Plan {
+  if (!chance(rng, Math.max(...plan.sizes) > MAX_VOTERS ? 0.7 : 0.1)) return plan;
+  return { ...plan, zones: { count: pick(rng, [2, 3, 3, 3, 9]) ?? 3, share: pick(rng, [0.5, 1]) ?? 1 } };
 }
 
 function drawLargeSize(rng: Rng): number {
@@ -139,9 +152,10 @@ function drawCommon(rng: Rng): Plan {
   };
 }
 
-export function describePlan({ sizes, hasDisks, hasTransient, kinds, incident, hasLongAbsence }: Plan): string {
+export function describePlan({ sizes, hasDisks, hasTransient, kinds, incident, hasLongAbsence, zones }: Plan): string {
   const nodes = `${sizes.join(' + ')} nodes ${hasDisks ? 'with' : 'without'} data directories`;
   const faults = [...kinds, ...(hasLongAbsence ? ['long absence'] : [])];
   const events = incident === undefined ? `faults: ${faults.join(', ')}` : `incident: ${incident}`;
-  return `${nodes}${hasTransient ? ' and an attached node' : ''}; ${events}`;
+  const zoned = zones === undefined ? '' : `; ${zones.count} zones for ${zones.share === 1 ? 'all' : 'some'} nodes`;
+  return `${nodes}${hasTransient ? ' and an attached node' : ''}${zoned}; ${events}`;
 }
