@@ -23,6 +23,7 @@ import { FALSE_ACKS, unsigned, WRITERS } from './traps/writes.js';
 import { treeAbroad, treeCrowd, treeEarly, treeFaults, treeFull, treeLateCount, treeRough } from './tree.js';
 import { TREE_CUT_OFF } from './tree-cut-off.js';
 import { treeLosses } from './tree-losses.js';
+import { lostZones } from './zones.js';
 
 /** Traps: scenarios that each target one bug that random scenarios rarely trigger. */
 const TRAPS: readonly Scenario[] = [
@@ -106,6 +107,7 @@ const SLOW: readonly Scenario[] = [
   loss(50, 20),
   lossyWrites('lossy-writes-of-40', 400, 40, 3),
   removedForADay,
+  lostZones(12),
 ];
 
 /** Scenarios that take minutes. They run only when requested by name. */
@@ -113,6 +115,7 @@ const LONG: readonly Scenario[] = [
   lossyWrites('lossy-writes-100000', 100_000, 5, 5),
   lossyWrites('lossy-writes-of-300', 200, 300, 3),
   lateJoiner(100_000),
+  lostZones(30),
 ];
 
 const PLAYED: readonly Scenario[] = [...DRAWN, ...SCRIPTED, ...TREE, ...TRAPS];

@@ -4,13 +4,13 @@ import { between, chance, pick, wholeBetween } from '../random.js';
 import type { Fleet, Server } from './fleet.js';
 import type { Lists } from './lists.js';
 
-const STEPS = ['promise', 'accept', 'adoption', 'learning'] as const;
+export const STEPS = ['promise', 'accept', 'adoption', 'learning'] as const;
 type Step = (typeof STEPS)[number];
 
 /** Long enough for a node to save a step and answer. */
 const STEP_MS = 20;
 
-function stepOf(request: ReplicaRequest): Step | undefined {
+export function stepOf(request: ReplicaRequest): Step | undefined {
   if (request.op === 'succeed') return request.next === undefined ? 'promise' : 'accept';
   return request.op === 'learn' ? 'learning' : undefined;
 }
