@@ -92,6 +92,8 @@ const SHORT_MS = (FIRST_LONGEST_S + 1) * 1000;
 const ROUNDING_MS = 2;
 /** Interval between retries while the record can't be written. */
 const RETRY_MS = 1000;
+/** Minimum interval between two writes that only test the disk. */
+const CHECK_MS = 3000;
 
 /** Number of recent processes to keep in the record, in addition to those on its lists. */
 const RECENT_INSTANCES = 8;
@@ -169,6 +171,7 @@ export class ClaimsMemory {
   #fault: string | undefined;
   readonly #retries: Ticker;
   #isStopped = false;
+  #checkedMs = Number.NEGATIVE_INFINITY;
 
   /** @param instance identifies this process */
   constructor(
@@ -248,6 +251,16 @@ export class ClaimsMemory {
   /** True from a failed write until a retry succeeds. */
   get isFailing(): boolean {
     return this.#fault !== undefined;
+  }
+
+  /** Whether the last write worked. An idle node may not have written for long, so this also starts another. */
+  checkDisk(): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#checkedMs >= CHECK_MS) {
+      this.#checkedMs = nowMs;
+      void this.#save();
+    }
+    return !this.isFailing;
   }
 
   /** May be called again after `stop`. */

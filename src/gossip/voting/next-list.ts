@@ -15,7 +15,7 @@ export interface Roll {
   readonly away: readonly Voter[];
   /** The other nodes that are ready to vote, in order of preference. */
   readonly joining: readonly Voter[];
-  /** Those of `joining` that may replace a running voter. */
+  /** Those of `joining` that have been ready for a while. */
   readonly steady: readonly Voter[];
   readonly zoneOf: ZoneOf;
   /** The voters that an operator or the healer has given up on. */
@@ -35,9 +35,13 @@ export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
   const { staying, away, joining, writtenOff, isMixed, zoneOf } = roll;
   const newcomers = without(joining, away);
   const seated = [...staying, ...without(joining, newcomers)];
-  const able = [...seated, ...spread(seated, newcomers, zoneOf)];
+  const able = [...seated];
+  for (const node of spread(seated, newcomers, zoneOf)) if (!mustWait(node, able, list, roll)) able.push(node);
   const all = [...able, ...without(away, joining)];
-  const voters = all.slice(0, votersFor(Math.min(sizeAfter(list, roll), all.length), isMixed));
+  const voters = all.slice(
+    0,
+    votersFor(Math.min(sizeAfter(list, able.length, staying.length + away.length), all.length), isMixed),
+  );
   const isSame = voters.length === list.voters.length && voters.every((voter) => isIn(list.voters, voter));
   if (isSame) return away.length === 0 ? swapped(voters, roll) : undefined;
   if (able.length < majorityOf(voters.length)) return undefined;
@@ -45,8 +49,15 @@ export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
   return { voters, tieBreaker: voters.length % 2 === 0 ? departed : undefined };
 }
 
-function sizeAfter({ voters }: Seating, { staying, away, joining }: Roll): number {
-  const [able, kept] = [staying.length + joining.length, staying.length + away.length];
+/** A seat that would give a zone the majority stays free for a while, because its voter may only be restarting. */
+function mustWait(node: Voter, seated: readonly Voter[], list: Seating, { steady, zoneOf }: Roll): boolean {
+  const [electors, most] = [electorsOf(list), majorityOf(MAX_VOTERS)];
+  const isSpread = electors.length === MAX_VOTERS && electors.every((each) => seatsOf(each, electors, zoneOf) < most);
+  return isSpread && seatsOf(node, seated, zoneOf) + 1 >= most && !isIn(steady, node);
+}
+
+/** @param kept the number of voters that haven't left */
+function sizeAfter({ voters }: Seating, able: number, kept: number): number {
   if (able >= kept) return able;
   if (able >= majorityOf(kept)) return kept % 2 === 0 ? kept - 1 : kept;
   // If voters go, the running ones must remain a majority. Otherwise the list could never change again.

@@ -72,7 +72,7 @@ export class VoterChoice {
     const isUrgent = this.#voters.isLeaving && staying.length === 0 && !replies.some((reply) => reply?.isReady);
     const joining = candidates.filter((_, at) => replies[at]?.isReady || (isUrgent && isStaying(replies[at])));
     const able = [...staying, ...joining];
-    const steady = await this.#steadyOf(isFull ? joining : [], list);
+    const steady = await this.#steadyOf(joining, staying, list);
     const roll = {
       steady,
       zoneOf: this.#zoneOf,
@@ -88,7 +88,9 @@ export class VoterChoice {
     const isLater = isFull
       ? this.#maySpread(staying)
       : able.length < most && this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
-    return { seating: nextSeating(list, roll), isLater };
+    const seating = nextSeating(list, roll);
+    const isDeferred = seating === undefined && joining.length > 0 && !table.isMixed;
+    return { seating, isLater: isLater || isDeferred };
   }
 
   /** Returns the nodes for a first list, or for the list that an operator starts. Current voters come first. */
@@ -175,14 +177,14 @@ export class VoterChoice {
     return improving(voters, free, this.#zoneOf).length > 0;
   }
 
-  /** Returns the candidates that have been ready for a while, but none unless all voters answer and have learned. */
-  async #steadyOf(ready: readonly Voter[], list: VoterList): Promise<readonly Voter[]> {
+  /** Returns the candidates that have been ready for a while, but none unless the `staying` answer and have learned. */
+  async #steadyOf(ready: readonly Voter[], staying: readonly Voter[], list: VoterList): Promise<readonly Voter[]> {
     const nowMs = this.#clock.monotonicMs();
     const sinceMs = ({ instance }: Voter): number => this.#readyMs.get(instance) ?? nowMs;
     this.#readyMs = new Map(ready.map((voter) => [voter.instance, sinceMs(voter)]));
     const steady = ready.filter((voter) => nowMs - sinceMs(voter) >= STEADY_MS);
     if (steady.length === 0) return steady;
-    const replies = await Promise.all(list.voters.map((voter) => this.#askCandidate(voter, list)));
+    const replies = await Promise.all(staying.map((voter) => this.#askCandidate(voter, list)));
     return replies.every((reply) => reply?.isReady && isStaying(reply)) ? steady : [];
   }
 

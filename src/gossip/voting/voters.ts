@@ -461,10 +461,13 @@ export class Voters implements VotersView, ElectorView {
    */
   #isReady({ voters }: VoterList): boolean {
     if (isIn(voters, this.#peers.self)) return !this.isLearning;
-    const isResting = voters.length === MAX_VOTERS && this.#ports.clock.monotonicMs() - this.#seatedMs < UNSEATED_MS;
-    if (this.isLeaving || isResting) return false;
+    if (this.isLeaving) return false;
     const hasValues = this.isSettled && this.#repair.hasCaughtUp && this.#repair.unheld === 0;
     const own = voters[this.#peers.voters.nodesOf(voters).indexOf('self')];
+    if (own === undefined && voters.length === MAX_VOTERS) {
+      const hasRested = this.#ports.clock.monotonicMs() - this.#seatedMs >= UNSEATED_MS;
+      return hasValues && hasRested && this.#memory.checkDisk();
+    }
     // At another address, a node that is still starting may turn out to be a second node with the voter's id.
     return hasValues || (own !== undefined && (this.isSettled || own.address === this.#address));
   }
