@@ -71,3 +71,15 @@ test('a rolling restart that adds zones spreads the voters', async () => {
   await cluster.serves();
   await expectNoLoss();
 });
+
+test('a voter that restarts gets its seat back, so its restart gives no zone the majority', async () => {
+  const { world, cluster, expectNoLoss } = await started('aaabbcc', '3,2,2');
+  await cluster.grow('a');
+  const seat = cluster.seats[6];
+  await cluster.leave(seat);
+  cluster.start(seat);
+  expect(await world.runUntil(() => seat.node.isReady, 15_000)).toBe(true);
+  cluster.lose('a', 'power cut');
+  await cluster.serves();
+  await expectNoLoss();
+});

@@ -108,8 +108,9 @@ export class ReplicaClient {
     const { address } = member;
     const { self, members } = this.#peers;
     const { id: from, instance, enclave, cluster } = self;
-    const asker = { from, instance, enclave, ...(cluster !== undefined && { cluster }) };
-    const request: ReplicaRequest<Op> = { ...question, ...asker, ...this.#ports.clock.sent() };
+    const asker = cluster === undefined ? { from, instance, enclave } : { from, instance, enclave, cluster };
+    // Votes are a hot path, and V8 builds a new hidden class for each object that is spread and then extended.
+    const request: ReplicaRequest<Op> = Object.assign(asker, question, this.#ports.clock.sent());
     const outcome = await this.#ports.transport.ask<Op>(address, request, timeoutMs);
     if (outcome.kind !== 'ok') return outcome;
     const { answer } = outcome;

@@ -143,7 +143,7 @@ export class ReplicaHandler {
   #answer(reply: ReplicaReply): ReplicaReceipt {
     const { id, instance } = this.#peers.self;
     this.#asked[reply.op].inc();
-    return { kind: 'ok', answer: { ...reply, from: id, instance, ...this.#clock.sent() } };
+    return { kind: 'ok', answer: Object.assign(this.#clock.sent(), { from: id, instance }, reply) };
   }
 
   #read(question: QuestionOf<'read'>): ReplicaReply<'read'> {

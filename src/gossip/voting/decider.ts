@@ -277,11 +277,9 @@ class ProposalState {
       ms: Math.max(clock.clusterMs(), (newest?.version.ms ?? 0) + 1),
       logical: 0,
     });
-    const step = {
-      ...this.#acceptStep(ballot, newest, plan),
-      kind: 'offer',
-      replacesValue: present !== undefined,
-    } as const;
+    const { key, decided, keepsExpiry } = this.#acceptStep(ballot, newest, plan);
+    const replacesValue = present !== undefined;
+    const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue, needed: undefined } as const;
     if (isShareable(ballot) || this.#isTooLong(step) || (step.decided.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES)
       return undefined;
     return this.#polls.offer(step)?.then((outcome) => {

@@ -7,6 +7,7 @@ import { type Deadline, Deadlines } from '../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import type { VoterList } from '../wire/voter-list.js';
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../wire/votes.js';
+import { withBytes } from '../wire/votes.js';
 import { OfferPoll } from './offer-poll.js';
 import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
 
@@ -260,8 +261,8 @@ export class Polls {
   ): readonly string[] {
     const { key, ballot, decided, keepsExpiry } = step;
     const { bytes = NO_BYTES } = decided;
-    const whole: VoteStep = { kind: 'commit', key, ballot, decided: { ...decided, bytes }, keepsExpiry };
-    const short: VoteStep = { kind: 'commit', key, ballot, decided: { ...decided, former: [], bytes: undefined } };
+    const whole: VoteStep = { kind: 'commit', key, ballot, decided: withBytes(decided, bytes), keepsExpiry };
+    const short: VoteStep = { kind: 'commit', key, ballot, decided: { ...withBytes(decided, undefined), former: [] } };
     const add = ({ voter }: VoterLink, result: StepResult | undefined): void => {
       if (result?.kind !== 'accepted') onMissed(voter.id);
     };

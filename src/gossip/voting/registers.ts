@@ -20,6 +20,7 @@ import {
   type StepResult,
   type Told,
   type VoteStep,
+  withBytes,
 } from '../wire/votes.js';
 
 /**
@@ -203,7 +204,7 @@ export class Registers {
     if (decided === undefined || whole === undefined) return undefined;
     if (register !== undefined || this.#hasRoomFor(step, false)) this.#copy({ key, accepted: ballot, decided: whole });
     const bytes = decided.bytes ?? whole.bytes;
-    return bytes !== undefined || isDeletion(decided.version) ? { ...decided, bytes } : undefined;
+    return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }
 
   /**
@@ -473,7 +474,7 @@ export class Registers {
     if (decided.bytes !== undefined) return decided;
     const entry = this.#store.get(key);
     if (entry === undefined || compareVersions(entry.version, decided.version) !== 0) return decided;
-    return { ...decided, bytes: entry.bytes };
+    return withBytes(decided, entry.bytes);
   }
 
   /**
@@ -570,7 +571,5 @@ function sizeOf(decided: Decided | undefined): number {
 }
 
 function withoutValue(decided: Decided): Decided {
-  if (decided.bytes === undefined) return decided;
-  const { version, former, ttlSeconds, expiresAtMs, untilMs } = decided;
-  return { version, former, ttlSeconds, expiresAtMs, untilMs };
+  return withBytes(decided, undefined);
 }

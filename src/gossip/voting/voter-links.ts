@@ -15,7 +15,7 @@ const SILENT_MS = 5000;
 const BATCH = { steps: 1024, bytes: 48 * 1024 } as const;
 
 /** Under load, a commit waits this long for a vote or for other commits that it can share a message with. */
-const COMMIT_MS = 2;
+const COMMIT_MS = 5;
 /** After an idle period, this many commits are sent at once, so that a client can read its values on any node. */
 const PROMPT_COMMITS = 32;
 const IDLE_MS = 150;

@@ -162,9 +162,8 @@ class Scan {
 /** The fields of a message, by name. Fields that are `undefined` are omitted. */
 export type CborFields = Readonly<Record<string, unknown>>;
 
-/** Converts strings to bytes and omits absent fields. */
-export function cborFields(fields: CborFields): { readonly [name: string]: CborValue } {
-  const map: Record<string, CborValue> = {};
+/** Converts strings to bytes and omits absent fields. Adds the result to `map`. */
+export function cborFields(fields: CborFields, map: Record<string, CborValue> = {}): Record<string, CborValue> {
   for (const name in fields) {
     const value = cborValue(fields[name]);
     if (value !== undefined) map[name] = value;

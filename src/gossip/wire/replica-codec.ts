@@ -11,7 +11,7 @@ import {
   MAX_WIRE_TTL_S,
 } from '../basics/limits.js';
 import { fitsUtf8 } from '../basics/text.js';
-import { type CborFields, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
+import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
 import { FieldReader, isJsonObject, isKey } from './fields.js';
 import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
 import {
@@ -156,9 +156,9 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
 };
 
 export function encodeReplicaRequest<Op extends ReplicaOp>(request: ReplicaRequest<Op>): Uint8Array {
-  const { from, instance, enclave, cluster, op } = request;
+  const { from, instance, enclave, cluster, op, sentMs: at, clusterMs: time } = request;
   const question = codecOf<Op>(op).question(request);
-  return encodeCbor({ op, ...cborFields({ from, instance, enclave, cluster, ...sentFields(request), ...question }) });
+  return encodeCbor(mapOf(op, { from, instance, enclave, cluster, at, time }, question));
 }
 
 /**
@@ -172,23 +172,25 @@ export function decodeReplicaRequest(bytes: Uint8Array, clock: OwnTime): Replica
   const op = map['op'];
   if (!isOp(op)) return { ok: false, error: 'Invalid request: op' };
   const fields = new FieldReader(textFields(map, BYTE_FIELDS));
+  const { sentMs, clusterMs } = readSent(fields);
   const origin = {
+    sentMs,
+    clusterMs,
     from: fields.id('from'),
     enclave: fields.id('enclave'),
     ...(fields.has('instance') && { instance: fields.id('instance', MAX_INSTANCE_BYTES) }),
     ...(fields.has('cluster') && { cluster: fields.id('cluster') }),
-    ...readSent(fields),
   };
   const question = byOwnTime(CODECS[op].readQuestion(fields), origin, clock);
-  const request: ReplicaRequest = { ...question, ...origin };
+  const request: ReplicaRequest = Object.assign(origin, question);
   if (fields.wrongField !== undefined) return { ok: false, error: `Invalid request: ${fields.wrongField}` };
   return { ok: true, request };
 }
 
 export function encodeReplicaAnswer<Op extends ReplicaOp>(answer: ReplicaAnswer<Op>): Uint8Array {
-  const { from, instance, op } = answer;
+  const { from, instance, op, sentMs: at, clusterMs: time } = answer;
   const reply = codecOf<Op>(op).reply(answer);
-  return encodeCbor({ op, ...cborFields({ from, instance, ...sentFields(answer), ...reply }) });
+  return encodeCbor(mapOf(op, { from, instance, at, time }, reply));
 }
 
 /**
@@ -207,8 +209,9 @@ export function decodeReplicaAnswer<Op extends ReplicaOp>(
   const from = fields.id('from');
   const instance = fields.id('instance', MAX_INSTANCE_BYTES);
   const { sentMs, clusterMs } = readSent(fields);
-  const reply = byOwnTime(codecOf<Op>(op).readReply(fields), { sentMs, clusterMs }, clock);
-  const answer: ReplicaAnswer<Op> = { ...reply, from, instance, sentMs, clusterMs };
+  const sender = { from, instance, sentMs, clusterMs };
+  const reply = byOwnTime(codecOf<Op>(op).readReply(fields), sender, clock);
+  const answer: ReplicaAnswer<Op> = Object.assign(sender, reply);
   return fields.wrongField === undefined ? answer : undefined;
 }
 
@@ -220,8 +223,8 @@ function isOp(op: unknown): op is ReplicaOp {
   return typeof op === 'string' && Object.hasOwn(CODECS, op);
 }
 
-function sentFields({ sentMs, clusterMs }: Sent): CborFields {
-  return { at: sentMs, time: clusterMs };
+function mapOf(op: ReplicaOp, sender: CborFields, body: CborFields): CborValue {
+  return cborFields(body, cborFields(sender, { op }));
 }
 
 function readSent(fields: FieldReader): Sent {

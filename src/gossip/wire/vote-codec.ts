@@ -39,16 +39,17 @@ import { type Ballot, type Decided, type RegisterPage, readScope, type StepResul
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
 export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpCodec<Op> } = {
   vote: {
-    question: ({ steps, ...list }) => {
+    question: ({ steps, era, number }) => {
       // This isn't part of the rows, because earlier releases would reject them.
       const keeps = steps.flatMap(({ keepsExpiry }, at) => (keepsExpiry ? [at] : []));
-      return { ...listFields(list), data: encodeSteps(steps), keeps: keeps.length > 0 ? keeps : undefined };
+      return { era: eraRow(era), number, data: encodeSteps(steps), keeps: keeps.length > 0 ? keeps : undefined };
     },
     readQuestion: (fields) => {
       const steps = fields.certain('data', rowsOf(decodeSteps)) ?? [];
       const keeps = new Set(fields.parsed('keeps', listOf(MAX_REPLICA_ITEMS, upTo(MAX_REPLICA_ITEMS))));
       const marked = (step: VoteStep, at: number): VoteStep => (keeps.has(at) ? { ...step, keepsExpiry: true } : step);
-      return { op: 'vote', ...readListName(fields), steps: keeps.size > 0 ? steps.map(marked) : steps };
+      const { era, number } = readListName(fields);
+      return { op: 'vote', era, number, steps: keeps.size > 0 ? steps.map(marked) : steps };
     },
     reply: ({ results, list, waitMs }) => ({
       data: results && encodeResults(results),

@@ -283,5 +283,7 @@ function readDecided(input: CborInput): Decided {
   const expiresAtMs = input.count(MAX_EXPIRY_MS);
   const untilMs = input.count(MAX_EXPIRY_MS);
   const bytes = readOptional(input, (from) => from.bytes(MAX_VALUE_BYTES));
-  return { version, former, ttlSeconds, expiresAtMs, untilMs, ...(bytes && { bytes }) };
+  return bytes
+    ? { version, former, ttlSeconds, expiresAtMs, untilMs, bytes }
+    : { version, former, ttlSeconds, expiresAtMs, untilMs };
 }

@@ -122,6 +122,13 @@ export function isLive({ version, expiresAtMs }: Pick<Decided, 'version' | 'expi
   return !isDeletion(version) && nowMs < expiresAtMs;
 }
 
+/** Returns the decision with this value, or without any. A spread would give each result its own hidden class. */
+export function withBytes(decided: Decided, bytes: Uint8Array | undefined): Decided {
+  if (decided.bytes === bytes) return decided;
+  const { version, former, ttlSeconds, expiresAtMs, untilMs } = decided;
+  return { version, former, ttlSeconds, expiresAtMs, untilMs, bytes };
+}
+
 const EMPTY = new Uint8Array(0);
 
 /** Converts a decision to a store entry. */

@@ -1,9 +1,11 @@
-import { constants, open, stat, unlink } from 'node:fs/promises';
+import { constants, type FileHandle, open, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { unwritable } from '../../omega/ports.js';
 import { replaceFile, syncDirectory } from '../runtime/file-writes.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { quoted } from '../text.js';
+
+const REPLACED = new Error('its disk was unmounted or replaced');
 
 /** Names the directory in messages. */
 export function nameOf(directory: string): string {
@@ -20,6 +22,8 @@ export class DataFiles {
   /** The end of the queue. Its callers wait for their changes, so it holds only a few. */
   #last: Promise<unknown> = Promise.resolve();
   #isClosed = false;
+  /** The file of the last change, if that was an append. Votes wait for appends, so it stays open. */
+  #appending: { readonly path: string; readonly file: FileHandle; readonly inode: number } | undefined;
 
   /** @param device the id of the file system that held the directory at startup */
   constructor(directory: string, device: number) {
@@ -28,22 +32,25 @@ export class DataFiles {
   }
 
   write(name: string, text: string): Promise<string | undefined> {
-    return this.#queue(() => replaceFile(join(this.#directory, name), text));
+    return this.#queue(async () => {
+      await this.#prepare();
+      await replaceFile(join(this.#directory, name), text);
+    });
   }
 
   /** Adds to the end of a file, which must exist. A failure may leave a part of the text there. */
   append(name: string, text: string): Promise<string | undefined> {
     return this.#queue(async () => {
-      const file = await open(join(this.#directory, name), constants.O_WRONLY | constants.O_APPEND);
-      await file
-        .appendFile(text)
-        .then(() => file.datasync())
-        .finally(() => file.close());
+      const path = join(this.#directory, name);
+      const { file, inode } = this.#appending?.path === path ? this.#appending : await this.#openToAppend(path);
+      const [{ dev, ino }] = await Promise.all([stat(path), file.appendFile(text).then(() => file.datasync())]);
+      if (dev !== this.#device || ino !== inode) throw REPLACED;
     });
   }
 
   delete(name: string): Promise<string | undefined> {
     return this.#queue(async () => {
+      await this.#prepare();
       await unlink(join(this.#directory, name)).catch((error: unknown) => {
         if (platformCode(error) !== 'ENOENT') throw error;
       });
@@ -55,6 +62,25 @@ export class DataFiles {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#last;
+    await this.#closeFile();
+  }
+
+  async #openToAppend(path: string): Promise<{ readonly file: FileHandle; readonly inode: number }> {
+    await this.#prepare();
+    const { ino: inode } = await stat(path);
+    this.#appending = { path, inode, file: await open(path, constants.O_WRONLY | constants.O_APPEND) };
+    return this.#appending;
+  }
+
+  async #closeFile(): Promise<void> {
+    await this.#appending?.file.close().catch(() => undefined);
+    this.#appending = undefined;
+  }
+
+  /** Never recreates the directory or writes to the mount point of a lost disk: the next start might not look there. */
+  async #prepare(): Promise<void> {
+    await this.#closeFile();
+    if ((await stat(this.#directory)).dev !== this.#device) throw REPLACED;
   }
 
   #queue(change: () => Promise<void>): Promise<string | undefined> {
@@ -64,15 +90,14 @@ export class DataFiles {
     return done;
   }
 
-  /** Never recreates the directory or writes to the mount point of a lost disk: the next start might not look there. */
   async #apply(change: () => Promise<void>): Promise<string | undefined> {
     const name = nameOf(this.#directory);
     try {
-      const { dev } = await stat(this.#directory);
-      if (dev !== this.#device) return `cannot write to ${name}: its disk was unmounted or replaced; restart the node`;
       await change();
       return undefined;
     } catch (error) {
+      await this.#closeFile();
+      if (error === REPLACED) return `cannot write to ${name}: ${REPLACED.message}; restart the node`;
       const code = platformCode(error);
       return unwritable(name, code, code === 'ENOENT' ? 'the directory no longer exists' : undefined);
     }

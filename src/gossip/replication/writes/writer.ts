@@ -144,7 +144,7 @@ export class Writer {
   keep(entry: Entry): PutMessage {
     const { key, bytes, ttlSeconds, version } = entry;
     const put = this.#peers.composer.put(key, bytes, ttlSeconds, version);
-    const message = { ...put, ageMs: Math.max(0, this.#clock.nowMs() - entry.createdMs) };
+    const message = Object.assign(put, { ageMs: Math.max(0, this.#clock.nowMs() - entry.createdMs) });
     if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
     return message;
   }
