@@ -83,3 +83,14 @@ test('a voter that restarts gets its seat back, so its restart gives no zone the
   await cluster.serves();
   await expectNoLoss();
 });
+
+test('a node with a full disk takes no seat from a running voter', async () => {
+  const { world, cluster } = await started('aaabbbc', '3,3,1');
+  await cluster.grow('c');
+  const { list } = cluster;
+  cluster.seats[7].disk.fault = 'ENOSPC';
+  await world.run(15_000);
+  expect(cluster.list).toBe(list);
+  cluster.seats[7].disk.fault = undefined;
+  await cluster.spreads('3,2,2');
+});

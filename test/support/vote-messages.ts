@@ -44,7 +44,7 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     });
   const steps: fc.Arbitrary<VoteStep> = fc
     .tuple(
-      fc.constantFrom('look', 'prepare', 'accept'),
+      fc.constantFrom('look', 'prepare', 'accept', 'commit'),
       keys,
       versions,
       optional(decided),
@@ -53,8 +53,20 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     .map(([kind, key, ballot, of, flags]) => {
       return { kind, key, ballot, ...(of && { decided: of }), ...flags };
     });
+  const needed = fc.nat(7);
+  const offerSteps = fc.record({
+    kind: fc.constant('offer' as const),
+    key: keys,
+    ballot: versions,
+    decided,
+    needed,
+    replacesValue: fc.boolean(),
+  });
+  const offer = { ballot: versions, decided, needed, takers: fc.array(instances, { maxLength: 7 }) };
   const results: fc.Arbitrary<StepResult> = fc.oneof(
     fc.constantFrom({ kind: 'accepted' } as const, { kind: 'full' } as const, { kind: 'unsaved' } as const),
+    fc.constantFrom({ kind: 'taken' } as const, { kind: 'declined' } as const),
+    fc.array(fc.record(offer), { maxLength: 2 }).map((offers) => ({ kind: 'told', offers }) as const),
     fc.nat().map((waitMs) => ({ kind: 'waiting', waitMs }) as const),
     versions.map((promised) => ({ kind: 'refused', promised }) as const),
     fc.tuple(optional(versions), optional(decided), optional(decided)).map(([accepted, of, held]) => {
@@ -97,7 +109,7 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
   return {
     questions: fc.oneof(
       fc
-        .tuple(eras, fc.nat(), fc.array(steps, { maxLength: 5 }))
+        .tuple(eras, fc.nat(), fc.array(fc.oneof(steps, offerSteps), { maxLength: 5 }))
         .map(([era, number, of]) => ({ op: 'vote', era, number, steps: of }) as const),
       fc
         .tuple(keys, conditions, bytes, fc.oneof(fc.integer({ min: 1, max: 86_400 }), fc.constant('keep' as const)))
@@ -121,21 +133,24 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
       fc.array(fc.tuple(hashes, fc.nat()), { maxLength: 5 }).map((blocked) => ({ op: 'learn', blocked }) as const),
       outcomes.map((outcome) => ({ op: 'change', outcome }) as const),
       fc
-        .tuple(fc.boolean(), gone, someOf({ list: lists, isLeaving: flag, ...wait }))
+        .tuple(fc.boolean(), gone, someOf({ list: lists, isLeaving: flag, isChanging: flag, ...wait }))
         .map(([isReady, of, parts]) => ({ op: 'voters', isReady, gone: of, ...parts }) as const),
-      fc.tuple(versions, versions, lists, someOf({ hasForgotten: flag })).map(([promised, accepted, next, parts]) => {
-        return { op: 'succeed', promised, accepted, next, ...parts } as const;
-      }),
+      fc
+        .tuple(versions, versions, lists, someOf({ hasForgotten: flag, longestSeconds: fc.nat() }))
+        .map(([promised, accepted, next, parts]) => {
+          return { op: 'succeed', promised, accepted, next, ...parts } as const;
+        }),
       fc
         .tuple(
           fc.array(records, { maxLength: 5 }),
           versions,
           fc.nat(),
           fc.boolean(),
-          someOf({ lacksValues: flag, ...wait }),
+          someOf({ lacksValues: flag, scope: fc.constantFrom('all', 'share', 'votes'), ...wait }),
+          someOf({ offers: fc.array(fc.record({ key: keys, ...offer }), { maxLength: 2 }) }),
         )
-        .map(([of, floor, next, isLast, parts]) => {
-          return { op: 'learn', page: { records: of, floor, next, isLast }, ...parts } as const;
+        .map(([of, floor, next, isLast, parts, open]) => {
+          return { op: 'learn', page: { records: of, floor, next, isLast, ...open }, ...parts } as const;
         }),
     ),
   };
