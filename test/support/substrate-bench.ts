@@ -61,6 +61,7 @@ export class FakeCluster {
         Number(enclave === SELF.enclave) + this.members.filter((member) => member.enclave === enclave).length,
     } satisfies Calls<'members', 'get' | 'live' | 'replicaCount'>,
     voterTable: voterTableOf(this),
+    quorums: { replicas: 1 } satisfies Calls<'quorums', 'replicas'>,
     belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,
     rooms: {
       of: (id) => (this.members.some((member) => member.id === id) ? this.rooms.get(id) : undefined),

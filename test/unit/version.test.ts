@@ -10,8 +10,8 @@ test("the lock file has the package's version", () => {
   expect([lock.version, lock.packages[''].version]).toEqual([VERSION, VERSION]);
 });
 
-test("the changelog's first heading is the package's version", () => {
-  expect(/^## (.*)$/m.exec(read('CHANGELOG.md'))?.[1]).toBe(VERSION);
+test("the changelog's latest release is the package's version", () => {
+  expect(/^## (?!Unreleased$)(.*)$/m.exec(read('CHANGELOG.md'))?.[1]).toBe(VERSION);
 });
 
 test("the Python package finds the package's version", () => {
