@@ -13,9 +13,11 @@ import {
   MEASUREMENTS,
   measurementsOf,
   parseOptions,
+  parseRevisions,
   SIDE_BY_SIDE,
   targetsOf,
 } from './options.js';
+import { compareBuilds } from './release/comparison.js';
 import { COMPARED, comparison, findInstalled, findSystems, tolerant } from './rivals/comparison.js';
 import { systemOf } from './rivals/session.js';
 import type { TakeTurns } from './rivals/targets.js';
@@ -122,6 +124,8 @@ async function measure(options: BenchmarkOptions): Promise<number> {
 }
 
 async function main(args: readonly string[]): Promise<number> {
+  const revisions = parseRevisions(args);
+  if (revisions) return (await compareBuilds(revisions.measured, revisions.baseline)) ? EXIT_OK : EXIT_FAILED;
   const options = parseOptions(args);
   if (!options.help && !options.list) return measure(options);
   process.stdout.write(options.help ? HELP : listOf(options));

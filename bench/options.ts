@@ -8,6 +8,7 @@ import { MAX_NEW_KEYS, NEW_KEYS_PER_SECOND } from './keys.js';
 import type { Measurement } from './measurement.js';
 import { REPORT_SCHEMA } from './measurement.js';
 import { eviction, get, idle, memory, put, startup } from './measurements.js';
+import { commitOf } from './release/builds.js';
 import { COMPARED } from './rivals/comparison.js';
 import { sizes } from './rivals/sizes.js';
 import { RAW_TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
@@ -79,6 +80,7 @@ type Defaults = Readonly<Record<keyof typeof DEFAULTS, number>>;
 
 const FLAGS = {
   against: { type: 'string' },
+  revision: { type: 'string' },
   rivals: { type: 'boolean' },
   only: { type: 'string', multiple: true },
   runs: { type: 'string' },
@@ -93,6 +95,25 @@ const FLAGS = {
   list: { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
 } as const;
+
+/**
+ * Returns the commits to compare if `--against` names a git revision.
+ *
+ * @throws UsageError if other flags don't fit
+ */
+export function parseRevisions(
+  args: readonly string[],
+): { readonly measured: string | undefined; readonly baseline: string } | undefined {
+  const { against, revision, ...others } = parseFlags(args, FLAGS);
+  if (others.help) return undefined;
+  const [measured, baseline] = [revision, against].map((text) => (text === undefined ? text : commitOf(text)));
+  if (revision !== undefined && (measured === undefined || baseline === undefined))
+    throw new UsageError('--revision and --against must both name a git revision in this clone');
+  const [extra] = Object.keys(others);
+  if (baseline !== undefined && extra !== undefined)
+    throw new UsageError(`--against REVISION runs a fixed set, and cannot be combined with --${extra}`);
+  return baseline === undefined ? undefined : { measured, baseline };
+}
 
 /** @throws UsageError that names the flag and its allowed values */
 export function parseOptions(args: readonly string[]): BenchmarkOptions {
@@ -144,7 +165,10 @@ function allowedNames({ rivals }: Modes): readonly string[] {
 
 function checkCommand(template: string): void {
   const command = commandOf(template);
-  if (command instanceof UsageError) throw new UsageError(`--against ${JSON.stringify(template)}: ${command.message}`);
+  if (command instanceof UsageError)
+    throw new UsageError(
+      `--against ${JSON.stringify(template)}: not a git revision, and as a command: ${command.message}`,
+    );
 }
 
 function namesIn(lists: readonly string[]): readonly string[] {
@@ -181,6 +205,9 @@ First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run besi
 installed. python needs redis-py (set PYTHON to pick the interpreter), and token and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
 sizes runs only if named, and has the same defaults as the targets.
 
+  --against REVISION      Build this git revision, and compare idle nodes, reads, writes and locks with it. Takes about
+                          seven minutes on Linux, and exits with 1 if a cost has grown by more than the noise
+  --revision REVISION     With that, measure this revision instead of the working tree
   --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without
                           a shell. It gets the wire v1 environment variables, or can use these placeholders:
                           ${PLACEHOLDERS.slice(0, 3).map(braced).join(' ')} ${PLACEHOLDERS.slice(3).map(braced).join(' ')}
@@ -216,7 +243,7 @@ Examples
   npm run bench -- --only create
 
 The figures are explained in docs/performance.md.
-Exit codes: 0 success · 1 a node could not be started or measured · 2 usage error
+Exit codes: 0 success · 1 a node could not be started or measured, or a cost has grown · 2 usage error
 `;
 
 function braced(name: string): string {

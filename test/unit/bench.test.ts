@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { EXISTING_KEYS, MAX_NEW_KEYS, NewKeys, shareOf } from '../../bench/keys.js';
 import { renderTable, runInTurn } from '../../bench/measurement.js';
+import { verdictOn } from '../../bench/release/verdict.js';
 import { type CreateAnswer, timesOf } from '../../bench/rivals/race.js';
 
 describe('benchmark keys', () => {
@@ -44,4 +45,19 @@ it('computes benchmark ratios within each round, and skips incomplete rounds', a
   const run = async ({ rates }: (typeof subjects)[number]) => ({ rate: rates.shift() });
   const result = await runInTurn({ id: 'test', title: 'test', figures, run }, subjects, 3, () => undefined);
   expect(renderTable(result)).toMatch(/ 2× +≥ 1.5× rival$/);
+});
+
+describe('a comparison of two builds', () => {
+  it.each([
+    ['WORSE', [1.2, 1.1, 1.3, 0.5, 1.2, 1.2]],
+    ['same', [1.2, 0.9, 1.3, 0.8, 1.4, 1.2]],
+    ['same', [1.03, 1.03, 1.04, 1.02, 1.03, 9]],
+    ['better', [0.5, 0.6, 0.5, 2, 0.9, 0.7]],
+  ])('says %s for the ratios %j', (change, ratios) => {
+    expect(verdictOn(ratios.map((ratio) => [100 * ratio, 100])).change).toBe(change);
+  });
+
+  it('does not pass a cost that it could not measure', () => {
+    expect(() => verdictOn([[Number.NaN, 1]])).toThrow('could not be measured');
+  });
 });
