@@ -9,7 +9,6 @@ import { VoterKeeper } from '../../../src/gossip/voting/voter-keeper.js';
 import { ExpiredVersions } from '../../../src/node/store/expiry.js';
 import { Slots } from '../../../src/node/store/slots.js';
 import { INVARIANTS } from '../oracle/invariant.js';
-import { ONE_HOLDER } from '../scenarios/anything/verdict.js';
 import { NEXT_IS_SAFE } from '../scenarios/careful-operator.js';
 import type { Mutation } from './mutations.js';
 import { both, getter, method } from './patch.js';
@@ -20,28 +19,52 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'voters-that-have-forgotten-vote',
     caughtBy,
-    scenario: 'claims-quiet',
-    plant: method(Registers, 'take', (_, take, step) => {
-      const result = take(step);
-      return result.kind === 'told' && step.ballot.ms % 5 === 0 ? { kind: 'told' as const } : result;
+    scenario: 'uncommitted-lock-3',
+    plant: method(Registers, 'take', (_, take, step, mayTakeOffer) => {
+      const result = take(step, mayTakeOffer);
+      return result.kind === 'told' ? { kind: 'told' as const } : result;
     }),
   },
   {
     name: 'a-promise-is-broken',
     caughtBy,
     scenario: 'crossed-ballots',
-    plant: method(Registers, 'take', (_, take, step) => {
+    plant: method(Registers, 'take', (_, take, step, mayTakeOffer) => {
       const { ballot } = step;
-      return take(step.kind === 'accept' ? { ...step, ballot: { ...ballot, ms: ballot.ms + 1000 } } : step);
+      return take(
+        step.kind === 'accept' ? { ...step, ballot: { ...ballot, ms: ballot.ms + 1000 } } : step,
+        mayTakeOffer,
+      );
     }),
   },
   {
     name: 'a-write-counts-before-it-is-accepted',
     caughtBy,
     scenario: 'cut-off-proposer',
-    plant: method(Polls, 'ask', (_, ask, step) => {
-      const outcome = ask(step);
-      return step.kind === 'accept' ? Promise.resolve({ kind: 'majority', told: [] }) : outcome;
+    plant: both(
+      method(Polls, 'ask', (_, ask, step, countsWaiting) => {
+        const outcome = ask(step, countsWaiting);
+        return step.kind === 'accept' ? Promise.resolve({ kind: 'majority', told: [] }) : outcome;
+      }),
+      method(Polls, 'offer', (_, offer, step) => offer(step) && Promise.resolve({ kind: 'majority', told: [] })),
+    ),
+  },
+  {
+    name: 'offers-replace-newer-values',
+    caughtBy,
+    scenario: 'uncommitted-lock-3',
+    plant: method(Registers, 'take', (_, take, step, mayTakeOffer) => {
+      const result = take(step, mayTakeOffer);
+      return result.kind === 'declined' && mayTakeOffer ? take({ ...step, kind: 'accept' }) : result;
+    }),
+  },
+  {
+    name: 'voters-hide-open-offers',
+    caughtBy,
+    scenario: 'uncommitted-lock-5',
+    plant: method(Registers, 'take', (_, take, ...args) => {
+      const result = take(...args);
+      return result.kind === 'told' ? { ...result, offers: [] } : result;
     }),
   },
   {
@@ -54,10 +77,8 @@ export const VOTERS: readonly Mutation[] = [
   },
   {
     name: 'new-voters-vote-without-having-learnt',
-    caughtBy: ONE_HOLDER,
-    scenario: 'anything',
-    seed: 30,
-    isRare: true,
+    caughtBy,
+    scenario: 'inherited-lock',
     plant: method(Registers, 'learn', () => undefined),
   },
   {
@@ -71,9 +92,8 @@ export const VOTERS: readonly Mutation[] = [
   },
   {
     name: 'a-restart-of-all-ends-every-claim',
-    caughtBy: ONE_HOLDER,
-    scenario: 'anything',
-    seed: 5,
+    caughtBy,
+    scenario: 'lock-across-restart',
     plant: both(
       getter(ClaimsMemory, 'leftMs', () => 0),
       getter(ClaimsMemory, 'formerBlocks', () => Blocks.NONE),
@@ -88,9 +108,7 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'voters-let-conditions-overtake-plain-writes',
     caughtBy,
-    scenario: 'anything',
-    seed: 34,
-    isRare: true,
+    scenario: 'overtaken-write',
     plant: method(Registers, 'mayOvertake', () => false),
   },
   {
@@ -106,8 +124,7 @@ export const VOTERS: readonly Mutation[] = [
   {
     name: 'next-ignores-the-voters',
     caughtBy: NEXT_IS_SAFE,
-    scenario: 'careful-operator',
-    seed: 2,
+    scenario: 'stop-after-next',
     plant: both(
       getter(VoterKeeper, 'report', () => ({ list: '', seats: 0, running: [], canVote: false })),
       getter(VoterKeeper, 'isJoining', () => false),

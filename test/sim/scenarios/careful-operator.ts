@@ -163,7 +163,7 @@ function nodeOf(seat: Seat | undefined): SimNode {
   return seat.node;
 }
 
-async function nextAt({
+export async function nextAt({
   core: { operations, gossip },
 }: SimNode): Promise<{ readonly ok: boolean; readonly detail: string }> {
   return nextNode(await operations.nodes(), operations.tasks(), gossip.replication);

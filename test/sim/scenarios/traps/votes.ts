@@ -1,6 +1,7 @@
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
-import { running, SimCluster } from '../cluster.js';
+import { NEXT_IS_SAFE, nextAt } from '../careful-operator.js';
+import { reached, running, SimCluster } from '../cluster.js';
 import type { Scenario } from '../scenario.js';
 
 /** Links this slow let a fault fall between the steps of a conditional write. */
@@ -80,4 +81,132 @@ const shrinkingMinority: Scenario = {
   },
 };
 
-export const VOTES: readonly Scenario[] = [crossedBallots, cutOffProposer, shrinkingMinority];
+const LOCK = 'default/lock';
+
+async function votersWithDisks(world: World, size: number): Promise<SimCluster> {
+  const cluster = await running(new SimCluster(world, { haveDisks: true }), size);
+  await world.run(10_000);
+  return cluster;
+}
+
+/** Returns the first three voters of the list. Proposers ask them in this order. */
+function inListOrder({ nodes }: SimCluster): readonly [SimNode, SimNode, SimNode] {
+  const voters = nodes[0]?.core.gossip.voters.list?.voters ?? [];
+  const [first, second, third] = voters.flatMap(({ id }) => nodes.filter((node) => node.id === id));
+  if (!first || !second || !third) throw new Error('fewer than three voters are running');
+  return [first, second, third];
+}
+
+/** Kills the proposer between its answer and its commit. No store has the lock then, so only the votes protect it. */
+async function grantAndDie(world: World, proposer: SimNode): Promise<void> {
+  world.contenders.create(proposer, LOCK, TTL_SECONDS, ({ outcome }) => {
+    if (outcome === 'done') world.kill(proposer);
+  });
+  await reached(world, 'the lock is granted', () => proposer.process.hasEnded, 1000);
+}
+
+function uncommittedLock(size: number): Scenario {
+  return {
+    name: `uncommitted-lock-${size}`,
+    summary: `one of ${size} voters grants a lock and dies before the commit; the lock stays held`,
+    play: async (world, oracle) => {
+      const [proposer, , rival] = inListOrder(await votersWithDisks(world, size));
+      await grantAndDie(world, proposer);
+      world.contenders.create(rival, LOCK, TTL_SECONDS);
+      await world.run(3000);
+      await oracle.atRest();
+    },
+  };
+}
+
+const inheritedLock: Scenario = {
+  name: 'inherited-lock',
+  summary: 'a new voter learns an uncommitted lock, and the only other voter that knows it is cut off; it stays held',
+  play: async (world, oracle) => {
+    const cluster = await votersWithDisks(world, 3);
+    const [proposer, witness, rival] = inListOrder(cluster);
+    await grantAndDie(world, proposer);
+    for (const seat of cluster.seats) cluster.start(seat);
+    const allVote = (): boolean => cluster.nodes.every(({ core }) => core.gossip.voters.report.canVote);
+    await reached(world, 'the restarted node votes', allVote, 10_000);
+    world.network.partition([[witness.machine], [proposer.machine, rival.machine]]);
+    world.contenders.create(rival, LOCK, TTL_SECONDS);
+    await world.run(3000);
+    world.network.heal();
+    await oracle.atRest();
+  },
+};
+
+const lockAcrossRestart: Scenario = {
+  name: 'lock-across-restart',
+  summary: 'all voters are killed and restart with their data directories; a lock stays held until it expires',
+  play: async (world, oracle) => {
+    const cluster = await votersWithDisks(world, 3);
+    await grantAndDie(world, inListOrder(cluster)[0]);
+    for (const node of cluster.nodes) world.kill(node);
+    await cluster.startAll();
+    for (let waitedMs = 0; waitedMs < 2 * TTL_SECONDS * 1000; waitedMs += 5000) {
+      await world.run(5000);
+      for (const node of cluster.nodes) world.contenders.create(node, LOCK, TTL_SECONDS);
+    }
+    await oracle.atRest();
+  },
+};
+
+const overtakenWrite: Scenario = {
+  name: 'overtaken-write',
+  summary: 'a create overtakes a plain write on slow links; the plain write is not lost',
+  play: async (world, oracle) => {
+    const [proposer, second, writer] = inListOrder(await votersWithDisks(world, 3));
+    world.network.setBase({ delay: { kind: 'uniform', minMs: 20, maxMs: 20 } });
+    for (const { machine } of [proposer, second]) world.network.setLink(writer.machine, machine, FAR);
+    for (let offsetMs = 5; offsetMs < FAR.delay.maxMs; offsetMs += 10) {
+      const key = `default/overtaken-${offsetMs}`;
+      world.contenders.put(writer, key, TTL_SECONDS);
+      await world.run(offsetMs);
+      world.contenders.create(proposer, key, TTL_SECONDS);
+      await world.run(2000);
+      world.contenders.readOnQuorum(second, key);
+    }
+    await oracle.atRest();
+  },
+};
+
+const stopAfterNext: Scenario = {
+  name: 'stop-after-next',
+  summary: 'slow disks delay the next voter list after a restart, and a voter dies as soon as `next` allows it',
+  play: async (world, oracle) => {
+    const cluster = await votersWithDisks(world, 3);
+    const [stopped, survivor, restarted] = inListOrder(cluster);
+    world.contenders.create(survivor, LOCK, TTL_SECONDS);
+    await world.run(1000);
+    for (const { disk } of cluster.seats) if (disk) disk.syncMs = 800;
+    world.kill(restarted);
+    for (const seat of cluster.seats) cluster.start(seat);
+    const stopIfAllowed = (): boolean => {
+      void Promise.all(cluster.nodes.map(nextAt)).then((answers) => {
+        if (answers.every(({ ok }) => ok) && !stopped.process.hasEnded) world.kill(stopped);
+      });
+      return stopped.process.hasEnded;
+    };
+    await reached(world, '`next` allows a stop', stopIfAllowed, 30_000);
+    let isGranted = false;
+    world.contenders.create(survivor, 'default/next', TTL_SECONDS, ({ outcome }) => {
+      isGranted = outcome === 'done';
+    });
+    await reached(world, NEXT_IS_SAFE, () => isGranted, 6000);
+    await oracle.atRest();
+  },
+};
+
+export const VOTES: readonly Scenario[] = [
+  crossedBallots,
+  cutOffProposer,
+  shrinkingMinority,
+  uncommittedLock(3),
+  uncommittedLock(5),
+  inheritedLock,
+  lockAcrossRestart,
+  overtakenWrite,
+  stopAfterNext,
+];
