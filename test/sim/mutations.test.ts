@@ -16,12 +16,11 @@ test.each(MUTATIONS)('$name can be applied and reverted', ({ plant }) => {
   expect(remedy).not.toThrow();
 });
 
-test('a missed bug is skipped only if it is rare and the run is quick', async () => {
+test('a missed bug is reported, even in a quick run', async () => {
   const harmless: Mutation = {
-    ...{ name: 'harmless', caughtBy: INVARIANTS.expiry, scenario: 'early-write', isRare: true },
+    ...{ name: 'harmless', caughtBy: INVARIANTS.expiry, scenario: 'early-write' },
     plant: () => () => undefined,
   };
-  expect(await fateOf(harmless, true, 2)).toMatchObject({ verdict: 'skipped' });
+  expect(await fateOf(harmless, true, 2)).toMatchObject({ verdict: 'SURVIVED' });
   expect(await fateOf(harmless, false, 2)).toMatchObject({ verdict: 'SURVIVED' });
-  expect(await fateOf({ ...harmless, isRare: false }, true, 2)).toMatchObject({ verdict: 'SURVIVED' });
 });

@@ -5,7 +5,7 @@ import type { Mutation } from './mutations.js';
 
 interface Fate {
   /** `caught` means that the expected invariant caught the bug, and that the unmodified code passes the same run. */
-  readonly verdict: 'caught' | 'skipped' | 'SURVIVED';
+  readonly verdict: 'caught' | 'SURVIVED';
   readonly text: string;
 }
 
@@ -17,13 +17,9 @@ const controls = new Map<string, Violation | undefined>();
 
 /** @param isQuick see `--quick` in `main.ts` */
 export async function fateOf(mutation: Mutation, isQuick: boolean, seeds: number = SEEDS): Promise<Fate> {
-  const { name, scenario, caughtBy, seed: known = 1, isRare = false } = mutation;
-  const maySkip = isQuick && isRare;
-  const others = Array.from({ length: maySkip ? 0 : seeds }, (_, index) => index + 1).filter((seed) => seed !== known);
+  const { scenario, caughtBy, seed: known = 1 } = mutation;
+  const others = Array.from({ length: seeds }, (_, index) => index + 1).filter((seed) => seed !== known);
   const { seed, last } = await search(mutation, [known, ...others]);
-  if (seed === undefined && maySkip) {
-    return { verdict: 'skipped', text: `seed ${known} misses it; find another: npm run sim:mutants -- --only ${name}` };
-  }
   if (seed === undefined) return { verdict: 'SURVIVED', text: `${textOf(last)}; expected: ${caughtBy}` };
   const isInCorpus = CORPUS.some((run) => run.scenario === scenario && run.seed === seed);
   const sound = isQuick && isInCorpus ? undefined : await control(scenario, seed);

@@ -10,8 +10,7 @@ Injects deliberate bugs into the node, one at a time, and runs a scenario for ea
 invariant does not catch a bug, or if the unmodified code fails the same run.
 
   --only NAME       Run only this mutation (repeatable)
-  --quick           For CI. Don't run the unmodified code if sim:ci does the same run. Skip a rare bug if its known
-                    seed no longer exposes it
+  --quick           For CI. Don't run the unmodified code if sim:ci does the same run
   -h, --help        Show this help
 `;
 
@@ -40,13 +39,13 @@ async function main(args: readonly string[]): Promise<number> {
     return 0;
   }
   const mutations = selected(only);
-  const counts = { caught: 0, skipped: 0, SURVIVED: 0 };
+  const counts = { caught: 0, SURVIVED: 0 };
   for (const mutation of mutations) {
     const { verdict, text } = await fateOf(mutation, quick);
     counts[verdict]++;
     process.stdout.write(`${verdict.padEnd(8)}  ${mutation.name}: ${text}\n`);
   }
-  process.stdout.write(`${counts.caught} of ${mutations.length} caught, ${counts.skipped} skipped\n`);
+  process.stdout.write(`${counts.caught} of ${mutations.length} caught\n`);
   return counts.SURVIVED === 0 ? 0 : 1;
 }
 

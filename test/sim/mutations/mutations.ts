@@ -40,8 +40,6 @@ export interface Mutation {
   readonly scenario: string;
   /** A seed that is known to expose the bug. It is tried first. Defaults to 1. */
   readonly seed?: number;
-  /** Set if so few seeds expose the bug that a search takes minutes. `--quick` then tries only the known seed. */
-  readonly isRare?: boolean;
   readonly plant: Plant;
 }
 
