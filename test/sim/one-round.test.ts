@@ -81,3 +81,43 @@ describe.each([3, 5, 9])('a cluster of %i', (size) => {
     expect(await change(proposer, 'plain', IF_ABSENT, VALUE)).toMatch(/^unmet/);
   });
 });
+
+describe('a failed offer', () => {
+  test.each([5, 20])('stays unmet if its only taker returns after %i s', async (seconds) => {
+    const { site, world, voters, change } = await cluster(3);
+    const [proposer, taker, writer] = voters;
+    const links = [proposer, writer].flatMap(({ machine }) => [
+      [machine, taker.machine],
+      [taker.machine, machine],
+    ]);
+    const [toTaker, ...others] = links;
+    for (const link of others) world.network.setLink(...link, { path: 'silent' });
+    const written = writer.put('key', Buffer.from('plain'), 600);
+    await world.run(2);
+    world.after(ROUND_MS * 0.75, () => world.network.setLink(...toTaker, { path: 'silent' }));
+    expect(await change(proposer, 'key', IF_ABSENT, { ...VALUE, ttlSeconds: 60 })).toMatch(/^unmet/);
+    expect(await site.result(written)).toBe(201);
+    await site.run(seconds);
+    for (const link of links) world.network.setLink(...link, undefined);
+    await site.run(10);
+    const { entry } = await site.result(writer.readOnQuorum('key'));
+    expect(Buffer.from(entry.bytes).toString()).toBe('plain');
+  });
+
+  test('has a known outcome while a nearer voter takes and releases the lock in a loop', async () => {
+    const { site, world, voters } = await cluster(3, 0.4);
+    const [near, , far] = voters;
+    world.network.setMachine(far.machine, { delay: { kind: 'uniform', minMs: 10, maxMs: 10 } });
+    const endMs = world.elapsedMs + 1000;
+    const kinds = new Set();
+    const contend = async (node) => {
+      while (world.elapsedMs < endMs) {
+        const { kind } = await node.change({ key: 'lock', condition: IF_ABSENT, value: VALUE });
+        kinds.add(kind);
+        if (kind === 'written') await node.change({ key: 'lock', condition: IF_PRESENT });
+      }
+    };
+    await site.result(Promise.all([near, far].map(contend)));
+    expect([...kinds]).not.toContain('unknown');
+  });
+});
