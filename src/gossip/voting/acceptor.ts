@@ -151,7 +151,7 @@ export class Acceptor {
     if (waitMs > 0) return { kind: 'waiting', waitMs };
     if (!ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
     // An offer counts with half of the list, so its takers can't rely on the rest of a majority to know the past.
-    if (kind === 'offer' && !knowledge.knowsAll) return { kind: 'declined' };
+    if (kind === 'offer' && (!knowledge.knowsAll || this.#registers.isContested(key))) return { kind: 'declined' };
     return this.#memory.isFailing && kind !== 'accept' && decided !== undefined ? { kind: 'unsaved' } : undefined;
   }
 

@@ -5,6 +5,7 @@ import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
+import { FIRST_LONGEST_S } from '../wire/voter-list.js';
 import type { RegisterPage } from '../wire/votes.js';
 import {
   type Ballot,
@@ -48,6 +49,10 @@ const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 
 /** After a `prepare`, other proposers are refused for this long, so that the first one can finish. */
 const COURTESY_MS = 25;
+/** After a refused `prepare`, a key takes no offers for this long. They would keep overtaking a proposer with two rounds. */
+const CONTESTED_MS = 250;
+/** Number of proposers whose last taken offer is remembered under one list. */
+const MAX_OFFERERS = 1024;
 
 const LOWEST: Ballot = { ms: 0, logical: 0, origin: '' };
 const DECLINED: StepResult = { kind: 'declined' };
@@ -67,6 +72,10 @@ interface Register {
   offers: readonly Offer[] | undefined;
   /** Set from a `prepare` until the next value. */
   isReserved: boolean;
+  /** Monotonic time of the last refused `prepare`. */
+  contestedMs: number | undefined;
+  /** The highest TTL limit under which this register has accepted a value. */
+  longestSeconds: number;
   /** Monotonic time of the last step. */
   steppedMs: number;
   untilMs: number;
@@ -103,6 +112,9 @@ export class Registers {
   #serials = 1;
   /** Counts the voter lists. */
   #lists = 1;
+  #longestSeconds = FIRST_LONGEST_S;
+  /** The highest offer that this voter has taken from each proposer under this list. Bounded by `MAX_OFFERERS`. */
+  readonly #taken = new Map<string, Ballot>();
   readonly #instance: string;
   /** Registers whose accepted value hasn't reached the store yet. Bounded by `#registers`. */
   #unshared: Register[] = [];
@@ -143,7 +155,9 @@ export class Registers {
 
   /** Returns the local time at which the last open offer expires, or 0. */
   get offersEndMs(): number {
-    const offers = this.#unshared.flatMap((register) => register.offers ?? []);
+    const offers = this.#unshared.flatMap(({ key, offers: open = [] }) =>
+      open.filter(({ decided }) => !this.#isShared({ key, decided })),
+    );
     return offers.reduce((endMs, { decided }) => Math.max(endMs, decided.untilMs), 0);
   }
 
@@ -172,11 +186,27 @@ export class Registers {
     if (kind === 'look') return this.#tell(step, register);
     const promised = register?.promised ?? this.#floor;
     const order = compareVersions(ballot, promised);
-    // A repeated offer is refused, because the first answer must stand.
-    if (order < 0 || (order === 0 && kind === 'offer')) return { kind: 'refused', promised };
+    if (kind === 'offer' && order <= 0) return this.#mayHaveTaken(ballot) ? { kind: 'refused', promised } : DECLINED;
+    if (order < 0 || (kind !== 'accept' && this.#isAwaited(register, ballot))) return this.#refuse(step, register);
     if (kind === 'accept') return this.#accept(step, node);
-    if (register && this.#isAwaited(register, ballot)) return { kind: 'refused', promised };
     return kind === 'offer' ? this.#consider(step, node, mayTakeOffer) : this.#prepare(step, register);
+  }
+
+  #refuse({ kind }: VoteStep, register: Register | undefined): StepResult {
+    if (kind === 'prepare' && register !== undefined) register.contestedMs = this.#clock.monotonicMs();
+    return { kind: 'refused', promised: register?.promised ?? this.#floor };
+  }
+
+  /** An offer may arrive twice, and the second answer must not deny the first. */
+  #mayHaveTaken(ballot: Ballot): boolean {
+    const last = this.#taken.get(ballot.origin);
+    return last === undefined ? this.#taken.size >= MAX_OFFERERS : compareVersions(ballot, last) <= 0;
+  }
+
+  /** Whether proposers are competing for the key. */
+  isContested(key: string): boolean {
+    const contestedMs = this.#registers.get(key)?.value.contestedMs;
+    return contestedMs !== undefined && this.#clock.monotonicMs() - contestedMs < CONTESTED_MS;
   }
 
   /** Returns what this node knows about the key. */
@@ -244,7 +274,9 @@ export class Registers {
     return { records, ...(offers.length > 0 && { offers }), next, isLast: node === undefined, floor: this.#floor };
   }
 
-  listChanged(): void {
+  listChanged(longestSeconds: number): void {
+    this.#longestSeconds = longestSeconds;
+    this.#taken.clear();
     this.#lists++;
   }
 
@@ -279,8 +311,9 @@ export class Registers {
    * Whether another proposer has just prepared this key and is about to send its `accept`. That proposer is allowed to
    * finish, so that competing proposers don't block each other forever.
    */
-  #isAwaited({ isReserved, promised, steppedMs }: Register, { origin }: Ballot): boolean {
-    return isReserved && promised.origin !== origin && this.#clock.monotonicMs() - steppedMs < COURTESY_MS;
+  #isAwaited(register: Register | undefined, { origin }: Ballot): boolean {
+    if (!register?.isReserved) return false;
+    return register.promised.origin !== origin && this.#clock.monotonicMs() - register.steppedMs < COURTESY_MS;
   }
 
   #prepare(step: VoteStep, known: Register | undefined): StepResult {
@@ -308,6 +341,7 @@ export class Registers {
     this.#promise(node.value, step);
     const decided = withOwnExpiry(step, node.value.decided);
     if (!mayTake || decided === undefined || !this.#fits(step, node.value)) return DECLINED;
+    if (!this.#mayHaveTaken(ballot)) this.#taken.set(ballot.origin, ballot);
     if (needed <= 1) return this.#accept(step, node);
     this.#addOffer(node, { ballot, decided, needed, takers: [this.#instance] });
     return { kind: 'taken' };
@@ -367,6 +401,8 @@ export class Registers {
       decided: undefined,
       offers: undefined,
       isReserved: false,
+      contestedMs: undefined,
+      longestSeconds: 0,
       steppedMs: this.#clock.monotonicMs(),
       untilMs: this.#clock.nowMs(),
       unsharedMs: undefined,
@@ -385,6 +421,7 @@ export class Registers {
     register.offers = offers?.length ? offers : undefined;
     register.accepted = ballot;
     register.acceptedUnder = this.#lists;
+    register.longestSeconds = Math.max(register.longestSeconds, this.#longestSeconds);
     register.decided = decided;
     this.#changed(node, ballot, decided);
   }
@@ -420,7 +457,7 @@ export class Registers {
     this.#large.delete(register);
   }
 
-  #isShared({ key, decided }: Register): boolean {
+  #isShared({ key, decided }: RegisterRecord): boolean {
     const known = this.#store.lastVersion(key);
     return !decided || (known !== undefined && compareVersions(known, decided.version) >= 0);
   }
@@ -488,8 +525,8 @@ export class Registers {
     this.#unshared = [];
     for (const register of unshared) {
       const { key, decided, offers, unsharedMs = monotonicMs } = register;
-      const isOver = ((offers ? register : decided)?.untilMs ?? 0) <= this.#clock.nowMs();
-      if (isOver || (offers === undefined && this.#isShared(register))) {
+      const isOver = (decided?.untilMs ?? 0) <= this.#clock.nowMs();
+      if (offers === undefined && (isOver || this.#isShared(register))) {
         register.unsharedMs = undefined;
         this.#dropValue(register);
         continue;
@@ -513,6 +550,18 @@ export class Registers {
     return entry !== undefined && endOf(entry) + TRANSIT_MS >= untilMs;
   }
 
+  /**
+   * Whether only this register may outrank a lost proposal that an absent voter still has. That is so if it accepted
+   * an older state again, which leaves no trace in the store. The lost proposal matters while it can be alive, and while
+   * it could replace the stored value.
+   */
+  #mayAbort({ key, accepted, decided, steppedMs, longestSeconds }: Register): boolean {
+    const version = this.#store.lastVersion(key) ?? decided?.version ?? LOWEST;
+    if (accepted === undefined || compareReadings(version, accepted) >= 0) return false;
+    const mayLive = this.#clock.monotonicMs() - steppedMs < longestSeconds * 1000 + REMEMBERED_MS;
+    return mayLive || this.#store.get(key) !== undefined;
+  }
+
   readonly #forget = (): void => {
     this.#forgetting = undefined;
     const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
@@ -520,8 +569,9 @@ export class Registers {
     for (const [key, node] of this.#registers) {
       const register = node.value;
       const { untilMs, steppedMs, promised } = register;
-      if (steppedMs > idleMs || (untilMs > endedMs && !this.#isSettled(register))) continue;
+      if (steppedMs > idleMs || (untilMs > endedMs && !this.#isSettled(register)) || this.#mayAbort(register)) continue;
       if (compareVersions(promised, this.#floor) > 0) this.#floor = promised;
+      register.offers = undefined;
       this.#registers.delete(key);
       this.#changes.removeNode(node);
       this.#count(register, 0);

@@ -310,7 +310,7 @@ export class Voters implements VotersView, ElectorView {
     this.#peers.voters.set(list);
     // The news of the list carried the time of the old list's last ballots. The new list's ballots must be higher.
     this.#ports.clock.version('', { ms: this.#ports.clock.clusterMs() + 1, logical: 0 });
-    this.#registers.listChanged();
+    this.#registers.listChanged(list.longestSeconds);
     this.ttlLimit.listChanged();
     this.#waits.clear();
     for (const instance of this.#gone) {

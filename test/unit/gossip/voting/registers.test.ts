@@ -215,3 +215,24 @@ test('a plain write may be overtaken only by a higher promise that can change th
   expect([mayOvertake('changing', nowMs), mayOvertake('unknown', nowMs - 1)]).toEqual([true, true]);
   expect([mayOvertake('changing', nowMs + 1), mayOvertake('concluding', nowMs)]).toEqual([false, false]);
 });
+
+test('an outranked offer is declined only if this voter has never taken it', () => {
+  const { registers, prepare } = voter();
+  const offer = (origin) => {
+    const decided = { version: ballot(1, origin), former: [], ttlSeconds: 1, expiresAtMs: 0, untilMs: 0 };
+    return registers.take({ kind: 'offer', key: 'k', ballot: decided.version, decided, needed: 3 }).kind;
+  };
+  expect([offer('a'), offer('a')]).toEqual(['taken', 'refused']);
+  prepare('k', ballot(2));
+  expect([offer('a'), offer('b')]).toEqual(['refused', 'declined']);
+});
+
+test('an offer is recalled even after its value has expired', async () => {
+  const { registers, time } = voterWithStore(1_000_000);
+  const recalled = [];
+  registers.onUnshared = (key) => recalled.push(key);
+  const decided = { version: ballot(1), former: [], ttlSeconds: 1, expiresAtMs: 0, untilMs: 0 };
+  registers.take({ kind: 'offer', key: 'k', ballot: ballot(1), decided, needed: 3 });
+  await time.run(1500);
+  expect(recalled).toEqual(['k']);
+});
