@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { parseFlags, parseWhole, UsageError } from '../scripts/lib/usage.js';
 import { commandOf, PLACEHOLDERS } from '../scripts/live-wire-compat/cluster/nodes.js';
 import { attached } from './attached.js';
@@ -165,10 +166,10 @@ function allowedNames({ rivals }: Modes): readonly string[] {
 
 function checkCommand(template: string): void {
   const command = commandOf(template);
-  if (command instanceof UsageError)
-    throw new UsageError(
-      `--against ${JSON.stringify(template)}: not a git revision, and as a command: ${command.message}`,
-    );
+  const named = `--against ${JSON.stringify(template)}`;
+  if (command instanceof UsageError) throw new UsageError(`${named}: ${command.message}`);
+  if (spawnSync('sh', ['-c', 'command -v "$0"', command[0] ?? '']).status !== 0)
+    throw new UsageError(`${named}: expected a git revision in this clone, or a program`);
 }
 
 function namesIn(lists: readonly string[]): readonly string[] {
