@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { parseFlags, parseWhole, UsageError } from '../scripts/lib/usage.js';
 import { commandOf, PLACEHOLDERS } from '../scripts/live-wire-compat/cluster/nodes.js';
 import { attached } from './attached.js';
+import { locks, warming } from './clients/locks.js';
 import { CLIENT_TARGETS } from './clients/targets.js';
 import { enclave } from './enclave.js';
 import { encryption } from './encryption.js';
@@ -35,13 +36,13 @@ export function measurementsOf(names: readonly string[]): readonly Measurement[]
   return names.length === 0 ? MEASUREMENTS : MEASUREMENTS.filter(({ id }) => names.includes(id));
 }
 
-const TARGETS: readonly TargetMeasurement[] = [...CLIENT_TARGETS, ...RAW_TARGETS];
+const TARGETS: readonly TargetMeasurement[] = [...CLIENT_TARGETS, locks, ...RAW_TARGETS];
 
 /** Selects all measurements that have a target. */
 const ALL_TARGETS = 'targets';
 
-/** The measurements in which all systems run side by side. `sizes` has no target, and runs only if named. */
-export const SIDE_BY_SIDE: readonly TargetMeasurement[] = [...TARGETS, sizes];
+/** The measurements in which all systems run side by side. Those without a target run only if named. */
+export const SIDE_BY_SIDE: readonly TargetMeasurement[] = [...TARGETS, sizes, warming];
 
 /** With `--against`, they run only if named, because other implementations may not support conditional writes. */
 export function targetsOf({ only, against }: BenchmarkOptions): readonly TargetMeasurement[] {
@@ -204,7 +205,7 @@ Usage: npm run bench -- [options]
 
 First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run beside NATS and Redis, if nats-server and redis-server are
 installed. python needs redis-py (set PYTHON to pick the interpreter), and token and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
-sizes runs only if named, and has the same defaults as the targets.
+sizes and warming run only if named, and have the same defaults as the targets.
 
   --against REVISION      Build this git revision, and compare idle nodes, reads, writes and locks with it. Takes about
                           seven minutes on Linux, and exits with 1 if a cost has grown by more than the noise

@@ -9,6 +9,8 @@ type Calls = Readonly<Record<ClientOrder['call'], (key: string) => Promise<boole
 
 const VALUE = new Uint8Array(1024).fill(120);
 const HOUR_MS = 3_600_000;
+const BRIEF = { ttl: 30 };
+const HOLDER = VALUE.subarray(0, 32);
 /** The built package, as a program would load it. */
 const PACKAGE: string = 'repram-node/client';
 
@@ -21,6 +23,11 @@ async function repramCalls({ ports, secure }: ClientSetup): Promise<Calls> {
   return {
     put: async (key) => (await repram.put(key, VALUE)).quorum,
     create: async (key) => (await repram.create(key, VALUE)) !== undefined,
+    createBrief: async (key) => (await repram.create(key, VALUE, BRIEF)) !== undefined,
+    lock: async (key) => {
+      await (await repram.claim(key)).release();
+      return true;
+    },
     get: async (key) => (await repram.getBytes(key))?.length === VALUE.length,
   };
 }
@@ -37,9 +44,16 @@ async function natsCalls({ ports, secure }: ClientSetup): Promise<Calls> {
   };
   // The servers first have to elect a leader.
   const bucket = await untilDone(open);
+  const create = async (key: string): Promise<boolean> => (await bucket.create(key, VALUE)) > 0;
   return {
     put: async (key) => (await bucket.put(key, VALUE)) > 0,
-    create: async (key) => (await bucket.create(key, VALUE)) > 0,
+    create,
+    // In NATS, the TTL belongs to the bucket.
+    createBrief: create,
+    lock: async (key) => {
+      await bucket.delete(key, { previousSeq: await bucket.create(key, HOLDER) });
+      return true;
+    },
     get: async (key) => (await bucket.get(key))?.value.length === VALUE.length,
   };
 }
@@ -54,17 +68,17 @@ async function untilDone<T>(attempt: () => Promise<T>, left = 30): Promise<T> {
   }
 }
 
-async function rateOf(calls: Calls, { call, atOnce, first, count }: ClientOrder): Promise<number> {
+async function rateOf(calls: Calls, { call, atOnce, first, count, seconds = Infinity }: ClientOrder): Promise<number> {
+  const startMs = performance.now();
   let next = 0;
   const work = async (): Promise<void> => {
-    while (next < count) {
+    while (next < count && performance.now() - startMs < 1000 * seconds) {
       const index = call === 'get' ? next++ % EXISTING_KEYS.count : first + next++;
       if (!(await calls[call](keyOf(index)))) throw new Error(`${call} of ${keyOf(index)} failed`);
     }
   };
-  const startMs = performance.now();
   await Promise.all(Array.from({ length: atOnce }, work));
-  return (1000 * count) / (performance.now() - startMs);
+  return (1000 * next) / (performance.now() - startMs);
 }
 
 const setup = JSON.parse(process.argv[2] ?? '') as ClientSetup;

@@ -10,9 +10,12 @@ export interface ClientSetup {
 
 /** One line of JSON on the program's standard input. It answers with a line that holds the calls per second. */
 export interface ClientOrder {
-  readonly call: 'put' | 'create' | 'get';
+  /** `createBrief` creates a key with a TTL of 30 s. `lock` takes and releases a lock with a new name. */
+  readonly call: 'put' | 'create' | 'createBrief' | 'lock' | 'get';
   readonly atOnce: number;
   /** The indexes for `keyOf`. Reads cycle through the existing keys instead. */
   readonly first: number;
   readonly count: number;
+  /** Stops after this time, even if keys are left. JavaScript only. */
+  readonly seconds?: number;
 }

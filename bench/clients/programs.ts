@@ -22,7 +22,7 @@ export interface CallRow extends Pick<ClientOrder, 'call' | 'atOnce'> {
   readonly perSecond: number;
 }
 
-interface RunningProgram extends Subject {
+export interface RunningProgram extends Subject {
   readonly newKeys: NewKeys;
   rateOf(order: ClientOrder): Promise<number>;
 }
@@ -58,7 +58,8 @@ function planOf({ call, atOnce, title, target, perSecond }: CallRow, seconds: nu
   };
 }
 
-function withRunning<T>(
+/** @param loads how many loads share the new keys */
+export function withRunning<T>(
   [program, ...others]: readonly Program[],
   loads: number,
   use: (running: readonly RunningProgram[]) => Promise<T>,

@@ -39,7 +39,12 @@ export interface Protections {
   readonly tls?: Credentials;
 }
 
-export async function withOurNodes<T>(count: number, { token, tls }: Protections, use: UsePorts<T>): Promise<T> {
+interface NodeSetup extends Protections {
+  /** Gives each node a data directory in this folder. */
+  readonly folder?: string;
+}
+
+export async function withOurNodes<T>(count: number, { token, tls, folder }: NodeSetup, use: UsePorts<T>): Promise<T> {
   const ports = await freePorts(count);
   const secrets = [
     ...(token === undefined ? [] : [`REPRAM_CLIENT_TOKEN=${token}`]),
@@ -48,6 +53,7 @@ export async function withOurNodes<T>(count: number, { token, tls }: Protections
   const commands = ports.map((port) => [
     ...['env', ...secrets, process.execPath, CLI, '--network', 'private', '--host', LOOPBACK, '--address', LOOPBACK],
     ...['--http-port', String(port), '--log-level', 'warn'],
+    ...(folder === undefined ? [] : ['--data-dir', join(folder, String(port))]),
     ...(count > 1 ? ['--peers', ports.map((peer) => `${LOOPBACK}:${peer}`).join()] : []),
     ...(tls === undefined ? [] : ['--tls-cert-file', tls.cert, '--tls-key-file', tls.key, '--tls-ca-file', tls.caFile]),
   ]);

@@ -34,12 +34,17 @@ const JS_ROWS: readonly CallRow[] = [
   { title: 'creates, one at a time', call: 'create', atOnce: 1, perSecond: 600, target: '≥ 0.6× NATS' },
 ];
 
-function jsPrograms(systems: readonly System[], secure: Credentials | undefined): readonly Program[] {
+export function jsPrograms(
+  systems: readonly System[],
+  secure: Credentials | undefined,
+  withServers: Program['withServers'] = (use) =>
+    withOurNodes(SERVERS, secure ? { token: secure.token, tls: secure } : {}, use),
+): readonly Program[] {
   const ours: Program = {
     ...OURS,
     command: JS_CLIENT,
     setup: { system: 'repram', secure },
-    withServers: (use) => withOurNodes(SERVERS, secure ? { token: secure.token, tls: secure } : {}, use),
+    withServers,
   };
   const rivals = systems
     .filter(({ id }) => id === nats.id)
