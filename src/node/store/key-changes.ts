@@ -32,6 +32,7 @@ export class KeyChanges {
   #kept = emptyRecord();
   #stopObserving: (() => void) | undefined;
   #lingering: Timer | undefined;
+  #time: { readonly ms: number; readonly text: string } | undefined;
 
   /** @param onChange called after each change, while the store's write is still in progress */
   constructor(
@@ -79,15 +80,25 @@ export class KeyChanges {
     this.#add({ id, at: this.#now(), kind: 'written', key, size, original_ttl, remaining_ttl, etag });
   }
 
+  /** Changes in the same millisecond share one string, because formatting a date is slow. */
   #now(): string {
-    return new Date(this.#clock.wallMs()).toISOString();
+    const ms = Math.floor(this.#clock.wallMs());
+    if (this.#time?.ms !== ms) this.#time = { ms, text: new Date(ms).toISOString() };
+    return this.#time.text;
   }
 
   #add(change: KeyChange): void {
-    // A change that was sent also holds its key as JSON, in which a control character takes six bytes.
-    this.#kept.add(change, textBytes(change.key) + Buffer.byteLength(jsonLine([change.key])));
+    this.#kept.add(change, keptBytesOf(change.key));
     this.#onChange();
   }
+}
+
+/** Printable ASCII, except for the two characters that JSON escapes. */
+const PLAIN = /^[ !#-[\]-~]*$/;
+
+/** A change that was sent also holds its key as JSON, in which a control character takes six bytes. */
+function keptBytesOf(key: string): number {
+  return PLAIN.test(key) ? 2 * key.length + '[""]'.length : textBytes(key) + Buffer.byteLength(jsonLine([key]));
 }
 
 /**

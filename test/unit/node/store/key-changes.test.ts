@@ -66,16 +66,30 @@ test('drops the oldest changes above the limit', () => {
   expect([hasGap, from, events.length]).toEqual([true, begin + 1, MAX_KEPT_CHANGES]);
 });
 
+test('gives each change its own time', () => {
+  const { virtual, changes, write } = setUp();
+  const begin = changes.lastId;
+  changes.begin();
+  for (const ms of [0, 0, 1]) {
+    virtual.advance(ms);
+    write('k');
+  }
+  expect(changes.after(begin).events.map(({ at }) => virtual.nowMs() - Date.parse(at))).toEqual([1, 1, 0]);
+});
+
 test.each([
+  ['plain ASCII', 'k'.repeat(1024), 2044],
+  ['quotes', '"'.repeat(1024), 1363],
+  ['backslashes', '\\'.repeat(1024), 1363],
   ['two bytes per character', longestKey(0), 1364],
   ['control characters', '\u0001'.repeat(1024), 584],
 ])('limits the bytes of keys with %s, and regains its capacity afterwards', (_, key, kept) => {
   const { changes, write } = setUp();
   const begin = changes.lastId;
   changes.begin();
-  for (let i = 0; i < 2000; i++) write(key);
+  for (let i = 0; i < 3000; i++) write(key);
   const { hasGap, from, events } = changes.after(begin);
-  expect([hasGap, from, events.length]).toEqual([true, begin + 2000 - kept, kept]);
+  expect([hasGap, from, events.length]).toEqual([true, begin + 3000 - kept, kept]);
   for (let i = 0; i < MAX_KEPT_CHANGES; i++) write('k'.repeat(100));
-  expect(changes.after(begin + 2000).hasGap).toBe(false);
+  expect(changes.after(begin + 3000).hasGap).toBe(false);
 });
