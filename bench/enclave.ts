@@ -6,7 +6,7 @@ import { pathOf, put } from './load.js';
 import type { Conditions, Figure, Measurement, Sample } from './measurement.js';
 import { cpuSecondsOf, untilRested, withNodes } from './nodes.js';
 
-const SIZES = [3, 6, 12, 24] as const;
+const SIZES = [3, 6, 12, 16, 24] as const;
 const WRITERS = 8;
 const VALUE: Uint8Array = Buffer.alloc(64, 'x');
 
