@@ -15,7 +15,9 @@ interface ZoneNodes {
   readonly down: readonly string[];
 }
 
-/** Whether an enclave survives the loss of a zone. It is separate from `Assessment`, because it never affects health. */
+/**
+ * Whether an enclave survives the loss of a zone. It is separate from `Assessment`, because it never affects health.
+ */
 export interface ZoneReport {
   readonly survives: boolean;
   readonly detail: string;
@@ -24,7 +26,9 @@ export interface ZoneReport {
   readonly list: readonly ZoneNodes[];
 }
 
-/** Covers the assessing node's enclave. Returns `undefined` if its voters are unknown, or it is small and has no zones. */
+/**
+ * Covers the assessing node's enclave. Returns `undefined` if its voters are unknown, or it is small and has no zones.
+ */
 export function zoneReport(facts: readonly NodeFacts[]): ZoneReport | undefined {
   const self = facts.find(({ isSelf }) => isSelf);
   if (self?.rules === undefined || self.state === 'removed') return undefined;

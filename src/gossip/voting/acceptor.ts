@@ -43,7 +43,9 @@ export class Acceptor {
     registers.onForgotten = (key) => memory.release({ key });
   }
 
-  /** Votes on this node's own step. Returns `undefined` if it can't vote right now, and a promise if it must save first. */
+  /**
+   * Votes on this node's own step. Returns `undefined` if it can't vote right now, and a promise if it must save first.
+   */
   vote(step: VoteStep): StepResult | undefined | Promise<StepResult | undefined> {
     const results = this.#vote([step], 0);
     return results instanceof Promise ? results.then((saved) => saved?.[0]) : results?.[0];

@@ -23,7 +23,9 @@ export interface Promised {
   readonly accepted?: { readonly ballot: Ballot; readonly next: VoterList } | undefined;
 }
 
-/** What a record answers for under its list, and under the list before it. Release 0.2 always saves a current `share`. */
+/**
+ * What a record answers for under its list, and under the list before it. Release 0.2 always saves a current `share`.
+ */
 export interface Scopes {
   readonly current?: Scope | undefined;
   readonly previous?: Scope | undefined;

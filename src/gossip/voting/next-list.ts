@@ -71,7 +71,9 @@ function swapped(voters: readonly Voter[], { steady, zoneOf }: Roll): Seating | 
   return better && { voters: [...voters.toSpliced(seats.lastIndexOf(Math.max(...seats)), 1), better] };
 }
 
-/** Returns the candidates whose zone has at least two seats fewer than the fullest. Any other swap would gain nothing. */
+/**
+ * Returns the candidates whose zone has at least two seats fewer than the fullest. Any other swap would gain nothing.
+ */
 export function improving(voters: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
   const most = Math.max(...voters.map((voter) => seatsOf(voter, voters, zoneOf)));
   return candidates.filter((candidate) => seatsOf(candidate, voters, zoneOf) <= most - 2);

@@ -2,8 +2,8 @@ import type { StepResult, VoteStep } from '../wire/votes.js';
 import type { Asking, VoterLink } from './voter-links.js';
 
 /**
- * Collects the answers to an offer. It ends when all voters that were asked have answered. If some are late or object, it
- * ends as soon as the offer counts, and a round of accepts does the rest.
+ * Collects the answers to an offer. It ends when all voters that were asked have answered. If some are late or object,
+ * it ends as soon as the offer counts, and a round of accepts does the rest.
  */
 export class OfferPoll implements Asking {
   readonly step: VoteStep;

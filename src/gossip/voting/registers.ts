@@ -49,7 +49,10 @@ const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 
 /** After a `prepare`, other proposers are refused for this long, so that the first one can finish. */
 const COURTESY_MS = 25;
-/** After a refused `prepare`, a key takes no offers for this long. They would keep overtaking a proposer with two rounds. */
+/**
+ * After a refused `prepare`, a key takes no offers for this long. They would keep overtaking a proposer with two
+ * rounds.
+ */
 const CONTESTED_MS = 250;
 /** Number of proposers whose last taken offer is remembered under one list. */
 const MAX_OFFERERS = 1024;
@@ -224,7 +227,9 @@ export class Registers {
     return true;
   }
 
-  /** Records a final decision. Returns it with its value, or `undefined` if neither the step nor this voter has that. */
+  /**
+   * Records a final decision. Returns it with its value, or `undefined` if neither the step nor this voter has that.
+   */
   commit(step: VoteStep): Decided | undefined {
     const { key, ballot, decided } = step;
     const register = this.#registers.get(key)?.value;

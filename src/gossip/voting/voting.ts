@@ -76,7 +76,9 @@ export class Voting {
     };
   }
 
-  /** Sends a decision to all replicas. A sole voter's decision would be lost with it, so its client waits for a copy. */
+  /**
+   * Sends a decision to all replicas. A sole voter's decision would be lost with it, so its client waits for a copy.
+   */
   #share(entry: Entry, vote: WonVote | undefined): Promise<unknown> | undefined {
     const { replicas } = this;
     if (replicas === undefined) return undefined;

@@ -182,7 +182,9 @@ export class Faults {
     if (server !== undefined) this.#bounce(server, pick(rng, ENDINGS), between(rng, 0, 3 * SECOND_MS));
   }
 
-  /** Freezes or cuts off a group, often most voters, for longer than the nodes' timeouts. One node may restart there. */
+  /**
+   * Freezes or cuts off a group, often most voters, for longer than the nodes' timeouts. One node may restart there.
+   */
   #stayAway(): void {
     const [fleet, rng] = [this.#fleet, this.#rng];
     const voters = shuffled(rng, pick(rng, this.#lists.current)?.voters ?? []).map(({ id }) => fleet.server(id));
