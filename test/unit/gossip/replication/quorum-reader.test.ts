@@ -277,7 +277,7 @@ describe('QuorumReader', () => {
     await joined('a', 'b', 'c', 'd');
     bench.gossip.voterTable.set(listOf('a b c'));
     for (const id of ['c', 'd']) await evict(bench.gossip.members, id);
-    const why = /^4 replicas must answer, but only 3 can; dead nodes count .*nodes rm --dead/;
+    const why = /^4 replicas must answer, but only 3 can; dead nodes count .*repram-node status/;
     const outcome = bench.gossip.reader.read('k');
     await bench.clock.run(10_000);
     expect(await outcome).toMatchObject({ why: expect.stringMatching(why) });
