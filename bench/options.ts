@@ -208,7 +208,7 @@ installed. python needs redis-py (set PYTHON to pick the interpreter), and token
 sizes and warming run only if named, and have the same defaults as the targets.
 
   --against REVISION      Build this git revision, and compare idle nodes, reads, writes and locks with it. Takes about
-                          seven minutes on Linux, and exits with 1 if a cost has grown by more than the noise
+                          eight minutes on Linux, and exits with 1 if a cost has grown by more than the noise
   --revision REVISION     With that, measure this revision instead of the working tree
   --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without
                           a shell. It gets the wire v1 environment variables, or can use these placeholders:
