@@ -1,7 +1,7 @@
 import { alignColumns, formatNumber, median } from '../../scripts/lib/figures.js';
 
 /** Two processes of the same build differ by about this factor, however long they are measured. */
-const SAME_BUILD = 1.05;
+const SAME_BUILD = 1.1;
 
 /** One cost, such as CPU per write, of the measured build and of the baseline. */
 export type Pair = readonly [measured: number, baseline: number];

@@ -49,7 +49,7 @@ it('computes benchmark ratios within each round, and skips incomplete rounds', a
 
 describe('a comparison of two builds', () => {
   it.each([
-    ['WORSE', [1.2, 1.1, 1.3, 0.5, 1.2, 1.2]],
+    ['WORSE', [1.2, 1.15, 1.3, 0.5, 1.2, 1.2]],
     ['same', [1.2, 0.9, 1.3, 0.8, 1.4, 1.2]],
     ['same', [1.03, 1.03, 1.04, 1.02, 1.03, 9]],
     ['better', [0.5, 0.6, 0.5, 2, 0.9, 0.7]],
