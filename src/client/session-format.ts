@@ -40,6 +40,10 @@ export const CALL = {
  *
  * `CHANGE_KEEPING_EXPIRY` is a `CHANGE` with `ttl=keep`. It needs an `If-Match` value and ignores `ttl`. It is a
  * separate operation so that earlier releases return 400. They would take a special `ttl` for a number of seconds.
+ *
+ * `INCREMENT` and the operations after it are the calls on counters and queues. The key is the counter's key or the
+ * queue's name. The body is the query string of the HTTP call, and for `ADD` also a line feed and the task. The answer
+ * has the same status and body as over HTTP. Earlier releases return 400.
  */
 export const OPERATIONS = {
   TOKEN: 0,
@@ -51,6 +55,16 @@ export const OPERATIONS = {
   CHANGE: 6,
   DELETE: 7,
   CHANGE_KEEPING_EXPIRY: 8,
+  INCREMENT: 9,
+  ADD: 10,
+  TAKE: 11,
+  RENEW: 12,
+  DONE: 13,
+  RETRY: 14,
+  RELEASE: 15,
+  RESTORE: 16,
+  STATS: 17,
+  ASIDE: 18,
 } as const;
 
 /**

@@ -100,6 +100,10 @@ export class Gossip {
   readonly older: OlderNodes;
   /** Handles requests from other replicas. */
   readonly replica: ReplicaHandler;
+  /** Sends requests to other replicas. */
+  readonly replicaClient: ReplicaClient;
+  /** Set once this node has given up its membership. */
+  uplink: Uplink | undefined;
   /** Keeps replicas in sync. */
   readonly repair: Repair;
   /** Sends this node's join requests. */
@@ -161,6 +165,7 @@ export class Gossip {
     this.applier = applier;
     const local = new LocalReplica(ports, (entry) => applier.merge(entry), options);
     const client = new ReplicaClient(ports, peers, applier, options.timing);
+    this.replicaClient = client;
     const hints = new HintedHandoff(ports, peers);
     this.repair = new Repair(ports, peers, local, client, hints, options.replication, belonging);
     const voting = new Voting(ports, peers, client, belonging, this.repair, {
@@ -242,6 +247,7 @@ export class Gossip {
    * members and then forgets them. Never rejects.
    */
   async resign(uplink: Uplink): Promise<void> {
+    this.uplink = uplink;
     this.writer.goThrough(uplink);
     this.reader.goThrough(uplink);
     this.conditional.goThrough(uplink);

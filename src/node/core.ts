@@ -5,6 +5,7 @@ import type { Self } from '../gossip/peers/self.js';
 import { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { ClaimsFile } from '../gossip/voting/claims-memory.js';
+import { Jobs } from '../jobs/jobs.js';
 import { buildDiscovery } from '../omega/build.js';
 import type { ResolveName } from '../omega/seed-names.js';
 import { type SeedSource, Seeds } from '../omega/seeds.js';
@@ -127,6 +128,7 @@ function buildDataPlane(
     store,
     transport,
     gossip,
+    jobs: new Jobs({ ...ports, store }, self, gossip, config),
     serving: gossip.serving,
     search,
     seeds,

@@ -4,6 +4,7 @@ import type { Self } from '../gossip/peers/self.js';
 import type { Serving } from '../gossip/peers/serving.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { JoinTokens } from '../gossip/topology/join-tokens.js';
+import type { Jobs } from '../jobs/jobs.js';
 import type { SeedSearch } from '../omega/seed-search.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';
@@ -23,6 +24,7 @@ export interface DataPlane {
   readonly store: MemoryStore;
   readonly transport: HttpTransport;
   readonly gossip: Gossip;
+  readonly jobs: Jobs;
   readonly serving: Serving;
   readonly search: SeedSearch;
   readonly tree: TreeManager;

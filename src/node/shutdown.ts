@@ -51,6 +51,7 @@ export interface Drainable {
   readonly tree: TreeManager;
   readonly search: Stoppable;
   readonly healer?: Stoppable | undefined;
+  readonly jobs?: Stoppable;
   readonly seeds: Stoppable;
   readonly gossip: Pick<Gossip, 'belonging' | 'serving' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
   readonly server: { close(): Promise<void>; destroy(): void };
@@ -149,6 +150,7 @@ export async function drainAndStop(
   gossip.stop();
   server.destroy();
   transport.close();
+  node.jobs?.stop();
   store.stop();
   standstill.stop();
   log.info('stopped', { ending });

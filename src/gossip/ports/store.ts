@@ -11,6 +11,17 @@ import type { Version } from '../basics/version.js';
  */
 export type PutOutcome = 'stored' | 'stale' | 'expired' | 'full';
 
+/** Called synchronously during each change. An observer may read the store but must not write to it. */
+export interface StoreObserver {
+  /** A value was stored, replacing any previous value of its key. The entry is only valid until the next write. */
+  stored(entry: Entry): void;
+  /**
+   * Called when a key loses its value. An expiry is reported when the memory is freed, which may be some time later. A
+   * deletion is reported even if the key had no value.
+   */
+  removed(key: string, why: 'expired' | 'deleted'): void;
+}
+
 /** The arguments of `Store.keys`. */
 export interface KeyQuery {
   readonly prefix?: string;
@@ -57,7 +68,7 @@ export interface Store {
   lastVersion(key: string): Version | undefined;
   /**
    * Lists keys that have a value, sorted by their UTF-8 bytes. Returns up to `limit` keys that start with `prefix` and
-   * come after `cursor`.
+   * come after `cursor`. Reserved keys are left out.
    *
    * `looks` limits how many keys are scanned, including keys without a value. If that limit is hit, the page may be
    * short or empty, and has a cursor to continue from.

@@ -3,6 +3,7 @@ import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
 import type { Remark } from '../wire/remarks.js';
+import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
 
 /**
  * Returns the versions that the voters have decided for a key, newest first, or `undefined` if they can't be
@@ -19,6 +20,9 @@ export type UplinkRead =
   | { readonly kind: 'overloaded' }
   | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number };
 
+/** The parent's reply, or why there is none. Only after `unknown` may the call have run. */
+export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'overloaded' | 'unknown';
+
 /** A transient's connection to the cluster. Members don't have one, because they contact each other directly. */
 export interface Uplink {
   /** Whether another write can be accepted. If not, the write isn't stored locally either. */
@@ -31,6 +35,8 @@ export interface Uplink {
   read(key: string): Promise<UplinkRead>;
   /** Submits a conditional write to the cluster. Never rejects. */
   change(change: ConditionalChange): Promise<ChangeOutcome>;
+  /** Submits a call on a counter or a queue. Never rejects. */
+  job(question: QuestionOf<'job'>): Promise<UplinkJob>;
 }
 
 /** Called for each acknowledgement from a verified member. */

@@ -23,7 +23,7 @@ const LISTED_COST = 64;
 const OF_REMOVED: ReadonlySet<ReplicaOp> = new Set(['digest', 'leaves', 'list', 'give']);
 
 /** The requests that replicas use to find and fetch missing entries. */
-type RepairOp = Exclude<ReplicaOp, 'read' | 'give' | VoteOp>;
+type RepairOp = Exclude<ReplicaOp, 'read' | 'give' | 'job' | VoteOp>;
 
 type VoteOp = 'vote' | 'change' | 'voters' | 'succeed' | 'learn';
 
@@ -51,6 +51,8 @@ export type ReplicaReceipt =
  * and passes other requests to `RepairAnswers` or the voters.
  */
 export class ReplicaHandler {
+  /** Runs another node's call on a counter or a queue. Never rejects. */
+  onJob: ((request: ReplicaRequest<'job'>, isAttached: boolean) => Promise<ReplicaReply<'job'>>) | undefined;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #peers: Peers;
@@ -92,6 +94,7 @@ export class ReplicaHandler {
         'pull',
         'vote',
         'change',
+        'job',
         'voters',
         'succeed',
         'learn',
@@ -103,7 +106,7 @@ export class ReplicaHandler {
     });
   }
 
-  /** Returns a promise only for a vote that has to be saved first. Never throws or rejects. */
+  /** Returns a promise only for a job, or for a vote that has to be saved first. Never throws or rejects. */
   receive(request: ReplicaRequest): ReplicaReceipt | Promise<ReplicaReceipt> {
     const { self, members } = this.#peers;
     const { enclave } = self;
@@ -116,6 +119,7 @@ export class ReplicaHandler {
       return { kind: isRefused ? 'foreign' : 'stranger' };
     }
     members.heard(request.from);
+    if (request.op === 'job' && this.onJob) return this.onJob(request, false).then((reply) => this.#answer(reply));
     if (request.op !== 'succeed' && request.op !== 'vote') return this.#answer(this.#replyTo(request));
     const reply = request.op === 'vote' ? this.#voters.receiveVote(request) : this.#voters.receiveSuccession(request);
     return reply instanceof Promise ? reply.then((saved) => this.#answer(saved)) : this.#answer(reply);
@@ -187,6 +191,7 @@ export class ReplicaHandler {
         return { op: 'change', outcome: { kind: 'undecided', why: 'members must contact the voters directly' } };
       case 'voters':
         return this.#voters.receiveList(question);
+      case 'job':
       case 'vote':
       case 'succeed':
         // Attached nodes neither propose values nor have a say in the list.

@@ -44,6 +44,21 @@ export interface ConditionalOptions {
   readonly tagOf: (entry: Entry) => string;
 }
 
+/** A change that depends on the key's current value. Its plan may run several times. */
+export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced'> {
+  /** Set if the plan will probably keep the value. A read is then tried before a vote. */
+  readonly isLikelyKept?: boolean;
+}
+
+/** `blockedMs` is set if the voters wait for old claims on this key, but vote on other keys. */
+export type UpdateFailure =
+  | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number }
+  | { readonly kind: 'unknown' | 'full' };
+
+type Decision = Extract<ProposalResult, { readonly kind: 'changed' | 'kept' }>;
+
+export type UpdateOutcome = Decision | UpdateFailure;
+
 /** A finished proposal. */
 interface Turn {
   readonly proposal: Proposal;
@@ -71,7 +86,7 @@ export class ConditionalWriter {
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<ProposalResult>>();
   readonly #values: PendingValues;
-  readonly #registers: Pick<Registers, 'unsharedBytes'>;
+  readonly #registers: Pick<Registers, 'unsharedBytes' | 'unsharedKeys'>;
   readonly #maxUnsharedBytes: number;
   #pending = 0;
   #uplink: Uplink | undefined;
@@ -87,7 +102,7 @@ export class ConditionalWriter {
     voters: Pick<Voters, 'list' | 'blocked' | 'waitMs' | 'waitMsOf'>,
     keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
     decider: Decider,
-    registers: Pick<Registers, 'unsharedBytes'>,
+    registers: Pick<Registers, 'unsharedBytes' | 'unsharedKeys'>,
   ) {
     this.#ports = ports;
     this.#options = options;
@@ -148,6 +163,15 @@ export class ConditionalWriter {
     }
   }
 
+  /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
+  async update(key: string, { plan, ttlSeconds, isUnfenced = false, isLikelyKept }: Update): Promise<UpdateOutcome> {
+    if (this.#voters.list === undefined || !this.#keeper.areThere) return this.#noVoters();
+    const proposal: Proposal = { plan, ttlSeconds, isUnfenced, readsValue: true };
+    const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
+    const verdict = await this.#vote(key, proposal, kept);
+    return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
+  }
+
   /** Routes all further requests for the voters through the uplink. Called when this node stops being a member. */
   goThrough(uplink: Uplink): void {
     this.#uplink = uplink;
@@ -168,6 +192,12 @@ export class ConditionalWriter {
     if (held && seen?.newest && compareVersions(held.version, seen.newest.version) >= 0)
       return { version: held.version, entry: held };
     return this.#recallByVote(key, seen !== undefined && !isDecision(seen));
+  }
+
+  /** Finishes this voter's open votes on the selected keys, so that their values reach the store. Never rejects. */
+  async finishVotes(isSelected: (key: string) => boolean): Promise<void> {
+    const keys = this.#registers.unsharedKeys().filter(isSelected);
+    await Promise.all(keys.map((key) => this.#inTurn(key, RECALL)));
   }
 
   /** @param isPlain true if the key's newest state is known to be a plain write, which the replicas can supply too */
@@ -210,10 +240,7 @@ export class ConditionalWriter {
 
   async #decide({ key, condition, value }: ConditionalChange): Promise<ChangeOutcome> {
     const { list } = this.#voters;
-    if (list === undefined || !this.#keeper.areThere) {
-      const { blocked } = this.#voters;
-      return undecided(blocked ? `${blockedText(blocked)}; ${BEGIN_ADVICE}` : 'there are no voters yet');
-    }
+    if (list === undefined || !this.#keeper.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
     const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? undefined : value?.ttlSeconds;
@@ -225,11 +252,26 @@ export class ConditionalWriter {
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
     };
     const isLonger = ttlSeconds !== undefined && ttlSeconds > list.longestSeconds;
-    let verdict = !seemsMet && (held || isLonger) ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
-    verdict ??= isLonger ? { kind: 'too-long', seconds: ttlSeconds } : await this.#inTurn(key, proposal);
+    const kept = !seemsMet && (held || isLonger) ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
+    const first = kept ?? (isLonger ? ({ kind: 'too-long', seconds: ttlSeconds } as const) : undefined);
+    return this.#outcomeOf(key, await this.#vote(key, proposal, first), value === undefined && isEmpty(condition));
+  }
+
+  #noVoters(): UpdateFailure {
+    const { blocked } = this.#voters;
+    return undecided(blocked ? `${blockedText(blocked)}; ${BEGIN_ADVICE}` : 'there are no voters yet');
+  }
+
+  /**
+   * Runs the proposal, and raises the list's TTL limit if the value needs that.
+   *
+   * @param first the first verdict, if it is already known
+   */
+  async #vote(key: string, proposal: Proposal, first: ProposalResult | undefined): Promise<ProposalResult> {
+    let verdict = first ?? (await this.#inTurn(key, proposal));
     while (verdict.kind === 'too-long' && (await this.#keeper.allow(verdict.seconds)))
       verdict = await this.#inTurn(key, proposal);
-    return this.#outcomeOf(key, verdict, value === undefined && isEmpty(condition));
+    return verdict;
   }
 
   /** Runs proposals for the same key one at a time. */
@@ -255,10 +297,20 @@ export class ConditionalWriter {
         return { kind: 'written', entry: verdict.entry, isNew: verdict.former === undefined };
       case 'kept':
         return isPlainDeletion ? { kind: 'absent' } : { kind: 'unmet', present: this.#factsOf(verdict.present) };
+      default:
+        return this.#failureOf(key, verdict);
+    }
+  }
+
+  #failureOf(key: string, verdict: Exclude<ProposalResult, Decision>): UpdateFailure {
+    switch (verdict.kind) {
       case 'undecided':
         return undecided('no majority of the voters is answering');
       case 'waiting':
-        return undecided(this.#waitingText(key, verdict));
+        return {
+          ...undecided(this.#waitingText(key, verdict)),
+          ...(verdict.isOneKey && { blockedMs: verdict.waitMs }),
+        };
       case 'too-long':
         return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
@@ -300,7 +352,9 @@ function isDecision({
 }
 
 /** Whether the proposal's condition fails for the state that an earlier proposal found or left. */
-function failsAfter(earlier: ProposalResult, { plan }: Proposal): boolean {
+function failsAfter(earlier: ProposalResult, { plan, readsValue }: Proposal): boolean {
+  // The earlier verdict may lack the bytes.
+  if (readsValue) return false;
   if (earlier.kind === 'kept') return plan(earlier.present) === 'keep';
   return earlier.kind === 'changed' && plan(isDeletion(earlier.entry.version) ? undefined : earlier.entry) === 'keep';
 }
@@ -314,7 +368,7 @@ function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number): bo
   return earlier.verdict.kind === 'kept' && arrival <= earlier.lastArrivalAtStart;
 }
 
-function undecided(why: string): ChangeOutcome {
+function undecided(why: string): UpdateFailure {
   return { kind: 'undecided', why };
 }
 

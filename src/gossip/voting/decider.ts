@@ -1,10 +1,12 @@
 import type { Entry } from '../basics/entry.js';
 import {
   type ClockReading,
+  compareReadings,
   compareVersions,
   DELETED,
   isDeletion,
   isShareable,
+  readingAfter,
   type Version,
 } from '../basics/version.js';
 import type { Self } from '../peers/self.js';
@@ -46,9 +48,13 @@ export interface Proposal {
   /**
    * Chooses what replaces the current value: a new value, `nothing` to delete it, or `keep` to leave it unchanged.
    *
-   * @param present its `bytes` are empty, unless an older node wrote the value
+   * @param present its `bytes` are empty, unless `readsValue` is set or an older node wrote the value
    */
   plan(present: Present): ProposedValue;
+  /** Whether `plan` needs the value's bytes, and a creation time that is never too early. */
+  readonly readsValue?: true;
+  /** Set if nobody gets the new version as a fencing number. It may then share a millisecond with the last version. */
+  readonly isUnfenced?: boolean;
   /** The TTL of the value that `plan` is expected to choose. */
   readonly ttlSeconds?: number | undefined;
   /**
@@ -81,7 +87,7 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `full`: the voters have no room. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
- * - `too-long`: the value would keep an expiry `seconds` away, which the voter list doesn't allow. Nothing has changed.
+ * - `too-long`: the value would expire in `seconds`, which the voter list doesn't allow. Nothing has changed.
  */
 export type ProposalResult =
   | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
@@ -119,7 +125,7 @@ type OnDecided = (entry: Entry, vote?: WonVote) => Promise<unknown> | undefined;
 
 interface DeciderPorts extends Pick<Ports, 'rng'> {
   readonly clock: ClusterClock;
-  readonly registers: Pick<Registers, 'look'>;
+  readonly registers: Pick<Registers, 'look' | 'withValue'>;
 }
 
 /**
@@ -191,8 +197,8 @@ export class Decider {
     const seen = await this.look(key);
     if (seen === undefined) return undefined;
     const { decided, newest } = seen;
-    const present = presentOf(key, newest, this.#ports.clock.nowMs());
-    if (proposal.plan(present) !== 'keep') return undefined;
+    const present = presentOf(this.#ports, key, newest, proposal);
+    if (present === 'no-bytes' || proposal.plan(present) !== 'keep') return undefined;
     return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided) };
   }
 
@@ -262,7 +268,7 @@ class ProposalState {
 
   /** Offers the change, if this is the first attempt and this node knows the key's last decision. */
   offer(): Promise<ProposalResult | Again> | undefined {
-    const { clock, registers } = this.#ports;
+    const { registers } = this.#ports;
     if (!this.#mayOffer) return undefined;
     this.#mayOffer = false;
     const { decided: last, held, isDecided, offers } = registers.look(this.#key);
@@ -270,13 +276,22 @@ class ProposalState {
     const isKnown = last ? isDecided : held === undefined || (this.#polls.isVoter && !isShareable(held.version));
     if (!isKnown || offers !== undefined) return undefined;
     const newest = last ?? held;
-    const present = presentOf(this.#key, newest, clock.nowMs());
+    const present = presentOf(this.#ports, this.#key, newest, this.#proposal);
+    // After a jump of cluster time, a stored copy may look older than it is. A register's copy never does.
+    if (present === 'no-bytes' || (present && this.#proposal.readsValue && !last)) return undefined;
     const plan = this.#proposal.plan(present);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return undefined;
-    const ballot = clock.version(this.#self.instance, {
-      ms: Math.max(clock.clusterMs(), (newest?.version.ms ?? 0) + 1),
-      logical: 0,
-    });
+    return this.#offer(newest, present, plan);
+  }
+
+  #offer(
+    newest: Decided | undefined,
+    present: Present,
+    plan: Exclude<ProposedValue, 'keep'>,
+  ): Promise<ProposalResult | Again> | undefined {
+    const { clock } = this.#ports;
+    const [now, least] = [{ ms: clock.clusterMs(), logical: 0 }, this.#leastAfter(newest)];
+    const ballot = clock.version(this.#self.instance, compareReadings(least, now) > 0 ? least : now);
     const { key, decided, keepsExpiry } = this.#acceptStep(ballot, newest, plan);
     const replacesValue = present !== undefined;
     const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue, needed: undefined } as const;
@@ -314,7 +329,8 @@ class ProposalState {
       this.#expired = newest.version;
       return 'at-once';
     }
-    const present = presentOf(this.#key, newest, nowMs);
+    const present = presentOf(this.#ports, this.#key, newest, this.#proposal, nowMs);
+    if (present === 'no-bytes') return this.#askForValue();
     const plan = this.#isFull ? 'keep' : this.#proposal.plan(present);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, knowledge, present);
     return this.#change(ballot, newest, present, plan);
@@ -426,10 +442,8 @@ class ProposalState {
     present: Present,
     plan: Exclude<ProposedValue, 'keep'>,
   ): Promise<ProposalResult | Again> {
-    // Each version of a key must be at least one millisecond later than the last, so that `ms` alone works as a fencing
-    // number.
-    if (newest !== undefined && ballot.ms <= newest.version.ms) {
-      this.#above = { ms: newest.version.ms + 1, logical: 0 };
+    if (compareReadings(ballot, this.#leastAfter(newest)) < 0) {
+      this.#above = this.#leastAfter(newest);
       return 'at-once';
     }
     // Some versions need the value's bytes to form a unique entity tag. Skip them, because voters don't return the
@@ -449,14 +463,20 @@ class ProposalState {
     return votes.kind;
   }
 
+  /** Returns the lowest version that may follow. A fencing number is only the `ms` of a version, so `ms` must rise. */
+  #leastAfter(newest: Decided | undefined): ClockReading {
+    const { version = LOWEST } = newest ?? {};
+    return this.#proposal.isUnfenced ? readingAfter(version) : { ms: version.ms + 1, logical: 0 };
+  }
+
   #acceptStep(ballot: Ballot, newest: Decided | undefined, plan: Exclude<ProposedValue, 'keep'>): WonVote['step'] {
     const decided = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
     const keepsExpiry = (plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL) || undefined;
     return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry };
   }
 
-  #isTooLong({ decided, keepsExpiry }: WonVote['step']): boolean {
-    return keepsExpiry === true && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0);
+  #isTooLong({ decided }: WonVote['step']): boolean {
+    return !isDeletion(decided.version) && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0);
   }
 
   #win(step: WonVote['step'], former: Present, holders: readonly VoterLink[] = []): ProposalResult {
@@ -503,8 +523,18 @@ class ProposalState {
   }
 }
 
-function presentOf(key: string, newest: Decided | undefined, nowMs: number): Present {
-  return newest && isLive(newest, nowMs) ? entryOf(key, newest) : undefined;
+/** Returns the value that the proposal's plan gets, or `no-bytes` if the voters must send its bytes first. */
+function presentOf(
+  { clock, registers }: DeciderPorts,
+  key: string,
+  newest: Decided | undefined,
+  { readsValue }: Proposal,
+  nowMs = clock.nowMs(),
+): Present | 'no-bytes' {
+  if (newest === undefined || !isLive(newest, nowMs)) return undefined;
+  if (!readsValue) return entryOf(key, newest);
+  const whole = registers.withValue(key, newest);
+  return whole.bytes === undefined ? 'no-bytes' : entryOf(key, whole);
 }
 
 /**

@@ -164,6 +164,11 @@ export class Registers {
     return offers.reduce((endMs, { decided }) => Math.max(endMs, decided.untilMs), 0);
   }
 
+  /** Returns the keys whose accepted or offered value hasn't reached the store. */
+  unsharedKeys(): readonly string[] {
+    return this.#unshared.filter((each) => each.offers !== undefined || !this.#isShared(each)).map(({ key }) => key);
+  }
+
   isReplaced({ key, decided }: RegisterRecord): boolean {
     const known = this.#store.lastVersion(key);
     return known !== undefined && compareVersions(known, decided?.version ?? LOWEST) > 0;
@@ -478,7 +483,7 @@ export class Registers {
     return {
       kind: 'told',
       ...(accepted && { accepted }),
-      ...(decided && { decided: withValue ? this.#withValue(key, decided) : withoutValue(decided) }),
+      ...(decided && { decided: withValue ? this.withValue(key, decided) : withoutValue(decided) }),
       ...(held && { held }),
       ...(isDecided && { isDecided }),
       ...(register?.offers && {
@@ -512,7 +517,8 @@ export class Registers {
     return { version, former: [], ttlSeconds, expiresAtMs, untilMs: expiresAtMs, ...(isWanted && { bytes }) };
   }
 
-  #withValue(key: string, decided: Decided): Decided {
+  /** Adds the value's bytes, if the store has them. */
+  withValue(key: string, decided: Decided): Decided {
     if (decided.bytes !== undefined) return decided;
     const entry = this.#store.get(key);
     if (entry === undefined || compareVersions(entry.version, decided.version) !== 0) return decided;

@@ -1,10 +1,16 @@
 import { isPort, normaliseHost } from '../basics/address.js';
 import { MAX_KEY_BYTES, MAX_MESSAGE_ID_BYTES, MAX_VALUE_BYTES } from '../basics/limits.js';
+import { isReservedKey } from '../basics/reserved-keys.js';
 import { fitsUtf8, isName } from '../basics/text.js';
 
 /** Validates a key: 1 to `MAX_KEY_BYTES` bytes of any Unicode characters. */
 export function isKey(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && fitsUtf8(value, MAX_KEY_BYTES) && value.isWellFormed();
+}
+
+/** Validates a key that a client may use. */
+export function isClientKey(value: unknown): value is string {
+  return isKey(value) && !isReservedKey(value);
 }
 
 /** Older nodes embed the key in their message ids, so any character is allowed. */

@@ -28,6 +28,8 @@ const SINCE = {
   seats: 6,
   /** Decides in one round, with the steps `offer` and `commit`. */
   offers: 6,
+  /** Coordinates counters and queues for other nodes. */
+  jobs: 6,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -12,7 +12,7 @@ import {
 } from '../basics/limits.js';
 import { fitsUtf8 } from '../basics/text.js';
 import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
-import { FieldReader, isJsonObject, isKey } from './fields.js';
+import { FieldReader, isJsonObject, isKey, type JsonObject } from './fields.js';
 import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
 import {
   certainVersion,
@@ -37,6 +37,7 @@ import type {
   ReplicaRequest,
   Sent,
   Terms,
+  Ticket,
 } from './requests.js';
 import { decidedByOwnTime, VOTE_CODECS } from './vote-codec.js';
 import { readWitness, witnessRow } from './voter-list-codec.js';
@@ -86,6 +87,19 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
         ...(fields.flag('behind') && { isCatchingUp: true }),
       };
     },
+  },
+  job: {
+    question: ({ call, ticket }) => ({ call, ticket }),
+    readQuestion: (fields) => ({
+      op: 'job',
+      call: fields.certain('call', readObject) ?? {},
+      ...present({ ticket: fields.parsed('ticket', readTicket) }),
+    }),
+    reply: ({ outcome, entry }) => ({ outcome, entry: entry && entryFields(entry) }),
+    readReply: (fields) => ({
+      op: 'job',
+      ...present({ outcome: fields.parsed('outcome', readObject), entry: fields.parsed('entry', readEntry) }),
+    }),
   },
   give: {
     question: ({ entries, expired }) => ({
@@ -297,6 +311,18 @@ function readCursor(fields: FieldReader): { readonly cursor?: string } {
 
 function isCursor(value: unknown): value is string {
   return typeof value === 'string' && fitsUtf8(value, MAX_CURSOR_BYTES);
+}
+
+function readObject(value: unknown): JsonObject | undefined {
+  return isJsonObject(value) ? value : undefined;
+}
+
+function readTicket(value: unknown): Ticket | undefined {
+  return readMap(value, (fields) => ({
+    to: fields.id('to', MAX_INSTANCE_BYTES),
+    serial: fields.count('serial', Number.MAX_SAFE_INTEGER),
+    oldest: fields.count('oldest', Number.MAX_SAFE_INTEGER),
+  }));
 }
 
 function readEntries(fields: FieldReader): ReplicaReply<'fetch'>['entries'] {

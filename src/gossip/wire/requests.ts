@@ -1,6 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from './conditional-change.js';
+import type { JsonObject } from './fields.js';
 import type { ListName, VoterList, Witness } from './voter-list.js';
 import type { Ballot, BlockedKey, RegisterPage, Scope, StepResult, VoteStep } from './votes.js';
 
@@ -50,6 +51,16 @@ export interface HeldKey extends KeyVersion {
   readonly keptMs?: number;
 }
 
+/** Makes sure that a request runs at most once, however often it arrives. */
+export interface Ticket {
+  /** The instance that may run the request. */
+  readonly to: string;
+  /** Counts the sender's requests. */
+  readonly serial: number;
+  /** The sender no longer waits for any request with a lower serial. */
+  readonly oldest: number;
+}
+
 /**
  * The requests that a member can send.
  *
@@ -66,6 +77,7 @@ export interface HeldKey extends KeyVersion {
  * - `vote`: runs steps of conditional writes on a voter of the named list.
  * - `change`: makes a conditional write for the sender. Only attached nodes send it, because they can't contact the
  *   voters.
+ * - `job`: runs a call on a counter or a queue, which `src/jobs` defines. Members add a ticket.
  * - `voters`: announces the latest voter list that the sender knows. `rival` is a list that the sender followed until
  *   now. The receiver must learn from its voters before it votes again. `waitMs` is set while the sender waits for
  *   old claims to expire.
@@ -86,6 +98,7 @@ export type ReplicaQuestion =
   | { readonly op: 'fetch'; readonly keys: readonly string[] }
   | ({ readonly op: 'vote'; readonly steps: readonly VoteStep[] } & ListName)
   | ({ readonly op: 'change' } & ConditionalChange)
+  | { readonly op: 'job'; readonly call: JsonObject; readonly ticket?: Ticket }
   | {
       readonly op: 'voters';
       readonly list?: VoterList;
@@ -175,6 +188,8 @@ interface Replies {
    */
   readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly waitMs?: number };
   readonly change: { readonly outcome: ChangeOutcome };
+  /** `entry` is what the call wrote. If `outcome` is absent, the call is still running and the sender asks again. */
+  readonly job: { readonly outcome?: JsonObject; readonly entry?: Entry };
   readonly voters: {
     /** A voter has finished learning, or another node could become a voter. A node without a list has asked for one. */
     readonly isReady: boolean;

@@ -6,6 +6,7 @@ import { isSharedPath, MEANT, PROBES } from '../routes/paths.js';
 import { VERSION } from '../version.js';
 import { CLUSTER_PATHS } from './cluster.js';
 import { type Answers, HEADERS, type PathItem, REFUSALS, type RefusalName } from './elements.js';
+import { JOB_PATHS } from './jobs.js';
 import { type Json, refTo } from './json.js';
 import { schemas } from './schemas.js';
 import { STATE_PATHS } from './state.js';
@@ -23,6 +24,7 @@ const INFO = {
 
 const TAGS = {
   Values: 'Read, write, list and watch values.',
+  Jobs: 'Counters and queues.',
   State: 'Health, status, metrics and events of a node and its cluster.',
   Cluster: 'Admin API to inspect and manage the cluster.',
 };
@@ -76,10 +78,10 @@ function withWay(item: PathItem, tag: keyof typeof TAGS, { security, refusals }:
  * @param routes the paths that this node serves. An undocumented path is listed without operations.
  */
 export function describeApi(config: NodeConfig, routes: readonly string[]): Json {
-  const parts = { Values: valuePaths(config), State: STATE_PATHS, Cluster: CLUSTER_PATHS };
+  const parts = { Values: valuePaths(config), Jobs: JOB_PATHS, State: STATE_PATHS, Cluster: CLUSTER_PATHS };
   const openPaths = openPathsOf(config);
   const paths: Record<string, Json> = Object.fromEntries(routes.map((path) => [path, {}]));
-  for (const tag of ['Values', 'State', 'Cluster'] as const) {
+  for (const tag of ['Values', 'Jobs', 'State', 'Cluster'] as const) {
     for (const [path, item] of Object.entries(parts[tag])) {
       if (path in paths) paths[path] = withWay(item, tag, wayTo(MEANT.get(path) ?? path, openPaths));
     }

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import * as answers from '../api-client/answers.js';
 import { eventSchema } from '../api-client/event-answers.js';
+import { JOB_SCHEMAS } from '../api-client/job-answers.js';
 import { storage, texts } from '../api-client/schema-parts.js';
 import { overview } from '../status/overview-json.js';
 import { entryFacts, keyEvent } from '../store/key-json.js';
@@ -19,6 +20,7 @@ const migrationWish = z.strictObject({
 });
 
 const SCHEMAS = {
+  ...JOB_SCHEMAS,
   AlreadyRemoved: answers.alreadyRemoved,
   Begun: answers.begun,
   Merged: answers.merged,

@@ -17,7 +17,7 @@ import type { Entry } from '../../gossip/basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import { type Condition, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
-import { isKey } from '../../gossip/wire/fields.js';
+import { isClientKey } from '../../gossip/wire/fields.js';
 import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
 import type { Core } from '../core.js';
 import type { AnswerWriter, UnreadAnswers } from '../http/answers.js';
@@ -301,7 +301,7 @@ function keyOf(res: ServerResponse, { path, query }: RequestTarget): Parsed<stri
   if (inQuery.length > 1) return refuse('Invalid key: must be given only once');
   const key = percentDecode(inQuery[0] ?? path.slice(DATA_PREFIX.length));
   if (key === undefined) return refuse('Invalid key: must be percent-encoded UTF-8');
-  return isKey(key) ? accept(key) : refuse(INVALID_KEY);
+  return isClientKey(key) ? accept(key) : refuse(INVALID_KEY);
 }
 
 /** Returns true if the entry differs from what the client says it has in `If-None-Match`. */
@@ -373,7 +373,7 @@ export class PlainRoutes implements PlainHandler {
     // A read doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
     // `percentDecode`.
     const key = call.kind === 'read' && !path.includes('%') ? path : percentDecode(path);
-    if (!isKey(key)) return false;
+    if (!isClientKey(key)) return false;
     if (call.kind === 'change')
       return call.takesValue && this.#write(call, key, target.query, request, body, socket, onAnswer);
     const isRead = call.sendsValue && target.query === '' && body.length === 0 && fields.condition === undefined;

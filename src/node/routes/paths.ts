@@ -8,6 +8,8 @@ export const MCP_PATH = '/mcp';
 export const EVENTS_PATH = '/v1/events';
 export const KEYS_PATH = '/v1/keys';
 export const WATCH_PATH = '/v1/watch';
+export const INCREMENT_PATH = '/v1/increment';
+export const QUEUE_PREFIX = '/v1/queues/';
 export const PAGE_PATH = '/';
 export const OVERVIEW_PATH = '/v1/overview';
 
@@ -24,7 +26,14 @@ export const MEANT: ReadonlyMap<string, string> = new Map([
   [`${MCP_PATH}/`, MCP_PATH],
 ]);
 
+/** Returns true for the paths of counters and queues. */
+export function isJobPath(path: string): boolean {
+  return path === INCREMENT_PATH || path.startsWith(QUEUE_PREFIX);
+}
+
 /** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */
 export function isSharedPath(path: string): boolean {
-  return path.startsWith(DATA_PREFIX) || [KEYS_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path);
+  return (
+    path.startsWith(DATA_PREFIX) || isJobPath(path) || [KEYS_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path)
+  );
 }

@@ -38,12 +38,15 @@ import { descriptionRoute } from './description-route.js';
 import { EventRoutes } from './event-routes.js';
 import { GroupRoutes } from './group-routes.js';
 import { InvitationRoutes } from './invitation-routes.js';
+import { JOB_BY_PATH } from './job-calls.js';
+import { JobRoutes } from './job-routes.js';
 import { KeyRoutes } from './key-routes.js';
 import { McpRoutes } from './mcp-routes.js';
 import { MigrationRoutes } from './migration-routes.js';
 import { PageRoutes, wantsHtml } from './page-routes.js';
 import {
   EVENTS_PATH,
+  isJobPath,
   isSharedPath,
   KEYS_PATH,
   MCP_PATH,
@@ -118,6 +121,7 @@ export class Router {
   readonly #cluster: ClusterRoutes;
   readonly #page: PageRoutes;
   readonly #watch: WatchRoutes;
+  readonly #jobs: JobRoutes;
   readonly #control: ControlRoutes;
 
   constructor(ports: RouterPorts, config: NodeConfig, self: Self, core: Core, events: EventLog, omega?: Omega) {
@@ -150,7 +154,9 @@ export class Router {
       [WATCH_PATH, (req, res, { query }) => watch.handle(req, res, query)],
       [EVENTS_PATH, (req, res, { query }) => stream.handle(req, res, query)],
     ]);
+    this.#jobs = new JobRoutes(ports.metrics, core, config, this.#bodies, data);
     const parts = {
+      jobs: this.#jobs,
       core,
       admission: this.admission,
       access: this.#access,
@@ -193,7 +199,7 @@ export class Router {
 
   /** All client and admin routes, with path parameters in braces. */
   get #paths(): readonly string[] {
-    const ofValues = [`${DATA_PREFIX}{key}`, ...this.#routes.keys(), SESSION_PATH];
+    const ofValues = [`${DATA_PREFIX}{key}`, ...this.#routes.keys(), ...JOB_BY_PATH.keys(), SESSION_PATH];
     return [...ofValues, ...this.#control.paths, ...MEANT.keys(), ...this.#page.paths, ...this.#cluster.paths];
   }
 
@@ -252,6 +258,7 @@ export class Router {
     if (this.#serving.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
       return replyRemoved(req, res);
     if (path.startsWith(DATA_PREFIX)) return this.data.handle(req, res, target);
+    if (isJobPath(path)) return this.#jobs.handle(req, res, target);
     const answer = this.#routes.get(path);
     return answer === undefined ? this.#toControl(req, res, target) : answer(req, res, target);
   }

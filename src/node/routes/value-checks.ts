@@ -8,7 +8,8 @@ import type { Ttl } from './value-calls.js';
 
 // The rules that HTTP and sessions both apply to calls on a value.
 
-export const INVALID_KEY: string = `Invalid key: must be 1 to ${MAX_KEY_BYTES} bytes of UTF-8`;
+export const KEY_FORM: string = `1 to ${MAX_KEY_BYTES} bytes of UTF-8 that don't start with U+10FFFF and "queue/"`;
+export const INVALID_KEY: string = `Invalid key: must be ${KEY_FORM}`;
 
 /** Ends the error for a write that wants to keep the expiry, but doesn't say which value it replaces. */
 export const KEEP_NEEDS_MATCH = 'only a write with If-Match can keep the expiry; add If-Match, or pass a duration';

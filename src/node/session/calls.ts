@@ -9,6 +9,8 @@ import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
 import type { RequestAdmission } from '../http/request-admission.js';
 import { countMalformed } from '../http/request-target.js';
 import type { ClientAccess } from '../routes/client-access.js';
+import { JOB_BY_CODE, type JobRoute } from '../routes/job-calls.js';
+import type { JobRoutes } from '../routes/job-routes.js';
 import { CALL_BY_CODE, type ChangeCall, type ReadCall, type ValueCall } from '../routes/value-calls.js';
 import { NO_VALUE, type ValueChanges } from '../routes/value-changes.js';
 import {
@@ -41,11 +43,12 @@ export interface CallParts {
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
   readonly changes: Pick<ValueChanges, 'start'>;
+  readonly jobs: Pick<JobRoutes, 'answer'>;
   readonly waits: Pick<Waits, 'refusalOf' | 'hold'>;
   readonly watch: Pick<WatchRoutes, 'poll'>;
 }
 
-/** Serves `VALUE_CALLS` over sessions. Reads and writes behave like `/v1/data`, with the same checks and errors. */
+/** Serves `VALUE_CALLS` and `JOB_CALLS` over sessions, with the same checks and errors as over HTTP. */
 export class SessionCalls {
   readonly #log: Log;
   readonly #parts: CallParts;
@@ -67,10 +70,11 @@ export class SessionCalls {
     this.#counters.repram_session_calls_total.inc();
     session.canFailOver ||= call.canFailOver;
     try {
-      const declared = CALL_BY_CODE.get(call.operation);
+      const declared = CALL_BY_CODE.get(call.operation) ?? JOB_BY_CODE.get(call.operation);
       const refusal = this.#refusalOf(session, call, declared);
       if (refusal !== undefined) session.answer(refusal);
       else if (declared === undefined) session.answer(this.#invalid(call, 'Unknown operation'));
+      else if (declared.kind === 'job') void this.#job(session, detached(call), declared);
       else this.#dispatch(session, call, declared);
     } catch (error) {
       session.answer(this.#failed(call, error));
@@ -107,7 +111,7 @@ export class SessionCalls {
   }
 
   /** Runs the checks in the same order as for HTTP data requests. */
-  #refusalOf(session: Session, call: DecodedCall, declared: ValueCall | undefined): CallAnswer | undefined {
+  #refusalOf(session: Session, call: DecodedCall, declared: ValueCall | JobRoute | undefined): CallAnswer | undefined {
     const { admission, core } = this.#parts;
     const departure = this.#departureOf(call);
     if (core.serving.refusal === 'draining') return departure;
@@ -160,6 +164,31 @@ export class SessionCalls {
   readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {
     call.session.end(answer.status === 500 ? this.#failed(call, answer.error) : changeAnswer(call.id, answer, written));
   };
+
+  async #job(session: Session, call: DecodedCall, declared: JobRoute): Promise<void> {
+    const { id, key: subject = '', body } = call;
+    const split = body.includes(LINE_FEED) ? body.indexOf(LINE_FEED) : body.length;
+    const [query, data] = [body.toString('utf8', 0, split), body.subarray(split + 1)];
+    let end: (() => void) | undefined;
+    const onGone: OnGone = (callback) => {
+      end = callback;
+      session.onGone.add(callback);
+    };
+    session.begin();
+    try {
+      const answer = await this.#parts.jobs.answer(declared, {
+        subject,
+        query,
+        data,
+        address: session.address,
+        onGone,
+      });
+      session.end({ id, status: answer.status, body: Buffer.from(answer.body), retryAfter: answer.retryAfter });
+    } catch (error) {
+      session.end(this.#failed(call, error));
+    }
+    if (end !== undefined) session.onGone.delete(end);
+  }
 
   /** The session equivalent of `?wait=`. */
   #wait(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {

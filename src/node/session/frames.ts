@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { ANSWER, CALL, CUT_OFF_BIT, MODES } from '../../client/session-format.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { PresentValue } from '../../gossip/wire/conditional-change.js';
-import { isKey } from '../../gossip/wire/fields.js';
+import { isClientKey } from '../../gossip/wire/fields.js';
 import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
 import { entityTag, remainingSeconds } from '../store/entry-facts.js';
 
@@ -60,7 +60,7 @@ function keyIn(message: Buffer, start: number, end: number): string | undefined 
   const key = message.toString('utf8', start, end);
   // U+FFFD may mean invalid UTF-8, but a valid key can also contain it.
   if (key.includes(REPLACEMENT) && !isUtf8(message.subarray(start, end))) return undefined;
-  return isKey(key) ? key : undefined;
+  return isClientKey(key) ? key : undefined;
 }
 
 export interface CallAnswer {

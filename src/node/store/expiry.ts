@@ -1,7 +1,7 @@
+import { BTree } from '../../gossip/basics/btree.js';
 import type { Entry, ExpiredVersion } from '../../gossip/basics/entry.js';
 import { textBytes } from '../../gossip/basics/text.js';
 import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
-import { BTree } from './btree.js';
 import { NONE, SlotLists } from './slot-lists.js';
 import type { Slots } from './slots.js';
 

@@ -1,8 +1,9 @@
 import { type Entry, type ExpiredVersion, endOf, expiredEntry } from '../../gossip/basics/entry.js';
+import { isReservedKey, RESERVED_PREFIX } from '../../gossip/basics/reserved-keys.js';
 import { ownedText } from '../../gossip/basics/text.js';
 import { compareVersions, type Version } from '../../gossip/basics/version.js';
 import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
-import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store } from '../../gossip/ports/store.js';
+import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store, StoreObserver } from '../../gossip/ports/store.js';
 import { Ticker } from '../../gossip/ports/timers.js';
 import { ExpiredVersions, ExpiryIndex } from './expiry.js';
 import { KeyIndex } from './key-index.js';
@@ -10,6 +11,9 @@ import { RangeIndex } from './range-index.js';
 import { NONE } from './slot-lists.js';
 import { Slots } from './slots.js';
 import { type StorageCaps, StorageUse } from './storage-use.js';
+
+/** Sorts after every task, because the names of queues are ASCII. */
+const LAST_RESERVED = `${RESERVED_PREFIX}\u{10ffff}`;
 
 /** Time between sweeps, in milliseconds. */
 const PERIOD_MS = 1000;
@@ -51,17 +55,6 @@ class Sweeper {
   }
 }
 
-/** Called synchronously during each change. An observer may read the store but must not write to it. */
-export interface StoreObserver {
-  /** A value was stored, replacing any previous value of its key. The entry is only valid until the next write. */
-  stored(entry: Entry): void;
-  /**
-   * Called when a key loses its value. An expiry is reported when the memory is freed, which may be some time later. A
-   * deletion is reported even if the key had no value.
-   */
-  removed(key: string, why: 'expired' | 'deleted'): void;
-}
-
 /**
  * The fraction of the storage cap that new writes may fill. The rest is reserved for writes that other replicas have
  * already accepted. Otherwise each replica could fill up with different values, and a restarted node couldn't store
@@ -94,6 +87,7 @@ export class MemoryStore implements Store {
   #onRelease: ((entry: Entry) => void) | undefined;
   /** At most two: one for clients waiting for a value and one for clients watching keys. */
   #observers: readonly StoreObserver[] = [];
+  #reservedObservers: readonly StoreObserver[] = [];
 
   /** @param maxTtlSeconds this node's maximum TTL, which determines how long expired versions are remembered */
   constructor(ports: Pick<Ports, 'clock' | 'log' | 'metrics'>, caps: StorageCaps, maxTtlSeconds = 0) {
@@ -122,12 +116,17 @@ export class MemoryStore implements Store {
     this.#onRelease = listener;
   }
 
-  /** Notifies `observer` of every change. Returns a function that unsubscribes it. */
+  /** Notifies `observer` of every change to a client's key. Returns a function that unsubscribes it. */
   observe(observer: StoreObserver): () => void {
     this.#observers = [...this.#observers, observer];
     return () => {
       this.#observers = this.#observers.filter((other) => other !== observer);
     };
+  }
+
+  /** Notifies `observer` of every change to a reserved key. */
+  observeReserved(observer: StoreObserver): void {
+    this.#reservedObservers = [observer];
   }
 
   /** Starts freeing expired entries in the background. Reads and writes work even if this is never called. */
@@ -165,7 +164,7 @@ export class MemoryStore implements Store {
       this.#use.refuse();
       return 'full';
     }
-    if (current === undefined) this.#tellStored(this.#add(entry));
+    if (current === undefined) this.#tellStored(this.#add(entry), entry.key);
     else this.#replace(current, entry, formerEndMs);
     return 'stored';
   }
@@ -219,6 +218,7 @@ export class MemoryStore implements Store {
     const keys: string[] = [];
     let [looks, seen] = [0, ''];
     for (const [key, slot] of this.#keys.after(query.prefix ?? '', query.cursor)) {
+      if (isReservedKey(key) && query.cursor !== LAST_RESERVED) return this.#keysAfterReserved(query, keys);
       if (looks++ === query.looks) return { keys, nextCursor: seen };
       seen = key;
       if (this.#hasNoValue(slot, nowMs)) continue;
@@ -227,6 +227,14 @@ export class MemoryStore implements Store {
       keys.push(key);
     }
     return { keys };
+  }
+
+  /** Completes a page without scanning the reserved keys. */
+  #keysAfterReserved(query: KeyQuery, keys: readonly string[]): KeyPage {
+    const rest = this.keys({ ...query, cursor: LAST_RESERVED });
+    const last = keys.at(-1);
+    if (last === undefined) return rest;
+    return rest.keys.length === 0 && rest.nextCursor === undefined ? { keys } : { keys, nextCursor: last };
   }
 
   /**
@@ -311,7 +319,7 @@ export class MemoryStore implements Store {
     this.#slots.replace(slot, entry);
     this.#slots.extend(slot, formerEndMs);
     this.#link(slot, entry.key);
-    this.#tellStored(slot);
+    this.#tellStored(slot, entry.key);
   }
 
   /**
@@ -337,7 +345,7 @@ export class MemoryStore implements Store {
     this.#keys.delete(key, slot);
     this.#unlink(slot, key);
     this.#slots.remove(slot);
-    if (isValue) for (const observer of this.#observers) observer.removed(key, 'expired');
+    if (isValue) for (const observer of this.#observersOf(key)) observer.removed(key, 'expired');
   }
 
   /** Adds an entry to the indexes that refer to it by slot. */
@@ -348,11 +356,16 @@ export class MemoryStore implements Store {
     this.#use.add(this.#slots.keyLengthOf(slot), this.#slots.lengthOf(slot));
   }
 
-  #tellStored(slot: number): void {
-    if (this.#observers.length === 0) return;
+  #observersOf(key: string): readonly StoreObserver[] {
+    return isReservedKey(key) ? this.#reservedObservers : this.#observers;
+  }
+
+  #tellStored(slot: number, key: string): void {
+    const observers = this.#observersOf(key);
+    if (observers.length === 0) return;
     const entry = this.#slots.peekAt(slot, this.#slots.keyOf(slot));
     const isDeletion = this.#slots.isDeletion(slot);
-    for (const observer of this.#observers) {
+    for (const observer of observers) {
       if (isDeletion) observer.removed(entry.key, 'deleted');
       else observer.stored(entry);
     }

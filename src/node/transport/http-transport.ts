@@ -42,10 +42,10 @@ const MAX_REPLY_BYTES: Readonly<Record<ReplyKind, number>> = {
 const BULK: ReadonlySet<Message['type']> = new Set(['PUT', 'PUTS', 'ACK']);
 
 /** Replica requests that a client is waiting for, directly or indirectly. All others are repair traffic. */
-const AWAITED: ReadonlySet<ReplicaOp> = new Set(['read', 'vote', 'change', 'voters', 'succeed', 'learn']);
+const AWAITED: ReadonlySet<ReplicaOp> = new Set(['read', 'vote', 'change', 'job', 'voters', 'succeed', 'learn']);
 
 /** Replica requests whose responses are small enough to share a WebSocket with other messages. */
-const SHORT: ReadonlySet<ReplicaOp> = new Set(['digest', 'vote', 'voters', 'succeed']);
+const SHORT: ReadonlySet<ReplicaOp> = new Set(['digest', 'vote', 'job', 'voters', 'succeed']);
 
 const JSON_TYPE = { 'content-type': 'application/json' } as const;
 

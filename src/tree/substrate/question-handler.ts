@@ -26,8 +26,8 @@ const EMPTY = new Uint8Array();
 const REFUSED: QuestionAnswer = { status: 'refused', body: EMPTY };
 
 /**
- * Handles children's requests: replica queries, quorum reads and conditional writes. Every request gets exactly one
- * response.
+ * Handles children's requests: replica queries, quorum reads, conditional writes, counters and queues. Every request
+ * gets exactly one response.
  */
 export class QuestionHandler {
   readonly #clock: ClusterClock;
@@ -69,6 +69,7 @@ export class QuestionHandler {
     else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
     else if (request.op === 'read') void this.#read(child, ask.id, request.key);
     else if (request.op === 'change') void this.#change(child, ask.id, request);
+    else if (request.op === 'job') void this.#job(child, ask.id, request);
     else this.#reply(child, ask.id, REFUSED);
   }
 
@@ -139,7 +140,14 @@ export class QuestionHandler {
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'change'>({ op: 'change', outcome }) });
   }
 
-  #encoded<Op extends 'read' | 'change'>(reply: ReplicaReply<Op>): Uint8Array {
+  async #job(child: ChildSocket, id: number, request: ReplicaRequest<'job'>): Promise<void> {
+    child.questionsUnderWay++;
+    const reply = await this.#gossip.replica.onJob?.(request, true);
+    child.questionsUnderWay--;
+    this.#reply(child, id, reply ? { status: 'ok', body: this.#encoded<'job'>(reply) } : REFUSED);
+  }
+
+  #encoded<Op extends 'read' | 'change' | 'job'>(reply: ReplicaReply<Op>): Uint8Array {
     const { id: from, instance } = this.#self;
     return encodeReplicaAnswer<Op>({ ...reply, from, instance, ...this.#clock.sent() });
   }

@@ -5,7 +5,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import { type Clock, counters, type Histogram, type Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
-import type { Uplink, UplinkRead, UplinkWrite } from '../../gossip/ports/uplink.js';
+import type { Uplink, UplinkJob, UplinkRead, UplinkWrite } from '../../gossip/ports/uplink.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
@@ -235,6 +235,17 @@ export class Transient implements Uplink, AttachmentListener {
       return { kind: 'undecided', why: `this node's parent refused to forward the conditional write${hint}` };
     }
     return decodeReplicaAnswer(answer.body, 'change', this.#ports.clock)?.outcome ?? { kind: 'unknown' };
+  }
+
+  async job(question: QuestionOf<'job'>): Promise<UplinkJob> {
+    const parent = this.#attachment.parent;
+    if (parent === undefined) return 'detached';
+    if (!this.#isAskable(parent.info)) return 'unsupported';
+    const { id: from, enclave } = this.#self;
+    const request = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
+    const { status, body } = await parent.ask('read', request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
+    if (status === 'overloaded') return status;
+    return status === 'refused' ? 'unsupported' : (decodeReplicaAnswer(body, 'job', this.#ports.clock) ?? 'unknown');
   }
 
   #readResult(key: string, { status, body }: ParentAnswer): UplinkRead {

@@ -1,3 +1,4 @@
+import { isReservedKey } from '../../../src/gossip/basics/reserved-keys.js';
 import { isDeletion } from '../../../src/gossip/basics/version.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { WriteOperation } from '../world/host.js';
@@ -23,6 +24,8 @@ export class ValuesAreGenuine implements Invariant {
 
   offered({ node, entry, outcome, write }: OfferedEntry): void {
     if (outcome !== 'stored' || write?.key === entry.key || isDeletion(entry.version)) return;
+    // Nodes compute the values of counters and tasks. The `jobs` scenario checks what its clients get instead.
+    if (isReservedKey(entry.key) || entry.key.startsWith('counter/')) return;
     const what = write === undefined ? 'that no client wrote' : `that came from ${writeText(write)}`;
     const detail = `${node.id} stored ${entry.bytes.byteLength} bytes under ${entry.key} (version ${versionText(entry.version)}) ${what}`;
     this.#world.violated(INVARIANTS.authenticity, detail);

@@ -6,6 +6,7 @@ import { crashOfEach, majorityCrash, restartStorm, returnBehind, returnCollides,
 import { mixed, rough } from './drawn.js';
 import { cleanStart, enclaves, fullStorage, joinStorm } from './gatherings.js';
 import { healing } from './healing.js';
+import { jobs } from './jobs/jobs.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
 import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
@@ -98,6 +99,7 @@ export const DRAWN: readonly Scenario[] = [
   anything,
   ...CLAIMS,
   carefulOperator,
+  jobs,
 ];
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */

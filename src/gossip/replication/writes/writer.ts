@@ -145,7 +145,7 @@ export class Writer {
     const { key, bytes, ttlSeconds, version } = entry;
     const put = this.#peers.composer.put(key, bytes, ttlSeconds, version);
     const message = Object.assign(put, { ageMs: Math.max(0, this.#clock.nowMs() - entry.createdMs) });
-    if (this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
+    if (this.#applier.holds(message) || this.#applier.apply(entry) === 'stored') this.#applier.writes.add(message);
     return message;
   }
 

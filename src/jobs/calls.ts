@@ -1,0 +1,132 @@
+import type { Entry } from '../gossip/basics/entry.js';
+import { MAX_WIRE_TTL_S } from '../gossip/basics/limits.js';
+import { isName } from '../gossip/basics/text.js';
+import { isClientKey, isCount, isJsonObject, type JsonObject } from '../gossip/wire/fields.js';
+
+// The calls on counters and queues, and their outcomes. Nodes send them to each other as they are, so each type is
+// derived from the checks of its fields.
+
+/** Maximum size of a task. Every take and renewal sends it to the voters again, in a message of at most 64 KiB. */
+export const MAX_TASK_BYTES: number = 60 * 1024;
+export const MAX_ATTEMPTS = 1000;
+/** Maximum number of calls that a node runs at once. */
+export const MAX_CALLS = 10_000;
+
+type Check<T> = (value: unknown) => value is T;
+type Shape = Readonly<Record<string, Check<unknown>>>;
+type Fields<S> = { readonly [Name in keyof S]: S[Name] extends Check<infer T> ? T : never };
+type OneOf<Shapes> = { [Kind in keyof Shapes]: { readonly kind: Kind } & Fields<Shapes[Kind]> }[keyof Shapes];
+
+function fits(shape: Shape | undefined, value: unknown): boolean {
+  if (shape === undefined || !isJsonObject(value)) return false;
+  for (const name in shape) if (!shape[name]?.(value[name])) return false;
+  return true;
+}
+
+function matching(pattern: RegExp): Check<string> {
+  return (value): value is string => typeof value === 'string' && pattern.test(value);
+}
+
+function between(min: number, max: number): Check<number> {
+  return (value): value is number => isCount(value, max) && value >= min;
+}
+
+function optional<T>(check: Check<T>): Check<T | undefined> {
+  return (value): value is T | undefined => value === undefined || check(value);
+}
+
+function listOf<S extends Shape>(shape: S): Check<readonly Fields<S>[]> {
+  return (value): value is readonly Fields<S>[] =>
+    Array.isArray(value) && value.length <= MAX_CALLS && value.every((item) => fits(shape, item));
+}
+
+/** A queue's name needs no encoding in a URL path. */
+export const isQueueName: Check<string> = matching(/^\w[\w.:-]{0,127}$/);
+/** Checks the random id with which a client can repeat an `add` or a `take`. */
+export const isRandomId: Check<string> = matching(/^[\w-]{16,64}$/);
+export const isCursor: Check<string> = matching(/^\d{1,15}\.\d{1,10}$/);
+export const isTaskId = (value: unknown): value is string => isName(value);
+
+const isInteger = (value: unknown): value is number => Number.isSafeInteger(value);
+const isFlag = (value: unknown): value is boolean => typeof value === 'boolean';
+const isText = (value: unknown): value is string => typeof value === 'string';
+const isData = (value: unknown): value is Uint8Array => value instanceof Uint8Array && value.length <= MAX_TASK_BYTES;
+const isSeconds = between(1, MAX_WIRE_TTL_S);
+const isNatural = between(0, Number.MAX_SAFE_INTEGER);
+
+const INCREMENT = { by: isInteger, limit: optional(isInteger), ttlSeconds: isSeconds };
+const LEASED = { queue: isQueueName, id: isTaskId, leaseId: isRandomId };
+
+const CALLS = {
+  increment: { key: isClientKey, steps: listOf(INCREMENT) },
+  add: {
+    queue: isQueueName,
+    id: isTaskId,
+    requestId: isRandomId,
+    data: isData,
+    ttlSeconds: isSeconds,
+    delayMs: isNatural,
+    maxAttempts: between(1, MAX_ATTEMPTS),
+  },
+  take: { queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds },
+  renew: { ...LEASED, leaseSeconds: isSeconds },
+  done: LEASED,
+  retry: { ...LEASED, delayMs: isNatural },
+  release: { queue: isQueueName, leaseId: isRandomId },
+  restore: { queue: isQueueName, id: isTaskId },
+  stats: { queue: isQueueName },
+  aside: { queue: isQueueName, cursor: optional(isCursor) },
+};
+
+/** What became of one increment. `value` is the counter after it. */
+const COUNT = { value: isInteger, refusal: optional(between(1, 2)) };
+export const REFUSALS = { limit: 1, range: 2 } as const;
+
+const STATS = { waiting: isNatural, running: isNatural, delayed: isNatural, aside: isNatural, oldestMs: isNatural };
+const LISTED = { id: isTaskId, attempts: isNatural, ageMs: isNatural, leftMs: isNatural, data: isData };
+
+const OUTCOMES = {
+  counted: { counts: listOf(COUNT), leftMs: isNatural },
+  'not-a-number': {},
+  added: { isNew: isFlag },
+  /** The task is in `entry`. */
+  leased: {},
+  empty: {},
+  ok: { isSetAside: isFlag },
+  /** The task isn't in the state that the call needs. For a worker, the lease is lost. */
+  unmet: {},
+  stats: STATS,
+  aside: { tasks: listOf(LISTED), cursor: optional(isCursor) },
+  /** The node can't coordinate now. Nothing has changed, and another node may be asked. */
+  declined: { why: isText },
+  // The rest mean the same as in `ChangeOutcome`.
+  undecided: { why: isText },
+  unknown: {},
+  full: {},
+  overloaded: {},
+};
+
+export type Increment = Fields<typeof INCREMENT>;
+export type Count = Fields<typeof COUNT>;
+export type QueueStats = Fields<typeof STATS>;
+export type ListedTask = Fields<typeof LISTED>;
+
+export type JobCall = OneOf<typeof CALLS>;
+export type CallOf<Kind extends JobCall['kind']> = Extract<JobCall, { readonly kind: Kind }>;
+export type QueueCall = Exclude<JobCall, { readonly kind: 'increment' }>;
+/** `entry` is the value that the call wrote, if the caller's node needs it. */
+export type JobOutcome = OneOf<typeof OUTCOMES> & { readonly entry?: Entry | undefined };
+
+export const UNKNOWN: JobOutcome = { kind: 'unknown' };
+export const OVERLOADED: JobOutcome = { kind: 'overloaded' };
+
+const CALL_SHAPES = new Map<unknown, Shape>(Object.entries(CALLS));
+const OUTCOME_SHAPES = new Map<unknown, Shape>(Object.entries(OUTCOMES));
+
+export function isJobCall(call: JsonObject): call is JobCall {
+  return fits(CALL_SHAPES.get(call['kind']), call);
+}
+
+export function isJobOutcome(outcome: JsonObject): outcome is JobOutcome {
+  return fits(OUTCOME_SHAPES.get(outcome['kind']), outcome);
+}

@@ -1,0 +1,77 @@
+import type { Entry } from '../gossip/basics/entry.js';
+import type { Clock } from '../gossip/ports/ports.js';
+import type { Store } from '../gossip/ports/store.js';
+import type { ConditionalWriter } from '../gossip/voting/conditional-writer.js';
+import { KEEP_TTL, type NewValue } from '../gossip/wire/conditional-change.js';
+import { textOf } from '../gossip/wire/fields.js';
+import { type CallOf, type Count, type Increment, type JobOutcome, REFUSALS } from './calls.js';
+
+/** A longer value is no number, so it isn't decoded. */
+const MAX_NUMBER_BYTES = 32;
+
+function numberIn(present: Entry | undefined): number | undefined {
+  if (present === undefined) return 0;
+  const text = present.bytes.byteLength <= MAX_NUMBER_BYTES ? (textOf(present.bytes) ?? '').trim() : '';
+  return /^-?\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined;
+}
+
+/** A limit is a maximum. A call that counts down can use a limit of 0 or less as a minimum. */
+function passesLimit(next: number, { by, limit }: Increment): boolean {
+  if (limit === undefined) return false;
+  return by < 0 ? limit <= 0 && next < limit : next > limit;
+}
+
+/** Applies the increments in order. Returns `undefined` if the value isn't a number. */
+function countsOf(present: Entry | undefined, steps: readonly Increment[]): readonly Count[] | undefined {
+  const start = numberIn(present);
+  if (start === undefined) return undefined;
+  let value = start;
+  return steps.map((step) => {
+    const next = value + step.by;
+    if (passesLimit(next, step)) return { value, refusal: REFUSALS.limit };
+    if (!Number.isSafeInteger(next)) return { value, refusal: REFUSALS.range };
+    value = next;
+    return { value, refusal: undefined };
+  });
+}
+
+/** Decides a batch of increments with one conditional write. Runs on the coordinator. */
+export class Counters {
+  readonly #ports: { readonly clock: Clock; readonly store: Store };
+  readonly #writer: Pick<ConditionalWriter, 'update'>;
+  readonly #maxSeconds: number;
+
+  constructor(
+    ports: { readonly clock: Clock; readonly store: Store },
+    writer: Pick<ConditionalWriter, 'update'>,
+    maxSeconds: number,
+  ) {
+    this.#ports = ports;
+    this.#writer = writer;
+    this.#maxSeconds = maxSeconds;
+  }
+
+  async increment({ key, steps }: CallOf<'increment'>): Promise<JobOutcome> {
+    const plan = (present: Entry | undefined): NewValue | 'keep' => this.#plan(present, steps);
+    const likely = plan(this.#ports.store.get(key));
+    const ttlSeconds = likely === 'keep' || likely.ttlSeconds === KEEP_TTL ? undefined : likely.ttlSeconds;
+    const update = { plan, ttlSeconds, isUnfenced: true, isLikelyKept: likely === 'keep' };
+    const outcome = await this.#writer.update(key, update);
+    if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
+    // Any attempt may have won, so count from the value that the winner replaced.
+    const [former, entry] = outcome.kind === 'changed' ? [outcome.former, outcome.entry] : [outcome.present];
+    const counts = countsOf(former, steps);
+    if (counts === undefined) return { kind: 'not-a-number' };
+    const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};
+    const leftMs = Math.max(0, Math.min(expiresAtMs - this.#ports.clock.nowMs(), mostSeconds * 1000));
+    return { kind: 'counted', counts, leftMs, entry };
+  }
+
+  #plan(present: Entry | undefined, steps: readonly Increment[]): NewValue | 'keep' {
+    const counts = countsOf(present, steps) ?? [];
+    const first = steps[counts.findIndex(({ refusal }) => refusal === undefined)];
+    if (first === undefined) return 'keep';
+    const ttlSeconds = present === undefined ? Math.min(first.ttlSeconds, this.#maxSeconds) : KEEP_TTL;
+    return { bytes: Buffer.from(String(counts.at(-1)?.value)), ttlSeconds };
+  }
+}

@@ -1,0 +1,95 @@
+import type { Gossip } from '../gossip/gossip.js';
+import type { Self } from '../gossip/peers/self.js';
+import { SEND_TIMEOUT_MS } from '../gossip/peers/sender.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
+import type { Ports } from '../gossip/ports/ports.js';
+import type { Store, StoreObserver } from '../gossip/ports/store.js';
+import { within } from '../gossip/ports/timers.js';
+import { PendingValues } from '../gossip/replication/writes/writer.js';
+import type { ReplicaReply, ReplicaRequest } from '../gossip/wire/requests.js';
+import { Batches } from './batches.js';
+import { isJobCall, type JobCall, type JobOutcome, MAX_CALLS, OVERLOADED } from './calls.js';
+import { Coordinator } from './coordinator.js';
+import { Forwarding } from './forwarding.js';
+import { Takes } from './takes.js';
+import { TaskIndex } from './task-index.js';
+import { Tickets } from './tickets.js';
+
+/** A member gets a reply after this long even if its call is still running. Peers take a slow connection for broken. */
+const REPLY_MS = 250;
+
+const UNSUPPORTED: JobOutcome = { kind: 'declined', why: "another node doesn't support this call; upgrade all nodes" };
+
+export interface JobsPorts extends Ports {
+  readonly clock: ClusterClock;
+  readonly store: Store & { observeReserved(observer: StoreObserver): void };
+}
+
+export interface JobsOptions {
+  readonly maxTtlSeconds: number;
+  readonly writeTimeoutMs: number;
+}
+
+/**
+ * The entry point to counters and queues. A counter is a key, and so is each task. `Forwarding` brings a call to the
+ * `Coordinator`, where `Counters` and `Queues` turn it into a conditional write.
+ */
+export class Jobs {
+  readonly index: TaskIndex;
+  /** Runs the takes that may wait. */
+  readonly takes: Takes;
+  readonly #clock: ClusterClock;
+  readonly #coordinator: Coordinator;
+  readonly #forwarding: Forwarding;
+  readonly #increments: Batches;
+  readonly #tickets: Tickets;
+  readonly #values: PendingValues;
+  #running = 0;
+
+  constructor(ports: JobsPorts, self: Self, gossip: Gossip, { maxTtlSeconds, writeTimeoutMs }: JobsOptions) {
+    this.#clock = ports.clock;
+    this.index = new TaskIndex(ports);
+    this.#coordinator = new Coordinator(ports, self, gossip, this.index, maxTtlSeconds);
+    this.#forwarding = new Forwarding(ports, gossip, this.#coordinator, writeTimeoutMs || SEND_TIMEOUT_MS);
+    this.#increments = new Batches((call) => this.#forwarding.send(call));
+    this.#tickets = new Tickets(ports.clock, self.instance);
+    this.#values = new PendingValues(ports);
+    this.takes = new Takes(ports.clock, this.index, (call) => this.run(call));
+    ports.store.observeReserved(this.index);
+    gossip.replica.onJob = (request, isAttached) => this.#receive(request, isAttached);
+  }
+
+  /** Runs a call of a client or an attached node. Never rejects. */
+  async run(call: JobCall): Promise<JobOutcome> {
+    if (call.kind === 'increment') return this.#increments.add(call);
+    if (call.kind === 'release') await this.takes.end(call.leaseId);
+    return this.#limited(call, () => this.#forwarding.send(call));
+  }
+
+  stop(): void {
+    this.#tickets.stop();
+  }
+
+  async #limited(call: JobCall, run: () => Promise<JobOutcome>): Promise<JobOutcome> {
+    const bytes = call.kind === 'add' ? call.data.byteLength : 0;
+    if (this.#running >= MAX_CALLS || !this.#values.take(bytes, bytes)) return OVERLOADED;
+    this.#running++;
+    const outcome = await run();
+    this.#running--;
+    this.#values.release(bytes);
+    return outcome;
+  }
+
+  async #receive({ call, ticket, instance }: ReplicaRequest<'job'>, isAttached: boolean): Promise<ReplicaReply<'job'>> {
+    if (!isJobCall(call)) return replyOf(UNSUPPORTED);
+    if (isAttached) return replyOf(await this.run(call));
+    if (ticket === undefined || instance === undefined) return replyOf(UNSUPPORTED);
+    const run = (): Promise<JobOutcome> => this.#limited(call, () => this.#coordinator.run(call));
+    const outcome = await within(this.#clock, this.#tickets.once(instance, ticket, run), REPLY_MS);
+    return outcome === undefined ? { op: 'job' } : replyOf(outcome);
+  }
+}
+
+function replyOf({ entry, ...outcome }: JobOutcome): ReplicaReply<'job'> {
+  return entry === undefined ? { op: 'job', outcome } : { op: 'job', outcome, entry };
+}

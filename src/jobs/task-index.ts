@@ -1,0 +1,171 @@
+import { BTree } from '../gossip/basics/btree.js';
+import type { Entry } from '../gossip/basics/entry.js';
+import { type ClockReading, compareReadings } from '../gossip/basics/version.js';
+import type { Clock, Counter, Metrics } from '../gossip/ports/ports.js';
+import type { Store, StoreObserver } from '../gossip/ports/store.js';
+import type { QueueStats } from './calls.js';
+import { decodeTask, nameOfTask, stateOf, type TaskFacts, type TaskState } from './task.js';
+
+/** The heap that a task takes in the index besides its id, and that a queue takes. Both count towards the storage cap. */
+const TASK_BYTES = 512;
+const QUEUE_BYTES = 2048;
+
+export interface IndexedTask extends TaskFacts {
+  readonly id: string;
+  /** `reserved` means that this node is voting on a lease for it. */
+  state: TaskState | 'reserved';
+}
+
+type Place = Pick<IndexedTask, 'order' | 'id'>;
+
+function byOrder(a: Place, b: Place): number {
+  return compareReadings(a.order, b.order) || Number(a.id > b.id) - Number(a.id < b.id);
+}
+
+/** The tasks of one queue, sorted by state. Every step takes logarithmic time. */
+export class QueueIndex {
+  readonly tasks: Map<string, IndexedTask> = new Map();
+  /** The running tasks by lease id. */
+  readonly leases: Map<string, IndexedTask> = new Map();
+  readonly #waiting = new BTree<IndexedTask, undefined>(undefined, byOrder);
+  readonly #aside = new BTree<Place, undefined>(undefined, byOrder);
+  /** The running and delayed tasks. */
+  readonly #timed = new BTree<IndexedTask, undefined>(undefined, (a, b) => a.dueMs - b.dueMs || byOrder(a, b));
+  readonly #counts = { waiting: 0, running: 0, reserved: 0, delayed: 0, aside: 0, expired: 0 };
+
+  /** The waiting task that is next in line. */
+  get first(): IndexedTask | undefined {
+    return this.#waiting.minKey();
+  }
+
+  /** When the next lease or delay ends. */
+  get nextDueMs(): number | undefined {
+    return this.#timed.minKey()?.dueMs;
+  }
+
+  get waiting(): number {
+    return this.#counts.waiting;
+  }
+
+  stats(nowMs: number): QueueStats {
+    const { waiting, running, reserved, delayed, aside } = this.#counts;
+    const oldestMs = Math.max(0, nowMs - (this.first?.addedMs ?? nowMs));
+    return { waiting, running: running + reserved, delayed, aside, oldestMs };
+  }
+
+  /** Iterates over the set-aside tasks, starting at `order`. */
+  asideFrom(order: ClockReading): Iterable<Place> {
+    return this.#aside.keys({ order, id: '' });
+  }
+
+  /** Moves the tasks whose lease, delay or TTL has ended. */
+  advance(nowMs: number): void {
+    for (let task = this.#timed.minKey(); task && task.dueMs <= nowMs; task = this.#timed.minKey())
+      this.move(task, stateOf(task, nowMs));
+    for (let task = this.first; task && task.expiresAtMs <= nowMs; task = this.first) this.move(task, 'expired');
+  }
+
+  move(task: IndexedTask, state: IndexedTask['state']): void {
+    this.#unlink(task);
+    task.state = state;
+    this.#link(task);
+  }
+
+  /** Adds or replaces a task. */
+  set(task: IndexedTask): void {
+    const former = this.tasks.get(task.id);
+    if (former !== undefined) this.#unlink(former);
+    this.tasks.set(task.id, task);
+    this.#link(task);
+  }
+
+  delete(id: string): boolean {
+    const task = this.tasks.get(id);
+    if (task !== undefined) this.#unlink(task);
+    return this.tasks.delete(id);
+  }
+
+  #link(task: IndexedTask): void {
+    this.#counts[task.state]++;
+    this.#treeOf(task)?.set(task, undefined);
+    if (task.state === 'running') this.leases.set(task.leaseId, task);
+  }
+
+  #unlink(task: IndexedTask): void {
+    this.#counts[task.state]--;
+    this.#treeOf(task)?.delete(task);
+    if (this.leases.get(task.leaseId) === task) this.leases.delete(task.leaseId);
+  }
+
+  #treeOf({ state }: IndexedTask): Pick<BTree<IndexedTask, undefined>, 'set' | 'delete'> | undefined {
+    if (state === 'running' || state === 'delayed') return this.#timed;
+    if (state === 'aside') return this.#aside;
+    return state === 'waiting' ? this.#waiting : undefined;
+  }
+}
+
+/**
+ * Follows the tasks in this node's store. Every node has an index, so that it can wake its own workers and take over as
+ * coordinator. The index only says which task to try: the voters decide whether it is free.
+ */
+export class TaskIndex implements StoreObserver {
+  /** Called when a task of the queue has changed. The store's write may still be in progress. */
+  onChange: ((queue: string) => void) | undefined;
+  readonly #clock: Clock;
+  readonly #store: Pick<Store, 'countBeside'>;
+  /** The queues that have tasks. Bounded by the storage cap. */
+  readonly #queues = new Map<string, QueueIndex>();
+  readonly #expired: Counter;
+
+  constructor(ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: Pick<Store, 'countBeside'> }) {
+    this.#clock = ports.clock;
+    this.#store = ports.store;
+    const help = 'Tasks of queues that expired before they were done. Every node counts its own copy.';
+    this.#expired = ports.metrics.counter('repram_queue_tasks_expired_total', help);
+  }
+
+  get names(): Iterable<string> {
+    return this.#queues.keys();
+  }
+
+  /** Returns a queue as it is now, or `undefined` if it has no tasks. */
+  queue(name: string): QueueIndex | undefined {
+    const queue = this.#queues.get(name);
+    queue?.advance(this.#clock.nowMs());
+    return queue;
+  }
+
+  stats(name: string): QueueStats {
+    return (this.queue(name) ?? new QueueIndex()).stats(this.#clock.nowMs());
+  }
+
+  stored(entry: Entry): void {
+    const [name, task] = [nameOfTask(entry.key), decodeTask(entry)];
+    if (name !== undefined && task !== undefined) this.set(name.queue, name.id, task);
+    else this.removed(entry.key, 'deleted');
+  }
+
+  set(name: string, id: string, task: TaskFacts): void {
+    const queue = this.#queues.get(name) ?? new QueueIndex();
+    if (!queue.tasks.has(id)) this.#store.countBeside(bytesOf(queue, name, id));
+    this.#queues.set(name, queue);
+    const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId } = task;
+    const state = stateOf(task, this.#clock.nowMs());
+    queue.set({ id, state, order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId });
+    this.onChange?.(name);
+  }
+
+  removed(key: string, why: 'expired' | 'deleted'): void {
+    const name = nameOfTask(key);
+    const queue = name && this.#queues.get(name.queue);
+    if (name === undefined || !queue?.delete(name.id)) return;
+    if (why === 'expired') this.#expired.inc();
+    if (queue.tasks.size === 0) this.#queues.delete(name.queue);
+    this.#store.countBeside(-bytesOf(queue, name.queue, name.id));
+  }
+}
+
+/** Returns what one more task counts in the queue. Its id is a slice that keeps the whole key in memory. */
+function bytesOf({ tasks }: QueueIndex, name: string, id: string): number {
+  return TASK_BYTES + 2 * (name.length + id.length) + (tasks.size === 0 ? QUEUE_BYTES : 0);
+}

@@ -1,0 +1,93 @@
+import type { Entry } from '../gossip/basics/entry.js';
+import { RESERVED_PREFIX } from '../gossip/basics/reserved-keys.js';
+import type { ClockReading } from '../gossip/basics/version.js';
+import type { NewValue } from '../gossip/wire/conditional-change.js';
+import { isQueueName, isTaskId } from './calls.js';
+
+/** Everything that the cluster knows about a task. It is the value of one key. Times are local. */
+export interface Task {
+  /** The task's place in its queue: the cluster time at which it was added. */
+  readonly order: ClockReading;
+  /** How often the task has been taken. */
+  readonly attempts: number;
+  readonly maxAttempts: number;
+  readonly addedMs: number;
+  /** Nobody can take the task after this time. A worker that has it may still finish. */
+  readonly expiresAtMs: number;
+  /** The end of the lease or delay, or 0 if there is none. */
+  readonly dueMs: number;
+  /** Identifies the call that added the task. */
+  readonly requestId: string;
+  /** Identifies the last lease. Empty if the task hasn't been taken, or was given back. */
+  readonly leaseId: string;
+  readonly data: Uint8Array;
+}
+
+export type TaskFacts = Omit<Task, 'data' | 'requestId'>;
+
+export type TaskState = 'waiting' | 'running' | 'delayed' | 'aside' | 'expired';
+
+/** The state follows from the time, so the end of a lease or a delay needs no write. */
+export function stateOf(task: TaskFacts, nowMs: number): TaskState {
+  if (nowMs < task.dueMs && task.leaseId !== '') return 'running';
+  if (nowMs >= task.expiresAtMs) return 'expired';
+  if (task.attempts >= task.maxAttempts) return 'aside';
+  return nowMs < task.dueMs ? 'delayed' : 'waiting';
+}
+
+export interface TaskName {
+  readonly queue: string;
+  readonly id: string;
+}
+
+export function keyOfTask({ queue, id }: TaskName): string {
+  return `${RESERVED_PREFIX}${queue}/${id}`;
+}
+
+/** Splits a reserved key. Returns `undefined` if it isn't a task's key. */
+export function nameOfTask(key: string): TaskName | undefined {
+  const slash = key.indexOf('/', RESERVED_PREFIX.length);
+  const [queue, id] = [key.slice(RESERVED_PREFIX.length, slash), key.slice(slash + 1)];
+  return slash >= 0 && isQueueName(queue) && isTaskId(id) ? { queue, id } : undefined;
+}
+
+/** A later release may append fields. */
+const HEAD = /^task1(?: \d{1,16}){7} [\w-]{1,64} [\w-]{0,64}(?: |$)/;
+const MAX_HEAD_BYTES = 512;
+const LINE_FEED = 10;
+
+/**
+ * Encodes a task as one line of fields, followed by its data. Times count from the write. A voter dates a write no
+ * earlier than it happened, so a lease never ends early, whatever the clocks show.
+ */
+export function encodeTask(task: Task, nowMs: number): NewValue {
+  const { order, attempts, maxAttempts, requestId, leaseId, data } = task;
+  const ageMs = Math.max(0, nowMs - task.addedMs);
+  const leftMs = Math.max(0, task.expiresAtMs - nowMs);
+  const waitMs = Math.max(0, task.dueMs - nowMs);
+  const fields = [order.ms, order.logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId, leaseId];
+  // Subtract the millisecond that the decider adds to every TTL. Otherwise an hour could grow to 3,601 seconds.
+  const ttlSeconds = Math.max(1, Math.ceil((Math.max(leftMs, leaseId === '' ? 0 : waitMs) - 1) / 1000));
+  return { bytes: Buffer.concat([Buffer.from(`task1 ${fields.join(' ')}\n`), data]), ttlSeconds };
+}
+
+/** Returns `undefined` if there is no value, or if a client of an earlier release has written something else. */
+export function decodeTask(entry: Entry | undefined): Task | undefined {
+  if (entry === undefined) return undefined;
+  const { bytes, createdMs } = entry;
+  const start = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.byteLength, MAX_HEAD_BYTES));
+  const head = start.toString('latin1', 0, Math.max(0, start.indexOf(LINE_FEED)));
+  if (!HEAD.test(head)) return undefined;
+  const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = ''] = head.split(' ');
+  return {
+    order: { ms: Number(ms), logical: Number(logical) },
+    attempts: Number(attempts),
+    maxAttempts: Number(maxAttempts),
+    addedMs: createdMs - Number(ageMs),
+    expiresAtMs: createdMs + Number(leftMs),
+    dueMs: waitMs === '0' ? 0 : createdMs + Number(waitMs),
+    requestId,
+    leaseId,
+    data: bytes.subarray(head.length + 1),
+  };
+}

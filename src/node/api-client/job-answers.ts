@@ -1,0 +1,65 @@
+import { z } from 'zod';
+import { type Infer, object, whole } from './schema-parts.js';
+
+const value = {
+  value: z.string().optional().describe('The task, if it is valid UTF-8.'),
+  value_base64: z.string().optional().describe('The task otherwise.'),
+};
+const id = z.string();
+const attempts = whole.describe('How often the task has been taken.');
+const lease = whole.describe('Seconds for which the task belongs to the caller, counted from sending the request.');
+
+const takenTask = object({
+  id,
+  attempts,
+  max_attempts: whole,
+  lease_id: z.string().describe('Pass it to renew, done and retry.'),
+  lease,
+  waited_ms: whole.describe(
+    'The lease started at least this long after the request was sent, and ends that much later.',
+  ),
+  fence: whole.describe('Increases with each take of the task.'),
+  ...value,
+});
+export type TakenTaskJson = Infer<typeof takenTask>;
+
+const setAsideTask = object({
+  id,
+  attempts,
+  age: whole.describe('Seconds since the task was added.'),
+  expires_in: whole.describe('Seconds until the task expires.'),
+  ...value,
+});
+export type SetAsideTaskJson = Infer<typeof setAsideTask>;
+
+export const queueStats = object({
+  name: z.string(),
+  waiting: whole,
+  running: whole,
+  delayed: whole,
+  set_aside: whole,
+  oldest_age: whole.nullable().describe('Seconds since the oldest waiting task was added. `null` if none is waiting.'),
+});
+export type QueueStatsJson = Infer<typeof queueStats>;
+
+/** The answers to the calls on counters and queues, by their names in the OpenAPI description. */
+export const JOB_SCHEMAS = {
+  Count: object({
+    value: z.int().describe('The counter after this call.'),
+    counted: z.boolean().describe('False if the call would have passed the limit.'),
+    expires_in: whole.describe('Seconds until the counter expires, rounded up. 0 if it does not exist.'),
+  }),
+  QueueAdded: object({
+    id,
+    added: z.boolean().describe('False if the queue still has a task with this id.'),
+    ttl: whole.describe('The TTL of a new task in seconds, after the node has applied its maximum.'),
+  }),
+  QueueTaken: object({ task: takenTask.nullable().describe('`null` if no task came in time.') }),
+  QueueRenewed: object({ lease }),
+  QueueDone: object({ done: z.literal(true) }),
+  QueueRetried: object({ set_aside: z.boolean().describe('True if this was the last attempt.') }),
+  QueueReleased: object({ released: z.boolean().describe('False if the take had no task.') }),
+  QueueRestored: object({ restored: z.literal(true) }),
+  QueueStats: queueStats,
+  QueueSetAside: object({ tasks: z.array(setAsideTask), next_cursor: z.string().optional() }),
+};

@@ -1,0 +1,135 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { RESERVED_PREFIX } from '../../gossip/basics/reserved-keys.js';
+import type { Metrics } from '../../gossip/ports/ports.js';
+import { type CallOf, type JobCall, type JobOutcome, MAX_TASK_BYTES } from '../../jobs/calls.js';
+import type { Taken } from '../../jobs/takes.js';
+import type { NodeConfig } from '../config/node-config.js';
+import type { Core } from '../core.js';
+import type { BodyReader } from '../http/bodies.js';
+import { onceClosed, onceHalfClosed } from '../http/connections.js';
+import { markCutOff, reply, replyMethodNotAllowed, replyText } from '../http/replies.js';
+import { clientAddress } from '../http/request-admission.js';
+import { countMalformed, percentDecode, type RequestTarget } from '../http/request-target.js';
+import { type DataRoutes, replyToBadBody } from './data-routes.js';
+import { type JobAnswer, refusal } from './job-answers.js';
+import { JOB_BY_PATH, type JobRoute } from './job-calls.js';
+import { parseArguments } from './job-parameters.js';
+import { QUEUE_PREFIX } from './paths.js';
+
+/** A call on a counter or a queue, from HTTP or a session. */
+export interface JobRequest {
+  /** The counter's key or the queue's name, unless it is in the query. */
+  readonly subject: string | undefined;
+  readonly query: string;
+  readonly data: Uint8Array;
+  /** The client's address. */
+  readonly address: string;
+  /** Registers a callback to run when the client disconnects. */
+  onGone(end: () => void): void;
+}
+
+type JobCore = Pick<Core, 'jobs' | 'serving' | 'tree'>;
+type JobConfig = Pick<NodeConfig, 'trustProxy' | 'maxTtlSeconds'>;
+
+const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
+const NO_BODY = 'This call takes no body: pass its parameters in the query string';
+
+/** Serves `JOB_CALLS`. `handle` reads an HTTP request, and sessions use `answer` directly. */
+export class JobRoutes {
+  readonly #core: JobCore;
+  readonly #config: JobConfig;
+  readonly #bodies: BodyReader;
+  readonly #data: Pick<DataRoutes, 'writes' | 'waits'>;
+  readonly #malformed;
+
+  constructor(
+    metrics: Metrics,
+    core: JobCore,
+    config: JobConfig,
+    bodies: BodyReader,
+    data: Pick<DataRoutes, 'writes' | 'waits'>,
+  ) {
+    this.#core = core;
+    this.#config = config;
+    this.#bodies = bodies;
+    this.#data = data;
+    this.#malformed = countMalformed(metrics);
+  }
+
+  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget): Promise<void> {
+    const { call, subject } = routeOf(path);
+    if (call === undefined)
+      return replyText(req, res, 404, `Not found. The calls are ${[...JOB_BY_PATH.keys()].join(', ')}`);
+    const methods = call.method === 'GET' ? ['GET', 'HEAD'] : [call.method];
+    if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(req, res, [...methods, 'OPTIONS'].join(', '));
+    const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
+    if (!sent.ok && sent.reason === 'too-large') return replyText(req, res, 413, TOO_LARGE);
+    if (!sent.ok) return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
+    const address = clientAddress(req, this.#config.trustProxy);
+    const onGone = (end: () => void): void => {
+      onceHalfClosed(res, end);
+      onceClosed(res, end);
+    };
+    const { status, body, isJson, retryAfter } = await this.answer(call, {
+      subject,
+      query,
+      data: sent.bytes,
+      address,
+      onGone,
+    });
+    const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
+    markCutOff(res, this.#core.tree.isCutOff);
+    if (isJson) reply(req, res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
+    else replyText(req, res, status, body, headers);
+  }
+
+  async answer(call: JobRoute, request: JobRequest): Promise<JobAnswer> {
+    const { subject, query, data } = request;
+    const args = parseArguments(call, subject, query);
+    if (!args.ok || (data.byteLength > 0 && !call.takesData)) {
+      this.#malformed.inc();
+      return refusal(400, args.ok ? NO_BODY : (args.detail ?? 'Invalid query'));
+    }
+    if (data.byteLength > MAX_TASK_BYTES) return refusal(413, TOO_LARGE);
+    const { maxTtlSeconds } = this.#config;
+    const take = (taking: CallOf<'take'>, waitMs: number): Promise<Taken> => this.#take(taking, waitMs, request);
+    this.#data.writes.begin();
+    try {
+      return await call.run(args.value, { data, maxTtlSeconds, run: this.#run, take });
+    } finally {
+      this.#data.writes.end();
+    }
+  }
+
+  readonly #run = (call: JobCall): Promise<JobOutcome> => this.#core.jobs.run(call);
+
+  /** A waiting take counts as a waiting read, so the same limits apply, and the same events end it. */
+  async #take(call: CallOf<'take'>, waitMs: number, { address, onGone }: JobRequest): Promise<Taken> {
+    const { waits } = this.#data;
+    const why = waitMs > 0 ? waits.refusalOf(address) : undefined;
+    if (why !== undefined) return { outcome: { kind: 'undecided', why }, waitedMs: 0 };
+    const { result, stopWaiting } = this.#core.jobs.takes.begin(call);
+    const onEnd = (end: () => void): void => {
+      onGone(end);
+      void result.then(end);
+    };
+    const waiter = { key: RESERVED_PREFIX, address, isReady: () => false, canFailOver: true };
+    if (waitMs > 0) await waits.hold(waiter, waitMs, onEnd);
+    stopWaiting();
+    const taken = await result;
+    const unsure = taken.outcome.kind === 'empty' ? this.#whyUnsure : undefined;
+    return unsure === undefined ? taken : { outcome: { kind: 'undecided', why: unsure }, waitedMs: 0 };
+  }
+
+  /** Why this node may not have seen a task that came. */
+  get #whyUnsure(): string | undefined {
+    if (this.#core.serving.refusal !== undefined) return 'the node is leaving the cluster';
+    return this.#core.tree.isCutOff ? 'the node is cut off from its cluster' : undefined;
+  }
+}
+
+function routeOf(path: string): { readonly call: JobRoute | undefined; readonly subject?: string } {
+  if (!path.startsWith(QUEUE_PREFIX)) return { call: JOB_BY_PATH.get(path) };
+  const [name = '', ...rest] = path.slice(QUEUE_PREFIX.length).split('/');
+  return { call: JOB_BY_PATH.get([`${QUEUE_PREFIX}{queue}`, ...rest].join('/')), subject: percentDecode(name) ?? name };
+}

@@ -1,0 +1,111 @@
+import type { Rng } from '../../../../src/gossip/ports/ports.js';
+import { reached, running, type Seat, SimCluster } from '../cluster.js';
+import { between, chance, pick } from '../random.js';
+import type { Scenario } from '../scenario.js';
+import { Callers } from './callers.js';
+import { Counting } from './counting.js';
+import { Working } from './working.js';
+
+const RECOVERY_MS = 90_000;
+
+type Fault = (cluster: SimCluster, victim: Seat, rng: Rng) => Promise<void>;
+
+/** Waits until every voter runs and has learned, so that another node may fail. */
+function recovered({ world, members }: SimCluster): Promise<number> {
+  const isWhole = (): boolean =>
+    members.every(({ isReady, hasLearned, core }) => {
+      const { voters = [] } = core.gossip.voters.list ?? {};
+      const running = voters.filter(({ instance }) => members.some(({ self }) => self.instance === instance));
+      return isReady && hasLearned && running.length === Math.min(7, members.length);
+    });
+  return reached(world, 'the voters recover', isWhole, RECOVERY_MS);
+}
+
+const FAULTS: readonly Fault[] = [
+  async (cluster, victim, rng) => {
+    if (victim.node) cluster.world[chance(rng, 0.5) ? 'kill' : 'cutPower'](victim.node);
+    await cluster.world.run(between(rng, 100, 8000));
+    cluster.machine(victim).hasPower = true;
+    cluster.start(victim);
+  },
+  async (cluster) => {
+    for (const seat of cluster.seats) {
+      await cluster.leave(seat);
+      cluster.start(seat);
+      await recovered(cluster);
+    }
+  },
+  async (cluster, victim, rng) => {
+    const { world, seats } = cluster;
+    const away = seats.filter((seat) => seat === victim || chance(rng, 0.25));
+    const sides = [away, seats.filter((seat) => !away.includes(seat))];
+    world.network.partition(sides.map((side) => side.map((seat) => cluster.machine(seat))));
+    await world.run(between(rng, 500, 15_000));
+    world.network.heal();
+  },
+  async (cluster, victim, rng) => {
+    const link = [cluster.machine(pick(rng, cluster.seats) ?? victim), cluster.machine(victim)] as const;
+    cluster.world.network.setLink(...link, { path: 'silent' });
+    await cluster.world.run(10_000);
+    cluster.world.network.setLink(...link, undefined);
+  },
+  async ({ world }, { node }, rng) => {
+    const ms = between(rng, 300, 9000);
+    if (node) world.stall(node, ms);
+    await world.run(ms);
+  },
+  async ({ world }) => {
+    world.network.setBase({ loss: 0.05, delay: { kind: 'uniform', minMs: 1, maxMs: 80 }, duplication: 0.3 });
+    await world.run(8000);
+    world.network.setBase({});
+  },
+  async (cluster, victim, rng) => {
+    // A node takes its time from the wall clock when it starts, and the cluster time then jumps.
+    if (victim.node) cluster.world.jumpClock(victim.node, between(rng, 1000, 30_000));
+    await cluster.leave(victim);
+    cluster.start(victim);
+  },
+];
+
+export const jobs: Scenario = {
+  name: 'jobs',
+  summary: 'counters and a queue on 3 to 9 nodes and a transient, with crashes, partitions, restarts and dying workers',
+  isUnrestricted: true,
+  play: async (world) => {
+    const rng = world.fork('jobs');
+    const cluster = await running(
+      new SimCluster(world, { haveDisks: chance(rng, 0.7) }),
+      pick(rng, [3, 4, 5, 5, 9]) ?? 5,
+    );
+    cluster.addTransients(1);
+    await cluster.startAll();
+    await recovered(cluster);
+    const callers = new Callers(world);
+    const counters = [new Counting(callers, 'counter/open'), new Counting(callers, 'counter/limited', 200)];
+    const working = new Working(callers);
+    for (const counter of [...counters, ...counters, ...counters]) void counter.run();
+    for (let count = 0; count < 8; count++) void (count < 2 ? working.produce() : working.work());
+    for (let faults = 0; faults < 4; faults++) {
+      await world.run(between(rng, 500, 3000));
+      const first = cluster.members[0]?.core.gossip.voters.list?.voters[0];
+      const victim = chance(rng, 0.6) ? cluster.seats.find(({ id }) => id === first?.id) : pick(rng, cluster.seats);
+      if (victim) await pick(rng, FAULTS)?.(cluster, victim, rng);
+      await recovered(cluster);
+    }
+    working.isAdding = false;
+    for (const counter of counters) counter.isRunning = false;
+    await world.run(10_000);
+    let isOver = false;
+    void finish(callers, counters, working).then(() => {
+      isOver = true;
+    });
+    await reached(world, 'counters work, and every confirmed task is done or set aside', () => isOver, RECOVERY_MS);
+    working.checkLeases();
+    await world.run(0);
+  },
+};
+
+async function finish(callers: Callers, counters: readonly Counting[], working: Working): Promise<void> {
+  for (const counter of counters) while (!(await counter.increment())) await callers.pause(500, 1000);
+  while ((await working.unfinished()).length > 0) await callers.pause(500, 1000);
+}
