@@ -1,0 +1,166 @@
+import { describe, expect, test } from 'vitest';
+import { decodeTask, nameOfTask } from '../../src/jobs/task.js';
+import { SimDisk } from './world/node.js';
+import { Site } from './world/site.js';
+
+const queue = 'jobs';
+let ids = 0;
+const newId = () => String(++ids).padStart(16, '0');
+const adding = (id, more = {}) => ({
+  ...{ kind: 'add', queue, id, requestId: newId(), data: Buffer.from(id) },
+  ...{ ttlSeconds: 3600, delayMs: 0, maxAttempts: 2, ...more },
+});
+const taking = (leaseSeconds = 10, leaseId = newId()) => ({ kind: 'take', queue, leaseId, leaseSeconds });
+const counting = (step = {}) => ({ kind: 'increment', key: 'hits', steps: [{ by: 1, ttlSeconds: 30, ...step }] });
+const taskIn = ({ entry }) => entry && { ...nameOfTask(entry.key), ...decodeTask(entry) };
+const times = (count, make) => Array.from({ length: count }, (_, index) => make(index));
+
+async function cluster(size, config = {}) {
+  const site = new Site();
+  const machines = times(size, (index) => index + 1);
+  const disks = machines.map(() => new SimDisk());
+  const optionsOf = (machine) => ({ seeds: [1, 2].slice(0, size), disk: disks[machine - 1], config });
+  const nodes = await site.startAll('n', machines, optionsOf);
+  const voters = nodes[0].core.gossip.voters.list.voters.map(({ id }) => nodes.find((node) => node.id === id));
+  const run = (call, node = nodes.at(-1)) => site.result(node.core.jobs.run(call));
+  const take = async (node = undefined) => taskIn(await run(taking(), node));
+  const asked = [];
+  site.world.observe({ asked: (_, { op }) => ['vote', 'job'].includes(op) && asked.push(op) });
+  const restart = (node) => site.start(node.id, Number(node.id.slice(1)), optionsOf(Number(node.id.slice(1))));
+  return { site, world: site.world, nodes, voters, run, take, asked, restart };
+}
+
+describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {
+  test('decide increments from all nodes together, and stop at the limit', async () => {
+    const { site, nodes, asked } = await cluster(size);
+    const calls = times(900, (index) => nodes[index % size].core.jobs.run(counting({ limit: 800 })));
+    const counts = (await site.result(Promise.all(calls))).map(({ counts: [count] }) => count);
+    const numbers = counts.filter(({ refusal }) => !refusal).map(({ value }) => value);
+    expect(numbers.sort((a, b) => a - b)).toEqual(times(800, (index) => index + 1));
+    expect(asked.length).toBeLessThanOrEqual(8 * size);
+  });
+
+  test('send nothing for 1,000 idle workers, and wake one for a new task', async () => {
+    const { site, nodes, run, asked } = await cluster(size);
+    const woken = [];
+    for (let index = 0; index < 1000; index++)
+      void nodes[index % size].core.jobs.takes.begin(taking()).result.then(({ outcome }) => woken.push(outcome.kind));
+    await site.run(1);
+    expect(asked.splice(0)).not.toContain('vote');
+    await site.run(5);
+    expect(asked).toEqual([]);
+    await run(adding('a'));
+    await site.run(1);
+    expect(woken).toEqual(['leased']);
+    expect(asked.filter((op) => op === 'job').length).toBeLessThanOrEqual(size + 1);
+  });
+});
+
+describe.each([3, 5])('the order of tasks on %i nodes', (size) => {
+  test.each(['kill', 'cutPower'])("survives the coordinator's %s", async (fault) => {
+    const { world, voters, run, take } = await cluster(size);
+    for (let index = 0; index < 40; index++) await run(adding(`t${index}`), voters[0]);
+    for (let index = 0; index < 39; index++) await take(voters[0]);
+    await run(adding('t40'), voters[0]);
+    world[fault](voters[0]);
+    const [sinceMs, node] = [world.elapsedMs, voters[2]];
+    await run(adding('t41'), node);
+    expect(world.elapsedMs - sinceMs).toBeLessThan(2500);
+    expect([await take(node), await take(node), await take(node)].map(({ id }) => id)).toEqual(['t39', 't40', 't41']);
+  });
+
+  test('survives the return of a coordinator that was cut off', async () => {
+    const { site, world, voters, run, take } = await cluster(size);
+    await take();
+    site.cut([Number(voters[0].id.slice(1))]);
+    await site.run(15);
+    expect(await run(taking(), voters[0])).toMatchObject({ kind: 'undecided' });
+    await run(adding('first', { ttlSeconds: 60 }), voters[1]);
+    site.heal();
+    await world.runUntil(() => !voters[0].core.gossip.voterTable.isMinority, 30_000);
+    await run(adding('second', { ttlSeconds: 60 }), voters[0]);
+    expect((await take(voters[0])).id).toBe('first');
+  });
+});
+
+test('a counter keeps its expiry, and a busy one does not push cluster time ahead', async () => {
+  const { site, nodes, run } = await cluster(1);
+  const { clock, jobs } = nodes[0].core;
+  await run(counting({ ttlSeconds: 2 }));
+  await site.run(1);
+  const flood = async () => {
+    for (let count = 0; count < 500; count++) await jobs.run(counting());
+  };
+  await site.result(flood());
+  expect(clock.clusterMs() - clock.nowMs()).toBeLessThan(2);
+  expect(await run(counting())).toMatchObject({ counts: [{ value: 502 }] });
+  await site.run(1.1);
+  expect(await run(counting())).toMatchObject({ counts: [{ value: 1 }] });
+});
+
+test('a task returns when its lease ends, is set aside after its last attempt, and can be put back', async () => {
+  const { site, nodes, run, take } = await cluster(3);
+  await run(adding('a'));
+  const first = await take();
+  const { outcome, waitedMs } = await site.result(nodes[1].core.jobs.takes.begin(taking()).result);
+  expect(waitedMs).toBeCloseTo(10_000, -2);
+  expect(taskIn(outcome)).toMatchObject({ id: 'a', attempts: 2 });
+  expect(await run({ kind: 'done', ...first })).toMatchObject({ kind: 'unmet' });
+  await site.run(11);
+  expect(await take()).toBeUndefined();
+  expect(await run({ kind: 'aside', queue })).toMatchObject({ tasks: [{ id: 'a', attempts: 2 }] });
+  await run({ kind: 'restore', queue, id: 'a' });
+  expect(await take()).toMatchObject({ id: 'a', attempts: 1 });
+});
+
+test('a repeated add or take has no second effect', async () => {
+  const { run, take } = await cluster(3);
+  const id = newId();
+  const [add, request] = [adding(id, { requestId: id }), taking()];
+  await run(add);
+  await run(adding('other'));
+  await run(request);
+  const task = taskIn(await run(request));
+  expect(task).toMatchObject({ id, attempts: 1 });
+  await run({ kind: 'done', ...task });
+  expect(await run(add)).toMatchObject({ isNew: true });
+  expect([(await take()).id, await take()]).toEqual(['other', undefined]);
+});
+
+test('a running task outlives its TTL, a waiting one is counted as expired, and nothing is left', async () => {
+  const { site, nodes, run, take } = await cluster(3);
+  for (const id of ['running', 'waiting']) await run(adding(id, { ttlSeconds: 3 }));
+  const task = await take();
+  await site.run(6);
+  expect(await take()).toBeUndefined();
+  expect(await run({ kind: 'done', ...task })).toMatchObject({ kind: 'ok' });
+  await site.run(30);
+  expect(nodes.map(({ metrics }) => metrics.value('repram_queue_tasks_expired_total'))).toEqual([1, 1, 1]);
+  expect(nodes.map(({ core }) => core.store.held.bytes)).toEqual([0, 0, 0]);
+});
+
+test.each([10, 5000, 60_000])('workers can empty a queue of %i-byte tasks that has filled the nodes', async (bytes) => {
+  const { site, nodes, run, take } = await cluster(3, { maxStorageBytes: 400_000 });
+  let added = 0;
+  while ((await run(adding(`t${added}`, { data: Buffer.alloc(bytes) }))).kind === 'added') added++;
+  await site.run(3);
+  while ((await run(adding(`t${added}`, { data: Buffer.alloc(bytes) }))).kind === 'added') added++;
+  expect(await run(adding('more', { data: Buffer.alloc(bytes) }))).toMatchObject({ kind: 'full' });
+  for (let done = 0; done < added; ) {
+    const task = await take();
+    if (task) done += Number((await run({ kind: 'done', ...task })).kind === 'ok');
+    else await site.run(1);
+    expect(site.world.elapsedMs).toBeLessThan(120_000);
+  }
+  expect(nodes[0].core.jobs.index.stats(queue)).toMatchObject({ waiting: 0 });
+});
+
+test('tasks whose votes were lost with a majority do not hold up newer tasks', async () => {
+  const { site, world, voters, run, take, restart } = await cluster(3);
+  await run(adding('old'));
+  for (const node of voters.slice(0, 2)) world.kill(node);
+  for (const node of voters.slice(0, 2)) restart(node);
+  await site.run(30);
+  expect(await run(adding('new'), voters[2])).toMatchObject({ kind: 'added' });
+  expect([(await take(voters[2]))?.id, (await take(voters[2]))?.id]).toContain('new');
+});
