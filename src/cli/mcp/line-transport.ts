@@ -22,6 +22,9 @@ const LAST_ANSWERS_MS = 1000;
 /**
  * Reading from stdin pauses while this many requests are pending, or while their total size reaches `MAX_LINE_BYTES`.
  */
+const MAX_PENDING = 2000;
+
+/** Maximum number of running tool calls, and of messages in a batch. */
 const MAX_REQUESTS = 100;
 
 const NEWLINE = 0x0a;
@@ -46,8 +49,12 @@ export class LineTransport implements Transport {
   readonly ended: Promise<void>;
   readonly #io: Pick<CliIo, 'stdin' | 'stdout'>;
   readonly #answering: Promise<unknown>;
-  /** The length of each pending request, by id. Bounded by `MAX_REQUESTS`. */
+  /** The length of each pending request, by id. Bounded by `MAX_PENDING` plus one batch. */
   readonly #open = new Map<RequestId, number>();
+  /** The pending tool calls that the server has received. */
+  readonly #running = new Set<RequestId>();
+  /** The other pending tool calls, oldest first. They wait here so that we can keep reading pings and cancellations. */
+  readonly #queued = new Map<RequestId, JSONRPCMessage>();
   /** The batch of each pending request that came in one. */
   readonly #batches = new Map<RequestId, Batch>();
   #onAnswer: () => void = () => undefined;
@@ -91,8 +98,14 @@ export class LineTransport implements Transport {
     } catch (error) {
       this.onerror?.(error as Error);
     }
-    const late = this.#answering.then(() => sleep(LAST_ANSWERS_MS));
-    await Promise.race([this.#until(() => this.#open.size === 0), late]);
+    // Keep going while the queue moves, so that a script can pipe in many calls.
+    let queued: number;
+    do {
+      queued = this.#queued.size;
+      const late = this.#answering.then(() => sleep(LAST_ANSWERS_MS));
+      await Promise.race([this.#until(() => this.#open.size === 0), late]);
+    } while (this.#queued.size < queued);
+    this.#queued.clear();
   }
 
   async #take(line: string | undefined): Promise<void> {
@@ -124,24 +137,40 @@ export class LineTransport implements Transport {
 
   async #pass(message: JSONRPCMessage, length: number): Promise<void> {
     if ('method' in message && 'id' in message) this.#open.set(message.id, length);
+    if ('method' in message && 'id' in message && message.method === 'tools/call') {
+      this.#queued.set(message.id, message);
+      return this.#startQueued();
+    }
     this.onmessage?.(message);
     // Cancelled requests get no response.
     if ('method' in message && message.method === 'notifications/cancelled')
       await this.#close(message.params?.['requestId'] as RequestId);
   }
 
+  #startQueued(): void {
+    for (const [id, message] of this.#queued) {
+      if (this.#running.size >= MAX_REQUESTS) return;
+      this.#queued.delete(id);
+      this.#running.add(id);
+      this.onmessage?.(message);
+    }
+  }
+
   async #close(id: RequestId): Promise<void> {
+    this.#queued.delete(id);
     const batch = this.#batches.get(id);
     this.#batches.delete(id);
     batch?.unanswered.delete(id);
     if (batch?.unanswered.size === 0 && batch.answers.length > 0) await this.#write(batch.answers);
     this.#open.delete(id);
+    this.#running.delete(id);
+    this.#startQueued();
     this.#onAnswer();
   }
 
   #hasRoom(): boolean {
     const length = [...this.#open.values()].reduce((sum, each) => sum + each, 0);
-    return this.#open.size < MAX_REQUESTS && length < MAX_LINE_BYTES;
+    return this.#open.size < MAX_PENDING && length < MAX_LINE_BYTES;
   }
 
   async #until(condition: () => boolean): Promise<void> {

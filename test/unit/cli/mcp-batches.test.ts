@@ -7,14 +7,17 @@ const cancel = (requestId: number) => ({ jsonrpc: '2.0', method: 'notifications/
 const invalid = { jsonrpc: '2.0', error: { code: -32_600, message: expect.any(String) } };
 
 /** Returns the output lines of a server that answers only pings. */
-async function converse(lines: readonly unknown[]): Promise<unknown[]> {
+async function converse(lines: readonly unknown[], started: number[] = []): Promise<unknown[]> {
   const written: unknown[] = [];
   const stdin = (async function* () {
     for (const line of lines) yield Buffer.from(`${JSON.stringify(line)}\n`);
   })();
   const stdout = { write: async (text: string) => void written.push(JSON.parse(text)) };
   const transport = new LineTransport({ stdin, stdout }, Promise.resolve());
-  transport.onmessage = ({ id, method }) => method === 'ping' && void transport.send(answer(id));
+  transport.onmessage = ({ id, method }) => {
+    if (method === 'tools/call') started.push(id);
+    if (method === 'ping') void transport.send(answer(id));
+  };
   await transport.start();
   await transport.ended;
   return written;
@@ -30,4 +33,12 @@ test.each([
   ['too many messages', [Array(101).fill(cancel(9))], [invalid]],
 ])('answers a batch with %s', async (_, lines, expected) => {
   expect(await converse(lines)).toEqual(expected);
+});
+
+test('reads pings and cancellations while tool calls queue, and never starts a cancelled call', async () => {
+  const ids = Array.from({ length: 102 }, (_, id) => id);
+  const started: number[] = [];
+  const lines = [...ids.map((id) => request(id, 'tools/call')), request(500), cancel(100), ...ids.map(cancel)];
+  expect(await converse(lines, started)).toEqual([answer(500)]);
+  expect(started).toEqual(ids.filter((id) => id !== 100));
 });
