@@ -80,6 +80,8 @@ test('clients need a token, but peers and supervisors do not', async () => {
   for (const path of ['/livez', '/readyz', '/', '/v1/health', '/v1/metrics', '/metrics']) {
     expect([path, await statusOf('GET', path)]).toEqual([path, 200]);
   }
+  expect(await statusOf('POST', '/v1/read', { body: '{"keys":[]}' })).toBe(401);
+  expect(await statusOf('POST', '/v1/read', { ...bearer(READER), body: '{"keys":[]}' })).toBe(200);
   expect(await statusOf('PUT', '/v1/data/k', { body: 'x' })).toBe(401);
   expect(await ask(first.port, 'PUT', '/v1/data/k', { ...bearer(READER), body: 'x' })).toMatchObject({ status: 403 });
   expect(await ask(first.port, 'DELETE', '/v1/data/k', bearer(READER))).toMatchObject({ status: 403 });
@@ -135,6 +137,7 @@ test('removing a token from the file revokes it and closes its streams, without 
   };
   expect(await askSession(1)).toBe(401);
   session.ws.send(encodeCalls([[0, { operation: OPERATIONS.TOKEN, key: '', body: READER }]]));
+  session.ws.send(encodeCalls([[9, { operation: OPERATIONS.WAIT, key: 'never', ttl: 300 }]]));
   expect(await askSession(2)).toBe(200);
   const [kept = changesFor(WRITER), ended = kept] = [WRITER, READER].map(changesFor);
   await writer.put('later/1', 'x');
@@ -143,6 +146,7 @@ test('removing a token from the file revokes it and closes its streams, without 
   await expect(ended.next()).rejects.toMatchObject({ status: 403 });
   await expect.poll(() => statusOf('GET', '/v1/keys', bearer(READER))).toBe(403);
   expect(await askSession(3)).toBe(403);
+  expect(session.answers.get(9)?.status).toBe(403);
   session.ws.close();
   await writer.put('later/2', 'x');
   expect((await kept.next()).value).toMatchObject({ key: 'later/2' });

@@ -91,6 +91,8 @@ describe('responses match the description for', () => {
     const headers = ['If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT'];
     for (const id of ['putValue', 'deleteValue']) await api.call(port, id, 501, { headers });
     await api.call(port, 'putValue', 413, { body: LARGE });
+    await api.call(port, 'readValues', 413, { body: LARGE });
+    await api.call(port, 'readValues', 400, { body: '{}' });
     await api.call(port, 'listKeys', 400, { with: { details: 'x' } });
     for (const id of ['watchKeys', 'watchEvents']) await api.call(port, id, 400, { with: { since: 'x' } });
     await api.call(port, 'createJoinToken', 400, { with: { once: 'x' } });
@@ -133,7 +135,8 @@ describe('responses match the description for', () => {
       ['busy', 503],
     ] as const) {
       answerWith(BodyReader.prototype, 'read', async () => ({ ok: false, reason }));
-      for (const id of ['putValue', 'joinCluster', 'beginMigration']) await api.call(scripted.port, id, status);
+      for (const id of ['putValue', 'readValues', 'joinCluster', 'beginMigration'])
+        await api.call(scripted.port, id, status);
     }
   });
 
@@ -143,6 +146,8 @@ describe('responses match the description for', () => {
     const parts = { prefix: 'notes/', limit: '1' };
     expect(json(await api.call(port, 'listKeys', 200, { with: parts }))).toEqual({ keys: [KEY], next_cursor: KEY });
     await api.call(port, 'listKeys', 200, { with: { ...parts, cursor: KEY, details: 'true' } });
+    await api.call(port, 'listKeys', 200, { with: { ...parts, values: 'true' } });
+    await api.call(port, 'readValues', 200);
   });
 
   test('event streams', async () => {

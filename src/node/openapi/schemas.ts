@@ -4,8 +4,9 @@ import { eventSchema } from '../api-client/event-answers.js';
 import { JOB_SCHEMAS } from '../api-client/job-answers.js';
 import { storage, texts } from '../api-client/schema-parts.js';
 import { overview } from '../status/overview-json.js';
-import { entryFacts, keyEvent } from '../store/key-json.js';
+import { entryFacts } from '../store/key-json.js';
 import { type Json, refTo } from './json.js';
+import { VALUE_SCHEMAS } from './value-schemas.js';
 
 const health = z.object({
   status: z.enum(['healthy', 'removed']).describe('`removed` if an operator has removed the node from its cluster.'),
@@ -32,7 +33,6 @@ const SCHEMAS = {
   Joined: answers.joined,
   KeyDetails: entryFacts,
   KeyDetailsPage: z.object({ keys: z.array(entryFacts), next_cursor: z.string().optional() }),
-  KeyEvent: keyEvent,
   KeyPage: answers.keysAnswer,
   Migration: answers.clusterMigration,
   MigrationPossible: answers.possible,
@@ -49,6 +49,7 @@ const SCHEMAS = {
   Task: answers.clusterTask,
   Tasks: answers.clusterTasks,
   Topology: answers.topology,
+  ...VALUE_SCHEMAS,
 };
 
 export type SchemaName = keyof typeof SCHEMAS;

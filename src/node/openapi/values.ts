@@ -13,7 +13,8 @@ import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../config/value-types.js';
 import { CONSISTENCIES, WAIT_FORM } from '../routes/data-routes.js';
-import { KEYS_PATH, WATCH_PATH } from '../routes/paths.js';
+import { MAX_INLINE_BYTES } from '../routes/inline-values.js';
+import { KEYS_PATH, READ_PATH, WATCH_PATH } from '../routes/paths.js';
 import type { VALUE_CALLS } from '../routes/value-calls.js';
 import {
   type ApiOperation,
@@ -27,7 +28,7 @@ import {
   text,
   withHeaders,
 } from './elements.js';
-import type { Json } from './json.js';
+import { type Json, refTo } from './json.js';
 
 type KeyCall = Extract<(typeof VALUE_CALLS)[keyof typeof VALUE_CALLS], { readonly method: string }>;
 
@@ -139,6 +140,37 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
   };
 }
 
+const MAX_VALUE_SIZE = optional(
+  'query',
+  'max_value_size',
+  `Leave out values of more than this many bytes. Defaults to ${MAX_INLINE_BYTES}.`,
+  { type: 'integer', minimum: 0, maximum: MAX_INLINE_BYTES },
+);
+
+const WITH_VALUES = [
+  optional('query', 'values', 'Include the values. Required for `max_value_size`.', FLAG),
+  MAX_VALUE_SIZE,
+];
+
+const READ_VALUES: ApiOperation = {
+  operationId: 'readValues',
+  summary: 'Read many keys',
+  description: 'Reads this node’s copy. A node that is not ready returns 503 instead of reporting a key as missing.',
+  parameters: [MAX_VALUE_SIZE],
+  requestBody: {
+    required: true,
+    content: {
+      'application/json': { schema: refTo('schemas', 'ReadRequest'), example: { keys: ['notes/1', 'notes/2'] } },
+    },
+  },
+  responses: {
+    200: json('The values, in the order of the request.', 'ReadResult'),
+    400: text('Invalid body, key or parameter.'),
+    408: text('The request body arrived too slowly.'),
+    413: text('The request body is too large.'),
+  },
+};
+
 const PAGING = [
   optional('query', 'prefix', 'Only list keys that start with this prefix.'),
   optional('query', 'cursor', 'The `next_cursor` from the previous response.'),
@@ -211,17 +243,19 @@ export function valuePaths(config: NodeConfig): Paths {
       get: {
         operationId: 'listKeys',
         summary: 'List keys',
-        description: 'Keys are sorted bytewise. If the response has a `next_cursor`, more keys follow.',
-        parameters: PAGING,
+        description:
+          'Keys are sorted bytewise, so `10` comes before `2`. If the response has a `next_cursor`, more keys follow.',
+        parameters: [...PAGING, ...WITH_VALUES],
         responses: {
-          200: json('The keys.', ['KeyPage', 'KeyDetailsPage'], {
+          200: json('The keys.', ['KeyPage', 'KeyDetailsPage', 'KeyValuePage'], {
             keys: ['notes/1', 'notes/2'],
             next_cursor: 'notes/2',
           }),
-          400: text('`limit` is not a positive integer, or `details` is not `true` or `false`.'),
+          400: text('Invalid parameter.'),
         },
       },
     },
+    [READ_PATH]: { post: READ_VALUES },
     [WATCH_PATH]: {
       get: {
         operationId: 'watchKeys',
@@ -234,6 +268,7 @@ export function valuePaths(config: NodeConfig): Paths {
             'Send a `cut-off` event every 2 s while the node is cut off from its cluster.',
             FLAG,
           ),
+          ...WITH_VALUES,
           ...POSITION,
         ],
         responses: {

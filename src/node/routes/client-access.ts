@@ -9,7 +9,7 @@ import type { ClientTokens, Permission, TokenHolder } from '../http/client-token
 import { onceClosed } from '../http/connections.js';
 import { isRead, replyText } from '../http/replies.js';
 import { quoted } from '../text.js';
-import { MCP_PATH, METRICS_PATH, PAGE_PATH } from './paths.js';
+import { MCP_PATH, METRICS_PATH, PAGE_PATH, READ_PATH } from './paths.js';
 import { CALL_BY_METHOD } from './value-calls.js';
 
 /**
@@ -26,11 +26,13 @@ export function openPathsOf({ protectMetrics = false }: Pick<NodeConfig, 'protec
 function permissionFor(req: IncomingMessage, path: string): Permission {
   if (path.startsWith(DATA_PREFIX)) return CALL_BY_METHOD.get(req.method ?? '')?.permission ?? 'write';
   // Any MCP request needs read access. The MCP server checks write access for each tool call.
-  return isRead(req) || path === MCP_PATH ? 'read' : 'write';
+  return isRead(req) || path === READ_PATH || path === MCP_PATH ? 'read' : 'write';
 }
 
 /** Authorizes client requests by their bearer token. Peer and admin routes have their own checks. */
 export class ClientAccess {
+  /** Called after the set of valid tokens has changed. */
+  onChange: (() => void) | undefined;
   readonly #tokens: ClientTokens;
   readonly #openPaths: ReadonlySet<string>;
   #revision = 0;
@@ -114,6 +116,7 @@ export class ClientAccess {
     this.#revision++;
     this.#proven = new WeakMap();
     for (const [res, token] of this.#answers) if (this.#tokens.holderOf(token) === undefined) res.destroy();
+    this.onChange?.();
   }
 }
 

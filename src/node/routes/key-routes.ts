@@ -1,12 +1,14 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { Clock, Metrics } from '../../gossip/ports/ports.js';
+import type { Metrics } from '../../gossip/ports/ports.js';
 import type { KeyQuery, Store } from '../../gossip/ports/store.js';
+import type { Core } from '../core.js';
 import type { AnswerWriter } from '../http/answers.js';
 import { BASE_HEADERS, corsHeaders, type RawHeaders, replyMethodNotAllowed, replyText } from '../http/replies.js';
 import { countMalformed, flagIn, parameterIn } from '../http/request-target.js';
 import { factsOf } from '../store/entry-facts.js';
 import type { EntryFacts } from '../store/key-json.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
+import { inlineEntry, valuesIn } from './inline-values.js';
 
 const ALLOW = 'GET, HEAD, OPTIONS';
 const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
@@ -16,14 +18,14 @@ const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'
  * backpressure.
  */
 export class KeyRoutes {
-  readonly #clock: Pick<Clock, 'nowMs'>;
+  readonly #clock: Core['clock'];
   readonly #store: Pick<Store, 'keys' | 'get'>;
   readonly #answers: AnswerWriter;
   readonly #malformed;
 
   constructor(
     metrics: Metrics,
-    { clock, store }: { readonly clock: Pick<Clock, 'nowMs'>; readonly store: Pick<Store, 'keys' | 'get'> },
+    { clock, store }: { readonly clock: Core['clock']; readonly store: Pick<Store, 'keys' | 'get'> },
     answers: AnswerWriter,
   ) {
     this.#clock = clock;
@@ -36,12 +38,16 @@ export class KeyRoutes {
     if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(req, res, ALLOW);
     const details = flagIn(query, 'details');
     const wanted = keyQuery(query);
-    if (!details.ok || !wanted.ok) {
+    const values = valuesIn(query);
+    if (!details.ok || !wanted.ok || !values.ok) {
       this.#malformed.inc();
-      const fault = details.ok ? wanted : details;
-      return replyText(req, res, 400, (!fault.ok && fault.detail) || 'Bad request');
+      const fault = [details, wanted, values].find((parsed) => !parsed.ok);
+      return replyText(req, res, 400, fault?.detail ?? 'Bad request');
     }
-    const list = keyList(this.#store, wanted.value, details.value ? (key) => this.#detailsOf(key) : undefined);
+    const maxBytes = values.value;
+    const itemOf =
+      details.value || maxBytes !== undefined ? (key: string) => this.#detailsOf(key, maxBytes) : undefined;
+    const list = keyList(this.#store, wanted.value, itemOf, maxBytes);
     const first = list.next();
     const length = first.done ? ['Content-Length', String(first.value.byteLength)] : [];
     res.writeHead(200, [...HEADERS, ...length, ...corsHeaders(req.headers.origin)]);
@@ -50,9 +56,12 @@ export class KeyRoutes {
   }
 
   /** Returns `undefined` if the value expired after its key was listed. */
-  #detailsOf(key: string): EntryFacts | undefined {
+  #detailsOf(key: string, maxValueBytes: number | undefined): EntryFacts | undefined {
     const entry = this.#store.get(key);
-    return entry && factsOf(entry, this.#clock.nowMs());
+    if (entry === undefined) return undefined;
+    return maxValueBytes === undefined
+      ? factsOf(entry, this.#clock.nowMs())
+      : inlineEntry(entry, maxValueBytes, this.#clock);
   }
 }
 
@@ -91,13 +100,15 @@ const LOOKS_AT_A_TIME = 2000;
  * Keys are read from the store lazily, so the list can include changes made while it is being sent.
  *
  * @param itemOf maps a key to its list item, or to `undefined` to omit it
+ * @param maxValueBytes set if the items include values
  */
 export function* keyList(
   store: Pick<Store, 'keys'>,
   query: Omit<KeyQuery, 'looks'>,
   itemOf?: (key: string) => object | undefined,
+  maxValueBytes?: number,
 ): Generator<Buffer, Buffer, undefined> {
-  let text = '{"keys":[';
+  let text = openingOf(maxValueBytes);
   let remaining = query.limit ?? Number.POSITIVE_INFINITY;
   let separator = '';
   let last: string | undefined;
@@ -106,9 +117,12 @@ export function* keyList(
     const limit = Math.min(remaining + 1, KEYS_AT_A_TIME);
     const { keys, nextCursor } = store.keys({ ...from, limit, looks: LOOKS_AT_A_TIME });
     const listed = keys.slice(0, remaining);
-    const items = itemOf === undefined ? listed : listed.map(itemOf).filter((item) => item !== undefined);
-    if (items.length > 0) {
-      text += separator + JSON.stringify(items).slice(1, -1);
+    for (const json of jsonOf(listed, itemOf)) {
+      if (text.length >= PART_LENGTH) {
+        yield Buffer.from(text);
+        text = '';
+      }
+      text += separator + json;
       separator = ',';
     }
     last = listed.at(-1) ?? last;
@@ -119,5 +133,21 @@ export function* keyList(
     if (text.length < PART_LENGTH && keys.length === limit) continue;
     yield Buffer.from(text);
     text = '';
+  }
+}
+
+function openingOf(maxValueBytes: number | undefined): string {
+  return maxValueBytes === undefined ? '{"keys":[' : `{"max_value_size":${maxValueBytes},"keys":[`;
+}
+
+/** Yields plain keys together, but other items one by one, because a single value can fill a part. */
+function* jsonOf(keys: readonly string[], itemOf?: (key: string) => object | undefined): Generator<string> {
+  if (itemOf === undefined) {
+    if (keys.length > 0) yield JSON.stringify(keys).slice(1, -1);
+    return;
+  }
+  for (const key of keys) {
+    const item = itemOf(key);
+    if (item !== undefined) yield JSON.stringify(item);
   }
 }

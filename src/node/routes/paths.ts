@@ -7,6 +7,7 @@ export const OPENAPI_PATH = '/v1/openapi.json';
 export const MCP_PATH = '/mcp';
 export const EVENTS_PATH = '/v1/events';
 export const KEYS_PATH = '/v1/keys';
+export const READ_PATH = '/v1/read';
 export const WATCH_PATH = '/v1/watch';
 export const INCREMENT_PATH = '/v1/increment';
 export const QUEUE_PREFIX = '/v1/queues/';
@@ -33,7 +34,5 @@ export function isJobPath(path: string): boolean {
 
 /** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */
 export function isSharedPath(path: string): boolean {
-  return (
-    path.startsWith(DATA_PREFIX) || isJobPath(path) || [KEYS_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path)
-  );
+  return path.startsWith(DATA_PREFIX) || isJobPath(path) || [KEYS_PATH, READ_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path);
 }

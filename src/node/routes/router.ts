@@ -55,10 +55,12 @@ import {
   OVERVIEW_PATH,
   PAGE_PATH,
   PROBES,
+  READ_PATH,
   STATUS_PATH,
   WATCH_PATH,
 } from './paths.js';
 import { PeerHandler, PeerRoutes } from './peer-handler.js';
+import { ReadRoutes } from './read-routes.js';
 import { RolloutRoutes } from './rollout-routes.js';
 import { CALL_BY_METHOD } from './value-calls.js';
 import { WatchRoutes } from './watch-routes.js';
@@ -137,6 +139,7 @@ export class Router {
     const answers = new AnswerWriter(ports, this.#unread);
     this.data = new DataRoutes(ports.metrics, core, config, this.#bodies, answers);
     const keys = new KeyRoutes(ports.metrics, core, answers);
+    const reads = new ReadRoutes(ports.metrics, core, this.#bodies, answers);
     this.#isReady = () => readinessOf(core).ready;
     this.#serving = core.serving;
     this.#tree = core.tree;
@@ -151,6 +154,7 @@ export class Router {
     this.#routes = new Map<string, Handler>([
       ...(config.noMcp ? [] : [[MCP_PATH, (req, res) => mcp.handle(req, res)] as [string, Handler]]),
       [KEYS_PATH, (req, res, { query }) => keys.handle(req, res, query)],
+      [READ_PATH, (req, res, { query }) => reads.handle(req, res, query)],
       [WATCH_PATH, (req, res, { query }) => watch.handle(req, res, query)],
       [EVENTS_PATH, (req, res, { query }) => stream.handle(req, res, query)],
     ]);
@@ -165,6 +169,7 @@ export class Router {
       watch,
     };
     this.sessions = new SessionServer({ ...ports, clock: core.clock }, parts, config);
+    this.#access.onChange = () => this.sessions.endRevokedWaits();
     this.events = {
       close: () => {
         stream.close();

@@ -16,8 +16,11 @@ import {
   replyText,
 } from '../http/replies.js';
 import { countMalformed, flagIn } from '../http/request-target.js';
+import { entityTag } from '../store/entry-facts.js';
 import { KeyChanges } from '../store/key-changes.js';
+import type { KeyChange } from '../store/key-json.js';
 import { EventStreams, MAX_BACKLOG_BYTES, positionOf, RETRY_MS, type StreamOptions } from './event-streams.js';
+import { type InlineValue, inlineValue, valuesIn } from './inline-values.js';
 import { CUT_OFF_NOTICE_MS } from './waits.js';
 
 /** Changes are batched for this long after the first change or the previous batch, in milliseconds. */
@@ -43,6 +46,8 @@ interface Subscription {
 interface EventSubscription extends Subscription {
   /** The subscriber has been sent all matching changes up to this id. */
   since: number;
+  /** Set if the subscriber wants values. */
+  readonly maxValueBytes?: number | undefined;
 }
 
 interface Poll extends EventSubscription {
@@ -56,6 +61,7 @@ interface Poll extends EventSubscription {
 export class WatchRoutes {
   readonly #nodeId: string;
   readonly #clock: Core['clock'];
+  readonly #store: Pick<Core['store'], 'get'>;
   readonly #tree: Pick<Core['tree'], 'isCutOff'>;
   /** Runs while clients are watching. */
   readonly #notices: Ticker;
@@ -79,6 +85,7 @@ export class WatchRoutes {
   ) {
     this.#nodeId = nodeId;
     this.#clock = clock;
+    this.#store = store;
     this.#tree = tree;
     this.#streamBytes = new Allowance(clock, budgetsOf(ports).unread);
     this.#pollBytes = new Allowance(clock, budgetsOf(ports).sessions);
@@ -108,9 +115,11 @@ export class WatchRoutes {
     if (!since.ok) return this.#refuse(req, res, since.detail ?? 'Invalid since');
     const failover = flagIn(query, 'failover');
     if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
-    const reader = { prefix, canFailOver: failover.value, since: 0 };
+    const values = valuesIn(query);
+    if (!values.ok) return this.#refuse(req, res, values.detail ?? 'Invalid values');
+    const reader = { prefix, canFailOver: failover.value, since: 0, maxValueBytes: values.value };
     this.#streams.serve(req, res, reader, () => {
-      const events = this.#missed(prefix, since.value);
+      const events = this.#missed(prefix, since.value, values.value);
       reader.since = this.#changes.lastId;
       // The notice comes first, so that the client can leave before it relies on this node's keys.
       const notice = reader.canFailOver && this.#tree.isCutOff ? [this.#cutOff(since.value ?? reader.since)] : [];
@@ -201,24 +210,24 @@ export class WatchRoutes {
     replyText(req, res, 400, fault);
   }
 
-  #missed(prefix: string, since: number | undefined): readonly Buffer[] {
+  #missed(prefix: string, since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
     this.#changes.begin();
     this.#notices.start();
-    return this.#eventsAfter(prefix, since);
+    return this.#eventsAfter(prefix, since, maxValueBytes);
   }
 
   /**
    * Returns `hello` followed by the changes that the client missed. If they exceed `MAX_REPLAY_BYTES`, only the newest
    * are included.
    */
-  #eventsAfter(prefix: string, since: number | undefined): readonly Buffer[] {
+  #eventsAfter(prefix: string, since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
     const begin = since ?? this.#changes.lastId;
     const { from, hasGap, events } = this.#changes.after(begin);
     const missed: Buffer[] = [];
     let [bytes, after] = [0, from];
     for (const change of events.toReversed()) {
       if (!change.key.startsWith(prefix)) continue;
-      const event = this.#formatted.of(change);
+      const event = this.#format(change, maxValueBytes);
       bytes += event.byteLength;
       if (bytes > MAX_REPLAY_BYTES) {
         after = change.id;
@@ -226,10 +235,24 @@ export class WatchRoutes {
       }
       missed.push(event);
     }
-    const hello = { id: begin, at: this.#now(), kind: 'hello', node_id: this.#nodeId };
+    const hello = { id: begin, at: this.#now(), kind: 'hello', node_id: this.#nodeId, max_value_size: maxValueBytes };
     const isGapReported = (hasGap || after !== from) && since !== 0;
     const gap = isGapReported ? [this.#gap(begin, after)] : [];
     return [formatEvent(hello), ...gap, ...missed.reverse()];
+  }
+
+  /** Values come from the store and aren't cached, so a replay never returns a deleted or expired value. */
+  #format(change: KeyChange, maxValueBytes: number | undefined): Buffer {
+    if (maxValueBytes === undefined || change.kind !== 'written') return this.#formatted.of(change);
+    return formatEvent({ ...change, ...this.#valueOf(change, maxValueBytes) });
+  }
+
+  #valueOf({ key, size, etag }: KeyChange & { readonly kind: 'written' }, maxBytes: number): InlineValue {
+    // Sizes are checked first, because an ETag may need a checksum of the whole value.
+    if (size > maxBytes) return { value_omitted: 'too_large' };
+    const entry = this.#store.get(key);
+    if (entry?.bytes.byteLength !== size || entityTag(entry) !== etag) return { value_omitted: 'changed' };
+    return inlineValue(entry, maxBytes, this.#clock);
   }
 
   #gather(): void {
@@ -279,7 +302,7 @@ export class WatchRoutes {
       if (bytes > maxBytes) break;
       reader.since = change.id;
       if (!change.key.startsWith(reader.prefix)) continue;
-      const event = this.#formatted.of(change);
+      const event = this.#format(change, reader.maxValueBytes);
       bytes += event.byteLength;
       piece.push(event);
     }

@@ -84,6 +84,14 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
     for (const session of this.#open.values()) session.leave();
   }
 
+  /** Ends the waits and watches of sessions whose token is no longer valid. They are answered with 403. */
+  endRevokedWaits(): void {
+    for (const { token, onGone } of this.#open.values()) {
+      if (onGone.size === 0 || this.#parts.access.refusalOf(token, 'read') === undefined) continue;
+      for (const end of onGone) end();
+    }
+  }
+
   make(session: Session, call: DecodedCall): void {
     this.#calls.make(session, call);
   }

@@ -48,7 +48,7 @@ export class Session {
   canFailOver = false;
   /** When the last message arrived, in monotonic milliseconds. */
   usedMs: number = performance.now();
-  /** Callbacks that cancel pending calls when the client disconnects. Bounded by `MAX_CALLS`. */
+  /** Callbacks that cancel pending calls when the client disconnects or loses access. Bounded by `MAX_CALLS`. */
   readonly onGone: Set<() => void> = new Set();
   readonly #ws: WebSocket;
   readonly #socket: Socket;

@@ -85,7 +85,7 @@ describe('placeholders', () => {
   });
 
   test('the schemas allow the empty value of each optional argument', () => {
-    const empty = { string: '', number: 0, integer: 0, boolean: false };
+    const empty = { string: '', number: 0, integer: 0, boolean: false, array: [] };
     for (const { schema } of Object.values(TOOLS)) {
       const published = z.toJSONSchema(schema, { io: 'input' });
       const properties = published.properties as Record<string, { type: string }>;
