@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { type Infer, object, whole } from './schema-parts.js';
 
 const value = {
-  value: z.string().optional().describe('The task, if it is valid UTF-8.'),
+  value: z.string().optional().describe('The task, if it is plain text.'),
   value_base64: z.string().optional().describe('The task otherwise.'),
 };
 const id = z.string();

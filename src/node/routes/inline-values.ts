@@ -13,21 +13,23 @@ export const MAX_INLINE_BYTES: number = 32 * 1024;
 export const OMISSIONS = ['too_large', 'changed', 'response_full'] as const;
 
 export type InlineValue =
-  | { readonly created_at: string; readonly value: string }
-  | { readonly created_at: string; readonly value_base64: string }
+  | ({ readonly created_at: string } & ValueJson)
   | { readonly value_omitted: (typeof OMISSIONS)[number] };
 
 /** JSON needs six bytes for each of these characters, so base64 is the safer size. */
 const CONTROL = /[^\P{Cc}\t\n\r]/u;
 
-export function inlineValue(entry: Entry, maxBytes: number, clock: Core['clock']): InlineValue {
-  const { buffer, byteOffset, byteLength } = entry.bytes;
-  if (byteLength > maxBytes) return { value_omitted: 'too_large' };
+type ValueJson = { readonly value: string } | { readonly value_base64: string };
+
+export function valueJson({ buffer, byteOffset, byteLength }: Uint8Array): ValueJson {
   const bytes = Buffer.from(buffer, byteOffset, byteLength);
-  const created_at = isoTime(clock.wallAt(entry.createdMs));
   const value = isUtf8(bytes) ? bytes.toString() : undefined;
-  if (value !== undefined && !CONTROL.test(value)) return { created_at, value };
-  return { created_at, value_base64: bytes.toString('base64') };
+  return value === undefined || CONTROL.test(value) ? { value_base64: bytes.toString('base64') } : { value };
+}
+
+export function inlineValue({ bytes, createdMs }: Entry, maxBytes: number, clock: Core['clock']): InlineValue {
+  if (bytes.byteLength > maxBytes) return { value_omitted: 'too_large' };
+  return { created_at: isoTime(clock.wallAt(createdMs)), ...valueJson(bytes) };
 }
 
 export function inlineEntry(entry: Entry, maxBytes: number, clock: Core['clock']): EntryFacts & InlineValue {

@@ -1,8 +1,8 @@
 import type { Entry } from '../../gossip/basics/entry.js';
-import { encodeBase64, textOf } from '../../gossip/wire/fields.js';
 import type { JobOutcome, ListedTask, QueueStats } from '../../jobs/calls.js';
 import { decodeTask, nameOfTask, type Task } from '../../jobs/task.js';
 import type { QueueStatsJson, SetAsideTaskJson, TakenTaskJson } from '../api-client/job-answers.js';
+import { valueJson } from './inline-values.js';
 
 /** The answer to a call on a counter or a queue, for HTTP and sessions alike. */
 export interface JobAnswer {
@@ -38,11 +38,6 @@ export function failure(
     default:
       return refusal(504, unknownText);
   }
-}
-
-function valueJson(bytes: Uint8Array): { readonly value: string } | { readonly value_base64: string } {
-  const value = textOf(bytes);
-  return value === undefined ? { value_base64: encodeBase64(bytes) } : { value };
 }
 
 function secondsOf(ms: number): number {

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { Metrics } from '../../gossip/ports/ports.js';
-import { isKey } from '../../gossip/wire/fields.js';
+import { isClientKey } from '../../gossip/wire/fields.js';
 import type { Core } from '../core.js';
 import type { AnswerWriter } from '../http/answers.js';
 import type { BodyReader } from '../http/bodies.js';
@@ -97,6 +97,6 @@ function keysIn(body: Uint8Array): Parsed<readonly string[]> {
   }
   const { keys } = json;
   if (!Array.isArray(keys) || keys.length > MAX_READ_KEYS || Object.keys(json).length > 1) return refuse(INVALID_BODY);
-  const invalid = keys.findIndex((key) => !isKey(key));
+  const invalid = keys.findIndex((key) => !isClientKey(key));
   return invalid < 0 ? accept([...new Set<string>(keys)]) : refuse(`${INVALID_KEY}; see keys[${invalid}]`);
 }

@@ -183,7 +183,14 @@ export class SessionCalls {
         address: session.address,
         onGone,
       });
-      session.end({ id, status: answer.status, body: Buffer.from(answer.body), retryAfter: answer.retryAfter });
+      // The token may have been revoked while a take waited.
+      const refusal = end && this.#rightsOf(session)[declared.permission];
+      const { status, retryAfter } = answer;
+      session.end(
+        refusal
+          ? refuse(call, refusal.status, refusal.text)
+          : { id, status, body: Buffer.from(answer.body), retryAfter },
+      );
     } catch (error) {
       session.end(this.#failed(call, error));
     }
