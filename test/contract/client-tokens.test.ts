@@ -82,6 +82,9 @@ test('clients need a token, but peers and supervisors do not', async () => {
   }
   expect(await statusOf('POST', '/v1/read', { body: '{"keys":[]}' })).toBe(401);
   expect(await statusOf('POST', '/v1/read', { ...bearer(READER), body: '{"keys":[]}' })).toBe(200);
+  for (const path of ['/v1/increment?key=k', '/v1/queues/jobs/add', '/v1/queues/jobs/take'])
+    expect([await statusOf('POST', path), await statusOf('POST', path, bearer(READER))]).toEqual([401, 403]);
+  expect(await statusOf('GET', '/v1/queues/jobs')).toBe(401);
   expect(await statusOf('PUT', '/v1/data/k', { body: 'x' })).toBe(401);
   expect(await ask(first.port, 'PUT', '/v1/data/k', { ...bearer(READER), body: 'x' })).toMatchObject({ status: 403 });
   expect(await ask(first.port, 'DELETE', '/v1/data/k', bearer(READER))).toMatchObject({ status: 403 });

@@ -2,11 +2,13 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { Writer } from '../../src/gossip/replication/writes/writer.js';
 import { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
 import type { ChangeOutcome } from '../../src/gossip/wire/conditional-change.js';
+import { Jobs } from '../../src/jobs/jobs.js';
 import { defaultConfig } from '../../src/node/config/resolve.js';
 import { BodyReader } from '../../src/node/http/bodies.js';
 import { RequestAdmission } from '../../src/node/http/request-admission.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { CLUSTER_PATHS } from '../../src/node/openapi/cluster.js';
+import { JOB_PATHS } from '../../src/node/openapi/jobs.js';
 import { STATE_PATHS } from '../../src/node/openapi/state.js';
 import { valuePaths } from '../../src/node/openapi/values.js';
 import { PageRoutes } from '../../src/node/routes/page-routes.js';
@@ -47,7 +49,7 @@ function answerWith(prototype, method: string, answer: (...given) => unknown): v
 describe('the OpenAPI description', () => {
   test('lists exactly the routes that the node serves', async () => {
     const { paths } = json(await ask(node.port, 'GET', '/v1/openapi.json')) as { paths: object };
-    const described = { ...valuePaths(defaultConfig()), ...STATE_PATHS, ...CLUSTER_PATHS };
+    const described = { ...valuePaths(defaultConfig()), ...JOB_PATHS, ...STATE_PATHS, ...CLUSTER_PATHS };
     expect(Object.keys(paths).sort()).toEqual(Object.keys(described).sort());
     for (const [path, item] of Object.entries(paths)) expect(item, path).not.toEqual({});
   });
@@ -135,8 +137,38 @@ describe('responses match the description for', () => {
       ['busy', 503],
     ] as const) {
       answerWith(BodyReader.prototype, 'read', async () => ({ ok: false, reason }));
-      for (const id of ['putValue', 'readValues', 'joinCluster', 'beginMigration'])
+      for (const id of ['putValue', 'addTask', 'readValues', 'joinCluster', 'beginMigration'])
         await api.call(scripted.port, id, status);
+    }
+  });
+
+  const call = (id, status, given = {}, body = '') => api.call(node.port, id, status, { with: given, body });
+
+  test('counters and queues', async () => {
+    const [task, lease] = [{ id: 'a' }, { lease_id: 'x'.repeat(16) }];
+    const both = { ...task, ...lease };
+    for (const status of [200, 409]) await call('increment', status, { key: 'hits', limit: '1' });
+    await call('increment', 422, { key: 'hits', by: String(Number.MAX_SAFE_INTEGER) });
+    for (const status of [201, 200]) await call('addTask', status, { ...task, max_attempts: '1' }, 'text');
+    await call('addTask', 413, task, 'x'.repeat(70_000));
+    for (const id of ['takeTask', 'releaseTask', 'takeTask']) await call(id, 200, lease);
+    for (const status of [200, 409]) for (const id of ['renewTask', 'retryTask']) await call(id, status, both);
+    for (const id of ['getQueue', 'listSetAsideTasks', 'takeTask']) await call(id, 200);
+    for (const status of [200, 409]) await call('restoreTask', status, task);
+    await call('takeTask', 200, lease);
+    for (const status of [200, 409]) await call('finishTask', status, both);
+  });
+
+  test('failed calls on counters and queues', async () => {
+    for (const { operationId: id, method, parameters } of api.calls.filter(({ tags }) => tags.includes('Jobs'))) {
+      const given = Object.fromEntries(
+        parameters.filter((each) => each.required).map(({ name }) => [name, 'x'.repeat(16)]),
+      );
+      await call(id, 400, { ...given, [parameters[0].name]: 'x'.repeat(1025) });
+      answerWith(Jobs.prototype, 'run', async () => ({ kind: 'unknown' }));
+      await call(id, 504, given);
+      answerWith(Jobs.prototype, 'run', async () => ({ kind: 'full' }));
+      if (method === 'post') await call(id, 507, given);
     }
   });
 
