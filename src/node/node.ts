@@ -229,13 +229,17 @@ function assemble(
       // are connecting to ourselves, and the certificate is for our public name.
       fetch: fetchOver(() => createAgent({ rejectUnauthorized: tls === undefined })),
     });
-  let ownClient: Repram | undefined;
-  const client = (): Repram => {
-    // `/mcp` uses this client. With a secret, it would decrypt values for anyone who can reach the node.
-    ownClient ??= clientWith(false);
-    return ownClient;
+  const lazyClient = (): (() => Repram) => {
+    let created: Repram | undefined;
+    return () => {
+      created ??= clientWith(false);
+      return created;
+    };
   };
-  const router = new Router({ ...ports, clientTokens, askNode, notes: client }, config, self, core, events, omega);
+  // `/mcp` gets its own client, because a program may close the other. With a secret, it would decrypt values for
+  // anyone who can reach the node.
+  const [client, notes] = [lazyClient(), lazyClient()];
+  const router = new Router({ ...ports, clientTokens, askNode, notes }, config, self, core, events, omega);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
     started: core.gossip.belonging.released,
     get mayAccept() {

@@ -144,11 +144,14 @@ describe('responses match the description for', () => {
 
   const call = (id, status, given = {}, body = '') => api.call(node.port, id, status, { with: given, body });
 
-  test('counters and queues', async () => {
-    const [task, lease] = [{ id: 'a' }, { lease_id: 'x'.repeat(16) }];
-    const both = { ...task, ...lease };
+  test('counters', async () => {
     for (const status of [200, 409]) await call('increment', status, { key: 'hits', limit: '1' });
     await call('increment', 422, { key: 'hits', by: String(Number.MAX_SAFE_INTEGER) });
+  });
+
+  test('queues', async () => {
+    const [task, lease] = [{ id: 'a' }, { lease_id: 'x'.repeat(16) }];
+    const both = { ...task, ...lease };
     for (const status of [201, 200]) await call('addTask', status, { ...task, max_attempts: '1' }, 'text');
     await call('addTask', 413, task, 'x'.repeat(70_000));
     for (const id of ['takeTask', 'releaseTask', 'takeTask']) await call(id, 200, lease);
