@@ -20,6 +20,7 @@ import { waitFor } from './calls/wait.js';
 import { watch } from './calls/watch.js';
 import { WriteOrder } from './calls/write-order.js';
 import type { Cipher } from './cipher.js';
+import { ASYNC_DISPOSE, Closers, clientClosed } from './closing.js';
 import type { NodeRequest } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
@@ -62,8 +63,13 @@ export class Client implements Repram {
   readonly #updates: Updates;
   /** Set if the client has a secret. Values only pass through `#bodyOf` and `#entryOf`, which use it. */
   readonly #cipher: Cipher | undefined;
-  /** Cleared after the first warning. */
-  #warn: ((message: string) => void) | undefined;
+  readonly #warn: (message: string) => void;
+  #hasWarnedOfTtl = false;
+  /** Calls that may wait forever. */
+  readonly #waits = new Closers();
+  /** Claims and kept values. */
+  readonly #renewals = new Closers();
+  #closed: Promise<void> | undefined;
 
   constructor(nodes: Nodes, warn: (message: string) => void, cipher?: Cipher) {
     this.#cipher = cipher;
@@ -81,6 +87,27 @@ export class Client implements Repram {
 
   keyPage(prefix: string, after: string | undefined, limit: number): Promise<KeyListPage> {
     return keyPage(this.#nodes, { prefix, after, signal: undefined }, limit);
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.close();
+  }
+
+  async #close(): Promise<void> {
+    // Writes finish first, because a claim may protect them.
+    await Promise.all([this.#waits.closeAll(), this.#order.drained()]);
+    await this.#renewals.closeAll();
+    this.#nodes.close();
+  }
+
+  #checkCall(method: string, options: unknown, allowed: readonly string[]): void {
+    if (this.#closed !== undefined) throw clientClosed();
+    checkOptions(method, options, allowed);
   }
 
   async #bodyOf(key: string, value: unknown): Promise<RequestBody> {
@@ -110,7 +137,7 @@ export class Client implements Repram {
   }
 
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<Written> {
-    checkOptions('put', options, ['ttl', 'signal']);
+    this.#checkCall('put', options, ['ttl', 'signal']);
     const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
     const { signal } = options;
     const written = await this.#inOrder(key, value, signal, (body) => this.#write(key, body, asked, { signal }));
@@ -119,7 +146,7 @@ export class Client implements Repram {
   }
 
   async keep(key: string, value: unknown, options: PutOptions = {}): Promise<Presence> {
-    checkOptions('keep', options, ['ttl', 'signal']);
+    this.#checkCall('keep', options, ['ttl', 'signal']);
     const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
     const ttl = asked ?? PRESENCE_TTL_S;
     const kept: Kept = {
@@ -128,8 +155,9 @@ export class Client implements Repram {
       put: async (body, limits) => (await this.#write(key, body, ttl, limits)).ttl,
       overwrite: (body, limited) => this.#overwrite(key, body, ttl, limited),
       granted: (given) => this.#checkTtl(key, asked, given),
+      failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),
     };
-    return this.#order.run('write', key, options.signal, () => keep(kept, options.signal));
+    return this.#order.run('write', key, options.signal, () => keep(kept, this.#renewals, options.signal));
   }
 
   /** Writes conditionally, whether or not the key exists, and returns the TTL. Only `signal` limits the attempts. */
@@ -143,11 +171,10 @@ export class Client implements Repram {
 
   /** Warns about a changed TTL, because few programs look at the result of a write. */
   #checkTtl(key: string, asked: AskedTtl, given: number): void {
-    const warn = this.#warn;
-    if (warn === undefined || typeof asked !== 'number' || asked === given) return;
-    this.#warn = undefined;
+    if (this.#hasWarnedOfTtl || typeof asked !== 'number' || asked === given) return;
+    this.#hasWarnedOfTtl = true;
     const limit = given > asked ? '--min-ttl' : '--max-ttl';
-    warn(`the node stored ${JSON.stringify(key)} for ${given} s instead of ${asked} s because of its ${limit}`);
+    this.#warn(`the node stored ${JSON.stringify(key)} for ${given} s instead of ${asked} s because of its ${limit}`);
   }
 
   async #write(
@@ -174,26 +201,28 @@ export class Client implements Repram {
   }
 
   async create(key: string, value: unknown, options: PutOptions = {}): Promise<Decided | undefined> {
-    checkOptions('create', options, ['ttl', 'signal']);
+    this.#checkCall('create', options, ['ttl', 'signal']);
     const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
     const { signal } = options;
     return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, IF_ABSENT, signal));
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
-    checkOptions('replace', options, ['ttl', 'etag', 'signal']);
+    this.#checkCall('replace', options, ['ttl', 'etag', 'signal']);
     const [condition, asked, { signal }] = [tagOf(options?.etag), lifetimeOrKeep(options.ttl), options];
     return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, condition, signal));
   }
 
   async update<T>(key: string, fn: Updater<T>, options: UpdateOptions = {}): Promise<Updated<T> | undefined> {
-    checkOptions('update', options, ['ttl', 'initialTtl', 'signal']);
+    this.#checkCall('update', options, ['ttl', 'initialTtl', 'signal']);
     return this.#updates.run(key, fn, options);
   }
 
   readonly #updateCalls: UpdateCalls = {
-    read: async (key, signal, timeoutMs) =>
-      this.#entryOf(key, await this.#read('GET', 'update', key, { quorum: true, signal }, timeoutMs)),
+    read: async (key, signal, timeoutMs) => {
+      const answer = await this.#askValue('GET', key, { quorum: true, signal }, timeoutMs);
+      return () => this.#entryOf(key, { ...answer, bytes: new Uint8Array(answer.bytes) });
+    },
     write: (...write) => this.#changeAtOnce(...write),
   };
 
@@ -208,8 +237,9 @@ export class Client implements Repram {
     asked: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
+    isRenewal = false,
   ): Promise<Decided | undefined> {
-    const written = await this.#decide(key, body, asked, condition, signal);
+    const written = await this.#decide(key, body, asked, condition, signal, isRenewal);
     if (written !== undefined) this.#checkTtl(key, asked, written.ttl);
     return written;
   }
@@ -220,13 +250,18 @@ export class Client implements Repram {
     ttl: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
+    isRenewal = false,
   ): Promise<Decided | undefined> {
     const path = dataPath(key);
-    return decided(key, ttl, await change(this.#nodes, { method: 'PUT', key, path, condition, ttl, body, signal }));
+    return decided(
+      key,
+      ttl,
+      await change(this.#nodes, { method: 'PUT', key, path, condition, ttl, body, signal, isRenewal }),
+    );
   }
 
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
-    checkOptions('delete', options, ['etag', 'signal']);
+    this.#checkCall('delete', options, ['etag', 'signal']);
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
@@ -241,17 +276,21 @@ export class Client implements Repram {
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
   async claim(key: string, options: ClaimOptions = {}): Promise<Claim | undefined> {
-    checkOptions('claim', options, ['ttl', 'wait', 'value', 'signal']);
-    return claim(this.#claimCalls, this.#nodes, this.#turns, key, options);
+    this.#checkCall('claim', options, ['ttl', 'wait', 'value', 'signal']);
+    return this.#waits.run(options.signal, (signal) =>
+      claim(this.#claimCalls, this.#nodes, this.#turns, key, { ...options, signal }),
+    );
   }
 
   /** These calls skip `#order`, so that a renewal never waits behind the callers that want the same claim. */
   readonly #claimCalls: ClaimCalls = {
+    closers: this.#renewals,
     create: (key, value, { ttl, signal }) => this.#changeAtOnce(key, value, ttl, IF_ABSENT, signal),
-    replace: async (key, value, { ttl, etag, signal }) => this.#changeAtOnce(key, value, ttl, tagOf(etag), signal),
+    replace: async (key, value, { ttl, etag, signal }) =>
+      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, true),
     delete: (key, { etag, signal }) => this.#delete(key, tagOf(etag), signal),
     readHolder: async (key, signal) => {
-      const answer = await this.#read('GET', 'claim', key, { quorum: true, signal });
+      const answer = await this.#askValue('GET', key, { quorum: true, signal });
       return this.#entryOf(key, answer).catch(() => new ReadEntry(key, answer));
     },
   };
@@ -284,14 +323,12 @@ export class Client implements Repram {
     return this.#entryOf(key, await this.#read('GET', name, key, options));
   }
 
-  #read(
-    method: 'GET' | 'HEAD',
-    name: string,
-    key: string,
-    options: ReadOptions = {},
-    timeoutMs?: number,
-  ): Promise<ClientAnswer> {
-    checkOptions(name, options, ['quorum', 'signal']);
+  #read(method: 'GET' | 'HEAD', name: string, key: string, options: ReadOptions = {}): Promise<ClientAnswer> {
+    this.#checkCall(name, options, ['quorum', 'signal']);
+    return this.#askValue(method, key, options);
+  }
+
+  #askValue(method: 'GET' | 'HEAD', key: string, options: ReadOptions, timeoutMs?: number): Promise<ClientAnswer> {
     const { quorum: isQuorum = false, signal } = options;
     const path = dataPath(key) + (isQuorum ? '?consistency=quorum' : '');
     return this.#nodes.ask({ method, path, value: { key, isQuorum }, signal, timeoutMs });
@@ -300,21 +337,21 @@ export class Client implements Repram {
   wait(key: string, options?: WaitOptions & { readonly for?: undefined }): Promise<Entry>;
   wait(key: string, options: WaitOptions): Promise<Entry | undefined>;
   async wait(key: string, options: WaitOptions = {}): Promise<Entry | undefined> {
-    checkOptions('wait', options, ['for', 'after', 'signal']);
-    const { after, signal } = options;
-    const answer = await waitFor(this.#nodes, {
+    this.#checkCall('wait', options, ['for', 'after', 'signal']);
+    const { after } = options;
+    const wait = {
       key,
       path: dataPath(key),
       after: typeof after === 'object' ? after.version : after,
       forMs: waitingMs('for', options.for),
-      signal,
-    });
+    };
+    const answer = await this.#waits.run(options.signal, (signal) => waitFor(this.#nodes, { ...wait, signal }));
     return this.#entryOf(key, answer);
   }
 
   keys(prefix = '', options: KeysOptions = {}): Listing<string> {
     checkPrefix('keys', prefix);
-    checkOptions('keys', options, ['after', 'signal']);
+    this.#checkCall('keys', options, ['after', 'signal']);
     const query = { prefix, after: options.after, signal: options.signal };
     const nodes = this.#nodes;
     return listing(async function* () {
@@ -324,7 +361,7 @@ export class Client implements Repram {
 
   list(prefix = '', options: KeysOptions = {}): Listing<KeyInfo> {
     checkPrefix('list', prefix);
-    checkOptions('list', options, ['after', 'signal']);
+    this.#checkCall('list', options, ['after', 'signal']);
     const query = { prefix, after: options.after, signal: options.signal };
     const nodes = this.#nodes;
     return listing(async function* () {
@@ -337,8 +374,8 @@ export class Client implements Repram {
 
   watch(prefix = '', options: WatchOptions = {}): AsyncGenerator<Change, void, undefined> {
     checkPrefix('watch', prefix);
-    checkOptions('watch', options, ['existing', 'signal']);
-    return watch(this.#nodes, prefix, options.existing === true, options.signal);
+    this.#checkCall('watch', options, ['existing', 'signal']);
+    return watch(this.#nodes, this.#waits, prefix, options.existing === true, options.signal);
   }
 }
 

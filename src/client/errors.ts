@@ -7,7 +7,7 @@ export class ClientError extends Error {
   override readonly name: string = 'ClientError';
 }
 
-/** An argument is invalid. No request was sent. */
+/** An argument is invalid, so no request was sent, or the client is closed. */
 export class BadUsage extends ClientError {
   override readonly name = 'BadUsage';
 }

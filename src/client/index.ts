@@ -50,7 +50,7 @@ export type {
 
 /**
  * Creates a client for one or more nodes of a cluster. `nodes` defaults to the comma-separated URLs in `REPRAM_URL`, or
- * to `http://localhost:8080`. The client sends nothing until the first call and doesn't need to be closed.
+ * to `http://localhost:8080`. The client sends nothing until the first call. Closing it is optional.
  */
 export function connect(nodes?: string | readonly string[], options?: ConnectOptions): Repram {
   return createClient(nodes, options);

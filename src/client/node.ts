@@ -1,5 +1,6 @@
 // The entry point of `repram-node/client` on Node.js. Its sessions use `ws`, because Node.js 20 has no WebSocket, and
 // the one in later versions needs almost twice the CPU time for a write.
+import type { Socket as TcpSocket } from 'node:net';
 import { connect as connectAnywhere } from './index.js';
 import type { ConnectOptions, Repram, WebSocketClass, WebSocketLike } from './types.js';
 
@@ -27,8 +28,17 @@ function connectsByDefault(): boolean {
   return agent.constructor.name === 'Agent' && options !== undefined && options.connect === undefined;
 }
 
+interface Ws extends WebSocketLike {
+  once(event: 'upgrade', listener: (response: { readonly socket: TcpSocket }) => void): void;
+}
+
+function withRef(ws: Ws): WebSocketLike {
+  ws.once('upgrade', ({ socket }) => Object.assign(ws, { ref: () => socket.ref(), unref: () => socket.unref() }));
+  return ws;
+}
+
 /** Bundlers can't see this import, because some of them break `ws`. So it may be missing at run time. */
-function loadWs(): (new (url: string, options: object) => WebSocketLike) | undefined {
+function loadWs(): (new (url: string, options: object) => Ws) | undefined {
   try {
     return process.getBuiltinModule('node:module').createRequire(import.meta.url)('ws');
   } catch {
@@ -39,7 +49,7 @@ function loadWs(): (new (url: string, options: object) => WebSocketLike) | undef
 /** Decides for each session, since most short programs never open one. If this throws, the client uses HTTP. */
 function NodeSocket(url: string): WebSocketLike {
   const Socket = connectsByDefault() ? loadWs() : undefined;
-  if (Socket !== undefined) return new Socket(url, url.startsWith('wss:') ? TLS_OPTIONS : OPTIONS);
+  if (Socket !== undefined) return withRef(new Socket(url, url.startsWith('wss:') ? TLS_OPTIONS : OPTIONS));
   if (platform.WebSocket === undefined) throw new Error('no WebSocket is available');
   return new platform.WebSocket(url);
 }

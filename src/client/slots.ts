@@ -2,6 +2,7 @@ import { canShareWork } from './connection/platform.js';
 import { onAbort } from './time.js';
 
 interface Waiter {
+  readonly sinceMs: number;
   /** Cleared if the caller has given up. */
   start: (() => void) | undefined;
   next: Waiter | undefined;
@@ -49,7 +50,7 @@ export class Slots {
         forget();
         resolve(line);
       };
-      const waiter: Waiter = { start, next: undefined };
+      const waiter: Waiter = { sinceMs: performance.now(), start, next: undefined };
       const forget = onAbort(signal, () => {
         waiter.start = undefined;
         reject(signal?.reason);
@@ -58,6 +59,12 @@ export class Slots {
       else line.last.next = waiter;
       line.last = waiter;
     });
+  }
+
+  /** How long the first call in the line has been waiting, in milliseconds. */
+  longestWaitMs(name: string): number {
+    const first = this.#lines.get(name)?.first;
+    return first === undefined ? 0 : performance.now() - first.sinceMs;
   }
 
   release(name: string): void {

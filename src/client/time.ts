@@ -3,14 +3,65 @@ import type { QuestionClock } from '../gossip/ports/questions.js';
 /** Timer delays must fit in 31 bits. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
+/** A timer that is this many milliseconds late means that the process has stalled. */
+const STALL_MS = 10;
+
+/** After a stall, a timeout is extended by at most this many milliseconds, and at most this many times. */
+const MAX_GRACE_MS = 500;
+const MAX_GRACES = 5;
+
+/** Cancels with the matching `clearTimeout`, because a test may switch between real and fake timers meanwhile. */
+function startTimer(ms: number, task: () => void, keepsAlive = true): () => void {
+  const clear = clearTimeout;
+  // Node.js 24 prints a warning if a delay is negative.
+  const timer: unknown = setTimeout(task, Math.max(0, Math.min(ms, MAX_TIMER_MS)));
+  if (!keepsAlive) unref(timer);
+  return () => clear(timer as number);
+}
+
+/** Node.js and Bun return an object for a timer, Deno a number. */
+function unref(timer: unknown): void {
+  const { Deno } = globalThis as { Deno?: { unrefTimer(timer: unknown): void } };
+  if (typeof timer === 'object') (timer as { unref?(): void }).unref?.();
+  else Deno?.unrefTimer(timer);
+}
+
+/**
+ * Calls `onTimeout` after `ms`, and returns a function that cancels it. After a stall, timers run before the responses
+ * that arrived meanwhile are read. So a late timer waits a little longer instead of blaming the node.
+ */
+export function startTimeout(ms: number, onTimeout: () => void): () => void {
+  const wait = (delayMs: number, graces: number): (() => void) => {
+    const dueMs = performance.now() + Math.max(0, delayMs);
+    return startTimer(delayMs, () => {
+      const lateMs = performance.now() - dueMs;
+      if (lateMs < STALL_MS || graces === 0) onTimeout();
+      else cancel = wait(Math.min(lateMs, ms, MAX_GRACE_MS), graces - 1);
+    });
+  };
+  let cancel = wait(ms, MAX_GRACES);
+  return () => cancel();
+}
+
 /** The platform's clock and timers. The timers keep the process alive. */
 export const platformClock: QuestionClock = {
   monotonicMs: () => performance.now(),
-  setTimer(ms, task) {
-    const timer = setTimeout(task, Math.max(0, Math.min(ms, MAX_TIMER_MS)));
-    return { cancel: () => clearTimeout(timer) };
-  },
+  setTimer: (ms, task) => ({ cancel: startTimeout(ms, task) }),
 };
+
+/** Saved at import, so that fake timers that start later don't affect them. */
+const { setInterval: setRealInterval, clearInterval: clearRealInterval } = globalThis;
+
+/** Calls `task` every `ms` of real time. Returns a function that stops it. */
+export function every(ms: number, task: () => void): () => void {
+  const timer = setRealInterval(task, ms);
+  return () => clearRealInterval(timer);
+}
+
+/** Keeps the process alive until the returned function is called. */
+export function keepAlive(): () => void {
+  return every(MAX_TIMER_MS, () => {});
+}
 
 /** The abort reason for a timeout. */
 export class TimeUp extends Error {}
@@ -25,23 +76,31 @@ export function secondsText(ms: number): string {
 }
 
 /** Abort callbacks for each signal. They share one listener, because Node.js warns of a leak if a signal has many. */
-const waiting = new WeakMap<AbortSignal, Set<() => void>>();
+const waiting = new WeakMap<AbortSignal, SharedListener>();
 
 /** Calls `task` when `signal` aborts. Returns a function that unregisters it. */
 export function onAbort(signal: AbortSignal | undefined, task: () => void): () => void {
   if (signal === undefined) return () => {};
-  const tasks = waiting.get(signal) ?? listen(signal);
+  const { tasks, run } = waiting.get(signal) ?? listenerFor(signal);
+  if (tasks.size === 0) signal.addEventListener('abort', run);
   tasks.add(task);
-  return () => tasks.delete(task);
+  return () => {
+    if (tasks.delete(task) && tasks.size === 0) signal.removeEventListener('abort', run);
+  };
 }
 
-function listen(signal: AbortSignal): Set<() => void> {
+interface SharedListener {
+  readonly tasks: Set<() => void>;
+  run(): void;
+}
+
+function listenerFor(signal: AbortSignal): SharedListener {
   const tasks = new Set<() => void>();
-  waiting.set(signal, tasks);
-  signal.addEventListener('abort', () => {
+  const run = (): void => {
     for (const task of tasks) task();
-  });
-  return tasks;
+  };
+  waiting.set(signal, { tasks, run });
+  return { tasks, run };
 }
 
 /**
@@ -59,15 +118,14 @@ export async function within<T>(
   signal?.throwIfAborted();
   const controller = new AbortController();
   const timeUp = () => controller.abort(noAnswerWithin(ms));
-  // Node.js 24 prints a warning if a delay is negative.
-  const leftMs = Math.max(0, sinceMs + ms - performance.now());
+  const leftMs = sinceMs + ms - performance.now();
   // Treat a delay too long for a timer as unlimited. Clamping it would cause a timeout after a few weeks.
-  const timer = ms > MAX_TIMER_MS ? undefined : setTimeout(timeUp, leftMs);
+  const cancel = ms > MAX_TIMER_MS ? undefined : startTimeout(leftMs, timeUp);
   const forget = onAbort(signal, () => controller.abort(signal?.reason));
   try {
     return await task(controller.signal, (reason) => controller.abort(reason));
   } finally {
-    clearTimeout(timer);
+    cancel?.();
     forget();
   }
 }
@@ -78,24 +136,19 @@ export async function pause(ms: number, signal: AbortSignal | undefined): Promis
   if (ms <= 0) return;
   await new Promise<void>((resolve, reject) => {
     const end = () => {
-      clearTimeout(timer);
+      cancel();
       forget();
       if (signal?.aborted) reject(signal.reason);
       else resolve();
     };
-    const timer = setTimeout(end, Math.min(ms, MAX_TIMER_MS));
+    const cancel = startTimer(ms, end);
     const forget = onAbort(signal, end);
   });
 }
 
 /** Calls `task` after `ms` without keeping the process alive. Returns a function that cancels the timer. */
 export function later(ms: number, task: () => void): () => void {
-  const timer: unknown = setTimeout(task, Math.min(ms, MAX_TIMER_MS));
-  // Node.js and Bun return an object, Deno a number.
-  const { Deno } = globalThis as { Deno?: { unrefTimer(timer: unknown): void } };
-  if (typeof timer === 'object') (timer as { unref?(): void }).unref?.();
-  else Deno?.unrefTimer(timer);
-  return () => clearTimeout(timer as number);
+  return startTimer(ms, task, false);
 }
 
 /** Returns the milliseconds since it was started. */

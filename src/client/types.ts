@@ -29,8 +29,8 @@ export interface ConnectOptions {
    */
   readonly WebSocket?: WebSocketClass | false | undefined;
   /**
-   * Called the first time a node grants a different TTL than a call asked for, and if the platform denies access to
-   * `REPRAM_VALUE_SECRET`. Defaults to `console.warn`.
+   * Called the first time a node grants a different TTL than a call asked for, if `keep` can't renew its value, and
+   * if the platform denies access to `REPRAM_VALUE_SECRET`. Defaults to `console.warn`.
    */
   readonly onWarning?: ((message: string) => void) | undefined;
 }
@@ -44,6 +44,9 @@ export interface WebSocketLike {
   onerror: unknown;
   send(data: Bytes): void;
   close(): void;
+  /** Set whether the connection keeps the process alive, as on a Node.js socket. */
+  ref?(): void;
+  unref?(): void;
 }
 
 export type WebSocketClass = new (url: string) => WebSocketLike;
@@ -166,7 +169,10 @@ export interface Claim {
   readonly fence: number;
   /** The TTL that the node applied, in seconds. */
   readonly ttl: number;
-  /** Aborts with `ClaimLost` if the claim is lost. From then on, another client may hold it. */
+  /**
+   * Aborts with `ClaimLost` if the claim is lost or its client is closed. From then on, another client may hold it.
+   * While the claim is held, a listener on this signal keeps the process alive.
+   */
   readonly signal: AbortSignal;
   /** Releases the claim. If no node responds, the claim becomes free when its TTL runs out. */
   release(): Promise<void>;
@@ -288,4 +294,12 @@ export interface Repram {
    * another node if one fails. `return()` ends it at once, even while it waits for a change.
    */
   watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
+
+  /**
+   * Ends watches and `keep`, waits for pending writes, releases claims and closes the sessions. Pending `wait` and
+   * `claim` calls, and all later calls, throw `BadUsage`. Calling it again is harmless.
+   */
+  close(): Promise<void>;
+  /** Supports `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
 }

@@ -189,16 +189,16 @@ describe('a client', () => {
     ['does not answer', () => undefined],
     ['sends an invalid answer', (ws: WebSocket) => ws.send('what?')],
   ])('falls back to HTTP or another node within its timeout if a node %s in a session', async (_what, behave) => {
-    let asked = 0;
+    const sessions = new Set<WebSocket>();
     const { url } = await serve((ws) => {
-      asked++;
+      sessions.add(ws);
       behave(ws);
     });
     const other = await serve();
     const repram = connect([url, other.url], { WebSocket, timeout: 4 });
-    while (asked === 0) expect(await callOften(repram)).not.toContain(false);
+    while (sessions.size === 0) expect(await callOften(repram)).not.toContain(false);
     expect(await repram.get('k')).toBe('by a request');
-    expect(asked).toBe(1);
+    expect(sessions.size).toBe(1);
   });
 
   test('stops waiting for a session response when the caller aborts', async () => {

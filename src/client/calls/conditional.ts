@@ -18,7 +18,7 @@ const ONE_TAG = /^"[^"]*"$/;
 const KEEP_UNKNOWN = 'returned 400: Invalid ttl';
 const KEEP_HINT = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'";
 
-export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal'> {
+export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRenewal'> {
   readonly method: 'PUT' | 'DELETE';
   readonly key: string;
   /** `IF_ABSENT`, an `If-Match` value, or empty for no condition. */
@@ -35,7 +35,7 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal'> {
  * with `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same value.
  */
 export async function change(nodes: Nodes, given: ChangeCall): Promise<ClientAnswer> {
-  const { method, key, path, condition, ttl, body, signal } = given;
+  const { method, key, path, condition, ttl, body, signal, isRenewal } = given;
   const endMs = performance.now() + nodes.timeoutMs;
   const call = {
     method,
@@ -44,6 +44,7 @@ export async function change(nodes: Nodes, given: ChangeCall): Promise<ClientAns
     value: { key, ttl, condition },
     body,
     signal,
+    isRenewal,
   };
   try {
     return await nodes.ask(call);

@@ -1,4 +1,5 @@
 import type { RequestBody } from '../arguments.js';
+import { type Closers, DISPOSE } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import { isPassing } from '../errors.js';
 import { laterOn, onAbort, stopwatch, TimeUp, within } from '../time.js';
@@ -30,6 +31,8 @@ export interface Kept {
   overwrite(body: RequestBody, signal: AbortSignal): Promise<number>;
   /** Reports the TTL that the value has after each renewal. */
   granted(ttl: number): void;
+  /** Reports that renewals fail, once until one succeeds again. */
+  failed(error: unknown): void;
 }
 
 /**
@@ -44,6 +47,8 @@ class Keeper {
   readonly #stopped = new AbortController();
   #isRaised = false;
   #periodMs = 0;
+  #sinceWritten = stopwatch();
+  #hasReported = false;
   #cancel = () => {};
 
   constructor(kept: Kept) {
@@ -80,6 +85,8 @@ class Keeper {
   /** @param paceTtl the TTL that determines the renewal period */
   #written(ttl: number, paceTtl: number = ttl): void {
     this.ttl = ttl;
+    this.#sinceWritten = stopwatch();
+    this.#hasReported = false;
     this.#periodMs = (paceTtl * 1000) / RENEWALS;
     this.#renewIn(this.#periodMs);
     this.#kept.granted(ttl);
@@ -89,20 +96,31 @@ class Keeper {
     this.#cancel();
     if (this.#stopped.signal.aborted) return;
     this.#cancel = laterOn(stopwatch(), ms, () => {
-      this.write(this.#periodMs).catch(() => this.#renewIn(this.#periodMs / ATTEMPTS));
+      this.write(this.#periodMs).catch((error: unknown) => this.#failed(error));
     });
+  }
+
+  #failed(error: unknown): void {
+    this.#renewIn(this.#periodMs / ATTEMPTS);
+    // A short outage does no harm, so it is reported only once the value has expired.
+    const isHarmless = isPassing(error) && this.#sinceWritten() < this.ttl * 1000;
+    if (isHarmless || this.#hasReported || this.#stopped.signal.aborted) return;
+    this.#hasReported = true;
+    this.#kept.failed(error);
   }
 }
 
-/** Writes a value and keeps renewing it until `signal` aborts or `stop()` is called. */
-export async function keep(kept: Kept, signal: AbortSignal | undefined): Promise<Presence> {
+/** Writes a value and keeps renewing it until `signal` aborts, `stop()` is called or the client closes. */
+export async function keep(kept: Kept, closers: Closers, signal: AbortSignal | undefined): Promise<Presence> {
   signal?.throwIfAborted();
   const keeper = new Keeper(kept);
   const stop = () => {
     keeper.stop(signal?.reason);
     forget();
+    unregister();
   };
   const forget = onAbort(signal, stop);
+  const unregister = closers.add(stop);
   try {
     await keeper.write();
   } catch (error) {
@@ -114,6 +132,6 @@ export async function keep(kept: Kept, signal: AbortSignal | undefined): Promise
       return keeper.ttl;
     },
     stop,
-    [Symbol.dispose]: stop,
+    [DISPOSE]: stop,
   };
 }

@@ -4,7 +4,7 @@ import { BadUsage } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
 import { onAbort, pause, within } from '../time.js';
 import type { Decided, Entry, Updated, UpdateOptions, Updater } from '../types.js';
-import type { WriteOrder, WriteTurn } from './write-order.js';
+import type { SharedRead, WriteOrder, WriteTurn } from './write-order.js';
 
 /**
  * After a lost race, a call waits a random time of up to twice as long as its attempt took. The range doubles with each
@@ -16,7 +16,7 @@ const MAX_BACKOFF_MS = 1000;
 /** The calls that updates are built from. */
 export interface UpdateCalls {
   /** A quorum read. */
-  read(key: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<Entry | undefined>;
+  read(key: string, signal: AbortSignal | undefined, timeoutMs: number): Promise<SharedRead['entry']>;
   /** A conditional write. Returns `undefined` only if the write certainly had no effect. */
   write(
     key: string,
@@ -35,10 +35,14 @@ interface UpdateCall<T> {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Runs the `update` calls of one client. */
+/**
+ * Runs the `update` calls of one client. If an update writes nothing, the updates that were already waiting reuse its
+ * read. So a rate limiter that is over its limit needs one round trip for its whole line.
+ */
 export class Updates {
   readonly #calls: UpdateCalls;
   readonly #order: WriteOrder;
+  #lastCall = 0;
 
   constructor(calls: UpdateCalls, order: WriteOrder) {
     this.#calls = calls;
@@ -47,17 +51,30 @@ export class Updates {
 
   run<T>(key: string, fn: Updater<T>, options: UpdateOptions): Promise<Updated<T> | undefined> {
     const call = checked(key, fn, options);
-    return this.#order.run('update', key, call.signal, (turn) => this.#retry(call, turn));
+    const number = ++this.#lastCall;
+    return this.#order.run('update', key, call.signal, (turn) =>
+      this.#retry(call, turn, number <= (turn.handed?.lastCall ?? 0) ? turn.handed : undefined),
+    );
   }
 
-  async #retry<T>(call: UpdateCall<T>, turn: WriteTurn): Promise<Updated<T> | undefined> {
+  async #read({ key, signal }: UpdateCall<unknown>, timeoutMs: number): Promise<SharedRead> {
+    const lastCall = this.#lastCall;
+    return { lastCall, entry: await this.#calls.read(key, signal, timeoutMs) };
+  }
+
+  async #retry<T>(
+    call: UpdateCall<T>,
+    turn: WriteTurn,
+    shared: SharedRead | undefined,
+  ): Promise<Updated<T> | undefined> {
     const [{ key, signal }, { endMs }] = [call, turn];
     for (let losses = 1; losses === 1 || performance.now() < endMs; losses++) {
       const startMs = performance.now();
-      const entry = await this.#calls.read(key, signal, endMs - startMs);
+      const read = (losses === 1 && shared) || (await this.#read(call, endMs - startMs));
+      const entry = await read.entry();
       const readMs = performance.now() - startMs;
       const value = await this.#order.yielding(key, turn, () => this.#apply(call, entry, endMs));
-      if (value === undefined) return undefined;
+      if (value === undefined) return void turn.handOn(read);
       const writeStartMs = performance.now();
       // The deadline doesn't interrupt a write, because its outcome would then be unknown.
       const written = await (entry === undefined

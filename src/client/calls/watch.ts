@@ -1,4 +1,5 @@
 import { dataPath, isSendable } from '../arguments.js';
+import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { eventIn, streamEvents, type WatchEvent } from '../connection/stream.js';
 import { Busy, ClientError, isPassing, Refused, refusalOf, stillBusy, unreachable } from '../errors.js';
@@ -30,6 +31,7 @@ const CONFIRM_MS = 5000;
  */
 export function watch(
   nodes: Nodes,
+  closers: Closers,
   prefix: string,
   existing: boolean,
   signal: AbortSignal | undefined,
@@ -37,12 +39,14 @@ export function watch(
   const ended = new AbortController();
   const watcher = new Watch(nodes, prefix, existing, ended.signal);
   const changes = (async function* () {
-    if (signal?.aborted) return;
+    if (signal?.aborted || closers.isClosed) return;
+    const unregister = closers.add(() => ended.abort());
     const forget = onAbort(signal, () => ended.abort(signal?.reason));
     try {
       yield* watcher.changes();
     } finally {
       forget();
+      unregister();
     }
   })();
   const finish = changes.return.bind(changes);

@@ -1,14 +1,27 @@
 import { Busy } from '../errors.js';
-import { Slots } from '../slots.js';
+import { type Line, Slots } from '../slots.js';
 import { secondsText } from '../time.js';
+import type { Entry } from '../types.js';
 
 /** The status of the `Busy` error for a call that ran out of time. */
 const CONFLICT = 409;
+
+/** A quorum read that several updates may use. */
+export interface SharedRead {
+  /** The number of the last update that was called before the read started. Later ones need a newer read. */
+  readonly lastCall: number;
+  /** Returns a new copy each time. */
+  entry(): Promise<Entry | undefined>;
+}
 
 /** A write's turn at its key. */
 export interface WriteTurn {
   /** When the write's timeout ends. */
   readonly endMs: number;
+  /** The previous turn at the key left this here. See `handOn`. */
+  readonly handed: SharedRead | undefined;
+  /** Offers a read to the next turn. Only a turn that wrote nothing may do so. */
+  handOn(read: SharedRead): void;
   /** Lets the next write start. Later calls do nothing. */
   end(): void;
   isOver(): boolean;
@@ -23,6 +36,10 @@ export class WriteOrder {
   readonly #timeoutMs: number;
   /** The turns that are in `yielding`, by key. */
   readonly #yielding = new Map<string, WriteTurn>();
+  readonly #handed = new WeakMap<Line, SharedRead>();
+  /** The number of writes that are running or waiting. */
+  #running = 0;
+  #onDrained = (): void => {};
 
   constructor(timeoutMs: number) {
     this.#timeoutMs = timeoutMs;
@@ -30,6 +47,7 @@ export class WriteOrder {
 
   /**
    * The timeout restarts whenever a call ahead succeeds, so a burst of calls doesn't fail just because it is long.
+   * To bound the line under a lasting flood, new calls are rejected while it is more than one timeout behind.
    */
   async run<T>(
     verb: 'write' | 'update' | 'delete',
@@ -38,6 +56,30 @@ export class WriteOrder {
     write: (turn: WriteTurn) => Promise<T>,
   ): Promise<T> {
     if (verb !== 'update') this.#yielding.get(key)?.end();
+    if (this.#slots.longestWaitMs(key) > this.#timeoutMs)
+      throw this.timedOut(verb, key, "this client's earlier writes to the key have already waited longer than that");
+    this.#running++;
+    try {
+      return await this.#inTurn(verb, key, signal, write);
+    } finally {
+      if (--this.#running === 0) this.#onDrained();
+    }
+  }
+
+  /** Resolves when no write is left. Supports one caller. */
+  drained(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onDrained = resolve;
+      if (this.#running === 0) resolve();
+    });
+  }
+
+  async #inTurn<T>(
+    verb: string,
+    key: string,
+    signal: AbortSignal | undefined,
+    write: (turn: WriteTurn) => Promise<T>,
+  ): Promise<T> {
     const startMs = performance.now();
     const free = this.#slots.take(key);
     // A waiting call needs no timer, because the calls ahead of it time out first.
@@ -48,10 +90,15 @@ export class WriteOrder {
       if (!isOver) this.#slots.release(key);
       isOver = true;
     };
+    const handed = this.#handed.get(line);
+    this.#handed.delete(line);
+    const handOn = (read: SharedRead): void => {
+      if (!isOver) this.#handed.set(line, read);
+    };
     try {
       if (free === undefined && performance.now() >= endMs)
         throw this.timedOut(verb, key, "this client's earlier writes to the key did not finish");
-      const result = await write({ endMs, end, isOver: () => isOver });
+      const result = await write({ endMs, handed, handOn, end, isOver: () => isOver });
       if (line.first !== undefined) line.movedMs = performance.now();
       return result;
     } finally {

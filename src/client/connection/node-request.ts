@@ -13,6 +13,8 @@ export interface NodeRequest {
   readonly timeoutMs?: number | undefined;
   /** How long the node may hold a long poll. This time doesn't count toward the timeout. */
   readonly waitsMs?: number;
+  /** Skips the health check before a conditional write. A lease can handle an unknown outcome, but has little time. */
+  readonly isRenewal?: boolean | undefined;
 }
 
 interface ValueCall {

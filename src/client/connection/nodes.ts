@@ -25,6 +25,7 @@ import { MajoritySearch } from './majority.js';
 import type { NodeRequest } from './node-request.js';
 import { mustUseFetch } from './platform.js';
 import { Pulse } from './pulse.js';
+import { resendIfDropped } from './resend.js';
 import type { SessionAnswer } from './session-frames.js';
 import { answerOf, Sessions } from './sessions.js';
 
@@ -103,6 +104,11 @@ export class Nodes {
   /** Checked for each call, because a client may be created before its framework replaces `fetch`. */
   get #sessions(): Sessions | undefined {
     return mustUseFetch() ? undefined : this.#allSessions;
+  }
+
+  /** Closes the sessions for good. Reads that are still running finish over HTTP. */
+  close(): void {
+    this.#allSessions?.close();
   }
 
   get urls(): readonly string[] {
@@ -245,7 +251,7 @@ export class Nodes {
    */
   async #askOnce(url: string, call: NodeRequest, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     const startMs = performance.now();
-    if (!this.#pulse.hasHeard(url, performance.now() - SURE_MS)) {
+    if (!call.isRenewal && this.#wasIdle(url)) {
       const health = await this.#askOne(url, { method: 'GET', path: HEALTH_PATH, signal: call.signal }, ms, hangsMs);
       if (health instanceof Error) return health;
       if (health.isCutOff && (await this.betterThan(url, call.signal)) !== undefined) {
@@ -265,6 +271,10 @@ export class Nodes {
     const what = call.method === 'PUT' ? 'written' : 'deleted';
     const message = `'${call.value?.key}' may or may not have been ${what}: ${(fault as Error).message}`;
     throw new OutcomeUnknown(message, { cause: fault });
+  }
+
+  #wasIdle(url: string): boolean {
+    return !this.#pulse.hasHeard(url, performance.now() - SURE_MS);
   }
 
   /** Uses the node's session if one is open, and otherwise one of a limited number of sockets. */
@@ -332,14 +342,19 @@ export class Nodes {
     const { url, call } = attempt;
     const { method, path, body } = call;
     const headers = method === 'HEAD' ? { ...call.headers, ...UNCOMPRESSED } : (call.headers ?? {});
-    return this.#watching(attempt, async (signal) => {
+    const send = async (signal: AbortSignal): Promise<ClientAnswer | Error> => {
       const reply = await this.#keyPaths.send<HttpReply>(url, path, {
         send: (sent) => this.#read(url, sent, { method, headers, body, signal }),
         get: (sent) => this.#read(url, sent, { method: 'GET', signal }),
         hasHeader: (answer, name) => answer.headers.has(name),
       });
       return reply === undefined ? unsendableKey(url) : answerIn(url, call, reply);
-    });
+    };
+    // Until the node has responded once, there is no old connection to suspect.
+    if (!this.#pulse.hasHeard(url)) return this.#watching(attempt, send);
+    const checkNode = (isThorough: boolean) => this.#pulse.check(url, OPENING_MS, isThorough);
+    const resend = { call, send, wasIdle: this.#wasIdle(url), checkNode };
+    return this.#watching(attempt, (signal) => resendIfDropped(resend, signal));
   }
 
   /** Runs `task` with a signal that aborts if the caller does, the time is up, or the node hangs. */
@@ -356,7 +371,7 @@ export class Nodes {
   }
 
   async #read(url: string, path: string, request: ExchangeRequest): Promise<HttpReply> {
-    const reply = await this.#exchange(url, path, request);
+    const reply = await this.#pulse.counting(url, this.#exchange(url, path, request));
     this.#pulse.heard(url);
     return reply;
   }

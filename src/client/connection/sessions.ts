@@ -3,12 +3,12 @@ import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { isArrayBuffer, type RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
 import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
-import { noAnswerWithin, onAbort, pause, platformClock } from '../time.js';
+import { every, noAnswerWithin, onAbort, pause, platformClock } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
 import type { NodeRequest } from './node-request.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
 
-/** Interval between checks for an idle session. */
+/** Interval between checks for an idle or dead session. Counting checks leaves out the time that the process stalls. */
 const LOOK_MS = 100;
 
 /** Calls that time out within this time of each other fail together. */
@@ -19,6 +19,18 @@ const IDLE_MS = 300;
 
 /** Timeout for opening a session. Ordinary calls use HTTP in the meantime. */
 const OPENING_MS = 5000;
+
+/** If calls are waiting and nothing arrives, the session is pinged after the first time and closed after the second. */
+const PING_MS = 500;
+const DEAD_MS = 2000;
+
+/** After this long without input, the connection may have been dropped. Calls use HTTP until it answers a ping. */
+const STALE_MS = 5000;
+
+/** Browsers can't send WebSocket pings. Every release answers this call at once, and any answer will do. */
+const PING: SessionCall = { operation: OPERATIONS.HEAD, key: 'ping' };
+/** No other call has this id. */
+const PING_ID = 0;
 
 interface SessionOwner {
   /** Whether HTTP calls are in flight. If so, the session stays open, since more calls may follow when they finish. */
@@ -33,15 +45,14 @@ interface SessionOwner {
 
 /**
  * - `unused`: we closed the session because it was idle.
- * - `lost`: the node or the network closed it.
+ * - `lost`: the node or the network closed or dropped it.
  * - `refused`: it never opened.
- * - `silent`: a call timed out and nothing else arrived in that time. A proxy may be dropping all messages.
+ * - `silent`: it opened, but never answered. A proxy may be dropping all messages.
  */
 type SessionEnd = 'unused' | 'lost' | 'refused' | 'silent';
 
 /**
- * Multiplexes calls to one node over a WebSocket. Calls made in the same turn of the event loop are sent as one
- * message.
+ * Multiplexes calls to one node over a WebSocket. Calls made at about the same time are sent as one message.
  */
 class Session {
   readonly #socket: WebSocketLike;
@@ -57,13 +68,17 @@ class Session {
    */
   readonly #held = new Set<number>();
   readonly #batch = new CallBatch();
-  readonly #looking: ReturnType<typeof setInterval>;
+  readonly #stopLooking: () => void;
   #isOpen = false;
   #isOver = false;
-  #isFlushComing = false;
   /** Stops hang detection. Set only while calls are pending. */
   #endWatch: (() => void) | undefined;
-  #usedMs: number = performance.now();
+  #unusedMs = 0;
+  /** How long an answer has been due without any input. */
+  #quietMs = 0;
+  #isPinging = false;
+  #hasAnswered = false;
+  /** When the session opened or last received a message. */
   #heardMs = 0;
 
   /** Starts connecting to the node at `url`. */
@@ -74,17 +89,30 @@ class Session {
     this.#socket.onopen = () => {
       if (token !== undefined) this.#send(-1, { operation: OPERATIONS.TOKEN, key: '', body: token });
       this.#isOpen = !this.#isOver;
-      this.#usedMs = performance.now();
+      this.#unusedMs = 0;
+      this.#heardMs = performance.now();
+      this.#socket.unref?.();
       owner.opened();
     };
     this.#socket.onmessage = ({ data }: { readonly data: unknown }) => this.#receive(data);
     this.#socket.onclose = () => this.#end();
     this.#socket.onerror = () => this.#end();
-    this.#looking = setInterval(() => this.#look(), LOOK_MS);
+    this.#stopLooking = every(LOOK_MS, () => this.#look());
   }
 
   get isOpen(): boolean {
     return this.#isOpen;
+  }
+
+  /** Whether a call can rely on the connection. If it can't, this starts a ping. */
+  checkFresh(): boolean {
+    if (performance.now() - this.#heardMs < STALE_MS) return true;
+    this.#ping();
+    return false;
+  }
+
+  close(): void {
+    this.#end('unused');
   }
 
   get canHoldMore(): boolean {
@@ -97,10 +125,14 @@ class Session {
    */
   ask(call: SessionCall, ms: number, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
     if (signal?.aborted) return Promise.reject(signal.reason);
-    const { id, answer, sinceMs } = this.#asked.open(ms, undefined);
-    this.#usedMs = sinceMs;
+    const { id, answer } = this.#asked.open(ms, undefined);
+    this.#unusedMs = 0;
+    if (this.#asked.size === 1) this.#socket.ref?.();
     if (signal !== undefined) {
-      const forget = onAbort(signal, () => this.#asked.fail(id, signal.reason));
+      const forget = onAbort(signal, () => {
+        this.#asked.fail(id, signal.reason);
+        this.#unrefIfIdle();
+      });
       answer.then(forget, forget);
     }
     if (call.operation === OPERATIONS.WAIT || call.operation === OPERATIONS.WATCH) this.#held.add(id);
@@ -112,34 +144,53 @@ class Session {
     return answer;
   }
 
+  /** Under fake timers an idle session may never close, so it must not keep the process alive. */
+  #unrefIfIdle(): void {
+    if (this.#asked.size === 0) this.#socket.unref?.();
+  }
+
+  #ping(): void {
+    if (!this.#isPinging) this.#send(PING_ID, PING);
+    this.#isPinging = true;
+  }
+
   #send(id: number, call: SessionCall): void {
+    const isFirst = this.#batch.size === 0;
     this.#batch.add(id, call);
     if (this.#batch.size >= MAX_BATCH_BYTES) return this.#flush();
-    if (this.#isFlushComing) return;
-    this.#isFlushComing = true;
-    atEndOfTurn(() => {
-      this.#isFlushComing = false;
-      if (this.#batch.size > 0) this.#flush();
-    });
+    if (!isFirst) return;
+    // Under fake timers the turn may never end. So wait for it only if an answer is due, which flushes the batch too.
+    if (this.#asked.size - this.#held.size > 1) atEndOfTurn(() => this.#flush());
+    else void Promise.resolve().then(() => this.#flush());
   }
 
   #flush(): void {
+    if (this.#batch.size === 0) return;
     const message = this.#batch.take();
     if (!this.#isOver) this.#socket.send(message);
   }
 
   #receive(data: unknown): void {
     this.#heardMs = performance.now();
+    this.#quietMs = 0;
+    this.#isPinging = false;
+    this.#hasAnswered = true;
     const take = (id: number, answer: SessionAnswer) => {
       this.#held.delete(id);
       this.#asked.settle(id, answer);
     };
-    if (!isArrayBuffer(data) || !readAnswers(data, take)) this.#end();
+    if (!isArrayBuffer(data) || !readAnswers(data, take)) return this.#end();
+    this.#flush();
+    this.#unrefIfIdle();
   }
 
   #timedOut(overdue: readonly Question<unknown, unknown>[]): void {
     for (const { id, timeoutMs } of overdue) this.#asked.fail(id, noAnswerWithin(timeoutMs));
-    if (overdue.some(({ sinceMs }) => this.#heardMs < sinceMs)) this.#end('silent');
+    if (overdue.some(({ sinceMs }) => this.#heardMs <= sinceMs)) this.#endAsDead();
+  }
+
+  #endAsDead(): void {
+    this.#end(this.#hasAnswered ? 'lost' : 'silent');
   }
 
   /** Whether any call other than a long poll is pending. */
@@ -149,14 +200,20 @@ class Session {
   }
 
   #look(): void {
-    const nowMs = performance.now();
-    if (!this.#isExpecting) this.#forgetWatch();
+    const isExpecting = this.#isExpecting;
+    if (!isExpecting) this.#forgetWatch();
     else this.#endWatch ??= this.#owner.watch(() => this.#end());
+    this.#quietMs = isExpecting || this.#isPinging ? this.#quietMs + LOOK_MS : 0;
+    if (this.#quietMs >= DEAD_MS) return this.#endAsDead();
+    if (this.#quietMs >= PING_MS) this.#ping();
+    this.#endIfUnused();
+  }
+
+  #endIfUnused(): void {
     const isNeeded = this.#isOpen && (this.#asked.size > 0 || this.#owner.isCalling());
-    if (isNeeded) this.#usedMs = nowMs;
-    const unusedMs = nowMs - this.#usedMs;
-    if (!this.#isOpen && unusedMs >= OPENING_MS) this.#end();
-    else if (this.#isOpen && unusedMs >= IDLE_MS) this.#end('unused');
+    this.#unusedMs = isNeeded ? 0 : this.#unusedMs + LOOK_MS;
+    if (!this.#isOpen && this.#unusedMs > OPENING_MS) this.#end();
+    else if (this.#isOpen && this.#unusedMs > IDLE_MS) this.#end('unused');
   }
 
   #forgetWatch(): void {
@@ -168,7 +225,7 @@ class Session {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#isOpen = false;
-    clearInterval(this.#looking);
+    this.#stopLooking();
     this.#forgetWatch();
     this.#socket.close();
     this.#asked.settleAll(undefined);
@@ -212,11 +269,17 @@ export class Sessions {
   requests = 0;
   /** Keyed by URL, with at most one entry per configured node. */
   readonly #lines = new Map<string, SessionSlot>();
+  #isClosed = false;
 
   constructor(Socket: WebSocketClass, token: string | undefined, watch: WatchPulse) {
     this.#Socket = Socket;
     this.#token = token;
     this.#watch = watch;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const { session } of this.#lines.values()) session?.close();
   }
 
   isOpenTo(url: string): boolean {
@@ -279,7 +342,7 @@ export class Sessions {
 
   #sessionWith(url: string): Session | undefined {
     const line = this.#lineOf(url);
-    if (line.session !== undefined) return line.session.isOpen ? line.session : undefined;
+    if (line.session !== undefined) return line.session.isOpen && line.session.checkFresh() ? line.session : undefined;
     const nowMs = performance.now();
     if (nowMs - line.sinceMs > BUSY_MS) Object.assign(line, { sinceMs: nowMs, calls: 0 });
     line.calls++;
@@ -288,6 +351,7 @@ export class Sessions {
   }
 
   #open(url: string, line: SessionSlot): void {
+    if (this.#isClosed) return;
     let opened = (): void => undefined;
     line.opening = new Promise((resolve) => {
       opened = resolve;
@@ -295,7 +359,9 @@ export class Sessions {
     const ended = (end: SessionEnd): void => {
       line.session = undefined;
       // If sessions worked before, the node is probably restarting, so use the short backoff.
-      line.restsUntilMs = performance.now() + REST_MS[end === 'refused' && line.hasOpened ? 'lost' : end];
+      const restMs = REST_MS[end === 'refused' && line.hasOpened ? 'lost' : end];
+      // Fake timers may set the clock back, which would turn the current time into a backoff.
+      line.restsUntilMs = restMs === 0 ? 0 : performance.now() + restMs;
       opened();
     };
     try {

@@ -27,3 +27,11 @@ test('an overdue timeout sets no negative delay, which Node.js 24 warns about', 
   await within(0, undefined, async () => {}, performance.now() - 5);
   expect(timers).toHaveBeenCalledWith(expect.any(Function), 0);
 });
+
+test('a response that arrives while the process stalls beats the timeout', async () => {
+  const call = within(5, undefined, (signal) =>
+    Promise.race([ended(signal), new Promise((resolve) => setTimeout(resolve, 20, 'answer'))]),
+  );
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
+  expect(await call).toBe('answer');
+});

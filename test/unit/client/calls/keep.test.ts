@@ -105,3 +105,31 @@ test.each(['put', 'create', 'claim', 'keep'] as const)('%s warns once per client
     ['repram: the node stored "k" for 600 s instead of 900 s because of its --max-ttl'],
   ]);
 });
+
+test('keep warns once if its function throws, and keeps trying until the client closes', async () => {
+  answerWith(() => stored(3));
+  const [onWarning, value] = [vi.fn(), vi.fn(() => 'idle')];
+  const repram = connect('a', { onWarning });
+  await repram.keep('k', value, { ttl: 3 });
+  value.mockImplementation(() => {
+    throw new Error('no load');
+  });
+  await vi.advanceTimersByTimeAsync(2000);
+  expect(onWarning.mock.calls).toEqual([['cannot renew "k", still trying: Error: no load']]);
+  value.mockReturnValue('idle');
+  await vi.advanceTimersByTimeAsync(250);
+  await repram.close();
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(asked).toHaveLength(2);
+});
+
+test('keep warns of an outage only once the value has expired', async () => {
+  answerWith(() => stored(3));
+  const onWarning = vi.fn();
+  using _presence = await connect('a', { onWarning }).keep('k', 'x', { ttl: 3 });
+  answerWith(() => Promise.reject(new Error('down')));
+  await vi.advanceTimersByTimeAsync(1500);
+  expect(onWarning).not.toHaveBeenCalled();
+  await vi.advanceTimersByTimeAsync(3000);
+  expect(onWarning).toHaveBeenCalledOnce();
+});

@@ -96,3 +96,27 @@ test('update checks its arguments before it sends anything', async () => {
   await expect(repram.update('k', increment, { ttl: 1.5 })).rejects.toThrow(/^option 'ttl'/);
   expect(asked).toEqual([]);
 });
+
+test('waiting updates share a read, unless it predates their call or a write', async () => {
+  counterNode();
+  const repram = connect('a');
+  const seen: unknown[] = [];
+  const look = () =>
+    repram.update('k', (entry) => {
+      seen.push(entry?.json());
+      entry?.bytes().fill(0);
+    });
+  await outcomeOf(Promise.all([look(), look(), look(), look(), repram.update('k', increment), look(), look()]));
+  expect(seen).toEqual([1, 1, 1, 1, 2, 2]);
+  expect(asked.map(({ method }) => method)).toEqual(['GET', 'GET', 'PUT', 'GET']);
+});
+
+test('new updates are rejected while the line is more than one timeout behind', async () => {
+  counterNode();
+  const repram = connect('a', { timeout: '50ms' });
+  const burst = Promise.all(Array.from({ length: 10 }, () => repram.update('k', increment)));
+  await vi.advanceTimersByTimeAsync(60);
+  await expect(repram.update('k', increment)).rejects.toMatchObject({ name: 'Busy' });
+  expect(await outcomeOf(burst)).toHaveLength(10);
+  expect(await outcomeOf(repram.update('k', increment))).toMatchObject({ value: 12 });
+});

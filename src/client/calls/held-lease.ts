@@ -1,0 +1,189 @@
+import { ASYNC_DISPOSE, type Closers } from '../closing.js';
+import type { Nodes } from '../connection/nodes.js';
+import { ClaimLost } from '../errors.js';
+import { laterOn, within } from '../time.js';
+import type { Claim, Decided } from '../types.js';
+import { keepAliveWhileAwaited } from './awaited-signal.js';
+import { ATTEMPTS, RENEWALS } from './keep.js';
+import { Lease } from './lease.js';
+
+/**
+ * If there are other nodes to try, a request may use only this share of the time that the claim has left. A node that
+ * has just been cut off from its cluster still answers health checks, and takes seconds to reject a write.
+ */
+const REQUEST_SHARE = 1 / 3;
+
+/** How many times to try releasing a claim before leaving it to expire. */
+const RELEASES = 3;
+
+type Grant = Pick<Decided, 'version' | 'ttl' | 'fence'>;
+
+/** What a lease is held on, and the requests that maintain it. */
+export interface Leased {
+  readonly key: string;
+  readonly nodes: Nodes;
+  readonly closers: Closers;
+  /** Returns `undefined` if the version has changed. */
+  renew(version: string, signal: AbortSignal): Promise<Grant | undefined>;
+  /** Returns false if the version has changed. */
+  release(version: string, signal: AbortSignal): Promise<boolean>;
+  /** Asks a quorum for the current version. Returns `undefined` if the lease is no longer ours. */
+  ownVersion(signal: AbortSignal): Promise<string | undefined>;
+}
+
+/** Renews a lease until it is released or lost, or its client closes. */
+export class HeldLease implements Claim {
+  readonly key: string;
+  readonly fence: number;
+  readonly #leased: Leased;
+  readonly #lost = new AbortController();
+  readonly #over = new AbortController();
+  readonly #unregister: () => void;
+  #version = '';
+  /** The lease of the last successful write. */
+  #lease: Lease;
+  #ttlMs = 0;
+  #cancelEnd = () => {};
+  #cancelRenewal = () => {};
+  #renewal: Promise<void> = Promise.resolve();
+  #release: Promise<void> | undefined;
+
+  constructor(leased: Leased, written: Grant, lease: Lease) {
+    this.key = leased.key;
+    this.fence = written.fence;
+    this.#leased = leased;
+    this.#lease = lease;
+    this.#unregister = leased.closers.add(() => {
+      this.#lose('its client was closed');
+      return this.release();
+    });
+    keepAliveWhileAwaited(this.#lost.signal, this.#over.signal);
+    this.#hold(written, lease);
+  }
+
+  get signal(): AbortSignal {
+    // Check the clock too: the expiry timer is late if the event loop was blocked or the machine slept.
+    if (this.#leftMs <= 0) this.#expire();
+    return this.#lost.signal;
+  }
+
+  get ttl(): number {
+    return this.#ttlMs / 1000;
+  }
+
+  get #leftMs(): number {
+    return this.#lease.leftMs(this.#ttlMs);
+  }
+
+  /** Whether the wall clock has jumped past the end of the claim. One renewal then decides whether we still hold it. */
+  get #isInDoubt(): boolean {
+    return this.#lease.age() >= this.#ttlMs;
+  }
+
+  /** Interval between renewals. */
+  get #periodMs(): number {
+    return this.#ttlMs / RENEWALS;
+  }
+
+  /** Reschedules expiry and renewal after every write, since each node may grant a different TTL. */
+  #hold(written: Grant, lease: Lease): void {
+    this.#version = written.version;
+    this.#lease = lease;
+    this.#ttlMs = written.ttl * 1000;
+    this.#cancelEnd();
+    if (this.#over.signal.aborted) return;
+    this.#cancelEnd = laterOn(
+      () => this.#ttlMs - this.#leftMs,
+      this.#ttlMs,
+      () => this.#expire(),
+    );
+    this.#renewAt(this.#periodMs);
+  }
+
+  #expire(): void {
+    this.#lose('it was not renewed in time');
+  }
+
+  #lose(why: string): void {
+    if (this.#over.signal.aborted) return;
+    this.#end();
+    this.#unregister();
+    this.#lost.abort(new ClaimLost(`lost the claim on '${this.key}': ${why}`));
+  }
+
+  #end(): void {
+    this.#cancelEnd();
+    this.#cancelRenewal();
+    this.#over.abort();
+  }
+
+  /** @param ageMs counted from the last successful write */
+  #renewAt(ageMs: number): void {
+    if (this.#over.signal.aborted) return;
+    const renew = (): void => {
+      if (this.#leftMs <= 0) return this.#expire();
+      this.#renewal = this.#renew().catch(() => this.#renewAt(this.#lease.age() + this.#periodMs / ATTEMPTS));
+    };
+    // In a busy program, even a timer without a delay can take seconds.
+    if (this.#lease.age() >= ageMs) renew();
+    else this.#cancelRenewal = laterOn(this.#lease.age, ageMs, renew);
+  }
+
+  /** Runs a request with a timeout that leaves time for other nodes. If it fails, the next starts on another node. */
+  async #ask<T>(signal: AbortSignal | undefined, request: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { nodes } = this.#leased;
+    const [url = ''] = nodes.urls;
+    const ms = nodes.canFailOver ? Math.max(this.#leftMs * REQUEST_SHARE, this.#periodMs / ATTEMPTS) : this.#periodMs;
+    try {
+      return await within(this.#isInDoubt ? this.#leftMs : ms, signal, request);
+    } catch (error) {
+      if (!signal?.aborted) nodes.avoid(url);
+      throw error;
+    }
+  }
+
+  /** Rejects if the renewal should be retried. */
+  async #renew(): Promise<void> {
+    const lease = new Lease();
+    const written = await this.#ask(this.#over.signal, (signal) => this.#leased.renew(this.#version, signal)).catch(
+      () => undefined,
+    );
+    if (written === undefined) {
+      if (this.#isInDoubt) return this.#expire();
+      // An earlier attempt may have changed the version even though its response was lost.
+      if (!(await this.#isThere())) return this.#lose('it was overwritten or deleted');
+      throw new Error('not renewed yet');
+    }
+    this.#hold(written, lease);
+  }
+
+  /** Checks with a quorum read that we still hold the claim, and updates the stored version. */
+  async #isThere(): Promise<boolean> {
+    const version = await this.#ask(undefined, (signal) => this.#leased.ownVersion(signal));
+    if (version === undefined) return false;
+    this.#version = version;
+    return true;
+  }
+
+  release(): Promise<void> {
+    this.#release ??= this.#leave().finally(this.#unregister);
+    return this.#release;
+  }
+
+  [ASYNC_DISPOSE](): Promise<void> {
+    return this.release();
+  }
+
+  async #leave(): Promise<void> {
+    this.#end();
+    // An aborted renewal may still have written a new version.
+    await this.#renewal;
+    // Stop trying once the claim has expired.
+    for (let attempts = 0; attempts < RELEASES && this.#leftMs > 0; attempts++) {
+      const isDeleted = await this.#ask(undefined, (signal) => this.#leased.release(this.#version, signal)).catch(
+        () => false,
+      );
+      if (isDeleted || !(await this.#isThere().catch(() => true))) return;
+    }
+  }
+}

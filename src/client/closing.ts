@@ -1,0 +1,50 @@
+import { BadUsage } from './errors.js';
+import { onAbort } from './time.js';
+
+/** Some browsers and test runners lack these symbols. esbuild and Babel then compile `using` to the same fallbacks. */
+export const DISPOSE: typeof Symbol.dispose = Symbol.dispose ?? Symbol.for('Symbol.dispose');
+export const ASYNC_DISPOSE: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose');
+
+export function clientClosed(): BadUsage {
+  return new BadUsage('the client is closed; call connect() to create a new one');
+}
+
+/** The work that `close()` must end. */
+export class Closers {
+  /** One entry for each running call or held lease. */
+  readonly #closers = new Set<() => unknown>();
+  #isClosed = false;
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  /** Returns a function that unregisters `close`. Call it when the work ends. */
+  add(close: () => unknown): () => void {
+    this.#closers.add(close);
+    return () => this.#closers.delete(close);
+  }
+
+  /** Runs `task` with a signal that also aborts on `closeAll`, which then waits for the task. */
+  async run<T>(signal: AbortSignal | undefined, task: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    signal?.throwIfAborted();
+    const controller = new AbortController();
+    const running = task(controller.signal);
+    const forget = onAbort(signal, () => controller.abort(signal?.reason));
+    const unregister = this.add(() => {
+      controller.abort(clientClosed());
+      return running;
+    });
+    try {
+      return await running;
+    } finally {
+      forget();
+      unregister();
+    }
+  }
+
+  async closeAll(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.allSettled([...this.#closers].map(async (close) => close()));
+  }
+}

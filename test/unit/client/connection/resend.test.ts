@@ -1,0 +1,48 @@
+import { expect, test, vi } from 'vitest';
+import { connect, OutcomeUnknown, type Repram } from '../../../../src/client/index.js';
+import { answerWith, asked, hang, useScriptedFetch } from '../scripted-fetch.js';
+
+useScriptedFetch();
+
+const headers = { etag: '"1"', 'x-original-ttl': '300', 'x-fencing-number': '1' };
+const writes = () => asked.filter(({ method }) => method === 'PUT');
+
+/** Returns a client with five idle connections, all of them dead. */
+async function afterDrop(idleMs: number, ofOthers = 0): Promise<Repram> {
+  let dead = 0;
+  answerWith((call) =>
+    dead-- > 0 ? hang(call) : new Response('x', { status: call.method === 'PUT' ? 201 : 200, headers }),
+  );
+  const repram = connect('a');
+  await Promise.all([1, 2, 3, 4, 5].map(() => repram.get('k')));
+  await vi.advanceTimersByTimeAsync(idleMs);
+  dead = 5 + ofOthers;
+  return repram;
+}
+
+test.each(['getEntry', 'put', 'create'])('the first %s after a long pause takes one second', async (method) => {
+  const repram = await afterDrop(60_000);
+  const call = repram[method]('k', method === 'getEntry' ? {} : 'x');
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(await call).toMatchObject({ version: '"1"' });
+});
+
+test('a read also gets past dead connections that other code has opened', async () => {
+  const call = (await afterDrop(0, 20)).get('k');
+  await vi.advanceTimersByTimeAsync(3000);
+  expect(await call).toBe('x');
+});
+
+test('a write gets time for its quorum, and is aborted before it is resent', async () => {
+  const call = (await afterDrop(0)).put('k', 'x');
+  await vi.advanceTimersByTimeAsync(6000);
+  await call;
+  expect(writes().map(({ ms, signal }) => `${ms} ${signal.aborted}`)).toEqual(['0 true', '6000 false']);
+});
+
+test('a conditional write is never resent', async () => {
+  const call = (await afterDrop(0)).create('k', 'x').catch((error: unknown) => error);
+  await vi.advanceTimersByTimeAsync(30_000);
+  expect(await call).toBeInstanceOf(OutcomeUnknown);
+  expect(writes()).toHaveLength(1);
+});
