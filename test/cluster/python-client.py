@@ -1,5 +1,5 @@
 """
-Tests of clients/python/repram.py against real nodes. `NODES` lists their URLs and process ids as JSON. The
+Tests of clients/python/repram against real nodes. `NODES` lists their URLs and process ids as JSON. The
 argument is the test class to run.
 """
 
@@ -255,7 +255,7 @@ class Values(unittest.TestCase):
         for key in [*keys, ".", ".."]:
             self.repram.put(key, key)
             self.assertEqual(self.repram.get(key), key)
-        with mock.patch.object(repram, "_KEYS_A_PAGE", 2):
+        with mock.patch.object(repram._listing, "_KEYS_A_PAGE", 2):
             self.assertEqual(list(self.repram.keys("odd/")), keys)
             self.assertEqual(list(self.repram.keys("odd/" + ODD)), ["odd/" + ODD])
 
@@ -468,7 +468,7 @@ class RateLimits(unittest.TestCase):
         answers = [(200, {}, body), (429, {"Retry-After": "0"}, "")]
         return served(stand_in(lambda *_: answers.pop() if answers else (200, {}, '{"keys": []}')))
 
-    @mock.patch.object(repram, "_ROUND", 0.01)
+    @mock.patch.object(repram._watch, "_ROUND", 0.01)
     def test_watch_waits_out_a_rate_limit(self):
         with self.limited('data: {"id": 1, "kind": "deleted", "key": "a"}\n\n') as url:
             self.assertEqual(next(connect(url).watch(timeout=10)).key, "a")
@@ -478,7 +478,7 @@ class RateLimits(unittest.TestCase):
             for changes in (connect(url, timeout=10).watch(), connect(url).watch(timeout=10)):
                 self.assertRaises(repram.Busy, next, changes)
 
-    @mock.patch.object(repram, "_PAUSE", 0)
+    @mock.patch.object(repram._wait, "PAUSE", 0)
     def test_a_wait_of_zero_waits_out_a_rate_limit(self):
         with self.limited("x") as url:
             self.assertEqual(connect(url).wait("a", 0).text(), "x")
@@ -538,7 +538,7 @@ class Proxies(unittest.TestCase):
             for entry in direct + proxied:
                 environment = {"http_proxy": "proxy.invalid:1", "no_proxy": entry}
                 with self.subTest(node=node, no_proxy=entry), mock.patch.dict(os.environ, environment):
-                    proxy = repram._proxy_for(urllib.parse.urlsplit(f"http://{node}"))
+                    proxy = repram._proxies.proxy_for(urllib.parse.urlsplit(f"http://{node}"))
                     self.assertEqual(proxy is None, entry in direct)
 
     def assert_blames(self, proxy, pattern, **options):
@@ -606,12 +606,12 @@ class Forks(unittest.TestCase):
             import os, threading, repram
             client, queued = repram.connect(), threading.Event()
             held = client.claim("fork queue")
-            client._calls._await_turn = lambda *_: queued.set() or threading.Event().wait()
+            repram._claims._await_turn = lambda *_: queued.set() or threading.Event().wait()
             threading.Thread(target=client.claim, args=("fork queue",), daemon=True).start()
             queued.wait()
             async def my_turn(*_):
                 return "my turn"
-            client._calls._await_turn = my_turn
+            repram._claims._await_turn = my_turn
             if os.fork() == 0:
                 print(client.claim("fork queue", wait=5))
             else:
@@ -622,7 +622,7 @@ class Forks(unittest.TestCase):
     def test_child_and_parent_both_see_the_changes_of_a_watch(self):
         program = """if True:
             import os, repram
-            repram._ROUND = 0
+            repram._watch._ROUND = 0
             client = repram.connect()
             client.put("fork/a", "x")
             changes = client.watch("fork/", existing=True, timeout=5)
@@ -690,7 +690,7 @@ class Async(unittest.IsolatedAsyncioTestCase):
         self.addAsyncCleanup(client.close)
         await client.put("async late/a", 1)
         changes = client.watch("async late/", existing=True, timeout=5)
-        with mock.patch("repram._now", lambda now=repram._now: now() + 6):
+        with mock.patch("time.clock_gettime", lambda clock, read=time.clock_gettime: read(clock) + 6):
             self.assertEqual((await changes.__anext__()).key, "async late/a")
             await changes.aclose()
 
@@ -722,7 +722,7 @@ class Async(unittest.IsolatedAsyncioTestCase):
         with mock.patch("socket.socket", wraps=socket.socket) as sockets, mock.patch("threading.Thread") as threads:
             values = await asyncio.gather(*(client.get("async many") for _ in range(300)))
         self.assertEqual(values, ["x"] * 300)
-        self.assertLessEqual(sockets.call_count, repram._MAX_CALLS)
+        self.assertLessEqual(sockets.call_count, repram._pool.MAX_CALLS)
         threads.assert_not_called()
 
     async def test_reads_and_writes_a_large_value(self):
@@ -731,7 +731,7 @@ class Async(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await self.repram.get_bytes("async large"), value)
 
     async def test_waits_never_block_writes(self):
-        keys = [f"answers/{number}" for number in range(repram._MAX_CALLS + 8)]
+        keys = [f"answers/{number}" for number in range(repram._pool.MAX_CALLS + 8)]
         calls = [*map(self.repram.wait, keys), *(self.repram.put(key, key) for key in keys)]
         self.assertEqual([result.key for result in await asyncio.gather(*calls)], keys * 2)
 
@@ -767,7 +767,7 @@ class Async(unittest.IsolatedAsyncioTestCase):
                 # Outlast the interval at which a call checks for cancellation.
                 time.sleep(0.05)
 
-        with served(way_to_node(delay)) as url, mock.patch.object(repram, "_TICK", 0.01):
+        with served(way_to_node(delay)) as url, mock.patch.object(repram._wires, "TICK", 0.01):
             async with connect_async(url) as client:
                 task = asyncio.create_task(client.claim("async late").__aenter__())
                 await asyncio.to_thread(granted.wait)
@@ -792,7 +792,7 @@ class Async(unittest.IsolatedAsyncioTestCase):
     def test_program_releases_the_claims_of_cancelled_tasks_before_it_ends(self):
         program = """if True:
             import asyncio, threading, repram
-            granted, write, delete = threading.Event(), repram._Calls.write, repram._Calls.delete
+            granted, write, delete = threading.Event(), repram._calls.Calls.write, repram._calls.Calls.delete
             # Both requests are still running when the main thread ends.
             async def late_write(client, key, *rest):
                 written = await write(client, key, *rest)
@@ -800,8 +800,8 @@ class Async(unittest.IsolatedAsyncioTestCase):
                     granted.set()
                     threading.main_thread().join()
                 return written
-            repram._Calls.write = late_write
-            repram._Calls.delete = lambda *given: threading.main_thread().join() or delete(*given)
+            repram._calls.Calls.write = late_write
+            repram._calls.Calls.delete = lambda *given: threading.main_thread().join() or delete(*given)
             async def hold(key, holding):
                 async with repram.connect_async().claim(key):
                     holding.set()
@@ -1020,12 +1020,12 @@ class Secrets(unittest.TestCase):
 
     def found_in(self, **environment):
         with mock.patch.dict(os.environ, environment):
-            return repram._secrets_in(repram._Default.FROM_ENVIRONMENT)
+            return repram._secrets.secrets_in(repram._secrets.Default.FROM_ENVIRONMENT)
 
     def test_finds_secrets_in_the_option_the_variable_and_the_file(self):
         both = [SECRET, OTHER_SECRET]
         for option in (both, tuple(both), f"{SECRET}, {OTHER_SECRET}", [f"{SECRET} # new", OTHER_SECRET]):
-            self.assertEqual(repram._secrets_in(option), both)
+            self.assertEqual(repram._secrets.secrets_in(option), both)
         self.assertEqual(self.found_in(), [])
         self.assertEqual(self.found_in(REPRAM_VALUE_SECRET=f'"{SECRET},{OTHER_SECRET}"'), both)
         with tempfile.TemporaryDirectory() as folder:
@@ -1083,13 +1083,13 @@ class Encryption(unittest.TestCase):
         for vector in VECTORS["valid"]:
             nonce, plain, stored = (bytes.fromhex(vector[name]) for name in ("nonce", "plaintext", "stored"))
             with self.subTest(vector["name"]), mock.patch("secrets.token_bytes", return_value=nonce):
-                cipher = repram._Cipher([vector["secret"]])
+                cipher = repram._cipher.Cipher([vector["secret"]])
                 self.assertEqual(cipher.encrypt(vector["key"], plain), stored)
                 self.assertEqual(cipher.decrypt(vector["key"], stored), plain)
         for vector in VECTORS["invalid"]:
             with self.subTest(vector["name"]):
                 with self.assertRaises(repram.NotReadable) as caught:
-                    repram._Cipher([vector["secret"]]).decrypt(vector["key"], bytes.fromhex(vector["stored"]))
+                    repram._cipher.Cipher([vector["secret"]]).decrypt(vector["key"], bytes.fromhex(vector["stored"]))
                 self.assertIs(type(caught.exception), getattr(repram, vector["error"]))
 
     def test_update_decrypts_and_encrypts(self):
@@ -1136,7 +1136,7 @@ class Encryption(unittest.TestCase):
         self.assertEqual(self.client(SECRET).get("rotated"), "x")
 
     def test_lowers_the_size_limit(self):
-        with mock.patch.object(repram, "MAX_VALUE_BYTES", 100):
+        with mock.patch.object(repram._cipher, "MAX_VALUE_BYTES", 100):
             client = self.client(SECRET)
             client.put("largest", bytes(56))
             for write in (client.put, client.create):
@@ -1155,7 +1155,7 @@ class Encryption(unittest.TestCase):
         with self.assertRaisesRegex(repram.ClaimLost, "overwritten"):
             with self.client(SECRET).claim("taken over", ttl=60) as held:
                 self.client(OTHER_SECRET).put("taken over", "x")
-                self.assertFalse(held._is_renewed(repram._now()))
+                self.assertFalse(held._is_renewed(repram._clock.now()))
         self.assertEqual(self.client(OTHER_SECRET).get("taken over", quorum=True), "x")
 
     def test_recognizes_its_claim_after_lost_responses(self):
@@ -1164,8 +1164,8 @@ class Encryption(unittest.TestCase):
             with connect(url, secret=SECRET) as client:
                 with client.claim("found encrypted", ttl=60, wait=0) as held:
                     losses.append("PUT")
-                    self.assertFalse(held._is_renewed(repram._now()))
-                    self.assertTrue(held._is_renewed(repram._now()))
+                    self.assertFalse(held._is_renewed(repram._clock.now()))
+                    self.assertTrue(held._is_renewed(repram._clock.now()))
                     # As if a cancelled renewal had written a new version.
                     client.replace(held.key, held._text, etag="*")
                 self.assertEqual(losses, [])

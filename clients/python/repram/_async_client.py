@@ -1,0 +1,152 @@
+"""The client for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from functools import partial
+from typing import Any, AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Optional, TypeVar, Union, overload
+
+from ._arguments import Duration, body_of, lifetime, lifetime_or_keep, tag_of
+from ._claims import AsyncClaim, acquire
+from ._client import Repram, connect
+from ._io import Asyncio, in_thread
+from ._pool import MAX_CALLS
+from ._results import Change, Decided, Entry, Tag, Updated, Written
+from ._secrets import Default, SecretOption
+from ._update import Update, Updater
+from ._wait import wait
+from ._watch import watch
+
+_T = TypeVar("_T")
+
+
+class AsyncRepram:
+    """
+    A client for asyncio, with the methods of `Repram`. Its writes to a key take effect in the order in which they
+    start. Cancelling a task ends its call at once. A cancelled write may still be applied.
+    """
+
+    def __init__(self, client: Repram):
+        self._calls = client._calls.under(replace(client._calls.open, io=Asyncio()))
+
+    async def __aenter__(self) -> AsyncRepram:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Releases the client's claims and ends its calls. Closing is optional."""
+        self._calls.open.stop.set()
+        await asyncio.wrap_future(in_thread(self._calls.close))
+
+    async def _limited(self, call: Callable[..., Awaitable[_T]], *arguments: object) -> _T:
+        """Limits the number of sockets. A call's timeout starts when it gets one."""
+        line = self._calls.line("sockets", size=MAX_CALLS)
+        await line.enter(self._calls.open)
+        try:
+            return await call(*arguments)
+        finally:
+            line.leave()
+
+    def _write(self, verb: str, call: Callable[..., Awaitable[_T]], key: str, *arguments: object) -> Awaitable[_T]:
+        return self._calls.in_order(verb, key, lambda _: self._limited(call, key, *arguments))
+
+    async def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
+        return await self._write("write", self._calls.put, key, body_of(value), lifetime(ttl))
+
+    async def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
+        condition = {"If-None-Match": "*"}
+        return await self._write("write", self._calls.write, key, body_of(value), lifetime(ttl), condition)
+
+    async def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
+        condition = {"If-Match": tag_of(etag)}
+        return await self._write("write", self._calls.write, key, body_of(value), lifetime_or_keep(ttl), condition)
+
+    async def update(
+        self, key: str, fn: Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
+    ) -> Optional[Updated]:
+        """`fn` runs in the event loop, and may be a coroutine function."""
+        update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
+        return await self._calls.in_order("update", key, partial(update.run, self._calls, self._limited))
+
+    async def delete(self, key: str, *, etag: Tag = "*") -> bool:
+        return await self._write("delete", self._calls.delete, key, tag_of(etag))
+
+    async def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
+        entry = await self._limited(self._calls.read, key, quorum)
+        return None if entry is None else entry.text()
+
+    async def get_json(self, key: str, *, quorum: bool = False) -> Any:
+        entry = await self._limited(self._calls.read, key, quorum)
+        return None if entry is None else entry.json()
+
+    async def get_bytes(self, key: str, *, quorum: bool = False) -> Optional[bytes]:
+        entry = await self._limited(self._calls.read, key, quorum)
+        return None if entry is None else entry.value
+
+    async def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
+        return await self._limited(self._calls.read, key, quorum)
+
+    @overload
+    async def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
+    @overload
+    async def wait(self, key: str, timeout: Duration, *, after: Optional[Tag] = None) -> Optional[Entry]: ...
+    async def wait(
+        self, key: str, timeout: Optional[Duration] = None, *, after: Optional[Tag] = None
+    ) -> Optional[Entry]:
+        return await wait(self._calls, key, timeout, after)
+
+    async def keys(self, prefix: str = "") -> AsyncGenerator[str, None]:
+        """Use it with `async for`."""
+        async for key in self._calls.keys(prefix):
+            yield key
+
+    async def watch(
+        self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
+    ) -> AsyncGenerator[Change, None]:
+        """Use it with `async for`."""
+        changes = watch(self._calls, prefix, existing, timeout)
+        try:
+            async for change in changes:
+                yield change
+        finally:
+            await changes.aclose()
+
+    @asynccontextmanager
+    async def claim(self, key: str, ttl: Duration = 15, *, value: object = None) -> AsyncIterator[AsyncClaim]:
+        """Waits for the claim and holds it during an `async with` block. To limit the wait, use `try_claim`."""
+        async with self.try_claim(key, ttl, wait=None, value=value) as held:
+            assert held is not None
+            yield held
+
+    @asynccontextmanager
+    async def try_claim(
+        self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = 0, value: object = None
+    ) -> AsyncIterator[Optional[AsyncClaim]]:
+        """Like `claim`, but the block gets `None` if the claim is still taken after `wait`."""
+        claim = await acquire(self._calls, key, ttl, wait, value)
+        if claim is None:
+            yield None
+            return
+        # Releases don't use daemon threads, so they finish even if the task is cancelled and the program exits.
+        try:
+            yield AsyncClaim(claim)
+        except BaseException:
+            await asyncio.wrap_future(in_thread(claim.release, daemon=False))
+            raise
+        await asyncio.wrap_future(in_thread(lambda: claim.__exit__(None), daemon=False))
+
+
+def connect_async(
+    nodes: Union[str, Iterable[str], None] = None,
+    *,
+    timeout: Duration = 30,
+    token: Optional[str] = None,
+    ca_file: Optional[str] = None,
+    secret: SecretOption = Default.FROM_ENVIRONMENT,
+) -> AsyncRepram:
+    """Like `connect`, for asyncio. It sends nothing, so it needs no `await`."""
+    return AsyncRepram(connect(nodes, timeout=timeout, token=token, ca_file=ca_file, secret=secret))

@@ -1,0 +1,206 @@
+"""The reads and writes that all other calls are built from."""
+
+from __future__ import annotations
+
+import copy
+import logging
+import re
+import threading
+import weakref
+from dataclasses import replace
+from typing import (
+    Any,
+    AsyncGenerator,
+    Awaitable,
+    Callable,
+    Hashable,
+    Mapping,
+    MutableMapping,
+    Optional,
+    Set,
+    Tuple,
+    TypeVar,
+)
+
+from ._arguments import KEEP, AskedTtl, path_of, utf8
+from ._cipher import Cipher
+from ._clock import now
+from ._errors import ClientError, NotReadable, OutcomeUnknown, Refused, timed_out
+from ._io import Limits
+from ._lines import Line, Turn
+from ._listing import list_keys
+from ._nodes import Nodes
+from ._request import QUORUM, Answer, Call
+from ._results import Decided, Entry, Written
+
+_T = TypeVar("_T")
+
+# Delay before retrying a write whose outcome is unknown, in seconds.
+AGAIN = 0.2
+
+
+class Calls:
+    """What `Repram` and `AsyncRepram` do. `open` says how the calls wait, and ends them when the client closes."""
+
+    def __init__(self, nodes: Nodes, cipher: Optional[Cipher]):
+        self.nodes = nodes
+        self.open = Limits()
+        # The claims this client holds. Each is removed when it is released.
+        self.claims: Set[Any] = set()
+        self._cipher = cipher
+        # The lines that have calls in them, by owner, purpose and key.
+        self._lines: MutableMapping[Tuple[Hashable, str, str], Line] = weakref.WeakValueDictionary()
+        # Taken by the first warning about a TTL, and never released.
+        self._ttl_warning = threading.Lock()
+
+    def under(self, limits: Limits) -> Calls:
+        """Returns calls that share our connections and claims."""
+        calls = copy.copy(self)
+        calls.open = limits
+        return calls
+
+    def close(self) -> None:
+        self.open.stop.set()
+        for claim in list(self.claims):
+            claim.release()
+        self.nodes.connections.end()
+
+    def line(self, purpose: str, key: str = "", size: int = 1) -> Line:
+        name = (self.open.io.owner(), purpose, key)
+        return self._lines.get(name) or self._lines.setdefault(name, Line(size))
+
+    async def in_order(self, verb: str, key: str, write: Callable[[Turn], Awaitable[_T]]) -> _T:
+        """
+        Runs this client's writes to a key one after another. Concurrent requests could overtake each other, and n
+        concurrent updates would need n * n requests. The timeout restarts whenever a call ahead succeeds, so a burst of
+        calls doesn't fail just because it is long.
+        """
+        utf8("key", key)
+        line, start, timeout = self.line("write", key), now(), self.nodes.timeout
+
+        def check() -> None:
+            if now() >= max(start, line.moved) + timeout:
+                raise timed_out(verb, key, timeout, "this client's earlier writes to the key did not finish")
+
+        if verb != "update" and line.yielding is not None:
+            line.yielding.end()
+        await line.enter(self.open, check)
+        turn = Turn(line, max(start, line.moved) + timeout)
+        try:
+            check()
+            result = await write(turn)
+            line.moved = now()
+            return result
+        finally:
+            turn.end()
+
+    async def put(self, key: str, body: bytes, asked: Optional[int]) -> Written:
+        path = path_of(key) + ("" if asked is None else f"?ttl={asked}")
+        answer = told = await self.nodes.ask(Call("PUT", path, self.open, body=self._encrypted(key, body)))
+        if "x-original-ttl" not in answer.headers:
+            # Older nodes report the TTL only on reads.
+            told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
+        given = told.whole("x-original-ttl", asked or 0)
+        return Written(key, given, self._adjusted(key, asked, given), answer.status == 201, told.version)
+
+    def keys(self, prefix: str) -> AsyncGenerator[str, None]:
+        utf8("prefix", prefix)
+        return list_keys(self.nodes, prefix, self.open)
+
+    def is_own_claim(self, stored: Entry, text: bytes) -> bool:
+        """A value that can't be decrypted belongs to a holder with a different secret, or with none."""
+        try:
+            return self.decrypted(stored).value == text
+        except NotReadable:
+            return False
+
+    def _encrypted(self, key: str, body: bytes) -> bytes:
+        return body if self._cipher is None else self._cipher.encrypt(key, body)
+
+    def decrypted(self, stored: Entry) -> Entry:
+        return stored if self._cipher is None else replace(stored, value=self._cipher.decrypt(stored.key, stored.value))
+
+    async def read(self, key: str, quorum: bool) -> Optional[Entry]:
+        stored = await self.read_stored(key, quorum)
+        return None if stored is None else self.decrypted(stored)
+
+    async def read_stored(self, key: str, quorum: bool, limits: Optional[Limits] = None) -> Optional[Entry]:
+        path = path_of(key) + (QUORUM if quorum else "")
+        answer = await self.nodes.ask(Call("GET", path, limits or self.open))
+        return None if answer.status == 404 else answer.entry(key)
+
+    async def write(
+        self, key: str, body: bytes, ttl: AskedTtl, condition: Mapping[str, str], limits: Optional[Limits] = None
+    ) -> Optional[Decided]:
+        path = path_of(key) + ("" if ttl is None else f"?ttl={ttl}")
+        stored = self._encrypted(key, body)
+        try:
+            answer = await self._change(Call("PUT", path, limits or self.open, condition, stored, changes=key))
+        except Refused as error:
+            if ttl == KEEP and error.status == 400 and error.words.startswith("Invalid ttl"):
+                hint = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'"
+                error.args = (f"{error} ({hint})",)
+            raise
+        if answer.status == 412:
+            return None
+        if "x-fencing-number" not in answer.headers:
+            raise Refused(
+                f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
+            )
+        asked = ttl if isinstance(ttl, int) else None
+        given, fence = answer.whole("x-original-ttl", asked or 0), answer.whole("x-fencing-number")
+        adjusted = self._adjusted(key, asked, given)
+        return Decided(key, given, adjusted, answer.version, fence, answer.whole("x-remaining-ttl"))
+
+    async def delete(self, key: str, version: str, limits: Optional[Limits] = None) -> bool:
+        call = Call("DELETE", path_of(key), limits or self.open, {"If-Match": version}, changes=key)
+        return (await self._change(call)).status == 200
+
+    async def _change(self, call: Call) -> Answer:
+        """
+        Performs a conditional write or a delete at most once.
+
+        If the outcome is unknown, it retries only when the call expects a specific version and the key still has that
+        version. That is safe because at most one of two calls that expect the same version can succeed. Otherwise it
+        raises `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same
+        value.
+        """
+        end = now() + self.nodes.timeout
+        try:
+            return await self.nodes.ask(call)
+        except OutcomeUnknown:
+            version = call.headers.get("If-Match", "")
+            if re.fullmatch('"[^"]*"', version) is None:
+                raise
+            try:
+                answer = await self._again(replace(call, limits=call.limits.before(end)), version)
+            except ClientError:
+                answer = None
+            call.limits.check()
+            # If the version has changed, our first attempt may have changed it, so the outcome is still unknown.
+            if answer is None or answer.status >= 400:
+                raise
+            return answer
+
+    async def _again(self, call: Call, version: str) -> Optional[Answer]:
+        """Retries while the key still has `version`. Returns `None` if it changes."""
+        there = Call("HEAD", call.path.split("?")[0] + QUORUM, call.limits)
+        while (await self.nodes.ask(there)).version == version:
+            try:
+                return await self.nodes.ask(call)
+            except OutcomeUnknown:
+                await call.limits.pause(AGAIN)
+        return None
+
+    def _adjusted(self, key: str, asked: Optional[int], given: int) -> Optional[str]:
+        """Returns how the node changed the TTL, and logs the first such change."""
+        if asked is None or asked == given:
+            return None
+        how = "raised" if given > asked else "cut"
+        if self._ttl_warning.acquire(blocking=False):
+            advice = "its --min-ttl; create, replace and claim allow shorter TTLs" if given > asked else "its --max-ttl"
+            # Not `warnings.warn`, which can be set to raise, although the write has succeeded.
+            logging.getLogger("repram").warning(
+                "repram: the node %s the TTL of %r from %d s to %d s (see %s)", how, key, asked, given, advice
+            )
+        return how

@@ -1,0 +1,197 @@
+"""The blocking client."""
+
+from __future__ import annotations
+
+import os
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Generator, Iterable, Iterator, Optional, Union, overload
+
+from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, tag_of
+from ._calls import Calls
+from ._cipher import Cipher
+from ._claims import Claim, acquire
+from ._errors import BadUsage
+from ._io import iterate_blocking, run_blocking
+from ._nodes import Nodes
+from ._results import Change, Decided, Entry, Tag, Updated, Written
+from ._secrets import Default, SecretOption, secrets_in
+from ._update import Update, Updater
+from ._wait import wait
+from ._watch import watch
+
+
+class Repram:
+    """
+    A client for a REPRAM cluster. Each call goes to one node and fails over to the others.
+
+    Closing the client is optional. Calling `close` or leaving a `with` block releases its claims and cancels calls that
+    are waiting in other threads.
+    """
+
+    def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None):
+        self._calls = Calls(nodes, cipher)
+
+    def __enter__(self) -> Repram:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._calls.close()
+
+    def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
+        """
+        Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
+        """
+        return run_blocking(self._calls.put(key, body_of(value), lifetime(ttl)))
+
+    def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
+        """
+        Writes a value only if the key doesn't exist, and returns `None` if it does. If several clients try at once,
+        only one succeeds. Like `replace` and `delete`, raises `OutcomeUnknown` if the client cannot tell whether the
+        change was applied.
+        """
+        return run_blocking(self._calls.write(key, body_of(value), lifetime(ttl), {"If-None-Match": "*"}))
+
+    def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
+        """
+        Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
+        existing value. With `ttl="keep"`, the new value expires when the old one would have.
+        """
+        return run_blocking(self._calls.write(key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)}))
+
+    def update(
+        self, key: str, fn: Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
+    ) -> Optional[Updated]:
+        """
+        Reads the key, passes its entry (or `None`) to `fn`, and writes the result unless another client wrote first. In
+        that case it starts over, so `fn` may run several times. If `fn` returns the entry itself, the same value is
+        written again. If it returns `None`, the call writes nothing and returns `None`.
+
+        The value keeps its expiry unless you pass `ttl`. `initial_ttl` applies if the call creates the key. It defaults
+        to `ttl`, or else to one hour.
+
+        A call takes effect at most once. It raises `Busy` if it wrote nothing within the client's timeout, and
+        `OutcomeUnknown` like `replace`.
+        """
+        update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
+        run = partial(update.run, self._calls, lambda call, *arguments: call(*arguments))
+        return run_blocking(self._calls.in_order("update", key, run))
+
+    def delete(self, key: str, *, etag: Tag = "*") -> bool:
+        """
+        Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
+        several clients delete the same value, only one gets `True`.
+        """
+        return run_blocking(self._calls.delete(key, tag_of(etag)))
+
+    def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
+        """
+        Returns the value as a string, or `None` if the key doesn't exist. By default it returns one node's copy. With
+        `quorum`, it reads from enough nodes to see every write that reached a quorum.
+        """
+        entry = run_blocking(self._calls.read(key, quorum))
+        return None if entry is None else entry.text()
+
+    def get_json(self, key: str, *, quorum: bool = False) -> Any:
+        entry = run_blocking(self._calls.read(key, quorum))
+        return None if entry is None else entry.json()
+
+    def get_bytes(self, key: str, *, quorum: bool = False) -> Optional[bytes]:
+        entry = run_blocking(self._calls.read(key, quorum))
+        return None if entry is None else entry.value
+
+    def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
+        """Returns the value with its TTL and version."""
+        return run_blocking(self._calls.read(key, quorum))
+
+    @overload
+    def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
+    @overload
+    def wait(self, key: str, timeout: Duration, *, after: Optional[Tag] = None) -> Optional[Entry]: ...
+    def wait(self, key: str, timeout: Optional[Duration] = None, *, after: Optional[Tag] = None) -> Optional[Entry]:
+        """
+        Returns as soon as the key has a value. With `after`, waits for a different version. Returns `None` if `timeout`
+        passes first. With a `timeout` of 0, it reads once, like `get_entry`.
+        """
+        return run_blocking(wait(self._calls, key, timeout, after))
+
+    def keys(self, prefix: str = "") -> Iterator[str]:
+        """Lists the keys that start with `prefix`, in byte order."""
+        return iterate_blocking(self._calls.keys(prefix))
+
+    def watch(
+        self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
+    ) -> Generator[Change, None, None]:
+        """
+        Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. With
+        `existing`, reports the existing values first. Continues on another node if one fails, and stops after
+        `timeout`. With `existing` and a `timeout` of 0, it reports the existing values and stops.
+        """
+        return iterate_blocking(watch(self._calls, prefix, existing, timeout))
+
+    @overload
+    def claim(self, key: str, ttl: Duration = 15, *, wait: None = None, value: object = None) -> Claim: ...
+    @overload
+    def claim(self, key: str, ttl: Duration = 15, *, wait: Duration, value: object = None) -> Optional[Claim]: ...
+    def claim(
+        self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = None, value: object = None
+    ) -> Optional[Claim]:
+        """
+        Acquires an exclusive claim on a key and renews it until it is released or lost. Returns `None` if another
+        client still holds the claim after `wait`. With `wait=0`, it doesn't wait. To combine `wait` and `with`, use
+        `try_claim`.
+
+        `ttl` is how long the claim stays held if its holder dies. Readers of the key get a JSON object with `holder`
+        and `value`.
+        """
+        return run_blocking(acquire(self._calls, key, ttl, wait, value))
+
+    @contextmanager
+    def try_claim(
+        self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = 0, value: object = None
+    ) -> Iterator[Optional[Claim]]:
+        """
+        Like `claim`, for a `with` block that also runs if the claim stays taken. By default it doesn't wait.
+
+            with repram.try_claim("report") as held:
+                if held:
+                    write_report()
+        """
+        claim = self.claim(key, ttl, wait=wait, value=value)
+        if claim is None:
+            yield None
+        else:
+            with claim:
+                yield claim
+
+
+def connect(
+    nodes: Union[str, Iterable[str], None] = None,
+    *,
+    timeout: Duration = 30,
+    token: Optional[str] = None,
+    ca_file: Optional[str] = None,
+    secret: SecretOption = Default.FROM_ENVIRONMENT,
+) -> Repram:
+    """
+    Creates a client for one or more nodes of a cluster. The client sends nothing until the first call.
+
+    - nodes: URLs as a list or a comma-separated string. Defaults to `REPRAM_URL`, then `http://localhost:8080`.
+    - timeout: timeout for a call, including retries on other nodes. Time spent waiting for a value doesn't count.
+    - token: the client token, if the nodes require one. Defaults to `REPRAM_CLIENT_TOKEN`.
+    - ca_file: PEM file with the CAs to trust for `https://`. Defaults to `REPRAM_CA_FILE`, then the system's CAs.
+    - secret: encrypts values, so that nodes can't read them. With several (a list or a comma-separated string), the
+      client writes with the first and reads with all. `False` turns encryption off, and `None` is an error. Defaults to
+      `REPRAM_VALUE_SECRET`, or to the contents of the file in `REPRAM_VALUE_SECRET_FILE`.
+    """
+    urls = nodes or os.environ.get("REPRAM_URL", "").strip() or "http://localhost:8080"
+    shown = (os.environ.get("REPRAM_CLIENT_TOKEN", "") if token is None else token).strip()
+    if shown and not TOKEN.fullmatch(shown):
+        raise BadUsage("invalid token: expected only letters, digits and - . _ ~ + /, with = allowed at the end")
+    cas = ca_file or os.environ.get("REPRAM_CA_FILE", "").strip() or None
+    cluster = Nodes(urls.split(",") if isinstance(urls, str) else urls, seconds_of("timeout", timeout), shown, cas)
+    found = secrets_in(secret)
+    return Repram(cluster, Cipher(found) if found else None)

@@ -1,0 +1,62 @@
+"""Turns failed connections and unexpected responses into errors that say what to do."""
+
+from __future__ import annotations
+
+import ssl
+import urllib.parse
+from math import inf
+
+from ._errors import Busy, ClientError, Full, NotReachable, Refused, TooLarge
+from ._proxies import proxy_for
+from ._request import Answer
+
+LOGIN_HELP = " (put a valid user:password@ in the proxy's URL)"
+
+
+def _route_to(url: str) -> str:
+    """Names a node in an error message, along with the proxy if there is one. Leaves out the proxy's password."""
+    proxy = proxy_for(urllib.parse.urlsplit(url))
+    if proxy is None:
+        return url
+    return f"{url} through the proxy {proxy.netloc.rpartition('@')[2]} (to bypass it, add the node to no_proxy)"
+
+
+def reason_of(error: BaseException) -> str:
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"{error.verify_message} (set REPRAM_CA_FILE to the CA that signed the certificate)"
+    return getattr(error, "strerror", None) or str(error) or type(error).__name__
+
+
+def unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
+    route, reason = _route_to(url), reason_of(error)
+    if isinstance(error, ConnectionRefusedError):
+        reason = f"connection refused; is {'a node' if route == url else 'the proxy'} running there?"
+    fault = NotReachable(f"cannot reach {route}: {reason}")
+    fault._may_have_happened = is_sent
+    return fault
+
+
+def refusal(url: str, answer: Answer) -> ClientError:
+    """Converts an unexpected response to an error."""
+    status, is_from_node = answer.status, answer.is_from_node
+    route = url if is_from_node else _route_to(url)
+    if route != url:
+        who = f"the request to {route}"
+    else:
+        who = url if is_from_node else f"{url} is not a REPRAM node: it"
+    words = answer.body[:600].decode(errors="replace").strip()
+    if words.startswith("<") or (status < 400 and not is_from_node):
+        words = ""
+    message = f"{who} returned {status}" + (f": {words}" if words else "")
+    if status < 400 and not is_from_node:
+        return NotReachable(message)
+    if status in (401, 403) and is_from_node:
+        message += " (set REPRAM_CLIENT_TOKEN to a valid token)"
+    elif status == 407 and route != url:
+        message += LOGIN_HELP
+    elif status < 500 and not is_from_node:
+        message += " (the response may come from a proxy)"
+    kinds = {413: TooLarge, 429: Busy, 503: Busy, 507: Full}
+    # Rate limits pass quickly, so default to 1 s. Older nodes don't send `Retry-After`.
+    retry_after = float(answer.whole("retry-after", 1 if status == 429 else -1))
+    return kinds.get(status, Refused)(message, status, words, is_from_node, inf if retry_after < 0 else retry_after)

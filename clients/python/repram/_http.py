@@ -1,0 +1,144 @@
+"""Writes HTTP requests and parses the responses."""
+
+from __future__ import annotations
+
+import re
+import select
+import socket
+import sys
+from functools import lru_cache
+from math import inf
+
+from ._clock import now
+from ._request import Answer, Attempt, Call
+from ._wires import Wire
+
+# Stop reusing an idle connection this many seconds before the node would close it.
+_KEPT_LESS = 2
+
+# Maximum size of a response's headers, in bytes.
+_MAX_HEAD = 64 * 1024
+
+_STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9]\d\d)(?: |$)", re.ASCII)
+_CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,15})[ \t]*(?:;.*)?")
+_NOT_HTTP = "the server does not speak HTTP"
+
+
+class Connection:
+    """
+    An HTTP/1.1 connection (RFC 9112). `http.client` can't wait in an event loop, sends a body in its own packet, and
+    takes longer to parse a response than the node takes to answer.
+    """
+
+    def __init__(self, url: str, sock: socket.socket, wire: Wire):
+        self.url = url
+        self.wire = wire
+        # Prepended to the path of each request.
+        self.start = ""
+        # The header lines that every request has.
+        self.lines = ""
+        # When the connection is too old to be reused. 0 if it can't be reused at all.
+        self.idle_until = 0.0
+        self._sock = sock
+        self._unread = b""
+        # The bytes left in the response's body or current chunk. `inf` if the body ends with the connection.
+        self._left: float = 0
+        self._is_chunked = False
+        self._has_chunk = False
+
+    async def request(self, call: Call, attempt: Attempt) -> Answer:
+        """Returns the response as soon as its headers arrive."""
+        head = f"{call.method} {self.start}{call.path} HTTP/1.1\r\n{self.lines}"
+        for name, value in call.headers.items():
+            head += f"{name}: {value}\r\n"
+        if call.body is not None:
+            head += f"Content-Length: {len(call.body)}\r\n"
+        try:
+            await self.wire.send(f"{head}\r\n".encode("latin-1") + (call.body or b""), attempt)
+        except ConnectionError:
+            # The node may have rejected the request before reading all of it. Its response will say why.
+            pass
+        while True:
+            answer = self._begin(call.method, await self._until(b"\r\n\r\n", attempt))
+            if answer.status >= 200:
+                return answer
+
+    def _begin(self, method: str, head: bytes) -> Answer:
+        first, *lines = head.decode("latin-1").split("\r\n")
+        found = _STATUS_LINE.match(first)
+        if found is None:
+            raise OSError(_NOT_HTTP)
+        headers = {}
+        for line in lines:
+            name, _, value = line.partition(":")
+            headers[name.lower()] = value.strip()
+        answer = Answer(int(found[2]), headers)
+        has_body = method not in ("HEAD", "CONNECT") and answer.status >= 200 and answer.status not in (204, 304)
+        self._is_chunked = has_body and "chunked" in headers.get("transfer-encoding", "").lower()
+        self._has_chunk = False
+        length = answer.whole("content-length", -1) if has_body and not self._is_chunked else 0
+        self._left = inf if length < 0 else length
+        options = headers.get("connection", "").lower()
+        is_kept = "close" not in options and (found[1] == "1" or "keep-alive" in options) and length >= 0
+        self.idle_until = now() + _kept_seconds(headers.get("keep-alive", "")) if is_kept else 0
+        return answer
+
+    async def read(self, attempt: Attempt) -> bytes:
+        """Returns the next part of the body, or nothing at its end."""
+        if self._left == 0 and not (self._is_chunked and await self._has_next_chunk(attempt)):
+            return b""
+        data = self._unread or await (self.wire.receive if self._left == inf else self._more)(attempt)
+        size = int(min(len(data), self._left))
+        self._unread = data[size:]
+        self._left -= size
+        return data[:size]
+
+    async def read_all(self, attempt: Attempt) -> bytes:
+        parts = []
+        while (self._left or self._is_chunked) and (part := await self.read(attempt)):
+            parts.append(part)
+        return b"".join(parts)
+
+    async def _has_next_chunk(self, attempt: Attempt) -> bool:
+        # A chunk ends with a line break, and the last one with any trailers and an empty line.
+        if self._has_chunk:
+            await self._until(b"\r\n", attempt)
+        found = _CHUNK_SIZE.fullmatch(await self._until(b"\r\n", attempt))
+        if found is None:
+            raise OSError(_NOT_HTTP)
+        self._left = int(found[1], 16)
+        self._is_chunked = self._has_chunk = self._left > 0
+        while not self._is_chunked and await self._until(b"\r\n", attempt):
+            pass
+        return self._is_chunked
+
+    async def _until(self, end: bytes, attempt: Attempt) -> bytes:
+        while (at := self._unread.find(end)) < 0:
+            is_other = end == b"\r\n\r\n" and not b"HTTP/".startswith(self._unread[:5])
+            if is_other or len(self._unread) > _MAX_HEAD:
+                raise OSError(_NOT_HTTP)
+            self._unread += await self._more(attempt)
+        text, self._unread = self._unread[:at], self._unread[at + len(end) :]
+        return text
+
+    async def _more(self, attempt: Attempt) -> bytes:
+        if data := await self.wire.receive(attempt):
+            return data
+        raise OSError("connection closed before the response was complete")
+
+    def is_quiet(self) -> bool:
+        """Whether an idle connection is still open. It becomes readable when the node closes it."""
+        if self._unread:
+            return False
+        # Outside Windows, `select` fails for a socket with a number above 1023.
+        if sys.platform == "win32":
+            return not select.select([self._sock], [], [], 0)[0]
+        poll = select.poll()
+        poll.register(self._sock, select.POLLIN)
+        return not poll.poll(0)
+
+
+@lru_cache(maxsize=16)
+def _kept_seconds(keep_alive: str) -> int:
+    found = re.search("timeout=([0-9]{1,9})", keep_alive)
+    return (int(found[1]) if found else 5) - _KEPT_LESS

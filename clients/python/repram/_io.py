@@ -1,0 +1,195 @@
+"""
+The two ways to wait: by blocking, and in an event loop.
+
+All protocol logic is written once, as coroutines that wait only through an `Io`. The blocking `Io` never suspends,
+so `run_blocking` can drive a coroutine to its end without an event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import ipaddress
+import os
+import socket
+import sys
+import threading
+import weakref
+from concurrent.futures import Future
+from concurrent.futures import TimeoutError as FutureTimeout
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from math import inf
+from typing import Any, AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Hashable, List, TypeVar, Union
+
+from ._clock import now
+from ._errors import Ended
+
+_T = TypeVar("_T")
+
+# Maximum interval between checks for cancellation, in seconds.
+TICK = 0.5
+
+# How often asyncio checks for something that a thread may change, in seconds.
+POLL = 0.05
+
+
+def run_blocking(call: Awaitable[_T]) -> _T:
+    try:
+        call.__await__().send(None)
+    except StopIteration as end:
+        result: _T = end.value
+        return result
+    raise RuntimeError("a blocking call tried to wait for an event loop")
+
+
+def iterate_blocking(items: AsyncGenerator[_T, None]) -> Generator[_T, None, None]:
+    """Like `run_blocking`, for a generator."""
+    try:
+        while True:
+            # A running event loop would adopt the generators that start now, and close them when it ends.
+            hooks = sys.get_asyncgen_hooks()
+            sys.set_asyncgen_hooks(None, None)
+            try:
+                item = run_blocking(items.__anext__())
+            finally:
+                sys.set_asyncgen_hooks(*hooks)
+            yield item
+    except StopAsyncIteration:
+        pass
+    finally:
+        run_blocking(items.aclose())
+
+
+def in_thread(call: Callable[[], _T], daemon: bool = True) -> Future[_T]:
+    """Runs `call` in a new thread. An executor would run out of threads, and would keep the program alive."""
+    future: Future[_T] = Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(call())
+        except BaseException as error:
+            future.set_exception(error)
+
+    threading.Thread(target=run, name="repram call", daemon=daemon).start()
+    return future
+
+
+@asynccontextmanager
+async def closing(items: AsyncGenerator[_T, None]) -> AsyncIterator[AsyncGenerator[_T, None]]:
+    """`async for` doesn't close a generator, and `contextlib.aclosing` needs Python 3.10."""
+    try:
+        yield items
+    finally:
+        await items.aclose()
+
+
+async def is_done_within(future: asyncio.Future[Any], seconds: float) -> bool:
+    """Like `asyncio.wait` for one future, at half the cost."""
+    loop = future.get_loop()
+    woken = loop.create_future()
+
+    def wake(_: object = None) -> None:
+        if not woken.done():
+            woken.set_result(None)
+
+    timer = None if seconds == inf else loop.call_later(seconds, wake)
+    future.add_done_callback(wake)
+    try:
+        await woken
+    finally:
+        future.remove_done_callback(wake)
+        if timer is not None:
+            timer.cancel()
+    return future.done()
+
+
+class _Blocking:
+    """Waits by blocking the thread."""
+
+    def owner(self) -> Hashable:
+        """Connections and queues belong to one process. A forked child must not share them with its parent."""
+        return os.getpid()
+
+    async def wait(self, event: threading.Event, seconds: float) -> None:
+        event.wait(max(0, seconds))
+
+    def turn(self) -> Future[None]:
+        return Future()
+
+    async def wait_for(self, turn: Any, seconds: float) -> None:
+        with suppress(FutureTimeout):
+            turn.result(max(0, min(seconds, TICK)))
+
+    async def resolve(self, host: str, port: int) -> List[Any]:
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def result_of(self, returned: object, _limits: Limits) -> object:
+        return returned
+
+
+class Asyncio:
+    """Waits in the running event loop."""
+
+    def owner(self) -> Hashable:
+        return os.getpid(), weakref.ref(asyncio.get_running_loop())
+
+    async def wait(self, event: threading.Event, seconds: float) -> None:
+        end = now() + seconds
+        while not event.is_set() and now() < end:  # noqa: ASYNC110
+            await asyncio.sleep(min(end - now(), POLL))
+
+    def turn(self) -> asyncio.Future[None]:
+        return asyncio.get_running_loop().create_future()
+
+    async def wait_for(self, turn: Any, seconds: float) -> None:
+        await is_done_within(turn, seconds)
+
+    async def resolve(self, host: str, port: int) -> List[Any]:
+        look_up = partial(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
+        try:
+            ipaddress.ip_address(host)
+        except ValueError:
+            return await asyncio.wrap_future(in_thread(look_up))
+        return look_up()
+
+    async def result_of(self, returned: object, limits: Limits) -> object:
+        """Awaits what the caller's function returned, within the limits."""
+        if not inspect.isawaitable(returned):
+            return returned
+        task = asyncio.ensure_future(returned)
+        try:
+            while not await is_done_within(task, min(limits.until - now(), TICK)):
+                limits.check()
+        finally:
+            task.cancel()
+        return task.result()
+
+
+Io = Union[_Blocking, Asyncio]
+
+
+@dataclass(frozen=True)
+class Limits:
+    """The caller's cancellation event and deadline, and how it waits."""
+
+    stop: threading.Event = field(default_factory=threading.Event)
+    until: float = inf
+    grace: float = 0
+    """A request that has started may run for this many seconds before these limits apply to it."""
+    io: Io = _Blocking()
+
+    def before(self, end: float) -> Limits:
+        return replace(self, until=min(self.until, end))
+
+    def check(self) -> None:
+        if self.stop.is_set() or now() >= self.until:
+            raise Ended("the client was closed")
+
+    async def pause(self, seconds: float) -> None:
+        self.check()
+        if seconds > 0:
+            await self.io.wait(self.stop, min(seconds, self.until - now()))
+            self.check()

@@ -1,0 +1,345 @@
+"""Chooses the node for a call, and fails over."""
+
+from __future__ import annotations
+
+import heapq
+import re
+import threading
+import urllib.parse
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from math import inf
+from typing import Callable, Dict, Iterable, List, Optional, Set, Tuple
+
+from ._arguments import DATA, base_url
+from ._clock import now
+from ._errors import (
+    BadUsage,
+    Busy,
+    ClientError,
+    NotReachable,
+    OutcomeUnknown,
+    Refused,
+    TimeUp,
+    is_passing,
+    may_have_happened,
+)
+from ._failures import refusal, unreachable
+from ._http import Connection
+from ._io import POLL, TICK, Limits, run_blocking
+from ._pool import Connections
+from ._request import Answer, Attempt, Call
+
+# A key is fragile if it matches either of these: proxies would rewrite or reject it in a URL path.
+_ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
+_ODD_CHARACTER = re.compile(r"[%?#;\\\x00-\x1f\x7f]")
+
+# A node counts as hung after this many seconds without any response. The last node left to try gets longer, since it
+# may just be busy.
+_HANGS = 1
+LAST_HANGS = 10
+
+# A call that must not be applied twice is preceded by a health check, unless the node has responded within this many
+# seconds. Sending the call to a dead node would leave its outcome unknown.
+_SURE = 5
+
+# Maximum number of redirects to follow. A node's replacement may itself have been replaced.
+_MAX_MOVES = 3
+_MOVED = (301, 302, 307, 308)
+
+# Timeout in seconds for opening a stream if there are other nodes to try, and for asking whether a node is ready. It
+# allows time to set up a new connection.
+OPENING = 2
+
+# After a search that found no node, the next one starts no sooner than `_REST` seconds later. For `_DOUBT` seconds,
+# calls don't wait for it. If the other nodes are unreachable, waiting would slow down a busy client for as long as the
+# partition lasts.
+_REST = 2
+_DOUBT = 10
+
+# The statuses that a node returns for a path that it doesn't understand.
+_NOT_UNDERSTOOD = (400, 404, 405)
+
+
+class _Search:
+    """One search for a node that passes `check`. It asks all nodes at once, each in its own thread."""
+
+    def __init__(self, urls: List[str], check: Callable[[str], bool], on_end: Callable[[Optional[str]], None]):
+        self.found: Optional[str] = None
+        self.ended = threading.Event()
+        # A check can be stuck in a DNS lookup, and a forked child has none of the threads.
+        self.until = now() + OPENING + TICK
+        self._left = len(urls)
+        self._lock = threading.Lock()
+        self._on_end = on_end
+        for url in urls:
+            threading.Thread(target=self._ask, args=(url, check), name=f"check {url}", daemon=True).start()
+
+    @property
+    def is_running(self) -> bool:
+        return not self.ended.is_set() and now() < self.until
+
+    def _ask(self, url: str, check: Callable[[str], bool]) -> None:
+        is_good = check(url)
+        with self._lock:
+            self._left -= 1
+            if not self.ended.is_set() and (is_good or self._left == 0):
+                self.found = url if is_good else None
+                self._on_end(self.found)
+                self.ended.set()
+
+
+class Nodes:
+    """
+    Sends calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to the others.
+    A node that goes quiet gets a health check, so that failover doesn't have to wait for the timeout. If a node says
+    that it is cut off from its cluster, calls move to a node that isn't.
+    """
+
+    def __init__(self, urls: Iterable[str], timeout: float, token: Optional[str], ca_file: Optional[str]):
+        self.urls = tuple(dict.fromkeys(map(base_url, urls)))
+        if not self.urls:
+            raise BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'")
+        self.timeout = timeout
+        self.connections = Connections(ca_file, token)
+        # When each node last responded. Has at most one entry per configured node.
+        self._heard: Dict[str, float] = {}
+        # When the running health check of each node times out.
+        self._checked_until: Dict[str, float] = {}
+        # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
+        self._path_only: Set[Tuple[str, str]] = set()
+        self.can_fail_over = len(self.urls) > 1
+        # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
+        self.failover_query = "&failover=true" if self.can_fail_over else ""
+        # The latest search for a node that isn't cut off, and when a search last found none.
+        self._search: Optional[_Search] = None
+        self._search_failed = -inf
+
+    async def better_than(self, url: str, limits: Limits) -> Optional[str]:
+        """Returns a node to use instead of `url`, which is cut off, or `None` if none is better for now."""
+        ago = now() - self._search_failed
+        if not self.can_fail_over or ago < _REST:
+            return None
+        search = self._search
+        if search is None or not search.is_running:
+            others = [other for other in self.urls if other != url]
+            search = self._search = _Search(others, self._is_with_majority, self._searched)
+        if ago < _DOUBT:
+            return None
+        await limits.io.wait(search.ended, min(search.until, limits.until) - now())
+        if search.found is None:
+            self.was_no_better()
+        # A shared search may have been started because of another node.
+        return None if search.found == url else search.found
+
+    def was_no_better(self) -> None:
+        """Reports that the node from `better_than` failed, so that callers stay with their node for a while."""
+        self._search_failed = now()
+
+    def _searched(self, found: Optional[str]) -> None:
+        self._search_failed = now() if found is None else -inf
+
+    def _is_with_majority(self, url: str) -> bool:
+        """Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet."""
+        call = Call("GET", "/readyz", Limits())
+        try:
+            answer = run_blocking(self._request(url, call, Attempt(call, now() + min(self.timeout, OPENING))))
+        except ClientError:
+            return False
+        return answer.status == 200 and not answer.is_cut_off
+
+    def avoid(self, url: str) -> None:
+        """Makes later calls try this node last."""
+        self.urls = (*(other for other in self.urls if other != url), url)
+
+    def _prefer(self, url: str) -> None:
+        self.urls = (url, *(other for other in self.urls if other != url))
+
+    async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
+        """
+        Tries each node in turn. A node that sends `Retry-After` is retried after that delay if the timeout allows.
+        Repeating a plain PUT is harmless, since it writes the same value again.
+        """
+        preferred = self.urls[0]
+        faults: Dict[str, ClientError] = {}
+        queue = [(0.0, place, url) for place, url in enumerate(self.urls if urls is None else urls)]
+        end = now() + self.timeout
+        while queue and queue[0][0] < end:
+            at, place, url = heapq.heappop(queue)
+            await call.limits.pause(at - now())
+            asked = now()
+            # The pause can overrun the deadline if this process is busy.
+            if asked >= end and faults:
+                break
+            # Split the remaining time so that one slow node can't use all of it.
+            share = (end - asked) / (len(queue) + 1) + call.waits
+            # If the retry of a conditional call timed out, a clear rejection would turn into an unknown outcome.
+            if call.changes and isinstance(faults.get(url), Busy) and share < _HANGS / 2:
+                continue
+            patience = (_HANGS if queue else LAST_HANGS) + call.waits
+            try:
+                answer = await self._ask_one(url, call, asked + share, patience)
+                # A late answer from the node that we preferred at the start must not undo a move that happened since.
+                if url != preferred:
+                    self._prefer(url)
+                return await self._leave(url, call, answer, end) if answer.is_cut_off and urls is None else answer
+            except ClientError as error:
+                if isinstance(error, OutcomeUnknown) or not is_passing(error):
+                    raise
+                call.limits.check()
+                # A node's `Busy` response explains more than a later timeout.
+                if not (isinstance(faults.get(url), Busy) and isinstance(error.__cause__, TimeUp)):
+                    faults[url] = error
+                if isinstance(error, Busy):
+                    heapq.heappush(queue, (now() + error.retry_after, place, url))
+            # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately
+            # would be retried forever.
+            end += min(call.waits, now() - asked)
+        # Prefer a node's response to a connection error.
+        said = [fault for fault in faults.values() if not isinstance(fault, NotReachable)]
+        if not said:
+            raise NotReachable("; ".join(map(str, faults.values())))
+        if isinstance(said[0], Busy) and said[0].retry_after < inf:
+            said[0].args = (f"{said[0]}; cannot retry within the {self.timeout:g} s timeout",)
+        raise said[0]
+
+    async def _leave(self, url: str, call: Call, answer: Answer, end: float) -> Answer:
+        """
+        Moves to a node that can reach a majority, and repeats the call there if `answer` may be stale or unconfirmed.
+        Returns `answer` if no node does better.
+        """
+        better = await self.better_than(url, call.limits)
+        if better is None:
+            return answer
+        try:
+            if call.is_worth_repeating(answer) and now() < end:
+                answer = await self._ask_one(better, call, end, _HANGS)
+            self._prefer(better)
+        except ClientError:
+            self.was_no_better()
+        return answer
+
+    async def _ask_one(self, url: str, call: Call, end: float, patience: float) -> Answer:
+        is_well = partial(self._is_well, url)
+        if not call.changes:
+            return await self._request(url, call, Attempt(call, end, patience, is_well))
+        if self._heard.get(url, -inf) < now() - _SURE:
+            health = Call("GET", "/v1/health", call.limits)
+            answer = await self._request(url, health, Attempt(health, min(end, now() + patience)))
+            if answer.is_cut_off and await self.better_than(url, call.limits) is not None:
+                raise NotReachable(f"{url} is cut off from its cluster")
+        try:
+            return await self._request(url, call, Attempt(call, end, patience, is_well))
+        except ClientError as error:
+            if not may_have_happened(error):
+                raise
+            what = "written" if call.method == "PUT" else "deleted"
+            raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
+
+    async def _is_well(self, url: str, attempt: Attempt, since: float) -> bool:
+        """
+        A slow call alone proves nothing, since a write may be waiting for its quorum. A working node answers a health
+        check immediately. Calls that stall together share one check, so that they don't each open another socket.
+        """
+        limits, end = attempt.call.limits, min(attempt.end, now() + attempt.patience / 2)
+        while self._heard.get(url, -inf) < since and now() < min(end, self._checked_until.get(url, -inf)):
+            await limits.io.wait(threading.Event(), min(POLL, attempt.left()))
+        if self._heard.get(url, -inf) < since and now() < end:
+            health = Call("GET", "/v1/health", limits)
+            self._checked_until[url] = end
+            try:
+                with suppress(ClientError):
+                    await self._request(url, health, Attempt(health, end))
+            finally:
+                self._checked_until.pop(url, None)
+        return self._heard.get(url, -inf) >= since
+
+    async def _request(self, url: str, call: Call, attempt: Attempt) -> Answer:
+        send = self._exchange_key if call.path.startswith(DATA) else self._exchange
+        answer = await send(url, call, attempt)
+        if answer.is_from_node and call.is_expected(answer):
+            return answer
+        raise refusal(url, answer)
+
+    async def _exchange_key(self, url: str, call: Call, attempt: Attempt) -> Answer:
+        """
+        Sends an ordinary key in the path with literal slashes, because Apache rejects `%2F`. Sends a fragile key in the
+        query. Earlier releases reject that form, so they get it in the path if a probe shows that it arrives intact.
+        """
+        escaped, _, query = call.path[len(DATA) :].partition("?")
+        key = urllib.parse.unquote(escaped.replace("%2F", "/"))
+        has_odd_segment = _ODD_SEGMENT.search(key) is not None
+        # A proxy that rewrites paths turns these into invalid keys.
+        probe_path = DATA + (".%2F" if has_odd_segment else "%25")
+        if (has_odd_segment or _ODD_CHARACTER.search(key)) and (url, probe_path) not in self._path_only:
+            in_query = f"{DATA}?key={escaped}" + (f"&{query}" if query else "")
+            answer = await self._exchange(url, replace(call, path=in_query), attempt)
+            if answer.status not in _NOT_UNDERSTOOD or "x-repram-key" in answer.headers:
+                return answer
+            await self._probe(url, Call("GET", probe_path, call.limits), attempt, answer)
+            self._path_only.add((url, probe_path))
+        path = call.path if has_odd_segment else call.path.replace("%2F", "/")
+        in_path = Call(call.method, path, call.limits, call.headers, call.body, call.waits, call.changes)
+        return await self._exchange(url, in_path, attempt)
+
+    async def _probe(self, url: str, probe: Call, attempt: Attempt, rejection: Answer) -> None:
+        """Raises unless the probe reaches a node as a valid key. `rejection` is the response to the query form."""
+        try:
+            answer = await self._exchange(url, probe, attempt)
+        except NotReachable as error:
+            # Only the probe was lost. The call itself has not been applied.
+            error._may_have_happened = False
+            raise
+        if answer.status >= 400 and answer.status not in _NOT_UNDERSTOOD:
+            raise refusal(url, answer)
+        if not (answer.is_from_node or rejection.is_from_node):
+            raise refusal(url, rejection)
+        if not (answer.is_from_node and probe.is_expected(answer)):
+            raise Refused(
+                f"{url} cannot take this key: a proxy or the node would rewrite it in the URL path. Upgrade the node, "
+                "or make the proxy pass paths and queries unchanged",
+                400,
+                is_from_node=False,
+            )
+
+    async def _exchange(self, url: str, call: Call, attempt: Attempt) -> Answer:
+        connection, answer = await self.open(url, call, attempt)
+        try:
+            answer.body = await connection.read_all(attempt)
+        except BaseException as error:
+            connection.wire.close()
+            if isinstance(error, OSError):
+                raise unreachable(url, error, True) from error
+            raise
+        self._heard[url] = now()
+        self.connections.keep(call.limits.io, connection)
+        return answer
+
+    async def open(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
+        """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
+        moves = 0
+        while True:
+            connection, response = await self.connections.send(url, call, attempt)
+            place = None if moves == _MAX_MOVES or response.status not in _MOVED else _place_after(url, call, response)
+            if place is None:
+                return connection, response
+            connection.wire.close()
+            url = place
+            moves += 1
+
+
+def _place_after(url: str, call: Call, response: Answer) -> Optional[str]:
+    """
+    Returns the base URL of the redirect target, if it is the same path on another node. Sending the token there leaks
+    nothing, because the server that chose the target has already seen the token.
+    """
+    place = response.headers.get("location", "")
+    # Never downgrade from HTTPS to HTTP.
+    scheme = "https://" if url.startswith("https:") else ("http://", "https://")
+    if not place.endswith(call.path) or not place.startswith(scheme):
+        return None
+    try:
+        return base_url(place[: -len(call.path)])
+    except BadUsage:
+        return None

@@ -1,0 +1,112 @@
+"""The objects that calls return."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Optional, Union
+
+from ._cipher import MARKER
+from ._errors import NotReadable, SecretNeeded
+from ._secrets import SECRET_VARIABLE
+
+
+@dataclass(frozen=True)
+class Written:
+    """The result of a write."""
+
+    key: str
+    ttl: int
+    """The TTL that the node applied, in seconds."""
+    adjusted: Optional[str]
+    """'raised' or 'cut' if the node made the TTL longer or shorter than requested."""
+    quorum: bool
+    """True if a majority of the nodes stored the value. If false, at least one has it and replication continues."""
+    version: str
+    """Changes with every write."""
+
+
+@dataclass(frozen=True)
+class Decided:
+    """The result of a successful conditional write."""
+
+    key: str
+    ttl: int
+    """The TTL that the node applied, in seconds. If the write kept the expiry, see `expires_in`."""
+    adjusted: Optional[str]
+    """'cut' if the node made the TTL shorter than requested."""
+    version: str
+    """Changes with every write."""
+    fence: int
+    """Fencing number. Increases with every conditional write to the key."""
+    expires_in: int = 0
+    """The remaining TTL in seconds, rounded down."""
+
+
+@dataclass(frozen=True)
+class Updated(Decided):
+    """The result of an `update` that wrote a value."""
+
+    value: Any = field(default=None, repr=False)
+    """What the function returned for the write that succeeded."""
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A value and its metadata."""
+
+    key: str
+    value: bytes = field(repr=False)
+    ttl: int
+    """The original TTL, in seconds."""
+    expires_in: int
+    """The remaining TTL, in seconds."""
+    version: str
+    """Changes with every write."""
+    _created: str = field(repr=False)
+    encrypted: bool = False
+    """Whether the stored value is encrypted. `value` is decrypted if the client has a secret."""
+
+    @property
+    def size(self) -> int:
+        """The length of `value`, in bytes."""
+        return len(self.value)
+
+    @property
+    def created_at(self) -> datetime:
+        return datetime.fromisoformat(self._created.replace("Z", "+00:00"))
+
+    def text(self) -> str:
+        try:
+            return self.value.decode()
+        except UnicodeDecodeError:
+            if self.value.startswith(MARKER):
+                raise SecretNeeded(
+                    f"the value of {self.key!r} is encrypted; to read it, set {SECRET_VARIABLE} to its secret"
+                ) from None
+            raise NotReadable(f"the value of {self.key!r} is not valid UTF-8; read it as bytes") from None
+
+    def json(self) -> Any:
+        try:
+            return json.loads(self.text().removeprefix("\ufeff"))
+        except (json.JSONDecodeError, RecursionError) as error:
+            raise NotReadable(f"the value of {self.key!r} is not valid JSON: {error}") from error
+
+
+@dataclass(frozen=True)
+class Change:
+    """A change reported by `watch`."""
+
+    kind: str
+    """'written', 'expired' or 'deleted'. The fields after `key` are set only for 'written'."""
+    key: str
+    size: int = 0
+    """The stored size in bytes, which includes the overhead of encryption."""
+    ttl: int = 0
+    expires_in: int = 0
+    version: str = ""
+
+
+# A version, or an object that has one, such as an entry or the result of a write.
+Tag = Union[str, Written, Decided, Entry, Change]

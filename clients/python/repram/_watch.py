@@ -1,0 +1,250 @@
+"""Follows the changes under a prefix."""
+
+from __future__ import annotations
+
+import json
+import os
+from contextlib import suppress
+from dataclasses import replace
+from math import inf
+from typing import Any, AsyncGenerator, Dict, Mapping, Optional, Set, Tuple
+
+from ._arguments import Duration, end_after, is_zero, path_of, utf8
+from ._calls import Calls
+from ._clock import now
+from ._errors import Busy, ClientError, Ended, NotReachable, Refused, is_passing
+from ._failures import refusal, unreachable
+from ._io import Limits, closing
+from ._listing import list_keys, with_query
+from ._nodes import LAST_HANGS, OPENING, Nodes
+from ._request import QUORUM, Attempt, Call
+from ._results import Change
+
+# Minimum interval between connection attempts to the same node, in seconds.
+_ROUND = 2
+
+# Tolerance for estimating when a value was written. TTLs are whole seconds, and node clocks differ slightly.
+_ROUNDING = 2
+
+# Nodes send a heartbeat every 15 s. A stream that is idle for this many seconds is considered dead.
+_MAX_SILENCE = 45
+
+# Maximum event size in bytes.
+_MAX_EVENT = 16 * 1024 * 1024
+
+# Maximum number of existing keys that a watch without `existing` lists at the start. Changes have to wait for this
+# listing.
+_MAX_FIRST_KEYS = 10_000
+
+# Timeout in seconds for the quorum read that confirms a deletion.
+_CONFIRM = 5
+
+
+class _Watch:
+    """
+    Reports each change under a prefix at least once, across reconnects. On the same node it resumes from the last event
+    id. After a gap or a switch to another node, it lists the keys and compares them with the versions it has seen. It
+    leaves a node that is cut off from its cluster if there is a better one.
+    """
+
+    def __init__(self, nodes: Nodes, prefix: str, existing: bool, limits: Limits):
+        self._nodes = nodes
+        self._prefix = prefix
+        self._limits = limits
+        # Values written before this time are not reported.
+        self._since = -inf if existing else now()
+        # The version and expiry time of each key seen so far. Limited by the number of keys under the prefix.
+        self._known: Dict[str, Tuple[Optional[str], float]] = {}
+        # The node that sent the last reported event, and that event's id.
+        self._last: Optional[Tuple[str, int]] = None
+        # Whether we may have missed changes that a new connection won't replay.
+        self._is_behind = existing
+        self._has_answer = False
+        # Why the last connection failed, unless another one has worked since.
+        self._failure: Optional[ClientError] = None
+        # The node to move to, because the previous node is cut off.
+        self._better: Optional[str] = None
+
+    async def changes(self) -> AsyncGenerator[Change, None]:
+        """
+        Raises if no node responds at the start, or on an error that is not retryable. Also raises if the time runs out
+        while it can't listen, because a quiet end would mean "no change".
+        """
+        try:
+            async with closing(self._reconnecting()) as changes:
+                async for change in changes:
+                    yield change
+        except Ended:
+            if self._failure is None or now() < self._limits.until:
+                raise
+            raise self._failure from None
+
+    async def _reconnecting(self) -> AsyncGenerator[Change, None]:
+        # The earliest time to retry each node.
+        ready: Dict[str, float] = {}
+        # The nodes that are busy and want a retry before the call's timeout.
+        busy: Set[str] = set()
+        end = min(now() + self._nodes.timeout, self._limits.until)
+        while True:
+            # Pick the node that can be retried soonest. On a tie, prefer the previous node, which can replay missed
+            # events.
+            urls = ([self._last[0]] if self._last else []) + list(self._nodes.urls)
+            better, self._better = self._better, None
+            url = better or min(urls, key=lambda one: max(0, ready.get(one, 0) - now()))
+            await self._limits.pause(ready.get(url, 0) - now())
+            ready[url] = now() + _ROUND
+            try:
+                async with closing(self._follow(url, ready)) as changes:
+                    async for change in changes:
+                        yield change
+                if self._better is not None:
+                    # The node didn't fail, so we may return to it at once if the better node does.
+                    del ready[url]
+            except ClientError as error:
+                if url == better and not (self._last and self._last[0] == url):
+                    self._nodes.was_no_better()
+                # Older nodes have no `/v1/watch` and return 404, so try the next node.
+                may_go_on = is_passing(error) or (isinstance(error, Refused) and error.status == 404)
+                self._failure = error
+                busy.discard(url)
+                if isinstance(error, Busy) and error.retry_after < inf:
+                    ready[url] = max(ready[url], now() + error.retry_after)
+                    if ready[url] < end:
+                        busy.add(url)
+                if not may_go_on or not (self._has_answer or busy or any(one not in ready for one in urls)):
+                    raise
+
+    async def snapshot(self) -> AsyncGenerator[Change, None]:
+        """Reports the existing values from one listing, without opening a stream."""
+        async for item in list_keys(self._nodes, self._prefix, self._limits, details="true"):
+            if isinstance(item, str):
+                raise Refused("the node is an older node, which does not support watch", 200)
+            if change := self._written(item):
+                yield change
+
+    async def _follow(self, url: str, ready: Mapping[str, float]) -> AsyncGenerator[Change, None]:
+        """Reports the changes from one connection. If the node is cut off, sets `_better` and ends."""
+        last = self._last[1] if self._last and self._last[0] == url else None
+        is_behind, self._is_behind = self._is_behind and last is None, True
+        async with closing(self._events(url, last)) as events:
+            async for event in events:
+                kind = event["kind"]
+                if kind == "cut-off":
+                    better = await self._nodes.better_than(url, self._limits)
+                    if better is not None and ready.get(better, 0) <= now():
+                        self._better = better
+                        return
+                    continue
+                if not self._has_answer and not is_behind:
+                    await self._note_existing(url)
+                self._has_answer, self._failure = True, None
+                if kind == "gap" or (kind == "hello" and is_behind):
+                    async for missed in self._catch_up(url):
+                        yield missed
+                elif kind == "written" and (change := self._written(event)):
+                    yield change
+                elif kind in ("expired", "deleted"):
+                    self._known.pop(event["key"], None)
+                    yield Change(kind, event["key"])
+                self._last = (url, event["id"])
+
+    async def _note_existing(self, url: str) -> None:
+        """
+        Notes the keys that predate the watch, so that `_catch_up` can tell if one is gone. It notes no versions,
+        because the listing may include writes that the stream has yet to report.
+        """
+        # If the node stalls now, the failover that follows needs this listing, so any node may provide it.
+        urls = list(dict.fromkeys((url, *self._nodes.urls)))
+        try:
+            async for item in list_keys(self._nodes, self._prefix, self._limits, urls, details="true"):
+                # Older nodes list only names.
+                if isinstance(item, str):
+                    return
+                self._known[item["key"]] = (None, now() + item["remaining_ttl"])
+                if len(self._known) >= _MAX_FIRST_KEYS:
+                    return
+        except ClientError:
+            # The stream works without the listing.
+            self._limits.check()
+
+    async def _events(self, url: str, last: Optional[int]) -> AsyncGenerator[Any, None]:
+        """Yields the events from one connection until the node closes it."""
+        headers = {} if last is None else {"Last-Event-ID": str(int(last))}
+        path = with_query("/v1/watch", prefix=self._prefix) + self._nodes.failover_query
+        call = Call("GET", path, self._limits, headers)
+        opening = min(self._nodes.timeout, OPENING if self._nodes.can_fail_over else LAST_HANGS)
+        attempt = Attempt(call, now() + opening)
+        connection, response = await self._nodes.open(url, call, attempt)
+        try:
+            if response.status != 200 or not response.is_from_node:
+                raise refusal(url, replace(response, body=await connection.read_all(attempt)))
+            text = b""
+            # A forked child reconnects, because reading from this connection would take events from its parent.
+            pid = os.getpid()
+            while os.getpid() == pid:
+                attempt.end = now() + _MAX_SILENCE
+                added = await connection.read(attempt)
+                if added == b"":
+                    return
+                # Split only after a newline arrives, to avoid rescanning a large event for every chunk. Split only on
+                # line feeds, because keys may contain other line separators.
+                *events, text = (text + added).split(b"\n\n") if b"\n" in added else (text + added,)
+                for event in events:
+                    for line in event.split(b"\n"):
+                        if line.startswith(b"data:"):
+                            yield json.loads(line[5:])
+                if len(text) > _MAX_EVENT:
+                    raise NotReachable(f"received an event longer than {_MAX_EVENT} bytes from {url}")
+        except OSError as error:
+            raise unreachable(url, error, False) from error
+        finally:
+            # Also closes the connection if the consumer breaks out of its loop.
+            connection.wire.close()
+
+    async def _catch_up(self, url: str) -> AsyncGenerator[Change, None]:
+        """Lists the node's keys and reports how they differ from `_known`."""
+        listed = set()
+        async for item in list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
+            listed.add(item["key"])
+            if change := self._written(item):
+                yield change
+        # Sorted by expiry, because expired keys need no quorum.
+        for end, key in sorted((end, key) for key, (_, end) in self._known.items() if key not in listed):
+            if end <= now() or await self._is_gone(url, key):
+                del self._known[key]
+                yield Change("expired" if end - _ROUNDING <= now() else "deleted", key)
+
+    async def _is_gone(self, url: str, key: str) -> bool:
+        """
+        Asks a quorum, because a node that lacks a key may only be behind. Raises if there is no quorum, and the watch
+        then reconnects and compares again.
+        """
+        call = Call("HEAD", path_of(key) + QUORUM, self._limits.before(now() + _CONFIRM))
+        try:
+            return (await self._nodes.ask(call, [url])).status == 404
+        except Ended:
+            self._limits.check()
+            raise NotReachable(f"{url} found no quorum in time") from None
+
+    def _written(self, event: Mapping[str, Any]) -> Optional[Change]:
+        key, ttl, expires_in, version = (event[name] for name in ("key", "original_ttl", "remaining_ttl", "etag"))
+        known, _ = self._known.get(key, (None, 0))
+        self._known[key] = (version, now() + expires_in)
+        is_recent = now() - (ttl - expires_in) > self._since - _ROUNDING
+        is_news = is_recent if known is None else known != version
+        return Change("written", key, event["size"], ttl, expires_in, version) if is_news else None
+
+
+def watch(calls: Calls, prefix: str, existing: bool, timeout: Optional[Duration]) -> AsyncGenerator[Change, None]:
+    utf8("prefix", prefix)
+    if existing and is_zero(timeout):
+        return _until_end(_Watch(calls.nodes, prefix, existing, calls.open).snapshot())
+    watch = _Watch(calls.nodes, prefix, existing, calls.open.before(end_after("timeout", timeout)))
+    return _until_end(watch.changes())
+
+
+async def _until_end(changes: AsyncGenerator[Change, None]) -> AsyncGenerator[Change, None]:
+    with suppress(Ended):
+        async with closing(changes):
+            async for change in changes:
+                yield change
