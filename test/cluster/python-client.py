@@ -4,11 +4,14 @@ argument is the test class to run.
 """
 
 import asyncio
+import gc
 import http.client
+import itertools
 import json
 import os
 import pickle
 import posixpath
+import re
 import select
 import signal
 import socket
@@ -22,7 +25,7 @@ import traceback
 import unittest
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from unittest import mock
@@ -258,6 +261,22 @@ class Values(unittest.TestCase):
         with mock.patch.object(repram._listing, "_KEYS_A_PAGE", 2):
             self.assertEqual(list(self.repram.keys("odd/")), keys)
             self.assertEqual(list(self.repram.keys("odd/" + ODD)), ["odd/" + ODD])
+
+    def test_has_every_method_of_the_javascript_client(self):
+        types = (FOLDER.parents[1] / "src" / "client" / "types.ts").read_text("utf-8")
+        names = re.findall(r"^  (\w+)[(<]", types.split("export interface Repram {")[1].split("\n}")[0], re.M)
+        expected = {re.sub("[A-Z]", r"_\g<0>", name).lower() for name in names} | {"close", "try_claim"}
+        self.assertEqual({name for name in vars(repram.Repram) if name[0] != "_"}, expected)
+
+    def test_reads_and_lists_metadata(self):
+        self.repram.put("info/a", "")
+        written = self.repram.put("info/b", "123", ttl=500)
+        (listed,) = self.repram.list("info/", after="info/a")
+        for info in (listed, self.repram.get_info("info/b", quorum=True)):
+            self.assertEqual((info.key, info.size, info.ttl, info.version), ("info/b", 3, 500, written.version))
+        self.assertEqual([self.repram.exists(key) for key in ("info/a", "info/c")], [True, False])
+        with served(way_to_node(path=lambda path: path.replace("&details=true", ""))) as url, connect(url) as older:
+            self.assertEqual([info.size for info in older.list("info/")], [0, 3])
 
     def test_writes_conditionally(self):
         first = self.repram.create("one", "1", ttl=60)
@@ -656,6 +675,8 @@ class Async(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((await client.replace("async/a", "2", etag=first, ttl=60)).ttl, 60)
         self.assertEqual(await client.get_bytes("async/a", quorum=True), b"2")
         self.assertEqual([key async for key in client.keys("async/")], ["async/a"])
+        self.assertEqual([info.size async for info in client.list("async/")], [1])
+        self.assertTrue(await client.exists("async/a"))
         changes = client.watch("async/", existing=True)
         self.assertEqual((await changes.__anext__()).version, (await client.get_entry("async/a")).version)
         self.assertFalse(await client.delete("async/a", etag=first))
@@ -912,6 +933,37 @@ class Updates(unittest.IsolatedAsyncioTestCase):
             with self.assertRaisesRegex(repram.Busy, "did not finish"):
                 client.update("k", lambda _: client.update("k", increment))
 
+    async def test_waiting_updates_share_a_read_until_one_writes(self):
+        methods, seen = [], []
+        with served(way_to_node(methods.append)) as url:
+            async with connect_async(url) as client:
+                looks = [client.update("flood", seen.append) for _ in range(100)]
+                await asyncio.gather(*looks[:50], client.put("flood", 1), *looks[50:])
+        self.assertEqual([entry and entry.json() for entry in seen], [None] * 50 + [1] * 50)
+        self.assertLess(len(methods), 10)
+
+    async def test_an_update_never_uses_a_read_from_before_its_call(self):
+        later, seen = [], []
+
+        async def change(_):
+            self.client().create("fresh", 1)
+            later.append(asyncio.ensure_future(client.update("fresh", seen.append)))
+            await asyncio.sleep(0)
+
+        async with connect_async(URLS[0]) as client:
+            await client.update("fresh", change)
+            await later[0]
+        self.assertEqual(seen[0].json(), 1)
+
+    async def test_rejects_writes_while_the_line_is_a_timeout_behind(self):
+        async with connect_async(URLS[0]) as client:
+            ahead = asyncio.gather(client.put("behind", 1), client.put("behind", 2))
+            await asyncio.sleep(0)
+            with mock.patch("time.clock_gettime", lambda clock, read=time.clock_gettime: read(clock) + 31):
+                with self.assertRaisesRegex(repram.Busy, "already waited"):
+                    await client.put("behind", 3)
+            await ahead
+
     async def test_tasks_take_turns_and_may_be_cancelled(self):
         client, calls, started = connect_async(URLS[0]), [], asyncio.Event()
         self.addAsyncCleanup(client.close)
@@ -1013,6 +1065,199 @@ class Renewals(unittest.TestCase):
                 with self.assertRaisesRegex(repram.OutcomeUnknown, "'unknown' may or may not have been written"):
                     client.create("unknown", "x")
                 self.assertEqual(client.get("unknown", quorum=True), "x")
+
+
+@contextmanager
+def forgetful_proxy():
+    """Yields a URL for the first node, and a function that drops all open connections without telling either end."""
+    known = set()
+
+    class Nat(Silent):
+        def handle(self):
+            known.add(self)
+            with socket.create_connection(("127.0.0.1", int(URLS[0].split(":")[2]))) as node:
+                relay(self.connection, node, lambda: self in known)
+
+    with served(Nat) as url:
+        yield url, known.clear
+
+
+class Connections(unittest.TestCase):
+    def test_calls_survive_silently_dropped_connections(self):
+        def blocking(url, drop):
+            with connect(url) as client:
+                client.put("dropped/a", 1)
+                drop()
+                self.assertEqual(client.get("dropped/a"), "1")
+                drop()
+                self.assertEqual(next(client.watch("dropped/a", existing=True)).key, "dropped/a")
+
+        def busy(url, drop):
+            async def use():
+                async with connect_async(url) as client:
+                    await asyncio.gather(*(client.get("nothing") for _ in range(5)))
+                    drop()
+                    self.assertTrue((await client.put("dropped/b", 1)).quorum)
+                    self.assertTrue(all(await asyncio.gather(*(client.create(f"dropped/{n}", 1) for n in range(3)))))
+
+            asyncio.run(use())
+
+        def claiming(url, drop):
+            with connect(url) as client, connect(URLS[0]) as direct, client.claim("dropped/claim", 4) as held:
+                first = client.get_entry(held.key, quorum=True)
+                drop()
+                self.assertIsNotNone(direct.wait(held.key, 10, after=first))
+
+        def run(case):
+            with forgetful_proxy() as (url, drop):
+                case(url, drop)
+
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(run, (blocking, busy, claiming)))
+
+    def test_conditional_writes_survive_silently_dropped_connections(self):
+        with forgetful_proxy() as (url, drop), connect(url) as client:
+            client.get("thawed")
+            drop()
+            with mock.patch.object(repram._pool, "SURE", 0):
+                first = client.create("thawed", 1)
+            drop()
+            with mock.patch.object(repram._pool, "_connection_end", side_effect=[0, *[float("inf")] * 9]):
+                self.assertTrue(client.replace("thawed", 2, etag=first))
+
+    def test_reuses_connections_without_poll(self):
+        with mock.patch.object(repram._http, "select", object()), connect(URLS[0]) as client:
+            with mock.patch("socket.socket", wraps=socket.socket) as sockets:
+                self.assertEqual([client.get("nothing") for _ in range(3)], [None] * 3)
+        self.assertEqual(sockets.call_count, 1)
+
+    def test_does_not_blame_the_node_for_a_blocked_event_loop(self):
+        async def create():
+            stalled, read = 0, time.clock_gettime
+            with mock.patch("time.clock_gettime", lambda clock: read(clock) + stalled):
+                async with connect_async(URLS[0]) as client:
+                    task = asyncio.ensure_future(client.create("stalled", 1))
+                    while not task.done():
+                        await asyncio.sleep(0)
+                        stalled += 60
+                    return task.result()
+
+        self.assertTrue(asyncio.run(create()))
+
+    def test_rejects_a_response_whose_length_is_unclear(self):
+        def get(rest):
+            with served(raw_proxy(b"HTTP/1.1 200 OK\r\nX-Repram-Node: 1\r\n" + rest, [])) as url:
+                return get_blocking(url)
+
+        for rest in (
+            b"Content-Length: 3\r\nContent-Length: 2\r\n\r\nabc",
+            b"Content-Length: 2, 22\r\n\r\nabc",
+            b"Content-Length: +4\r\n\r\nabc",
+            b"Content-Length : 4\r\n\r\nabc",
+            b"Transfer-Encoding: gzip\r\n\r\nabc",
+            b"Transfer-Encoding: chunked\r\n\r\n2\r\nabc\r\n0\r\n\r\n",
+            b"Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n",
+        ):
+            with self.subTest(rest):
+                self.assertRaises(repram.NotReachable, get, rest)
+        self.assertEqual(get(b"Content-Length: 3\r\nContent-Length:\r\n 3\r\n\r\nabc"), "abc")
+
+    def test_fails_over_from_a_malformed_host_name(self):
+        for host in ("a..invalid", "a" * 64 + ".invalid", "a\u2100.invalid"):
+            for get in (get_blocking, get_async):
+                self.assertRaisesRegex(repram.NotReachable, "invalid host name", get, host)
+                self.assertIsNone(get([host, URLS[0]]))
+
+
+class TimeLimit(Exception):
+    pass
+
+
+class Interruptions(unittest.TestCase):
+    def is_interrupted(self, task, step):
+        """Raises at the given function call after a renewal starts. Python runs signal handlers at such calls."""
+        calls = []
+
+        def trace(frame, *_):
+            module = frame.f_globals["__name__"]
+            if module.startswith(("repram", "contextlib")) and (calls or frame.f_code.co_name == "start"):
+                calls.append(module)
+                if len(calls) == step:
+                    raise TimeLimit
+
+        sys.settrace(trace)
+        try:
+            task(f"interrupted/{task.__name__}/{step}")
+        except TimeLimit:
+            return True
+        finally:
+            sys.settrace(None)
+        return False
+
+    def test_an_exception_at_any_step_leaves_no_renewal(self):
+        def claim(key):
+            with client.claim(key):
+                pass
+
+        def try_claim(key):
+            with client.try_claim(key):
+                pass
+
+        def keep(key):
+            with client.keep(key, 1):
+                pass
+
+        with connect(URLS[0]) as client:
+            for task in (claim, try_claim, keep):
+                self.assertGreater(next(step for step in itertools.count(1) if not self.is_interrupted(task, step)), 4)
+            gc.collect()
+            for thread in threading.enumerate():
+                if "interrupted/" in thread.name:
+                    thread.join(10)
+                    self.assertFalse(thread.is_alive(), thread.name)
+
+    def test_a_claim_without_a_block_needs_no_reference(self):
+        with connect(URLS[0]) as client:
+            client.claim("discarded", 3)
+            gc.collect()
+            self.assertIsNotNone(client.wait("discarded", 10, after=client.get_info("discarded", quorum=True)))
+
+    def test_a_claim_works_with_an_exit_stack_and_a_second_block(self):
+        with connect(URLS[0]) as client, ExitStack() as stack:
+            held = stack.enter_context(client.claim("stacked"))
+            with held as again:
+                self.assertIs(again, held)
+            self.assertFalse(client.exists("stacked", quorum=True))
+
+
+class Presences(unittest.IsolatedAsyncioTestCase):
+    def test_renews_below_the_minimum_ttl_and_reports_a_failing_function(self):
+        value = mock.Mock(side_effect=itertools.chain([1, KeyError("why"), KeyError("why")], itertools.repeat(2)))
+        with connect(URLS[0]) as client, self.assertLogs("repram") as logs:
+            self.assertRaises(ZeroDivisionError, client.keep, "present", lambda: 1 / 0)
+            with client.keep("present", value, ttl=1):
+                entry = client.wait("present")
+                while (entry.json(), entry.ttl) != (2, 1):
+                    entry = client.wait("present", after=entry)
+        self.assertEqual(sum("cannot renew 'present'" in line and "why" in line for line in logs.output), 1)
+
+    def test_falls_back_to_the_minimum_ttl_of_an_older_node(self):
+        older = stand_in(lambda method, _: (201 if method == "PUT" else 200, {"X-Original-TTL": 300}, ""))
+        with served(older) as url, connect(url) as client, self.assertLogs("repram"):
+            self.assertEqual(client.keep("k", 1, ttl=3).ttl, 300)
+
+    async def test_runs_the_function_in_the_event_loop_until_the_client_closes(self):
+        loops = asyncio.Queue()
+
+        async def value():
+            await loops.put(asyncio.get_running_loop())
+
+        async with connect_async(URLS[0]) as client:
+            await client.keep("async present", value, ttl=2)
+            self.assertEqual([await loops.get(), await loops.get()], [asyncio.get_running_loop()] * 2)
+            (thread,) = (thread for thread in threading.enumerate() if "async present" in thread.name)
+        await asyncio.to_thread(thread.join, 10)
+        self.assertFalse(thread.is_alive())
 
 
 class Secrets(unittest.TestCase):
@@ -1155,7 +1400,7 @@ class Encryption(unittest.TestCase):
         with self.assertRaisesRegex(repram.ClaimLost, "overwritten"):
             with self.client(SECRET).claim("taken over", ttl=60) as held:
                 self.client(OTHER_SECRET).put("taken over", "x")
-                self.assertFalse(held._is_renewed(repram._clock.now()))
+                self.assertFalse(held._lease._is_renewed(repram._clock.now()))
         self.assertEqual(self.client(OTHER_SECRET).get("taken over", quorum=True), "x")
 
     def test_recognizes_its_claim_after_lost_responses(self):
@@ -1164,10 +1409,10 @@ class Encryption(unittest.TestCase):
             with connect(url, secret=SECRET) as client:
                 with client.claim("found encrypted", ttl=60, wait=0) as held:
                     losses.append("PUT")
-                    self.assertFalse(held._is_renewed(repram._clock.now()))
-                    self.assertTrue(held._is_renewed(repram._clock.now()))
+                    self.assertFalse(held._lease._is_renewed(repram._clock.now()))
+                    self.assertTrue(held._lease._is_renewed(repram._clock.now()))
                     # As if a cancelled renewal had written a new version.
-                    client.replace(held.key, held._text, etag="*")
+                    client.replace(held.key, held._lease.text, etag="*")
                 self.assertEqual(losses, [])
                 self.assertIsNone(client.get("found encrypted", quorum=True))
 
@@ -1249,6 +1494,28 @@ class Https(unittest.TestCase):
             self.assertEqual(len(client.get_bytes("a")), 5_000_000)
             self.assertEqual(next(client.watch(existing=True)).key, "a")
 
+    def test_accepts_a_host_name_with_a_trailing_dot(self):
+        found = socket.getaddrinfo("127.0.0.1", URLS[0].split(":")[2], type=socket.SOCK_STREAM)
+        with mock.patch("socket.getaddrinfo", return_value=found):
+            self.assertIsNone(connect("https://node.invalid.", ca_file=os.environ["CA_FILE"]).get("nothing"))
+
+    def test_needs_a_closure_alert_after_a_value_without_a_length(self):
+        class Cut(raw_proxy(b"HTTP/1.1 200 OK\r\nX-Repram-Node: 1\r\n\r\nhello", [])):
+            pass
+
+        class Whole(Cut):
+            def handle(self):
+                super().handle()
+                with suppress(OSError):
+                    self.connection.unwrap()
+
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(os.environ["CERT_FILE"], os.environ["KEY_FILE"])
+        with served(Cut, tls) as cut, served(Whole, tls) as whole:
+            for get in (get_blocking, get_async):
+                self.assertRaisesRegex(repram.NotReachable, "complete", get, cut, ca_file=os.environ["CA_FILE"])
+                self.assertEqual(get(whole, ca_file=os.environ["CA_FILE"]), "hello")
+
     def test_goes_through_a_proxy(self):
         seen = []
 
@@ -1277,14 +1544,15 @@ class Https(unittest.TestCase):
         self.assertEqual(seen, [("node.invalid:443", "Basic bWU6c2VjcmV0")] * 4)
 
 
-def relay(client, node):
+def relay(client, node, passes=lambda: True):
     """Copies data both ways until one side closes. It uses one thread, because a TLS socket isn't thread-safe."""
     with suppress(OSError):
         while True:
             source = select.select([client, node], [], [])[0][0]
             if not (data := source.recv(65536)):
                 return
-            (node if source is client else client).sendall(data)
+            if passes():
+                (node if source is client else client).sendall(data)
 
 
 if __name__ == "__main__":

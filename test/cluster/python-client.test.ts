@@ -25,6 +25,13 @@ test.concurrent('the Python client updates values, renews claims, and copes with
   await Promise.all(names.map((name) => runPythonTests(name, cluster.nodes)));
 });
 
+test.concurrent('the Python client keeps values, and survives dropped connections and time limits', async ({
+  skip,
+}) => {
+  skip(!hasPython, NO_PYTHON);
+  await Promise.all(['Connections', 'Interruptions', 'Presences'].map((name) => runPythonTests(name, cluster.nodes)));
+});
+
 test.concurrent('the Python client encrypts values', async ({ skip }) => {
   skip(!pythonSucceeds('import cryptography'), "Python's cryptography package is not installed");
   await runPythonTests('Encryption', cluster.nodes);

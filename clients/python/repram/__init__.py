@@ -35,12 +35,14 @@ from ._errors import (
     TooLarge,
     WrongSecret,
 )
-from ._results import Change, Decided, Entry, Tag, Updated, Written
+from ._keep import Presence
+from ._results import Change, Decided, Entry, KeyInfo, Tag, Updated, Written
 
 __all__ = [
     "AsyncClaim", "AsyncRepram", "BadUsage", "Busy", "Change", "Claim", "ClaimLost", "ClientError", "Damaged",
-    "Decided", "Duration", "Entry", "Full", "NotEncrypted", "NotReachable", "NotReadable", "OutcomeUnknown", "Refused",
-    "Repram", "SecretNeeded", "Tag", "TooLarge", "Updated", "Written", "WrongSecret", "connect", "connect_async",
+    "Decided", "Duration", "Entry", "Full", "KeyInfo", "NotEncrypted", "NotReachable", "NotReadable",
+    "OutcomeUnknown", "Presence", "Refused", "Repram", "SecretNeeded", "Tag", "TooLarge", "Updated", "Written",
+    "WrongSecret", "connect", "connect_async",
 ]  # fmt: skip
 
 # Tracebacks and pickles name an error by its public path.

@@ -9,11 +9,13 @@ from functools import partial
 from typing import Any, AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Optional, TypeVar, Union, overload
 
 from ._arguments import Duration, body_of, lifetime, lifetime_or_keep, tag_of
-from ._claims import AsyncClaim, acquire
+from ._claims import AsyncClaim, acquire, lease_for
 from ._client import Repram, connect
 from ._io import Asyncio, in_thread
+from ._keep import Keeper, Presence
+from ._listing import key_infos, key_names
 from ._pool import MAX_CALLS
-from ._results import Change, Decided, Entry, Tag, Updated, Written
+from ._results import Change, Decided, Entry, KeyInfo, Tag, Updated, Written
 from ._secrets import Default, SecretOption
 from ._update import Update, Updater
 from ._wait import wait
@@ -38,7 +40,7 @@ class AsyncRepram:
         await self.close()
 
     async def close(self) -> None:
-        """Releases the client's claims and ends its calls. Closing is optional."""
+        """Releases the client's claims, stops `keep` and ends its calls. Closing is optional."""
         self._calls.open.stop.set()
         await asyncio.wrap_future(in_thread(self._calls.close))
 
@@ -90,6 +92,12 @@ class AsyncRepram:
     async def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
         return await self._limited(self._calls.read, key, quorum)
 
+    async def get_info(self, key: str, *, quorum: bool = False) -> Optional[KeyInfo]:
+        return await self._limited(self._calls.info, key, quorum)
+
+    async def exists(self, key: str, *, quorum: bool = False) -> bool:
+        return await self.get_info(key, quorum=quorum) is not None
+
     @overload
     async def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
     @overload
@@ -99,10 +107,24 @@ class AsyncRepram:
     ) -> Optional[Entry]:
         return await wait(self._calls, key, timeout, after)
 
-    async def keys(self, prefix: str = "") -> AsyncGenerator[str, None]:
+    async def keep(self, key: str, value: object, ttl: Optional[Duration] = None) -> Presence:
+        """If `value` is a function, it runs in the event loop, and may be a coroutine function."""
+        keeper = Keeper(self._calls, key, value, ttl)
+        try:
+            return await self._calls.in_order("write", key, lambda _: keeper.begin())
+        except BaseException:
+            keeper.abandon()
+            raise
+
+    async def keys(self, prefix: str = "", *, after: Optional[str] = None) -> AsyncGenerator[str, None]:
         """Use it with `async for`."""
-        async for key in self._calls.keys(prefix):
+        async for key in key_names(self._calls, prefix, after):
             yield key
+
+    async def list(self, prefix: str = "", *, after: Optional[str] = None) -> AsyncGenerator[KeyInfo, None]:
+        """Use it with `async for`."""
+        async for info in key_infos(self._calls, prefix, after):
+            yield info
 
     async def watch(
         self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
@@ -127,7 +149,13 @@ class AsyncRepram:
         self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = 0, value: object = None
     ) -> AsyncIterator[Optional[AsyncClaim]]:
         """Like `claim`, but the block gets `None` if the claim is still taken after `wait`."""
-        claim = await acquire(self._calls, key, ttl, wait, value)
+        lease = lease_for(self._calls, key, value)
+        try:
+            claim = await acquire(self._calls, lease, ttl, wait)
+            lease.pinned.clear()
+        except BaseException:
+            lease.abandon()
+            raise
         if claim is None:
             yield None
             return

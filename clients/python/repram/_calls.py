@@ -9,8 +9,6 @@ import threading
 import weakref
 from dataclasses import replace
 from typing import (
-    Any,
-    AsyncGenerator,
     Awaitable,
     Callable,
     Hashable,
@@ -28,10 +26,10 @@ from ._clock import now
 from ._errors import ClientError, NotReadable, OutcomeUnknown, Refused, timed_out
 from ._io import Limits
 from ._lines import Line, Turn
-from ._listing import list_keys
 from ._nodes import Nodes
+from ._renewal import Renewal
 from ._request import QUORUM, Answer, Call
-from ._results import Decided, Entry, Written
+from ._results import Decided, Entry, KeyInfo, Written
 
 _T = TypeVar("_T")
 
@@ -45,8 +43,8 @@ class Calls:
     def __init__(self, nodes: Nodes, cipher: Optional[Cipher]):
         self.nodes = nodes
         self.open = Limits()
-        # The claims this client holds. Each is removed when it is released.
-        self.claims: Set[Any] = set()
+        # The claims and kept values. Each is removed when its thread ends.
+        self.renewals: Set[Renewal] = set()
         self._cipher = cipher
         # The lines that have calls in them, by owner, purpose and key.
         self._lines: MutableMapping[Tuple[Hashable, str, str], Line] = weakref.WeakValueDictionary()
@@ -54,15 +52,18 @@ class Calls:
         self._ttl_warning = threading.Lock()
 
     def under(self, limits: Limits) -> Calls:
-        """Returns calls that share our connections and claims."""
+        """Returns calls that share our connections and renewals."""
         calls = copy.copy(self)
         calls.open = limits
         return calls
 
     def close(self) -> None:
         self.open.stop.set()
-        for claim in list(self.claims):
-            claim.release()
+        renewals = list(self.renewals)
+        for renewal in renewals:
+            renewal.over.set()
+        for renewal in renewals:
+            renewal.join()
         self.nodes.connections.end()
 
     def line(self, purpose: str, key: str = "", size: int = 1) -> Line:
@@ -73,7 +74,8 @@ class Calls:
         """
         Runs this client's writes to a key one after another. Concurrent requests could overtake each other, and n
         concurrent updates would need n * n requests. The timeout restarts whenever a call ahead succeeds, so a burst of
-        calls doesn't fail just because it is long.
+        calls doesn't fail just because it is long. To bound the line under a lasting flood, new calls are rejected
+        while it is more than one timeout behind.
         """
         utf8("key", key)
         line, start, timeout = self.line("write", key), now(), self.nodes.timeout
@@ -84,6 +86,8 @@ class Calls:
 
         if verb != "update" and line.yielding is not None:
             line.yielding.end()
+        if line.longest_wait() > timeout:
+            raise timed_out(verb, key, timeout, "this client's earlier writes to the key have already waited longer")
         await line.enter(self.open, check)
         turn = Turn(line, max(start, line.moved) + timeout)
         try:
@@ -94,18 +98,14 @@ class Calls:
         finally:
             turn.end()
 
-    async def put(self, key: str, body: bytes, asked: Optional[int]) -> Written:
+    async def put(self, key: str, body: bytes, asked: Optional[int], warns: bool = True) -> Written:
         path = path_of(key) + ("" if asked is None else f"?ttl={asked}")
         answer = told = await self.nodes.ask(Call("PUT", path, self.open, body=self._encrypted(key, body)))
         if "x-original-ttl" not in answer.headers:
             # Older nodes report the TTL only on reads.
             told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
         given = told.whole("x-original-ttl", asked or 0)
-        return Written(key, given, self._adjusted(key, asked, given), answer.status == 201, told.version)
-
-    def keys(self, prefix: str) -> AsyncGenerator[str, None]:
-        utf8("prefix", prefix)
-        return list_keys(self.nodes, prefix, self.open)
+        return Written(key, given, self.adjusted(key, asked, given, warns), answer.status == 201, told.version)
 
     def is_own_claim(self, stored: Entry, text: bytes) -> bool:
         """A value that can't be decrypted belongs to a holder with a different secret, or with none."""
@@ -123,6 +123,13 @@ class Calls:
     async def read(self, key: str, quorum: bool) -> Optional[Entry]:
         stored = await self.read_stored(key, quorum)
         return None if stored is None else self.decrypted(stored)
+
+    async def info(self, key: str, quorum: bool) -> Optional[KeyInfo]:
+        answer = await self.nodes.ask(Call("HEAD", path_of(key) + (QUORUM if quorum else ""), self.open))
+        if answer.status == 404:
+            return None
+        size, ttl, expires_in = map(answer.whole, ("content-length", "x-original-ttl", "x-remaining-ttl"))
+        return KeyInfo(key, size, ttl, expires_in, answer.version)
 
     async def read_stored(self, key: str, quorum: bool, limits: Optional[Limits] = None) -> Optional[Entry]:
         path = path_of(key) + (QUORUM if quorum else "")
@@ -149,7 +156,7 @@ class Calls:
             )
         asked = ttl if isinstance(ttl, int) else None
         given, fence = answer.whole("x-original-ttl", asked or 0), answer.whole("x-fencing-number")
-        adjusted = self._adjusted(key, asked, given)
+        adjusted = self.adjusted(key, asked, given)
         return Decided(key, given, adjusted, answer.version, fence, answer.whole("x-remaining-ttl"))
 
     async def delete(self, key: str, version: str, limits: Optional[Limits] = None) -> bool:
@@ -192,12 +199,12 @@ class Calls:
                 await call.limits.pause(AGAIN)
         return None
 
-    def _adjusted(self, key: str, asked: Optional[int], given: int) -> Optional[str]:
+    def adjusted(self, key: str, asked: Optional[int], given: int, warns: bool = True) -> Optional[str]:
         """Returns how the node changed the TTL, and logs the first such change."""
         if asked is None or asked == given:
             return None
         how = "raised" if given > asked else "cut"
-        if self._ttl_warning.acquire(blocking=False):
+        if warns and self._ttl_warning.acquire(blocking=False):
             advice = "its --min-ttl; create, replace and claim allow shorter TTLs" if given > asked else "its --max-ttl"
             # Not `warnings.warn`, which can be set to raise, although the write has succeeded.
             logging.getLogger("repram").warning(

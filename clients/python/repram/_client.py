@@ -10,11 +10,13 @@ from typing import Any, Generator, Iterable, Iterator, Optional, Union, overload
 from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, tag_of
 from ._calls import Calls
 from ._cipher import Cipher
-from ._claims import Claim, acquire
+from ._claims import Claim, acquire, lease_for
 from ._errors import BadUsage
 from ._io import iterate_blocking, run_blocking
+from ._keep import Keeper, Presence
+from ._listing import key_infos, key_names
 from ._nodes import Nodes
-from ._results import Change, Decided, Entry, Tag, Updated, Written
+from ._results import Change, Decided, Entry, KeyInfo, Tag, Updated, Written
 from ._secrets import Default, SecretOption, secrets_in
 from ._update import Update, Updater
 from ._wait import wait
@@ -25,8 +27,8 @@ class Repram:
     """
     A client for a REPRAM cluster. Each call goes to one node and fails over to the others.
 
-    Closing the client is optional. Calling `close` or leaving a `with` block releases its claims and cancels calls that
-    are waiting in other threads.
+    Closing the client is optional. Calling `close` or leaving a `with` block releases its claims, stops `keep` and
+    cancels calls that are waiting in other threads.
     """
 
     def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None):
@@ -107,6 +109,13 @@ class Repram:
         """Returns the value with its TTL and version."""
         return run_blocking(self._calls.read(key, quorum))
 
+    def get_info(self, key: str, *, quorum: bool = False) -> Optional[KeyInfo]:
+        """Returns the size, TTL and version without transferring the value."""
+        return run_blocking(self._calls.info(key, quorum))
+
+    def exists(self, key: str, *, quorum: bool = False) -> bool:
+        return self.get_info(key, quorum=quorum) is not None
+
     @overload
     def wait(self, key: str, timeout: None = None, *, after: Optional[Tag] = None) -> Entry: ...
     @overload
@@ -118,9 +127,26 @@ class Repram:
         """
         return run_blocking(wait(self._calls, key, timeout, after))
 
-    def keys(self, prefix: str = "") -> Iterator[str]:
-        """Lists the keys that start with `prefix`, in byte order."""
-        return iterate_blocking(self._calls.keys(prefix))
+    def keep(self, key: str, value: object, ttl: Optional[Duration] = None) -> Presence:
+        """
+        Writes a value and renews it in a thread until you call `stop`. If `value` is a function, it is called for each
+        write. `ttl` defaults to five minutes, and may be below the node's minimum. Failed renewals are logged and
+        retried.
+        """
+        keeper = Keeper(self._calls, key, value, ttl)
+        try:
+            return run_blocking(keeper.begin())
+        except BaseException:
+            keeper.abandon()
+            raise
+
+    def keys(self, prefix: str = "", *, after: Optional[str] = None) -> Iterator[str]:
+        """Lists the keys that start with `prefix`, in byte order. With `after`, starts after that key."""
+        return iterate_blocking(key_names(self._calls, prefix, after))
+
+    def list(self, prefix: str = "", *, after: Optional[str] = None) -> Iterator[KeyInfo]:
+        """Like `keys`, with the metadata of each key."""
+        return iterate_blocking(key_infos(self._calls, prefix, after))
 
     def watch(
         self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
@@ -147,7 +173,12 @@ class Repram:
         `ttl` is how long the claim stays held if its holder dies. Readers of the key get a JSON object with `holder`
         and `value`.
         """
-        return run_blocking(acquire(self._calls, key, ttl, wait, value))
+        lease = lease_for(self._calls, key, value)
+        try:
+            return run_blocking(acquire(self._calls, lease, ttl, wait))
+        except BaseException:
+            lease.abandon()
+            raise
 
     @contextmanager
     def try_claim(

@@ -9,7 +9,6 @@ import urllib.parse
 from typing import Callable
 
 from ._arguments import PORTS
-from ._clock import now
 from ._failures import LOGIN_HELP, reason_of
 from ._http import Connection
 from ._io import Asyncio
@@ -21,7 +20,7 @@ from ._wires import AsyncWire, BlockingWire, TlsWire
 async def _connect(url: str, host: str, port: int, attempt: Attempt) -> Connection:
     """Tries each address of the host in turn, and splits the time between them."""
     io = attempt.call.limits.io
-    addresses = await io.resolve(host, port)
+    addresses = await io.resolve(host, port, attempt.call.clock)
     seconds = min(attempt.left(), attempt.patience - attempt.call.waits) / len(addresses)
     while True:
         family, kind, protocol, _, address = addresses[0]
@@ -40,14 +39,16 @@ async def _connect(url: str, host: str, port: int, attempt: Attempt) -> Connecti
 
 
 async def dial(url: str, tls: Callable[[], ssl.SSLContext], lines: str, attempt: Attempt) -> Connection:
-    """`lines` are the client's own headers."""
+    """`lines` are the client's own headers. Raises `ValueError` if a host name is malformed."""
     place = urllib.parse.urlsplit(url)
+    name, _, port = place.netloc.rpartition(":")
+    address = f"{name.encode('idna').decode()}:{port}"
     proxy = proxy_for(place)
     first = proxy or place
     connection = await _connect(url, first.hostname or "", first.port or PORTS[first.scheme], attempt)
     # A server that accepts the connection and then hangs must not use up the time for the other nodes.
-    opening = Attempt(attempt.call, min(attempt.end, now() + attempt.patience - attempt.call.waits))
-    address, for_proxy = place.netloc.encode("idna").decode() if not place.netloc.isascii() else place.netloc, ""
+    opening = Attempt(attempt.call, min(attempt.end, attempt.call.clock.now() + attempt.patience - attempt.call.waits))
+    for_proxy = ""
     if proxy is not None and proxy.username is not None:
         pair = f"{urllib.parse.unquote(proxy.username)}:{urllib.parse.unquote(proxy.password or '')}"
         for_proxy = f"Proxy-Authorization: Basic {base64.b64encode(pair.encode()).decode()}\r\n"

@@ -15,7 +15,10 @@ LOGIN_HELP = " (put a valid user:password@ in the proxy's URL)"
 
 def _route_to(url: str) -> str:
     """Names a node in an error message, along with the proxy if there is one. Leaves out the proxy's password."""
-    proxy = proxy_for(urllib.parse.urlsplit(url))
+    try:
+        proxy = proxy_for(urllib.parse.urlsplit(url))
+    except ValueError:
+        return url
     if proxy is None:
         return url
     return f"{url} through the proxy {proxy.netloc.rpartition('@')[2]} (to bypass it, add the node to no_proxy)"

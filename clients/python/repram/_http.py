@@ -8,6 +8,7 @@ import socket
 import sys
 from functools import lru_cache
 from math import inf
+from typing import Dict, Mapping
 
 from ._clock import now
 from ._request import Answer, Attempt, Call
@@ -21,6 +22,12 @@ _MAX_HEAD = 64 * 1024
 
 _STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9]\d\d)(?: |$)", re.ASCII)
 _CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,15})[ \t]*(?:;.*)?")
+# A header line that starts with white space continues the previous line.
+_FOLD = re.compile(r"\r\n[ \t]+")
+# A length may be repeated, but only with the same value.
+_LENGTH = re.compile(r"([0-9]{1,15})(?:[ \t]*,[ \t]*\1)*")
+# If these headers are repeated, every copy counts.
+_FRAMING = ("content-length", "transfer-encoding", "connection")
 _NOT_HTTP = "the server does not speak HTTP"
 
 
@@ -39,6 +46,7 @@ class Connection:
         self.lines = ""
         # When the connection is too old to be reused. 0 if it can't be reused at all.
         self.idle_until = 0.0
+        self.idle_since = 0.0
         self._sock = sock
         self._unread = b""
         # The bytes left in the response's body or current chunk. `inf` if the body ends with the connection.
@@ -64,19 +72,20 @@ class Connection:
                 return answer
 
     def _begin(self, method: str, head: bytes) -> Answer:
-        first, *lines = head.decode("latin-1").split("\r\n")
+        first, *lines = _FOLD.sub(" ", head.decode("latin-1")).split("\r\n")
         found = _STATUS_LINE.match(first)
         if found is None:
             raise OSError(_NOT_HTTP)
-        headers = {}
+        headers: Dict[str, str] = {}
         for line in lines:
             name, _, value = line.partition(":")
-            headers[name.lower()] = value.strip()
+            name, value = name.rstrip().lower(), value.strip()
+            headers[name] = f"{headers[name]},{value}" if name in headers and name in _FRAMING else value
         answer = Answer(int(found[2]), headers)
         has_body = method not in ("HEAD", "CONNECT") and answer.status >= 200 and answer.status not in (204, 304)
-        self._is_chunked = has_body and "chunked" in headers.get("transfer-encoding", "").lower()
+        self._is_chunked = has_body and _is_chunked(headers)
         self._has_chunk = False
-        length = answer.whole("content-length", -1) if has_body and not self._is_chunked else 0
+        length = _length_in(headers) if has_body and not self._is_chunked else 0
         self._left = inf if length < 0 else length
         options = headers.get("connection", "").lower()
         is_kept = "close" not in options and (found[1] == "1" or "keep-alive" in options) and length >= 0
@@ -101,8 +110,8 @@ class Connection:
 
     async def _has_next_chunk(self, attempt: Attempt) -> bool:
         # A chunk ends with a line break, and the last one with any trailers and an empty line.
-        if self._has_chunk:
-            await self._until(b"\r\n", attempt)
+        if self._has_chunk and await self._until(b"\r\n", attempt):
+            raise OSError("a chunk of the response is longer than its stated size")
         found = _CHUNK_SIZE.fullmatch(await self._until(b"\r\n", attempt))
         if found is None:
             raise OSError(_NOT_HTTP)
@@ -130,12 +139,34 @@ class Connection:
         """Whether an idle connection is still open. It becomes readable when the node closes it."""
         if self._unread:
             return False
-        # Outside Windows, `select` fails for a socket with a number above 1023.
-        if sys.platform == "win32":
-            return not select.select([self._sock], [], [], 0)[0]
-        poll = select.poll()
-        poll.register(self._sock, select.POLLIN)
-        return not poll.poll(0)
+        if sys.platform != "win32" and hasattr(select, "poll"):
+            poll = select.poll()
+            poll.register(self._sock, select.POLLIN)
+            return not poll.poll(0)
+        # Windows and eventlet have no `poll`, and `select` fails for a socket with a number above 1023.
+        self._sock.settimeout(0)
+        try:
+            self._sock.recv(1, socket.MSG_PEEK)
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
+        return False
+
+
+def _is_chunked(headers: Mapping[str, str]) -> bool:
+    coding = headers.get("transfer-encoding")
+    if coding is not None and coding.lower() != "chunked":
+        raise OSError(f"the response has an unsupported Transfer-Encoding: {coding!r:.100}")
+    return coding is not None
+
+
+def _length_in(headers: Mapping[str, str]) -> int:
+    """Returns -1 if the body ends with the connection. Rejects an invalid length (RFC 9112 section 6.3)."""
+    text = headers.get("content-length")
+    if text is None:
+        return -1
+    if found := _LENGTH.fullmatch(text):
+        return int(found[1])
+    raise OSError(f"the response has an invalid Content-Length: {text!r:.100}")
 
 
 @lru_cache(maxsize=16)

@@ -21,9 +21,21 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from math import inf
-from typing import Any, AsyncGenerator, AsyncIterator, Awaitable, Callable, Generator, Hashable, List, TypeVar, Union
+from typing import (
+    Any,
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Generator,
+    Hashable,
+    List,
+    Protocol,
+    TypeVar,
+    Union,
+)
 
-from ._clock import now
+from ._clock import CallClock, now
 from ._errors import Ended
 
 _T = TypeVar("_T")
@@ -106,6 +118,14 @@ async def is_done_within(future: asyncio.Future[Any], seconds: float) -> bool:
     return future.done()
 
 
+class Stop(Protocol):
+    """The part of `threading.Event` that cancels a call."""
+
+    def set(self) -> None: ...
+    def is_set(self) -> bool: ...
+    def wait(self, timeout: float) -> bool: ...
+
+
 class _Blocking:
     """Waits by blocking the thread."""
 
@@ -113,7 +133,7 @@ class _Blocking:
         """Connections and queues belong to one process. A forked child must not share them with its parent."""
         return os.getpid()
 
-    async def wait(self, event: threading.Event, seconds: float) -> None:
+    async def wait(self, event: Stop, seconds: float) -> None:
         event.wait(max(0, seconds))
 
     def turn(self) -> Future[None]:
@@ -123,7 +143,7 @@ class _Blocking:
         with suppress(FutureTimeout):
             turn.result(max(0, min(seconds, TICK)))
 
-    async def resolve(self, host: str, port: int) -> List[Any]:
+    async def resolve(self, host: str, port: int, _clock: CallClock) -> List[Any]:
         return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
 
     async def result_of(self, returned: object, _limits: Limits) -> object:
@@ -136,7 +156,7 @@ class Asyncio:
     def owner(self) -> Hashable:
         return os.getpid(), weakref.ref(asyncio.get_running_loop())
 
-    async def wait(self, event: threading.Event, seconds: float) -> None:
+    async def wait(self, event: Stop, seconds: float) -> None:
         end = now() + seconds
         while not event.is_set() and now() < end:  # noqa: ASYNC110
             await asyncio.sleep(min(end - now(), POLL))
@@ -147,12 +167,20 @@ class Asyncio:
     async def wait_for(self, turn: Any, seconds: float) -> None:
         await is_done_within(turn, seconds)
 
-    async def resolve(self, host: str, port: int) -> List[Any]:
+    async def resolve(self, host: str, port: int, clock: CallClock) -> List[Any]:
         look_up = partial(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
         try:
             ipaddress.ip_address(host)
         except ValueError:
-            return await asyncio.wrap_future(in_thread(look_up))
+            addresses = asyncio.wrap_future(in_thread(look_up))
+            try:
+                while not addresses.done():
+                    began = clock.now()
+                    await is_done_within(addresses, TICK)
+                    clock.waited(began, TICK)
+            finally:
+                addresses.cancel()
+            return addresses.result()
         return look_up()
 
     async def result_of(self, returned: object, limits: Limits) -> object:
@@ -175,7 +203,7 @@ Io = Union[_Blocking, Asyncio]
 class Limits:
     """The caller's cancellation event and deadline, and how it waits."""
 
-    stop: threading.Event = field(default_factory=threading.Event)
+    stop: Stop = field(default_factory=threading.Event)
     until: float = inf
     grace: float = 0
     """A request that has started may run for this many seconds before these limits apply to it."""

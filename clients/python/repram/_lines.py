@@ -5,11 +5,22 @@ from __future__ import annotations
 import threading
 from collections import deque
 from contextlib import contextmanager
+from dataclasses import dataclass
 from math import inf
-from typing import Any, Callable, Deque, Iterator, Optional
+from typing import Any, Callable, Deque, Iterator, Optional, Tuple
 
 from ._clock import now
 from ._io import Limits
+from ._results import Entry
+
+
+@dataclass(frozen=True)
+class SharedRead:
+    """A quorum read. It is recent enough for every update that was called before it began."""
+
+    began: float
+    took: float
+    entry: Optional[Entry]
 
 
 class Line:
@@ -20,9 +31,18 @@ class Line:
         self.moved = -inf
         # The turn that ends if another write is called. See `Turn.yielding`.
         self.yielding: Optional[Turn] = None
+        # See `Turn.hand_on`.
+        self.handed: Optional[SharedRead] = None
         self._free = size
-        self._waiting: Deque[Any] = deque()
+        # When each call started to wait, and the future that wakes it.
+        self._waiting: Deque[Tuple[float, Any]] = deque()
         self._lock = threading.Lock()
+
+    def longest_wait(self) -> float:
+        with self._lock:
+            while self._waiting and self._waiting[0][1].cancelled():
+                self._waiting.popleft()
+            return now() - self._waiting[0][0] if self._waiting else 0
 
     async def enter(self, limits: Limits, check: Callable[[], None] = lambda: None) -> None:
         """Raises if the limits or `check` do. Otherwise the caller must call `leave`."""
@@ -31,7 +51,7 @@ class Line:
                 self._free -= 1
                 return
             turn = limits.io.turn()
-            self._waiting.append(turn)
+            self._waiting.append((now(), turn))
         try:
             while not turn.done():
                 limits.check()
@@ -47,7 +67,7 @@ class Line:
     def leave(self) -> None:
         with self._lock:
             while self._waiting:
-                turn = self._waiting.popleft()
+                _, turn = self._waiting.popleft()
                 if not turn.cancelled():
                     turn.set_result(None)
                     return
@@ -60,6 +80,12 @@ class Turn:
     def __init__(self, line: Line, deadline: float):
         self.deadline = deadline
         self._line: Optional[Line] = line
+        self.handed, line.handed = line.handed, None
+
+    def hand_on(self, read: SharedRead) -> None:
+        """Offers a read to the next turn, to save it a round trip. Only a turn that wrote nothing may do so."""
+        if self._line is not None:
+            self._line.handed = read
 
     def end(self) -> None:
         """Lets the next write start. Later calls do nothing."""

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import json
 import urllib.parse
-from typing import Any, AsyncGenerator, Dict, Iterable, Optional
+from typing import Any, AsyncGenerator, Iterable, Optional
 
 from ._arguments import utf8
+from ._calls import Calls
 from ._errors import Refused
-from ._io import Limits
+from ._io import Limits, closing
 from ._nodes import Nodes
 from ._request import Call
+from ._results import KeyInfo
 
 _KEYS_A_PAGE = 1000
 
@@ -25,10 +27,11 @@ async def list_keys(
     prefix: str,
     limits: Limits,
     urls: Optional[Iterable[str]] = None,
+    after: str = "",
     **details: str,
 ) -> AsyncGenerator[Any, None]:
     """Lists keys page by page."""
-    cursor: Dict[str, str] = {}
+    cursor = {"cursor": after} if after else {}
     while True:
         path = with_query("/v1/keys", prefix=prefix, limit=_KEYS_A_PAGE, **details, **cursor)
         page = json.loads((await nodes.ask(Call("GET", path, limits), urls)).body)
@@ -39,3 +42,28 @@ async def list_keys(
         if page["next_cursor"] == cursor.get("cursor"):
             raise Refused("the node returned the same page of keys twice", 200)
         cursor = {"cursor": page["next_cursor"]}
+
+
+def key_names(calls: Calls, prefix: str, after: Optional[str]) -> AsyncGenerator[str, None]:
+    return _checked(calls, prefix, after)
+
+
+def key_infos(calls: Calls, prefix: str, after: Optional[str]) -> AsyncGenerator[KeyInfo, None]:
+    return _infos_of(calls, _checked(calls, prefix, after, details="true"))
+
+
+def _checked(calls: Calls, prefix: str, after: Optional[str], **details: str) -> AsyncGenerator[Any, None]:
+    utf8("prefix", prefix)
+    if after is not None:
+        utf8("option 'after'", after)
+    return list_keys(calls.nodes, prefix, calls.open, None, after or "", **details)
+
+
+async def _infos_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGenerator[KeyInfo, None]:
+    """Older nodes list only names, so each of their keys costs a request."""
+    async with closing(items):
+        async for item in items:
+            if not isinstance(item, str):
+                yield KeyInfo(item["key"], item["size"], item["original_ttl"], item["remaining_ttl"], item["etag"])
+            elif info := await calls.info(item, False):
+                yield info

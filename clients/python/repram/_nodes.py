@@ -28,7 +28,7 @@ from ._errors import (
 from ._failures import refusal, unreachable
 from ._http import Connection
 from ._io import POLL, TICK, Limits, run_blocking
-from ._pool import Connections
+from ._pool import SURE, Connections
 from ._request import Answer, Attempt, Call
 
 # A key is fragile if it matches either of these: proxies would rewrite or reject it in a URL path.
@@ -39,10 +39,6 @@ _ODD_CHARACTER = re.compile(r"[%?#;\\\x00-\x1f\x7f]")
 # may just be busy.
 _HANGS = 1
 LAST_HANGS = 10
-
-# A call that must not be applied twice is preceded by a health check, unless the node has responded within this many
-# seconds. Sending the call to a dead node would leave its outcome unknown.
-_SURE = 5
 
 # Maximum number of redirects to follow. A node's replacement may itself have been replaced.
 _MAX_MOVES = 3
@@ -164,11 +160,11 @@ class Nodes:
         preferred = self.urls[0]
         faults: Dict[str, ClientError] = {}
         queue = [(0.0, place, url) for place, url in enumerate(self.urls if urls is None else urls)]
-        end = now() + self.timeout
+        end = call.clock.now() + self.timeout
         while queue and queue[0][0] < end:
             at, place, url = heapq.heappop(queue)
-            await call.limits.pause(at - now())
-            asked = now()
+            await call.limits.pause(at - call.clock.now())
+            asked = call.clock.now()
             # The pause can overrun the deadline if this process is busy.
             if asked >= end and faults:
                 break
@@ -192,10 +188,10 @@ class Nodes:
                 if not (isinstance(faults.get(url), Busy) and isinstance(error.__cause__, TimeUp)):
                     faults[url] = error
                 if isinstance(error, Busy):
-                    heapq.heappush(queue, (now() + error.retry_after, place, url))
+                    heapq.heappush(queue, (call.clock.now() + error.retry_after, place, url))
             # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately
             # would be retried forever.
-            end += min(call.waits, now() - asked)
+            end += min(call.waits, call.clock.now() - asked)
         # Prefer a node's response to a connection error.
         said = [fault for fault in faults.values() if not isinstance(fault, NotReachable)]
         if not said:
@@ -213,7 +209,7 @@ class Nodes:
         if better is None:
             return answer
         try:
-            if call.is_worth_repeating(answer) and now() < end:
+            if call.is_worth_repeating(answer) and call.clock.now() < end:
                 answer = await self._ask_one(better, call, end, _HANGS)
             self._prefer(better)
         except ClientError:
@@ -224,9 +220,9 @@ class Nodes:
         is_well = partial(self._is_well, url)
         if not call.changes:
             return await self._request(url, call, Attempt(call, end, patience, is_well))
-        if self._heard.get(url, -inf) < now() - _SURE:
-            health = Call("GET", "/v1/health", call.limits)
-            answer = await self._request(url, health, Attempt(health, min(end, now() + patience)))
+        if self._heard.get(url, -inf) < now() - SURE:
+            health = call.health_check()
+            answer = await self._request(url, health, Attempt(health, min(end, call.clock.now() + patience)))
             if answer.is_cut_off and await self.better_than(url, call.limits) is not None:
                 raise NotReachable(f"{url} is cut off from its cluster")
         try:
@@ -242,15 +238,22 @@ class Nodes:
         A slow call alone proves nothing, since a write may be waiting for its quorum. A working node answers a health
         check immediately. Calls that stall together share one check, so that they don't each open another socket.
         """
-        limits, end = attempt.call.limits, min(attempt.end, now() + attempt.patience / 2)
-        while self._heard.get(url, -inf) < since and now() < min(end, self._checked_until.get(url, -inf)):
-            await limits.io.wait(threading.Event(), min(POLL, attempt.left()))
-        if self._heard.get(url, -inf) < since and now() < end:
-            health = Call("GET", "/v1/health", limits)
-            self._checked_until[url] = end
+        call, clock = attempt.call, attempt.call.clock
+        end = min(attempt.end, clock.now() + attempt.patience / 2)
+        # All calls share `_heard` and `_checked_until`, so those use the real clock.
+        since += clock.stalled
+        while self._heard.get(url, -inf) < since and clock.now() < end and now() < self._checked_until.get(url, -inf):
+            began = clock.now()
+            await call.limits.io.wait(threading.Event(), min(POLL, attempt.left()))
+            clock.waited(began, POLL)
+        if self._heard.get(url, -inf) < since and clock.now() < end:
+            check = Attempt(call.health_check(), end)
+            # If the call's connection was dropped, the idle ones may have been dropped with it.
+            check.needs_new_connection = True
+            self._checked_until[url] = end + clock.stalled
             try:
                 with suppress(ClientError):
-                    await self._request(url, health, Attempt(health, end))
+                    await self._request(url, check.call, check)
             finally:
                 self._checked_until.pop(url, None)
         return self._heard.get(url, -inf) >= since
@@ -280,7 +283,7 @@ class Nodes:
             await self._probe(url, Call("GET", probe_path, call.limits), attempt, answer)
             self._path_only.add((url, probe_path))
         path = call.path if has_odd_segment else call.path.replace("%2F", "/")
-        in_path = Call(call.method, path, call.limits, call.headers, call.body, call.waits, call.changes)
+        in_path = Call(call.method, path, call.limits, call.headers, call.body, call.waits, call.changes, call.clock)
         return await self._exchange(url, in_path, attempt)
 
     async def _probe(self, url: str, probe: Call, attempt: Attempt, rejection: Answer) -> None:

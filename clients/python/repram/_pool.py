@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import ssl
 import weakref
+from contextlib import suppress
+from math import inf
 from typing import Dict, Hashable, List, Mapping, Optional, Tuple
 
 from ._clock import now
 from ._dial import dial
-from ._errors import BadUsage, TimeUp
+from ._errors import BadUsage, Ended, TimeUp
 from ._failures import unreachable
 from ._http import Connection
 from ._io import Io
@@ -17,6 +19,26 @@ from ._request import Answer, Attempt, Call
 # Maximum number of reads and writes that a client runs at once in one event loop, and of idle connections per node.
 # Calls that wait for other programs don't count, so they can never block the write that they are waiting for.
 MAX_CALLS = 64
+
+
+# A call that must not be applied twice needs a node and a connection that have responded within this many seconds.
+# Otherwise it gets a health check or a new connection, because a lost request would leave its outcome unknown.
+SURE = 5
+
+# A NAT or load balancer may drop a connection without telling either end. A reused connection counts as dead if a
+# response is this many seconds overdue. A call that can't be repeated waits longer, since the node may just be slow.
+_OVERDUE = 1
+_CHANGE_OVERDUE = 10
+
+# An upload gets extra time at this rate, in bytes per second.
+_SLOW_UPLOAD = 50_000
+
+
+def _connection_end(call: Call, attempt: Attempt) -> float:
+    """Returns when to give up on a reused connection. A repeatable call keeps half of its time for a new connection."""
+    due = attempt.call.clock.now() + call.waits + len(call.body or b"") / _SLOW_UPLOAD
+    end = min(attempt.end, call.limits.until - attempt.call.clock.stalled)
+    return due + (_CHANGE_OVERDUE if call.changes else min(_OVERDUE, (end - due) / 2))
 
 
 class Connections:
@@ -42,25 +64,45 @@ class Connections:
 
     async def send(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
         """Returns the response as soon as its headers arrive. Raises `NotReachable` if there is no response."""
-        while True:
-            idle = self._take(call.limits.io, url)
+        idle = None if attempt.needs_new_connection else self._take(call, url)
+        if idle is not None:
+            began = now()
+            attempt.connection_end = _connection_end(call, attempt)
             try:
-                connection = idle or await dial(url, self._tls, self._lines, attempt)
+                return idle, await _request(idle, call, attempt)
             except OSError as error:
-                raise unreachable(url, error, False) from error
-            try:
-                return connection, await connection.request(call, attempt)
-            except OSError as error:
-                connection.wire.close()
-                # The node may have just closed this idle connection, so retry on another if that is safe.
-                if idle is None or call.changes or isinstance(error, TimeUp):
+                self._drop_idle(call.limits.io, url, began)
+                if call.changes or isinstance(error, TimeUp):
                     raise unreachable(url, error, True) from error
-            except BaseException:
-                connection.wire.close()
+            except Ended:
+                # It is normal for a long poll to reach the caller's deadline.
+                if not call.waits and now() >= call.limits.until:
+                    self._drop_idle(call.limits.io, url, began)
                 raise
+            finally:
+                attempt.connection_end = inf
+        try:
+            connection = await dial(url, self._tls, self._lines, attempt)
+        except OSError as error:
+            raise unreachable(url, error, False) from error
+        except ValueError as error:
+            raise unreachable(url, OSError(f"invalid host name ({error})"), False) from error
+        try:
+            return connection, await _request(connection, call, attempt)
+        except OSError as error:
+            raise unreachable(url, error, True) from error
 
-    def _take(self, io: Io, url: str) -> Optional[Connection]:
-        idle = self._idle.get((io.owner(), url))
+    def _drop_idle(self, io: Io, url: str, since: float) -> None:
+        """Closes the connections that haven't responded since another one failed. They probably failed with it."""
+        idle = self._idle.get((io.owner(), url), [])
+        for connection in list(idle):
+            if connection.idle_since <= since:
+                with suppress(ValueError):  # Another thread took it.
+                    idle.remove(connection)
+                    connection.wire.close()
+
+    def _take(self, call: Call, url: str) -> Optional[Connection]:
+        idle = self._idle.get((call.limits.io.owner(), url))
         if idle is None:
             self._drop_old()
         while idle:
@@ -68,7 +110,8 @@ class Connections:
                 connection = idle.pop()
             except IndexError:  # Another thread took the last one.
                 return None
-            if now() < connection.idle_until and connection.is_quiet():
+            end = min(connection.idle_until, connection.idle_since + SURE) if call.changes else connection.idle_until
+            if now() < end and connection.is_quiet():
                 return connection
             connection.wire.close()
         return None
@@ -86,7 +129,16 @@ class Connections:
         if connection.idle_until == 0 or len(idle) >= MAX_CALLS or not self.end.alive:
             connection.wire.close()
         else:
+            connection.idle_since = now()
             idle.append(connection)
+
+
+async def _request(connection: Connection, call: Call, attempt: Attempt) -> Answer:
+    try:
+        return await connection.request(call, attempt)
+    except BaseException:
+        connection.wire.close()
+        raise
 
 
 def _end_all(idle: Mapping[Tuple[Hashable, str], List[Connection]]) -> None:

@@ -27,7 +27,7 @@ def _is_exempt(url: urllib.parse.SplitResult, entry: str) -> bool:
 
 def proxy_for(url: urllib.parse.SplitResult) -> Optional[urllib.parse.SplitResult]:
     """Returns the proxy configured in the environment. Loopback hosts never use a proxy."""
-    host = url.hostname or ""
+    host = (url.hostname or "").rstrip(".")
     try:
         is_local = ipaddress.ip_address(host).is_loopback
     except ValueError:

@@ -8,7 +8,7 @@ from math import inf
 from typing import Awaitable, Callable, Mapping, Optional
 
 from ._cipher import MARKER
-from ._clock import now
+from ._clock import CallClock
 from ._errors import TimeUp
 from ._io import Limits
 from ._results import Entry
@@ -69,6 +69,10 @@ class Call:
     The key, if this is a conditional write or a delete. These calls must not be applied twice, so they fail over to
     another node only if the first attempt certainly had no effect.
     """
+    clock: CallClock = field(default_factory=CallClock)
+
+    def health_check(self) -> Call:
+        return Call("GET", "/v1/health", self.limits, clock=self.clock)
 
     def is_worth_repeating(self, answer: Answer) -> bool:
         """
@@ -89,7 +93,10 @@ class Call:
 
 
 class Attempt:
-    """Timeouts for one attempt on one node. It fails at `end`, or if the node is unresponsive for `patience`."""
+    """
+    Timeouts for one attempt on one node. It fails at `end`, or if the node is unresponsive for `patience`. All times
+    are on the call's clock.
+    """
 
     def __init__(
         self,
@@ -101,22 +108,28 @@ class Attempt:
         self.end = end
         self.patience = patience
         self.call = call
-        self._start = now()
+        # When to give up on the connection, but not on the node.
+        self.connection_end = inf
+        self.needs_new_connection = False
+        self._start = call.clock.now()
         self._seconds = end - self._start
         self._is_well = is_well
 
     def left(self) -> float:
-        moment, limits = now(), self.call.limits
-        if (moment >= limits.until or limits.stop.is_set()) and moment >= self._start + limits.grace:
+        moment, limits = self.call.clock.now(), self.call.limits
+        until = limits.until - self.call.clock.stalled
+        if (moment >= until or limits.stop.is_set()) and moment >= self._start + limits.grace:
             limits.check()
         if moment >= self.end:
             raise TimeUp(f"no response within {self._seconds:.1f} s")
-        return max(0.001, min(self.end, limits.until) - moment)
+        if moment >= self.connection_end:
+            raise OSError("the connection stopped responding")
+        return max(0.001, min(self.end, self.connection_end, until) - moment)
 
     async def silent(self, since: float) -> float:
         """Checks whether a quiet node has hung, and raises if so. Returns when the node was last known to be alive."""
-        if self._is_well is None or now() - since < self.patience / 2:
+        if self._is_well is None or self.call.clock.now() - since < self.patience / 2:
             return since
         if await self._is_well(self, since):
-            return now()
+            return self.call.clock.now()
         raise TimeUp(f"the node has been unresponsive for {self.patience:g} s")

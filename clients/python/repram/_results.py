@@ -53,6 +53,21 @@ class Updated(Decided):
 
 
 @dataclass(frozen=True)
+class KeyInfo:
+    """The metadata of a value."""
+
+    key: str
+    size: int
+    """The stored size in bytes, which includes the overhead of encryption."""
+    ttl: int
+    """The original TTL, in seconds."""
+    expires_in: int
+    """The remaining TTL, in seconds."""
+    version: str
+    """Changes with every write."""
+
+
+@dataclass(frozen=True)
 class Entry:
     """A value and its metadata."""
 
@@ -109,4 +124,4 @@ class Change:
 
 
 # A version, or an object that has one, such as an entry or the result of a write.
-Tag = Union[str, Written, Decided, Entry, Change]
+Tag = Union[str, Written, Decided, KeyInfo, Entry, Change]

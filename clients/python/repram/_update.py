@@ -10,7 +10,7 @@ from ._arguments import KEEP, Duration, body_of, lifetime, lifetime_or_keep, pat
 from ._calls import Calls
 from ._clock import now
 from ._errors import BadUsage, Busy, Ended, NotReachable, timed_out
-from ._lines import Turn
+from ._lines import SharedRead, Turn
 from ._results import Entry, Updated
 
 # After a lost race, a call waits a random time of up to twice as long as its attempt took. The range doubles with each
@@ -35,6 +35,7 @@ class Update:
         self._ttl = lifetime_or_keep(ttl) or KEEP
         self._initial_ttl = lifetime(initial_ttl, "initial_ttl") or (None if self._ttl == KEEP else self._ttl)
         self._timeout = timeout
+        self._called = now()
         self._spread = 1
         # The seconds that the requests of the last attempt took.
         self._took = 0.0
@@ -43,13 +44,16 @@ class Update:
     async def run(self, calls: Calls, limited: Callable[..., Awaitable[Any]], turn: Turn) -> Optional[Updated]:
         """`limited` makes each request. It doesn't cover the function, which may make calls of its own."""
         self._end = turn.deadline
+        handed = turn.handed if turn.handed and turn.handed.began > self._called else None
         while True:
-            entry = await limited(self._read, calls)
+            read, handed = handed or await limited(self._read, calls), None
+            entry, self._took = read.entry, read.took
             limits = calls.open.before(self._end)
             try:
                 with turn.yielding():
                     value = await limits.io.result_of(self._fn(entry), limits)
                 if value is None:
+                    turn.hand_on(read)
                     return None
                 limits.check()
             except Ended:
@@ -60,15 +64,14 @@ class Update:
                 return updated
             await calls.open.pause(self._backoff())
 
-    async def _read(self, calls: Calls) -> Optional[Entry]:
+    async def _read(self, calls: Calls) -> SharedRead:
         began = now()
         try:
             stored = await calls.read_stored(self._key, True, calls.open.before(self._end))
         except Ended:
             calls.open.check()
             raise NotReachable("no node responded in time") from None
-        self._took = now() - began
-        return None if stored is None else calls.decrypted(stored)
+        return SharedRead(began, now() - began, None if stored is None else calls.decrypted(stored))
 
     async def _write(self, calls: Calls, entry: Optional[Entry], value: object) -> Optional[Updated]:
         """Returns `None` if another client wrote first. Ignores the deadline, which would leave the outcome unknown."""

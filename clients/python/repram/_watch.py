@@ -182,7 +182,7 @@ class _Watch:
             # A forked child reconnects, because reading from this connection would take events from its parent.
             pid = os.getpid()
             while os.getpid() == pid:
-                attempt.end = now() + _MAX_SILENCE
+                attempt.end = call.clock.now() + _MAX_SILENCE
                 added = await connection.read(attempt)
                 if added == b"":
                     return

@@ -7,7 +7,7 @@ import socket
 import ssl
 from typing import Any, Awaitable, Callable, Optional, Protocol, TypeVar
 
-from ._clock import now
+from ._errors import TimeUp
 from ._io import TICK, is_done_within
 from ._request import Attempt
 
@@ -42,9 +42,10 @@ class BlockingWire:
         return await self._in_time(self._sock.recv, _CHUNK, attempt)
 
     async def _in_time(self, transfer: Callable[[Any], _T], argument: object, attempt: Attempt) -> _T:
-        silent_since = now()
+        clock = attempt.call.clock
+        silent_since = clock.now()
         while True:
-            seconds = min(attempt.left(), TICK)
+            began, seconds = clock.now(), min(attempt.left(), TICK)
             # Setting the timeout costs a system call.
             if seconds != self._sock.gettimeout():
                 self._sock.settimeout(seconds)
@@ -52,6 +53,8 @@ class BlockingWire:
                 return transfer(argument)
             except socket.timeout:
                 pass
+            finally:
+                clock.waited(began, seconds)
             silent_since = await attempt.silent(silent_since)
 
     def close(self) -> None:
@@ -68,7 +71,7 @@ class AsyncWire:
 
     async def connect(self, address: Any, seconds: float, attempt: Attempt) -> None:
         connecting = asyncio.get_running_loop().sock_connect(self._sock, address)
-        await self._in_time(connecting, Attempt(attempt.call, now() + seconds))
+        await self._in_time(connecting, Attempt(attempt.call, attempt.call.clock.now() + seconds))
 
     async def send(self, data: bytes, attempt: Attempt) -> None:
         try:
@@ -86,9 +89,19 @@ class AsyncWire:
     async def _in_time(self, transfer: Awaitable[_T], attempt: Attempt) -> _T:
         task: asyncio.Future[_T] = asyncio.ensure_future(transfer)
         self._transfer = task
-        silent_since = now()
-        while not await is_done_within(task, min(attempt.left(), TICK)):
-            silent_since = await attempt.silent(silent_since)
+        clock = attempt.call.clock
+        silent_since = clock.now()
+        try:
+            while not task.done():
+                began, seconds = clock.now(), min(attempt.left(), TICK)
+                await is_done_within(task, seconds)
+                clock.waited(began, seconds)
+                if not task.done():
+                    silent_since = await attempt.silent(silent_since)
+        except TimeUp:
+            # The response may have arrived during a health check that failed.
+            if not task.done():
+                raise
         self._transfer = None
         return task.result()
 
@@ -113,7 +126,8 @@ class TlsWire:
     def __init__(self, wire: Wire, context: ssl.SSLContext, host: str):
         self._wire = wire
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host)
+        # Certificates and SNI name a host without its trailing dot.
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host.removesuffix("."))
 
     async def shake_hands(self, attempt: Attempt) -> TlsWire:
         while True:
@@ -129,12 +143,12 @@ class TlsWire:
 
     async def receive(self, attempt: Attempt) -> bytes:
         while True:
-            if self._incoming.pending or self._incoming.eof or self._tls.pending():
+            if self._incoming.pending or self._tls.pending():
                 try:
                     return self._tls.read(_CHUNK)
                 except ssl.SSLWantReadError:
                     pass
-                except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
+                except ssl.SSLZeroReturnError:
                     return b""
             await self._read_more(attempt)
 
@@ -144,7 +158,9 @@ class TlsWire:
         if data := await self._wire.receive(attempt):
             self._incoming.write(data)
         else:
-            self._incoming.write_eof()
+            # Only a closure alert proves that nothing was cut off (RFC 9112 section 9.8). We don't leave this to
+            # OpenSSL, because some Python versions tell it to ignore a missing alert.
+            raise OSError("connection closed before the response was complete")
 
     def close(self) -> None:
         self._wire.close()

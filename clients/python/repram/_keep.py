@@ -1,0 +1,160 @@
+"""Keeps a value alive while the program runs."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from concurrent.futures import TimeoutError as FutureTimeout
+from contextlib import suppress
+from math import inf
+from typing import Optional
+
+from ._arguments import Duration, body_of, lifetime, path_of
+from ._calls import Calls
+from ._clock import now
+from ._errors import ClientError, Ended, NotReachable, is_passing
+from ._io import TICK, Asyncio, Limits, run_blocking
+from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
+
+# The default TTL in seconds. It matches the default minimum TTL of a node.
+_DEFAULT_TTL = 300
+
+# A conditional write may take a third of the value's TTL, within these limits in seconds. The minimum leaves time for a
+# plain write before a TTL of one second runs out.
+_MIN_CONDITIONAL = 0.5
+_MAX_CONDITIONAL = 5
+
+
+class Keeper(Renewal):
+    """
+    Starts with plain writes, which are cheaper and need no majority. If a node raises their TTL, it switches to
+    conditional writes, which have no minimum TTL. Whenever a conditional write fails, it falls back to a plain one:
+    listing a dead program for too long is better than dropping a live one.
+    """
+
+    def __init__(self, calls: Calls, key: str, value: object, ttl: Optional[Duration]):
+        super().__init__(f"keep {key!r}", calls.renewals)
+        path_of(key)
+        self.ttl = 0
+        self.error: Optional[Exception] = None
+        self._calls = calls
+        self._key = key
+        self._value = value
+        self._asked = lifetime(ttl)
+        self._is_raised = False
+        self._period = 0.0
+        self._loop = asyncio.get_running_loop() if isinstance(calls.open.io, Asyncio) else None
+
+    async def begin(self) -> Presence:
+        """Writes the value and starts renewing it. After any exception, the caller must call `abandon`."""
+        body = await self._body()
+        await self._write(body, self._calls.open, inf)
+        presence = Presence(self)
+        self.start(presence, now() + self._period)
+        self._calls.open.check()
+        return presence
+
+    def renew(self) -> float:
+        began = now()
+        try:
+            run_blocking(self._write(self._next_body(), Limits(self.over), self._period))
+        except Exception as error:
+            if not self.over.is_set():
+                self._report(NotReachable("no node responded in time") if isinstance(error, Ended) else error)
+            return began + self._period / ATTEMPTS
+        self.error = None
+        return began + self._period
+
+    def join(self) -> None:
+        """Doesn't wait: there is no cleanup, and the user's function may be slow or may wait for our caller."""
+
+    def _report(self, error: Exception) -> None:
+        previous, self.error = self.error, error
+        if type(error) is not type(previous):
+            logging.getLogger("repram").warning(
+                "repram: cannot renew %r, so it will expire unless a retry succeeds: %r",
+                self._key,
+                error,
+                exc_info=not isinstance(error, ClientError),
+            )
+
+    async def _body(self) -> bytes:
+        value, limits = self._value, self._calls.open
+        return body_of(await limits.io.result_of(value(), limits) if callable(value) else value)
+
+    def _next_body(self) -> bytes:
+        """With asyncio, a function runs in the event loop. A plain value is renewed even if the loop is blocked."""
+        if self._loop is None or not callable(self._value):
+            return run_blocking(self._body())
+        if self._loop.is_closed():
+            self.over.set()
+            raise Ended
+        body, end = asyncio.run_coroutine_threadsafe(self._body(), self._loop), now() + self.ttl
+        try:
+            while not body.done():
+                if self.over.is_set() or now() >= end:
+                    raise TimeoutError("the function did not return within the TTL")
+                with suppress(FutureTimeout):
+                    body.exception(TICK)
+            return body.result()
+        finally:
+            body.cancel()
+
+    async def _write(self, body: bytes, limits: Limits, timeout: float) -> None:
+        asked = self._asked or _DEFAULT_TTL
+
+        async def put() -> int:
+            calls = self._calls.under(limits.before(now() + timeout))
+            return (await calls.put(self._key, body, asked, warns=False)).ttl
+
+        plain = None if self._is_raised else await put()
+        if plain is not None and (self._asked is None or plain <= asked):
+            return self._written(plain, plain)
+        self._is_raised = True
+        # After a plain write the value can't expire soon, so there is time to wait for a node that has just started.
+        seconds = min(max((plain or asked) / RENEWALS, _MIN_CONDITIONAL), _MAX_CONDITIONAL)
+        try:
+            ttl = pace = await self._overwrite(body, asked, limits.before(now() + seconds))
+        except ClientError as error:
+            limits.check()
+            ttl = plain or await put()
+            # A majority may be back soon, but an older node will never support conditional writes.
+            pace = min(ttl, asked) if isinstance(error, Ended) or is_passing(error) else ttl
+        self._written(ttl, pace)
+
+    async def _overwrite(self, body: bytes, ttl: int, limits: Limits) -> int:
+        """Writes conditionally, whether or not the key exists, and returns the TTL."""
+        while True:
+            for condition in ("If-Match", "If-None-Match"):
+                if written := await self._calls.write(self._key, body, ttl, {condition: "*"}, limits):
+                    return written.ttl
+
+    def _written(self, ttl: int, pace: int) -> None:
+        """`pace` is the TTL that determines the renewal period."""
+        self.ttl, self._period = ttl, pace / RENEWALS
+        self._calls.adjusted(self._key, self._asked, ttl)
+
+
+class Presence(Handle):
+    """A value that `keep` renews. Leaving a `with` block stops it."""
+
+    def __init__(self, keeper: Keeper):
+        super().__init__(keeper)
+        self._keeper = keeper
+
+    @property
+    def ttl(self) -> int:
+        """The TTL that the node applied to the last write, in seconds."""
+        return self._keeper.ttl
+
+    @property
+    def error(self) -> Optional[Exception]:
+        """Why the last renewal failed, or `None` if it succeeded."""
+        return self._keeper.error
+
+    def stop(self) -> None:
+        """Stops renewing the value, so that it expires. A renewal that was already sent may still be applied."""
+        self._keeper.over.set()
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()

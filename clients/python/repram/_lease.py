@@ -1,0 +1,145 @@
+"""Holds on to a key that this client wrote conditionally."""
+
+from __future__ import annotations
+
+import threading
+from contextlib import contextmanager
+from math import inf
+from typing import Iterator, Optional
+
+from ._calls import Calls
+from ._clock import now
+from ._errors import ClientError
+from ._io import TICK, Limits, run_blocking
+from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
+from ._results import Decided
+
+# If there are other nodes to try, a request may use only this share of the time that the lease has left. A node that
+# has just been cut off from its cluster still answers health checks, and takes seconds to reject a write.
+_REQUEST_SHARE = 1 / 3
+
+# How many times to try releasing a lease before leaving it to expire.
+_RELEASES = 3
+
+
+class _Lost(threading.Event):
+    """An event that is set when a lease is lost. It also checks the clock, in case the renewal thread is late."""
+
+    def __init__(self, lease: Lease):
+        super().__init__()
+        self._lease = lease
+
+    def is_set(self) -> bool:
+        return self._lease.is_inherited or (not self._lease.held and self._lease.why_lost != "")
+
+    def wait(self, timeout: Optional[float] = None) -> bool:
+        """Returns `False` on timeout, or if the lease was released."""
+        end = inf if timeout is None else now() + timeout
+        while self._lease.held and now() < end:
+            # Wait in short steps, because the clock behind `Event.wait` may stop while the machine is suspended.
+            super().wait(max(0, min(end - now(), self._lease.expires_in, TICK)))
+        return self.is_set()
+
+
+class Lease(Renewal):
+    """Rewrites a key while it still has our value, and deletes it at the end. `text` must be unique to this lease."""
+
+    def __init__(self, calls: Calls, key: str, text: bytes):
+        super().__init__(f"lease {key!r}", calls.renewals)
+        self.key = key
+        self.text = text
+        self.ttl = 0
+        self.lost: threading.Event = _Lost(self)
+        self.why_lost = ""
+        self._calls = calls
+        self._period = 0.0
+        self._version = ""
+        self._end = 0.0
+
+    def hold(self, handle: Handle, written: Decided, began: float) -> None:
+        """Starts renewing. `began` is from before the write was sent, so the key can't expire earlier on the nodes."""
+        self.ttl = written.ttl
+        self._period = written.ttl / RENEWALS
+        self._version = written.version
+        self._end = began + written.ttl
+        self.start(handle, began + self._period)
+
+    @property
+    def held(self) -> bool:
+        if self.is_inherited:
+            return False
+        if now() >= self._end:
+            self._lose("it was not renewed in time")
+        return not self.over.is_set()
+
+    @property
+    def expires_in(self) -> float:
+        return max(0.0, self._end - now()) if self.held else 0.0
+
+    def _lose(self, why: str) -> None:
+        if not self.over.is_set():
+            # In this order, nobody can mistake the loss for a release.
+            self.why_lost = why
+            self.over.set()
+            self.lost.set()
+
+    def renew(self) -> float:
+        began = now()
+        is_renewed = self.held and self._is_renewed(began)
+        return began + (self._period if is_renewed else self._period / ATTEMPTS)
+
+    def finish(self) -> None:
+        limits = Limits(until=self._end)
+        for _ in range(_RELEASES):
+            # A cancelled renewal may still have written a new version. Stop trying once the key has expired.
+            if now() >= self._end or self._is_deleted(limits) or not self._may_be_there(limits):
+                break
+
+    @contextmanager
+    def _request(self, limits: Limits) -> Iterator[Limits]:
+        """Gives a request a timeout that leaves time for other nodes. If it fails, the next starts on another node."""
+        nodes = self._calls.nodes
+        url = nodes.urls[0]
+        share = max((self._end - now()) * _REQUEST_SHARE, self._period / ATTEMPTS)
+        try:
+            yield limits.before(now() + (share if nodes.can_fail_over else self._period))
+        except ClientError:
+            if not limits.stop.is_set():
+                nodes.avoid(url)
+            raise
+
+    def _is_renewed(self, began: float) -> bool:
+        try:
+            with self._request(Limits(self.over)) as limits:
+                written = run_blocking(
+                    self._calls.write(self.key, self.text, self.ttl, {"If-Match": self._version}, limits)
+                )
+        except ClientError:
+            written = None
+        if written is not None:
+            self._version = written.version
+            self._end = began + written.ttl
+            return True
+        # An earlier attempt may have changed the version even though its response was lost.
+        if not self._may_be_there(Limits(self.over)):
+            self._lose("it was overwritten or deleted")
+        return False
+
+    def _is_deleted(self, limits: Limits) -> bool:
+        try:
+            with self._request(limits) as shorter:
+                return run_blocking(self._calls.delete(self.key, self._version, shorter))
+        except ClientError:
+            return False
+
+    def _may_be_there(self, limits: Limits) -> bool:
+        """Checks with a quorum read that we still hold the lease, and updates the version. True if the read fails."""
+        try:
+            with self._request(limits) as shorter:
+                there = run_blocking(self._calls.read_stored(self.key, True, shorter))
+        except ClientError:
+            return True
+        if there is None or not self._calls.is_own_claim(there, self.text):
+            return False
+        self._version = there.version
+        return True
