@@ -1211,10 +1211,9 @@ class Interruptions(unittest.TestCase):
             for task in (claim, try_claim, keep):
                 self.assertGreater(next(step for step in itertools.count(1) if not self.is_interrupted(task, step)), 4)
             gc.collect()
-            for thread in threading.enumerate():
-                if "interrupted/" in thread.name:
-                    thread.join(10)
-                    self.assertFalse(thread.is_alive(), thread.name)
+            for renewal in list(client._calls.renewals):
+                self.assertTrue(renewal._finished.wait(10))
+            self.assertEqual(client._calls.renewals, set())
 
     def test_a_claim_without_a_block_needs_no_reference(self):
         with connect(URLS[0]) as client:
@@ -1255,9 +1254,8 @@ class Presences(unittest.IsolatedAsyncioTestCase):
         async with connect_async(URLS[0]) as client:
             await client.keep("async present", value, ttl=2)
             self.assertEqual([await loops.get(), await loops.get()], [asyncio.get_running_loop()] * 2)
-            (thread,) = (thread for thread in threading.enumerate() if "async present" in thread.name)
-        await asyncio.to_thread(thread.join, 10)
-        self.assertFalse(thread.is_alive())
+            (keeper,) = client._calls.renewals
+        self.assertTrue(await asyncio.to_thread(keeper._finished.wait, 10))
 
 
 class Secrets(unittest.TestCase):

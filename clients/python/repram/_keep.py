@@ -33,7 +33,7 @@ class Keeper(Renewal):
     """
 
     def __init__(self, calls: Calls, key: str, value: object, ttl: Optional[Duration]):
-        super().__init__(f"keep {key!r}", calls.renewals)
+        super().__init__(calls.renewals)
         path_of(key)
         self.ttl = 0
         self.error: Optional[Exception] = None

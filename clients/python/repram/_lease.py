@@ -45,7 +45,7 @@ class Lease(Renewal):
     """Rewrites a key while it still has our value, and deletes it at the end. `text` must be unique to this lease."""
 
     def __init__(self, calls: Calls, key: str, text: bytes):
-        super().__init__(f"lease {key!r}", calls.renewals)
+        super().__init__(calls.renewals)
         self.key = key
         self.text = text
         self.ttl = 0

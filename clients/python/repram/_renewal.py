@@ -11,6 +11,7 @@ rules keep that from leaving a thread that renews forever:
 
 from __future__ import annotations
 
+import _thread
 import os
 import sys
 import threading
@@ -30,7 +31,7 @@ ATTEMPTS = 4
 
 
 class _Flag:
-    """An event for one waiting thread. An interrupted `threading.Event.set` can leave its lock taken forever."""
+    """An event that wakes one waiter. An interrupted `threading.Event.set` can leave its lock taken forever."""
 
     def __init__(self) -> None:
         self._is_set = False
@@ -52,14 +53,14 @@ class _Flag:
 class Renewal(ABC):
     """Calls `renew` in a thread until `over` is set, and then `finish`."""
 
-    def __init__(self, name: str, running: Set[Renewal]):
+    def __init__(self, running: Set[Renewal]):
         self.over = _Flag()
         self.pid = os.getpid()
         # Holds the handle until a `with` block takes it. A program that uses no block may discard its handle.
         self.pinned: List[Handle] = []
-        self._name = name
         self._running = running
-        self._thread: Optional[threading.Thread] = None
+        self._thread_id: Optional[int] = None
+        self._finished = _Flag()
 
     @abstractmethod
     def renew(self) -> float:
@@ -75,9 +76,10 @@ class Renewal(ABC):
 
     def start(self, handle: Handle, at: float) -> None:
         """Schedules the first renewal for the time `at`."""
-        self._thread = threading.Thread(target=self._run, args=(weakref.ref(handle), at), name=self._name, daemon=True)
         self._running.add(self)
-        self._thread.start()
+        # An interrupted `Thread.start` can replace the signal handler's exception with a `KeyError`. Like a daemon
+        # thread, this one doesn't keep the program alive.
+        self._thread_id = _thread.start_new_thread(self._run, (weakref.ref(handle), at))
 
     def _run(self, handle: Callable[[], Optional[Handle]], at: float) -> None:
         try:
@@ -92,20 +94,20 @@ class Renewal(ABC):
                 self.finish()
         finally:
             self._running.discard(self)
+            self._finished.set()
 
     def join(self) -> None:
         """Waits for the cleanup after `over` was set."""
-        thread = self._thread
         # Daemon threads no longer run once the interpreter is finalizing.
-        if self.is_inherited or sys.is_finalizing() or thread is threading.current_thread():
+        if self.is_inherited or sys.is_finalizing() or self._thread_id in (None, _thread.get_ident()):
             return
-        if thread is not None and thread.is_alive():
-            thread.join()
+        while not self._finished.wait(TICK):
+            pass
 
     def abandon(self) -> None:
         """Stops without waiting. Also works if `start` was interrupted or never called."""
         self.over.set()
-        if self._thread is None or not self._thread.is_alive():
+        if self._thread_id is None:
             self._running.discard(self)
 
 
