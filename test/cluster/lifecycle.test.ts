@@ -23,6 +23,7 @@ describe('lifecycle', () => {
     await Promise.all(['a', 'b'].map(async (id) => cluster.add(id, await freePort(), seeds).start()));
     await cluster.complete();
     await cluster.ready();
+    await cluster.voting();
     await seed.kill();
     await cluster.complete(cluster.nodes.slice(1));
     await seed.start();

@@ -1,31 +1,57 @@
 import { execFile } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
-import { CLI } from '../../scripts/lib/node-process.js';
+import { CLI, type NodeProcess } from '../../scripts/lib/node-process.js';
 import type { ClusterTask } from '../../src/node/api-client/answers.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 let cluster: ProcessCluster;
 afterEach(() => cluster.stop());
 
+interface Outcome {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
 /** Runs a CLI command in a separate process, as an operator would. */
-function command(...args: readonly string[]): Promise<{ readonly code: number; readonly stdout: string }> {
+function command(...args: readonly string[]): Promise<Outcome> {
+  const env = { PATH: process.env['PATH'] };
   return new Promise((resolve) => {
-    execFile(process.execPath, [CLI, ...args], { env: { PATH: process.env['PATH'] } }, (error, stdout) =>
-      resolve({ code: Number(error?.code ?? 0), stdout }),
+    execFile(process.execPath, [CLI, ...args, '--timeout', '1m'], { env }, (error, stdout, stderr) =>
+      resolve({ code: Number(error?.code ?? 0), stdout, stderr }),
     );
   });
 }
 
+/** Runs `nodes rm`, and resumes the paused node as soon as the removal has started. */
+async function removePaused(asked: NodeProcess, paused: NodeProcess): Promise<Outcome> {
+  let hasExited = false;
+  const removal = command('nodes', 'rm', paused.id, '--yes', '--url', asked.url).finally(() => {
+    hasExited = true;
+  });
+  const tasks = async () => (await asked.json<{ tasks: ClusterTask[] }>('/v1/cluster/tasks')).tasks;
+  await expect.poll(async () => hasExited || (await tasks()).length > 0).toBe(true);
+  if (!hasExited) {
+    expect(await tasks()).toMatchObject([{ kind: 'remove', target: paused.id, state: 'running' }]);
+    paused.signal('SIGCONT');
+  }
+  return removal;
+}
+
+/** A node rejects a removal if the other voter doesn't answer within a second, which can happen on a busy machine. */
+const NO_MAJORITY = 'with 1 live voter, but a majority is 2';
+const ATTEMPTS = 5;
+
 test('a paused node is not removed, and a drain that leaves values behind fails both the command and the node', async () => {
-  cluster = await new ProcessCluster({ REPRAM_WRITE_TIMEOUT: '100ms' }).start(3);
-  const [first, second, third] = [0, 1, 2].map((index) => cluster.node(index));
-  if (first === undefined || second === undefined || third === undefined) throw new Error('expected three nodes');
+  // With this interval, the test would time out before the paused node is evicted.
+  cluster = await new ProcessCluster({ REPRAM_WRITE_TIMEOUT: '100ms', REPRAM_PING_INTERVAL: '15s' }).start(3);
+  const [first, second, third] = [cluster.node(0), cluster.node(1), cluster.node(2)];
   third.signal('SIGSTOP');
-  const removal = command('nodes', 'rm', third.id, '--yes', '--url', first.url);
-  const tasks = async () => (await first.json<{ tasks: ClusterTask[] }>('/v1/cluster/tasks')).tasks;
-  await expect.poll(tasks).toMatchObject([{ kind: 'remove', target: third.id, state: 'running' }]);
-  third.signal('SIGCONT');
-  expect(await removal).toMatchObject({
+  let removal = await removePaused(first, third);
+  for (let attempt = 1; attempt < ATTEMPTS && removal.stderr.includes(NO_MAJORITY); attempt++) {
+    removal = await removePaused(first, third);
+  }
+  expect(removal, removal.stderr).toMatchObject({
     code: 3,
     stdout: expect.stringContaining('use --force (force=true in the API) to remove it anyway'),
   });

@@ -1,4 +1,5 @@
 import { eventually, freePorts, NodeProcess, untilComplete } from '../../scripts/lib/node-process.js';
+import { MAX_VOTERS } from '../../src/gossip/wire/voter-list.js';
 
 /**
  * Runs nodes in separate processes, with each other as seeds. The default write timeout is long because the machine may
@@ -13,8 +14,8 @@ export class ProcessCluster {
   }
 
   /**
-   * Starts `count` nodes concurrently, each with all of them as seeds, and waits until they all see each other and are
-   * ready.
+   * Starts `count` nodes concurrently, each with all of them as seeds, and waits until they all see each other and can
+   * vote.
    *
    * @param envOf returns extra environment variables for a node, given its number (starting at 1)
    */
@@ -25,6 +26,7 @@ export class ProcessCluster {
     await Promise.all(started.map((node) => node.start()));
     await this.complete();
     await this.ready();
+    await this.voting(started);
     return this;
   }
 
@@ -46,9 +48,19 @@ export class ProcessCluster {
     await untilComplete(nodes);
   }
 
-  /** Waits until the nodes are ready. A new node votes only from then on, so call this before killing another. */
   async ready(nodes: readonly NodeProcess[] = this.nodes): Promise<void> {
     await Promise.all(nodes.map((node) => eventually(() => node.isReady(), `${node.id} to be ready`, 60_000)));
+  }
+
+  /**
+   * Waits until every node counts all these nodes as live voters. Call this before killing or pausing a node: right
+   * after a start, the nodes can be ready while the list of voters is still short.
+   */
+  async voting(nodes: readonly NodeProcess[] = this.nodes): Promise<void> {
+    const count = Math.min(nodes.length, MAX_VOTERS);
+    const countsAll = async (node: NodeProcess): Promise<boolean> =>
+      (await node.json<{ voters?: { live: number } }>('/v1/status')).voters?.live === count;
+    for (const node of nodes) await eventually(() => countsAll(node), `${node.id} to count ${count} voters`, 60_000);
   }
 
   async stop(): Promise<void> {
