@@ -1,5 +1,4 @@
 import { alignColumns, formatNumber, MACHINE, percentile } from '../lib/figures.js';
-import type { DrillName, DrillOptions } from './options.js';
 
 type Unit = 'ms' | '/s' | '×' | 'KiB' | '';
 
@@ -27,14 +26,14 @@ interface Percentiles {
   readonly max: number;
 }
 
-function summaryOf({ samples }: Figure): Percentiles | undefined {
+export function summaryOf({ samples }: Figure): Percentiles | undefined {
   if (samples.length === 0) return undefined;
   const sorted = [...samples].sort((a, b) => a - b);
   return { p50: percentile(sorted, 50), p99: percentile(sorted, 99), max: percentile(sorted, 100) };
 }
 
 /** Returns `undefined` if the figure has no target. A figure without samples misses its target. */
-function isMet(figure: Figure): boolean | undefined {
+export function isMet(figure: Figure): boolean | undefined {
   const { target, missed } = figure;
   const summary = summaryOf(figure);
   if (target === undefined) return undefined;
@@ -94,14 +93,6 @@ function verdictOf(figure: Figure): string {
 
 export const REPORT_SCHEMA = 'repram-drill/1';
 
-export interface DrillResult {
-  readonly drill: DrillName;
-  readonly command: string;
-  readonly options: DrillOptions;
-  readonly startedAt: Date;
-  readonly figures: readonly Figure[];
-}
-
 /** Returns true if no figure missed its target. */
 export function isPassed(figures: readonly Figure[]): boolean {
   return figures.every((figure) => isMet(figure) !== false);
@@ -111,18 +102,4 @@ export function isPassed(figures: readonly Figure[]): boolean {
 export function circumstances(startedAt: Date): string {
   const day = startedAt.toISOString().slice(0, 10);
   return `${day}, ${MACHINE.cores} cores, Node ${MACHINE.node}`;
-}
-
-export function renderJson({ drill, command, options, startedAt, figures }: DrillResult): string {
-  const report = {
-    schema: REPORT_SCHEMA,
-    drill,
-    command,
-    options,
-    startedAt: startedAt.toISOString(),
-    machine: MACHINE,
-    ok: isPassed(figures),
-    figures: figures.map((figure) => ({ ...figure, ...summaryOf(figure), met: isMet(figure) ?? null })),
-  };
-  return `${JSON.stringify(report, null, 2)}\n`;
 }

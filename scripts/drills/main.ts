@@ -20,9 +20,11 @@ import { SEED_DRILLS } from './drills/seeds.js';
 import { soak } from './drills/soak.js';
 import { tasks } from './drills/tasks.js';
 import { upgrade } from './drills/upgrade.js';
-import { circumstances, type DrillResult, isPassed, renderJson, renderTable } from './figures.js';
+import { circumstances, isPassed, renderTable } from './figures.js';
 import { isInside, runInside, whyNoNamespaces } from './network.js';
 import { type CommandLine, commandOf, type Drill, type DrillName, HELP, parseCommandLine } from './options.js';
+import type { DrillResult } from './report.js';
+import { renderJson } from './report.js';
 
 const ALL: readonly Drill[] = [
   kill,
@@ -92,7 +94,7 @@ async function main(args: readonly string[]): Promise<number> {
   if (!drill.isolated || isInside()) return hold(drill, commandLine);
   const obstacle = whyNoNamespaces();
   if (obstacle === undefined) return runInside(args);
-  if (drill.isolated === true) throw new Error(obstacle);
+  if (drill.isolated === true || process.env['REQUIRE_ALL_CHECKS']) throw new Error(obstacle);
   process.stderr.write(`${drill.name}: running without network partitions (${obstacle})\n`);
   return hold(drill, commandLine);
 }

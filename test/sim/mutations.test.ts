@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { fateOf } from './mutations/fate.js';
-import { MUTATIONS, type Mutation } from './mutations/mutations.js';
+import { MUTATIONS } from './mutations/mutations.js';
+import type { Mutation } from './mutations/patch.js';
 import { INVARIANTS } from './oracle/invariant.js';
 
 /** Covered by `root-lists.test.ts` instead, because no scenario triggers it often enough. */

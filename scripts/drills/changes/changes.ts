@@ -1,7 +1,5 @@
 import { endpoints } from '../nodes.js';
-import type { ChangeFixtures } from './stage.js';
-
-export type Variables = Readonly<Record<string, string>>;
+import type { ChangeFixtures, Variables } from './stage.js';
 
 /** Returns a node's variables, in addition to the common ones in `RolledCluster`. Nodes are numbered from 0. */
 export type VariablesOf = (stage: ChangeFixtures, number: number) => Variables | Promise<Variables>;

@@ -2,8 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { createAgent, fetchOver } from '../../../src/node/api-client/http.js';
 import { CLI } from '../../lib/node-process.js';
 import { DrillNode, endpoints, msUntil, type NodeLocation } from '../nodes.js';
-import type { Variables, VariablesOf } from './changes.js';
-import type { ChangeFixtures } from './stage.js';
+import type { VariablesOf } from './changes.js';
+import type { ChangeFixtures, Variables } from './stage.js';
 
 const START_MS = 60_000;
 /** Time for in-flight requests to finish after a node is taken out of the load balancer. */

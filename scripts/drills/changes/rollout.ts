@@ -1,5 +1,6 @@
-import type { ConfigChange, Variables } from './changes.js';
+import type { ConfigChange } from './changes.js';
 import type { RolledCluster } from './rolled-cluster.js';
+import type { Variables } from './stage.js';
 import { type Tally, type Terms, Trial } from './trial.js';
 
 /** The result of one change or scenario, shown as a row in the drill's report. */

@@ -1,8 +1,8 @@
 import { errorText } from '../../../src/gossip/basics/error.js';
 import type { NodeLocation } from '../nodes.js';
-import type { Variables } from './changes.js';
 import { ADMIN } from './operator.js';
 import type { RolloutResult } from './rollout.js';
+import type { Variables } from './stage.js';
 import { type Terms, Trial } from './trial.js';
 
 /** A case of the `changes` drill that has its own steps and expectations. */

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { CLI } from '../../lib/node-process.js';
 import { endpoints, loopbackPlaces, type NodeLocation } from '../nodes.js';
-import type { Variables } from './changes.js';
 
 const HOST = '127.0.0.1';
 
@@ -96,3 +95,5 @@ export class ChangeFixtures {
 async function run(...args: readonly string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, [CLI, ...args])).stdout;
 }
+
+export type Variables = Readonly<Record<string, string>>;

@@ -1,7 +1,7 @@
 import { behind, fill, Ledger } from '../load.js';
 import { type DrillNode, msUntil, type NodeLocation } from '../nodes.js';
-import type { Variables } from './changes.js';
 import { RolledCluster } from './rolled-cluster.js';
+import type { Variables } from './stage.js';
 import { ChangeFixtures } from './stage.js';
 
 export interface Terms {

@@ -165,3 +165,9 @@ export function seconds(ms: number): string {
 function times(ratio: number): string {
   return `${ratio >= 10 ? Math.round(ratio) : ratio.toFixed(1)}×`;
 }
+
+/** `isClean` is false if the process must not be reused, because the failed run may still be active in it. */
+export interface Played {
+  readonly outcome: RunResult;
+  readonly isClean: boolean;
+}

@@ -3,6 +3,7 @@ import { CATALOGUE } from '../scenarios/catalogue.js';
 import { runScenario } from '../scenarios/scenario.js';
 import type { LoggedEvent } from '../world/observer.js';
 import type { OneRun } from './options.js';
+import type { Played } from './outcome.js';
 import {
   describeFailed,
   describeFailure,
@@ -39,12 +40,6 @@ function contained<Value>(run: () => Promise<Value>): Promise<Contained<Value>> 
     // attributed to this run.
     run().then((value) => setImmediate(onEnd, value), onEscape);
   });
-}
-
-/** `isClean` is false if the process must not be reused, because the failed run may still be active in it. */
-export interface Played {
-  readonly outcome: RunResult;
-  readonly isClean: boolean;
 }
 
 /** Runs a job in this process. Only one job may run at a time. Never rejects. */

@@ -1,8 +1,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
+import type { Played } from './outcome.js';
 import { type Job, lateOutcome, lostOutcome, type RunResult } from './outcome.js';
-import type { Played } from './play.js';
 
 /**
  * Kills this process soon after its parent exits. The check runs in a separate thread, so it works even during an

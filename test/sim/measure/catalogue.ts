@@ -1,6 +1,7 @@
 import { Worker } from 'node:worker_threads';
 import { KILLED, SILENT, STOPPED } from './detection.js';
 import { HALF_LOST, STALLED, STALLED_TRUSTING, THIRD_LOST } from './false-evictions.js';
+import type { Job, Measured } from './results.js';
 import { joinFigures, type MeasuredFigures, type Measurement } from './results.js';
 import { IDLE, JOIN, LOSSY_WRITE, START, WRITE } from './traffic.js';
 
@@ -23,18 +24,6 @@ export const MEASURED_NAMES: readonly string[] = MEASUREMENTS.map(({ name }) => 
 
 /** Seeds per job. Kept small so that progress is visible and the work stays balanced across workers. */
 const SEEDS_OF_A_JOB = 5;
-
-/** A batch of seeds for one measurement at one cluster size. */
-export interface Job {
-  readonly name: string;
-  readonly size: number;
-  readonly firstSeed: number;
-  readonly seeds: number;
-}
-
-export interface Measured extends Job {
-  readonly figures: MeasuredFigures;
-}
 
 interface JobOptions {
   /** Caps the seeds per measurement, to save time. */

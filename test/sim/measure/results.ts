@@ -1,5 +1,4 @@
 import { formatNumber, percentile } from '../../../scripts/lib/figures.js';
-import type { Measured } from './catalogue.js';
 
 /** The result of a measurement: for each named figure, one value per sample. */
 export type MeasuredFigures = Readonly<Record<string, readonly number[]>>;
@@ -91,4 +90,24 @@ export class Results {
 
 function subjectOf(name: string, size: number): string {
   return `${name} ${size}`;
+}
+
+/** A batch of seeds for one measurement at one cluster size. */
+export interface Job {
+  readonly name: string;
+  readonly size: number;
+  readonly firstSeed: number;
+  readonly seeds: number;
+}
+
+export interface Measured extends Job {
+  readonly figures: MeasuredFigures;
+}
+
+export interface Table {
+  readonly title: string;
+  /** Printed below the title. */
+  readonly text: string;
+  readonly head: readonly string[];
+  readonly rows: (results: Results) => readonly (readonly string[])[];
 }

@@ -1,4 +1,5 @@
 import { formatNumber, median } from '../../../scripts/lib/figures.js';
+import type { Table } from './results.js';
 import { formatBytes, formatMs, formatShare, mean, p99, type Results, sum, worst } from './results.js';
 import { TARGETS_MET } from './targets.js';
 import { headBytes } from './traffic.js';
@@ -102,14 +103,6 @@ function rowOf(results: Results, { title, name, size }: TableCase): readonly str
     formatNumber(worst(all)),
     ...KINDS.map((kind) => formatNumber(sum(results.values(name, kind, size)))),
   ];
-}
-
-export interface Table {
-  readonly title: string;
-  /** Printed below the title. */
-  readonly text: string;
-  readonly head: readonly string[];
-  readonly rows: (results: Results) => readonly (readonly string[])[];
 }
 
 /** A column with one cell per cluster size. */

@@ -1,7 +1,7 @@
 import { formatNumber, median } from '../../../scripts/lib/figures.js';
 import { SEEDS } from './false-evictions.js';
+import type { Table } from './results.js';
 import { formatBytes, formatMs, formatShare, mean, p99, type Results, sum, worst } from './results.js';
-import type { Table } from './tables.js';
 
 /**
  * A limit that a figure must stay within at every cluster size. Limits are loose enough that only a protocol change

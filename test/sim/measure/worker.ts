@@ -1,5 +1,6 @@
 import { parentPort, workerData } from 'node:worker_threads';
-import { type Job, measure } from './catalogue.js';
+import { measure } from './catalogue.js';
+import type { Job } from './results.js';
 
 /** Worker thread entry point: runs one job. */
 parentPort?.postMessage(await measure(workerData as Job));

@@ -1,7 +1,7 @@
 import { CATALOGUE, CORPUS } from '../scenarios/catalogue.js';
 import { runScenario } from '../scenarios/scenario.js';
 import type { Violation } from '../world/observer.js';
-import type { Mutation } from './mutations.js';
+import type { Mutation } from './patch.js';
 
 interface Fate {
   /** `caught` means that the expected invariant caught the bug, and that the unmodified code passes the same run. */

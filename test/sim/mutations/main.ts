@@ -2,7 +2,8 @@
 // Usage: npm run sim:mutants [-- --quick] [--only name]...
 import { parseFlags, runTool, UsageError } from '../../../scripts/lib/usage.js';
 import { fateOf } from './fate.js';
-import { MUTATIONS, type Mutation } from './mutations.js';
+import { MUTATIONS } from './mutations.js';
+import type { Mutation } from './patch.js';
 
 const HELP = `npm run sim:mutants [-- options]
 

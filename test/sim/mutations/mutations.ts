@@ -29,19 +29,9 @@ import { INVARIANTS } from '../oracle/invariant.js';
 import { CHECKS } from '../scenarios/traps/support.js';
 import { TREE_CHECKS } from '../scenarios/tree.js';
 import { SimNode } from '../world/node.js';
+import type { Mutation } from './patch.js';
 import { both, getter, method, type Plant } from './patch.js';
 import { VOTERS } from './voters.js';
-
-/** A deliberate bug, with the invariant and scenario that should catch it. */
-export interface Mutation {
-  /** A hyphenated description of the bug. Pass it to `--only`. */
-  readonly name: string;
-  readonly caughtBy: string;
-  readonly scenario: string;
-  /** A seed that is known to expose the bug. It is tried first. Defaults to 1. */
-  readonly seed?: number;
-  readonly plant: Plant;
-}
 
 const HOUR_MS = 3_600_000;
 

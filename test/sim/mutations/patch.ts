@@ -56,3 +56,14 @@ function redefined(
     return () => void Object.defineProperty(prototype, name, sound);
   };
 }
+
+/** A deliberate bug, with the invariant and scenario that should catch it. */
+export interface Mutation {
+  /** A hyphenated description of the bug. Pass it to `--only`. */
+  readonly name: string;
+  readonly caughtBy: string;
+  readonly scenario: string;
+  /** A seed that is known to expose the bug. It is tried first. Defaults to 1. */
+  readonly seed?: number;
+  readonly plant: Plant;
+}

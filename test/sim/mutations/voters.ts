@@ -10,7 +10,7 @@ import { ExpiredVersions } from '../../../src/node/store/expiry.js';
 import { Slots } from '../../../src/node/store/slots.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { NEXT_IS_SAFE } from '../scenarios/careful-operator.js';
-import type { Mutation } from './mutations.js';
+import type { Mutation } from './patch.js';
 import { both, getter, method } from './patch.js';
 
 const caughtBy = INVARIANTS.registers;

@@ -1,10 +1,10 @@
 import type { Entry } from '../../../src/gossip/basics/entry.js';
+import type { Version } from '../../../src/gossip/basics/version.js';
 import type { PutOutcome } from '../../../src/gossip/ports/store.js';
 import type { WriteOperation } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import { momentText, versionText } from '../world/observer.js';
-import type { Copy } from './ledger.js';
 
 /** The name of each invariant, as reported in a violation's `invariant` field. */
 export const INVARIANTS = {
@@ -73,4 +73,16 @@ export interface Invariant extends WorldObserver {
 export function writeText(write: WriteOperation): string {
   const version = write.version === undefined ? '' : ` (version ${versionText(write.version)})`;
   return `write ${write.id} of ${write.key} on ${write.host.id} at ${momentText(write.invokedMs)} s${version}`;
+}
+
+/** The newest entry that a process was seen to store under a key. */
+export interface Copy {
+  readonly key: string;
+  readonly value: string;
+  readonly version: Version;
+  readonly write: WriteOperation | undefined;
+  /** Expiry time, measured by the process's own clock. */
+  readonly expiresAtMs: number;
+  /** World time at which the process stored the entry. */
+  readonly storedMs: number;
 }

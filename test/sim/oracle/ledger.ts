@@ -1,15 +1,15 @@
 import type { Entry } from '../../../src/gossip/basics/entry.js';
-import { isDeletion, type Version } from '../../../src/gossip/basics/version.js';
+import { isDeletion } from '../../../src/gossip/basics/version.js';
 import type { PutOutcome } from '../../../src/gossip/ports/store.js';
 import { compareVersions } from '../../support/history/version-order.js';
-import type { SimHost, WriteOperation } from '../world/host.js';
+import type { SimHost } from '../world/host.js';
 import { textOf } from '../world/host.js';
 import type { Machine } from '../world/links.js';
 import { SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import type { SimProcess } from '../world/process.js';
 import type { World } from '../world/world.js';
-import type { OfferedEntry } from './invariant.js';
+import type { Copy, OfferedEntry } from './invariant.js';
 
 /**
  * A two-level map: by process, then by id or another key. Entries for a process stay until `forget` is called. The
@@ -127,18 +127,6 @@ function append<K>(map: Map<K, Appearance[]>, key: K, appearance: Appearance): v
   const list = map.get(key);
   if (list === undefined) map.set(key, [appearance]);
   else list.push(appearance);
-}
-
-/** The newest entry that a process was seen to store under a key. */
-export interface Copy {
-  readonly key: string;
-  readonly value: string;
-  readonly version: Version;
-  readonly write: WriteOperation | undefined;
-  /** Expiry time, measured by the process's own clock. */
-  readonly expiresAtMs: number;
-  /** World time at which the process stored the entry. */
-  readonly storedMs: number;
 }
 
 /** How long the ledger keeps an expired copy, so that invariants can check that the node dropped it. */

@@ -5,8 +5,9 @@ import { textOf } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
 import { momentText, versionText } from '../world/observer.js';
 import type { World } from '../world/world.js';
+import type { Copy } from './invariant.js';
 import { INVARIANTS, type Invariant, type InvariantName, type OfferedEntry } from './invariant.js';
-import { type Copy, isOurs, type Ledger } from './ledger.js';
+import { isOurs, type Ledger } from './ledger.js';
 
 /**
  * Maximum difference between the expiry times of a value's copies. It equals the longest transit time, which limits how

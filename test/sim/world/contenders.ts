@@ -8,9 +8,9 @@ import {
   type RegisterRead,
   SOME_VALUE,
 } from '../../support/history/register/operation.js';
+import type { SimClients } from './host.js';
 import { type PutStatus, textOf, type WriteOperation } from './host.js';
 import type { SimNode } from './node.js';
-import type { World } from './world.js';
 
 /** A value and its entity tag, for use in a condition. */
 export interface TaggedValue {
@@ -35,12 +35,19 @@ type ChangeCall = MutableOperation<RegisterChange> & { readonly via: SimNode };
 
 type MutableOperation<Operation> = { -readonly [Field in keyof Operation]: Operation[Field] };
 
+/** The part of `World` that the contenders use. */
+interface Surroundings {
+  readonly clients: SimClients;
+  readonly elapsedMs: number;
+  note(kind: string, text: string, node: string): void;
+}
+
 /**
  * Simulated clients that make conditional writes, plain writes and quorum reads. Records every operation for
  * `checkRegisters`.
  */
 export class Contenders {
-  readonly #world: World;
+  readonly #world: Surroundings;
   /** All recorded operations. Bounded by the length of the run. */
   readonly #operations: Call[] = [];
   /** Maps the tag of each stored entry to its value. Bounded by the number of writes in the run. */
@@ -50,7 +57,7 @@ export class Contenders {
   /** Plain writes that are waiting for a response. */
   readonly #puts = new Map<WriteOperation, (status: PutStatus) => void>();
 
-  constructor(world: World) {
+  constructor(world: Surroundings) {
     this.#world = world;
   }
 

@@ -5,7 +5,6 @@ import { compareVersions } from '../../support/history/version-order.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import type { SimConnections } from './connections.js';
 import type { Machine, SimListener } from './links.js';
-import type { WorldObserver } from './observer.js';
 import type { SimProcess } from './process.js';
 
 /** The result of a read. `expiresAtMs` is by the node's own wall clock. */
@@ -72,14 +71,21 @@ export interface ReadOperation {
   readonly atMs: number;
 }
 
+export interface ClientObserver {
+  /** A client write started. `wrote` is called when it completes. */
+  writing?(operation: WriteOperation): void;
+  wrote?(operation: WriteOperation): void;
+  read?(operation: ReadOperation): void;
+}
+
 /** Simulated clients. Every value they write is unique, so a read identifies the write that it saw. */
 export class SimClients {
   /** All writes, keyed by their value. Bounded by the length of the run. */
   readonly writes = new Map<string, WriteOperation>();
   readonly #clock: VirtualClock;
-  readonly #observer: WorldObserver;
+  readonly #observer: ClientObserver;
 
-  constructor(clock: VirtualClock, observer: WorldObserver) {
+  constructor(clock: VirtualClock, observer: ClientObserver) {
     this.#clock = clock;
     this.#observer = observer;
   }

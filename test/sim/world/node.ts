@@ -14,7 +14,6 @@ import {
 import type { ChangeOutcome, ConditionalChange } from '../../../src/gossip/wire/conditional-change.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
-import { defaultConfig } from '../../../src/node/config/resolve.js';
 import { type Core, createCore } from '../../../src/node/core.js';
 import { clusterFileText, readClusterFile } from '../../../src/node/data-dir/cluster-file.js';
 import { keysFileText, readKeysFile } from '../../../src/node/data-dir/keys-file.js';
@@ -38,10 +37,9 @@ import type { Discovery } from './discovery.js';
 import type { HeldValue, PutStatus, SimHost } from './host.js';
 import type { HostAnswer, HostRequest, LinkAcceptance, Machine } from './links.js';
 import type { Network } from './network.js';
-import { NodeLog, type WorldObserver } from './observer.js';
+import { NodeLog } from './node-log.js';
 import { ProcessClock, SimProcess } from './process.js';
 import { SimDialer, type SimLinks } from './sim-link.js';
-import type { World } from './world.js';
 
 /** Time to write a small file to disk. */
 const WRITE_MS = 3;
@@ -137,67 +135,6 @@ export interface NodeOptions {
   readonly provisioner?: Provisioner;
   readonly disk?: SimDisk;
   readonly reached?: Reached;
-}
-
-/**
- * Creates a repram-node process. The default id and address are derived from the number of processes started so far.
- */
-export function createNode(world: World, secret: string | undefined, options: NodeOptions): SimNode {
-  const count = world.everyHost.length + 1;
-  const id = options.id ?? `n${count}`;
-  const address = options.address ?? world.freeAddress();
-  const config: SimConfig = {
-    ...defaultConfig(),
-    // The default depends on the real machine, which would make runs irreproducible.
-    maxStorageBytes: 0,
-    network: 'private',
-    inbound: 'true',
-    nodeId: id,
-    address: address.host,
-    httpPort: address.port,
-    enclave: options.enclave ?? 'default',
-    peers: options.seeds ?? [],
-    clusterSecrets: secret === undefined ? [] : [secret],
-    ...(options.disk && { dataDir: '/data' }),
-    ...options.config,
-  };
-  const machine = world.network.machineAt(address);
-  machine.label = id;
-  const node: SimNode = new SimNode(
-    {
-      clock: world.clock,
-      network: world.network,
-      simLinks: world.links,
-      discovery: world.discovery,
-      machine,
-      rng: world.fork(`node ${id} ${count}`),
-      onRun: (process) => world.entered(process),
-      onStop: () => void world.leave(node),
-      provisioner: options.provisioner,
-      disk: options.disk,
-      reached: options.reached,
-      log: world.isLogged ? (kind, text) => world.note(kind, text, id) : undefined,
-    },
-    config,
-  );
-  return node;
-}
-
-/** Reports a node's store writes, replica requests and membership changes to an observer. */
-export function watchNode(node: SimNode, observer: WorldObserver): void {
-  const { store, gossip } = node.core;
-  const put = store.put.bind(store);
-  store.put = (entry, isNew) => {
-    const outcome = put(entry, isNew);
-    observer.stored?.(node, entry, outcome);
-    return outcome;
-  };
-  const receive = gossip.replica.receive.bind(gossip.replica);
-  gossip.replica.receive = (request) => {
-    observer.asked?.(node, request);
-    return receive(request);
-  };
-  gossip.members.subscribe((event) => observer.memberChanged?.(node, event));
 }
 
 const STATUS: Readonly<Record<WriteOutcome, PutStatus>> = { quorum: 201, pending: 202, full: 507, overloaded: 503 };

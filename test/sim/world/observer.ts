@@ -3,12 +3,11 @@ import { formatHostPort } from '../../../src/gossip/basics/address.js';
 import type { Entry } from '../../../src/gossip/basics/entry.js';
 import type { Version } from '../../../src/gossip/basics/version.js';
 import type { MemberEvent } from '../../../src/gossip/peers/member.js';
-import type { Log, LogFields } from '../../../src/gossip/ports/ports.js';
 import type { PutOutcome } from '../../../src/gossip/ports/store.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { ReplicaRequest } from '../../../src/gossip/wire/requests.js';
 import { VIRTUAL_START_MS } from '../../support/virtual-clock.js';
-import type { ReadOperation, SimHost, WriteOperation } from './host.js';
+import type { ClientObserver, SimHost, WriteOperation } from './host.js';
 import type { ExchangeResult, NetworkObserver, RequestInTransit } from './network.js';
 import type { SimNode } from './node.js';
 import type { SimProcess } from './process.js';
@@ -104,42 +103,11 @@ function formatEvent({ atMs, node, kind, text }: LoggedEvent): string {
   return `${atMs.toFixed(3)} ${node === '' ? '-' : node} ${kind} ${text}\n`;
 }
 
-/** Forwards a node's log messages to the world's event log, if that is turned on. */
-export class NodeLog implements Log {
-  readonly #write: ((kind: string, text: string) => void) | undefined;
-
-  constructor(write: ((kind: string, text: string) => void) | undefined) {
-    this.#write = write;
-  }
-
-  debug(message: string, fields?: LogFields): void {
-    this.#write?.('debug', format(message, fields));
-  }
-
-  info(message: string, fields?: LogFields): void {
-    this.#write?.('info', format(message, fields));
-  }
-
-  warn(message: string, fields?: LogFields): void {
-    this.#write?.('warn', format(message, fields));
-  }
-
-  error(message: string, fields?: LogFields): void {
-    this.#write?.('error', format(message, fields));
-  }
-}
-
-function format(message: string, fields: LogFields = {}): string {
-  let text = message;
-  for (const [name, value] of Object.entries(fields)) if (value !== undefined) text += ` ${name}=${value}`;
-  return text;
-}
-
 /** How a process exited: SIGKILL, power loss or graceful shutdown. */
 export type ProcessExit = 'killed' | 'power lost' | 'left';
 
 /** Hooks for events in a world. They are called from inside node code, so they must not throw or modify anything. */
-export interface WorldObserver extends NetworkObserver, LinkObserver {
+export interface WorldObserver extends ClientObserver, NetworkObserver, LinkObserver {
   started?(host: SimHost): void;
   ended?(host: SimHost, how: ProcessExit): void;
   /** A repram-node process offered an entry to its store, from a local write or from a peer. */
@@ -149,10 +117,6 @@ export interface WorldObserver extends NetworkObserver, LinkObserver {
   asked?(node: SimNode, request: ReplicaRequest): void;
   /** An operator removed a member through this node. */
   removed?(node: SimNode, tombstone: Tombstone): void;
-  /** A client write started. `wrote` is called when it completes. */
-  writing?(operation: WriteOperation): void;
-  wrote?(operation: WriteOperation): void;
-  read?(operation: ReadOperation): void;
   /** A step and all its promise continuations have finished. `ran` contains the processes that ran in it. */
   stepped?(ran: ReadonlySet<SimProcess>): void;
 }
@@ -240,4 +204,21 @@ function storedText(entry: Entry, outcome: PutOutcome, write: WriteOperation | u
 
 function resultText(result: ExchangeResult): string {
   return 'answer' in result ? String(result.answer.status) : result.failure.kind;
+}
+
+/** Reports a node's store writes, replica requests and membership changes to an observer. */
+export function watchNode(node: SimNode, observer: WorldObserver): void {
+  const { store, gossip } = node.core;
+  const put = store.put.bind(store);
+  store.put = (entry, isNew) => {
+    const outcome = put(entry, isNew);
+    observer.stored?.(node, entry, outcome);
+    return outcome;
+  };
+  const receive = gossip.replica.receive.bind(gossip.replica);
+  gossip.replica.receive = (request) => {
+    observer.asked?.(node, request);
+    return receive(request);
+  };
+  gossip.members.subscribe((event) => observer.memberChanged?.(node, event));
 }

@@ -1,16 +1,19 @@
 import type { HostPort } from '../../../src/gossip/basics/address.js';
 import type { Rng } from '../../../src/gossip/ports/ports.js';
+import { defaultConfig } from '../../../src/node/config/resolve.js';
 import { SeededRng } from '../../support/ports.js';
 import { VIRTUAL_START_MS, VirtualClock } from '../../support/virtual-clock.js';
 import { Contenders } from './contenders.js';
 import { Discovery } from './discovery.js';
 import { SimClients, type SimHost } from './host.js';
 import { Network } from './network.js';
-import { createNode, type NodeOptions, SimNode, watchNode } from './node.js';
-import { Broadcast, EventLog, type LoggedEvent, logTo, type WorldObserver } from './observer.js';
-import { type SimProcess, Stepper } from './process.js';
+import type { SimConfig } from './node.js';
+import { type NodeOptions, SimNode } from './node.js';
+import { Broadcast, EventLog, type LoggedEvent, logTo, type WorldObserver, watchNode } from './observer.js';
+import type { SimProcess } from './process.js';
 import { ProcessTable } from './process-table.js';
 import { SimLinks } from './sim-link.js';
+import { Stepper } from './stepper.js';
 
 /** Derives a seed for one purpose from the run's seed, using 32-bit FNV-1a (RFC 9923). */
 export function forkSeed(seed: number, purpose: string): number {
@@ -235,4 +238,48 @@ export async function startMany(world: World, count: number): Promise<SimNode[]>
   const others = Array.from({ length: count - 1 }, (_, i) => world.startNode({ id: `n${i + 2}`, seeds }));
   await world.run(MEET_MS);
   return [first, ...others];
+}
+
+/**
+ * Creates a repram-node process. The default id and address are derived from the number of processes started so far.
+ */
+function createNode(world: World, secret: string | undefined, options: NodeOptions): SimNode {
+  const count = world.everyHost.length + 1;
+  const id = options.id ?? `n${count}`;
+  const address = options.address ?? world.freeAddress();
+  const config: SimConfig = {
+    ...defaultConfig(),
+    // The default depends on the real machine, which would make runs irreproducible.
+    maxStorageBytes: 0,
+    network: 'private',
+    inbound: 'true',
+    nodeId: id,
+    address: address.host,
+    httpPort: address.port,
+    enclave: options.enclave ?? 'default',
+    peers: options.seeds ?? [],
+    clusterSecrets: secret === undefined ? [] : [secret],
+    ...(options.disk && { dataDir: '/data' }),
+    ...options.config,
+  };
+  const machine = world.network.machineAt(address);
+  machine.label = id;
+  const node: SimNode = new SimNode(
+    {
+      clock: world.clock,
+      network: world.network,
+      simLinks: world.links,
+      discovery: world.discovery,
+      machine,
+      rng: world.fork(`node ${id} ${count}`),
+      onRun: (process) => world.entered(process),
+      onStop: () => void world.leave(node),
+      provisioner: options.provisioner,
+      disk: options.disk,
+      reached: options.reached,
+      log: world.isLogged ? (kind, text) => world.note(kind, text, id) : undefined,
+    },
+    config,
+  );
+  return node;
 }

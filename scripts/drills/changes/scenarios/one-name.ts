@@ -4,10 +4,9 @@ import { createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { freePort } from '../../../lib/node-process.js';
 import type { NodeLocation } from '../../nodes.js';
-import type { Variables } from '../changes.js';
 import { expectOneCluster, sharedClusterId } from '../operator.js';
 import type { Scenario } from '../scenario.js';
-import type { ChangeFixtures } from '../stage.js';
+import type { ChangeFixtures, Variables } from '../stage.js';
 
 /** How long the load runs. Must exceed 10 s, the interval at which nodes repeat their DNS lookups. */
 const LOAD_MS = 12_000;
