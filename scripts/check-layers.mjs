@@ -1,0 +1,86 @@
+// Checks the code in the current folder against lib/layers.mjs. Biome checks import cycles and the core's globals.
+import { readdirSync, readFileSync } from 'node:fs';
+import { posix, sep } from 'node:path';
+import { parseSync, Visitor } from 'rolldown/utils';
+import { FLOORS, LAYERS } from './lib/layers.mjs';
+
+/** @type {(path: string, folder: string) => boolean} */
+const isIn = (path, folder) => path === folder || path.startsWith(`${folder}/`);
+
+/**
+ * @param {string} path a file in src/gossip
+ * @returns {number} -1 if its folder isn't a floor
+ */
+function floorOf(path) {
+  const [, , folder, below] = path.split('/');
+  return below === undefined ? FLOORS.length : FLOORS.indexOf(folder);
+}
+
+/**
+ * @param {string} file
+ * @param {string} layer
+ * @param {string} specifier
+ * @param {boolean} isType
+ * @returns {string | undefined} the rule that the import breaks
+ */
+function brokenRule(file, layer, specifier, isType) {
+  const { imports, types = [], packages } = LAYERS[layer];
+  if (!specifier.startsWith('.')) {
+    if (packages === undefined || packages.includes(specifier)) return undefined;
+    return `${layer} may import ${packages.length === 0 ? 'no packages' : `only the packages ${packages.join(', ')}`}`;
+  }
+  const target = posix.join(posix.dirname(file), specifier);
+  const allowed = [layer, ...imports, ...(isType ? types : [])];
+  if (!allowed.some((folder) => isIn(target, folder))) return `${layer} may import only from ${allowed.join(', ')}`;
+  if (layer !== 'src/gossip' || floorOf(target) <= floorOf(file)) return undefined;
+  return `this floor may import only from ${FLOORS.slice(0, floorOf(file) + 1).join(', ')}`;
+}
+
+/**
+ * @param {string} file
+ * @returns {string[]}
+ */
+function violationsIn(file) {
+  const layer = Object.keys(LAYERS).find((folder) => isIn(file, folder));
+  if (layer === undefined) return [`${file}: its folder is missing from LAYERS`];
+  if (layer === 'src/gossip' && floorOf(file) < 0) return [`${file}: its folder is missing from FLOORS`];
+  const text = readFileSync(file, 'utf8');
+  const { program, errors } = parseSync(file, text);
+  const violations = errors.map(({ message }) => `${file}: ${message}`);
+  const report = ({ start }, message) =>
+    violations.push(`${file}:${text.slice(0, start).split('\n').length}: ${message}`);
+
+  const checkImport = ({ source, type, importKind, exportKind }) => {
+    if (typeof source?.value === 'string') {
+      const isType = type === 'TSImportType' || (importKind ?? exportKind) === 'type';
+      const rule = brokenRule(file, layer, source.value, isType);
+      if (rule !== undefined) report(source, `cannot import "${source.value}": ${rule}`);
+    } else if (source && LAYERS[layer].packages) report(source, `an import in ${layer} must be a string literal`);
+  };
+  const checkProperty = (object, property) => {
+    if (LAYERS[layer].isCore && object?.name === 'Math' && (property?.name ?? property?.value) === 'random')
+      report(property, 'use the Rng port instead of Math.random in core modules');
+  };
+  new Visitor({
+    ImportDeclaration: checkImport,
+    ImportExpression: checkImport,
+    ExportAllDeclaration: checkImport,
+    ExportNamedDeclaration: checkImport,
+    TSImportType: checkImport,
+    MemberExpression: ({ object, property }) => checkProperty(object, property),
+    VariableDeclarator: ({ id, init }) => {
+      for (const { key } of id.properties ?? []) checkProperty(init, key);
+    },
+  }).visit(program);
+  return violations;
+}
+
+const roots = new Set(Object.keys(LAYERS).map((layer) => layer.split('/')[0]));
+const violations = [...roots]
+  .flatMap((root) => readdirSync(root, { recursive: true }).map((name) => `${root}/${name.replaceAll(sep, '/')}`))
+  .filter((file) => /\.[cm]?[jt]s$/.test(file))
+  .flatMap(violationsIn);
+if (violations.length > 0) {
+  process.stderr.write(`${violations.join('\n')}\nThe layers are defined in scripts/lib/layers.mjs.\n`);
+  process.exitCode = 1;
+}
