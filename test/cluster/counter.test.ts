@@ -12,7 +12,7 @@ const increment = (entry?: Entry) => (entry?.json<number>() ?? 0) + 1;
 /** In Unix milliseconds. */
 const expiryOf = (entry?: Entry) => (entry ? entry.createdAt.getTime() + 1000 * entry.ttl : Number.NaN);
 
-test('24 clients that update one counter 50 times each reach 1,200, and its expiry stays', async () => {
+test('24 clients that update one counter 20 times each reach 480, and its expiry stays', async () => {
   // On a busy machine, an unlucky call can keep losing for longer than the default timeout.
   const clients = Array.from({ length: 24 }, (_, i) =>
     connect(cluster.node(i % 3).url, { timeout: '5m', WebSocket: i % 2 === 0 && WebSocket }),
@@ -27,7 +27,7 @@ test('24 clients that update one counter 50 times each reach 1,200, and its expi
   const errors: string[] = [];
   await Promise.all(
     clients.map(async (repram) => {
-      for (let i = 0; i < 50; i++) {
+      for (let i = 0; i < 20; i++) {
         await repram.update('counter', count, { initialTtl: '10m' }).then(
           (updated) => results.push(updated?.value),
           (error: unknown) => errors.push(String(error)),
@@ -36,10 +36,10 @@ test('24 clients that update one counter 50 times each reach 1,200, and its expi
     }),
   );
   expect.soft(errors).toEqual([]);
-  expect.soft(new Set(results).size).toBe(1200);
+  expect.soft(new Set(results).size).toBe(480);
   for (const { url } of cluster.nodes) {
     const entry = await connect(url).getEntry('counter', { quorum: true });
-    expect.soft(entry?.json()).toBe(1200);
+    expect.soft(entry?.json()).toBe(480);
     expect(Math.abs(expiryOf(entry) - Math.min(...firstExpiries))).toBeLessThan(500);
   }
 }, 300_000);

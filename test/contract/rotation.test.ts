@@ -13,7 +13,7 @@ const OLD = 'old, and long in use';
 const NEW = 'new';
 
 /** Delay between two writes. */
-const WRITE_PAUSE_MS = 10;
+const WRITE_PAUSE_MS = 30;
 
 let certificates: Certificates;
 let files: TlsFiles;

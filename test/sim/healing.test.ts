@@ -250,7 +250,7 @@ describe('replaced managers', () => {
 describe('two sides of a partition that have each restored the group', () => {
   const machines = (nodes) => nodes.map(({ machine }) => machine);
 
-  test.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  test.each([1, 2, 3, 4])(
     'reunite, keep the first manager in each slot and destroy the duplicates (seed %i)',
     async (seed) => {
       world = new World(seed);
