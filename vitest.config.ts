@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { noSkips } from './test/support/no-skips.js';
 
 /**
  * Node.js loads the code itself. Vite's module runner would turn every use of an import into a getter call, which makes
@@ -50,6 +51,7 @@ const project = (name: string, options: Record<string, unknown>) => ({
 
 export default defineConfig({
   test: {
+    ...(process.env['REQUIRE_ALL_CHECKS'] && { reporters: ['default', noSkips] }),
     projects: [
       project('computing', { ...COMPUTING, include: [...['unit', 'property', 'compat'].map(filesIn), ...SIM_SAMPLE] }),
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),

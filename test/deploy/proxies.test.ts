@@ -278,10 +278,12 @@ for (const proxy of PROXIES) {
       expect(nodes.flatMap(({ lost }) => lost).sort()).toEqual(['DELETE', 'PUT']);
     });
 
-    it.runIf(proxy.checksReadiness)('sends no clients to a node that is not ready', async () => {
-      const { port, stop } = await launch(proxy, [unready, unready, unready]);
-      onTestFinished(stop);
-      await eventually(async () => (await ask(port, '/livez')).status === 503, 'the proxy to find no ready node');
-    });
+    if (proxy.checksReadiness) {
+      it('sends no clients to a node that is not ready', async () => {
+        const { port, stop } = await launch(proxy, [unready, unready, unready]);
+        onTestFinished(stop);
+        await eventually(async () => (await ask(port, '/livez')).status === 503, 'the proxy to find no ready node');
+      });
+    }
   });
 }

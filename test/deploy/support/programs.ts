@@ -124,5 +124,6 @@ function pathOf(program: string): string {
 }
 
 function missing(name: string): undefined {
+  if (process.env['REQUIRE_ALL_CHECKS']) throw new Error(`${name} is not installed, but REQUIRE_ALL_CHECKS is set`);
   process.stderr.write(`${name} is not installed; skipping the tests that need it\n`);
 }

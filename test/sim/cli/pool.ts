@@ -15,6 +15,9 @@ export function endWithParent(): void {
 
 const WORKER = fileURLToPath(new URL('worker.js', import.meta.url));
 
+/** Simulations create many short-lived objects. A larger young generation saves about 7 % of the CPU time. */
+const HEAP_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=32'];
+
 /** Number of characters kept from the end of a worker's stderr, for the crash report. */
 const LAST_WORDS = 4000;
 
@@ -29,7 +32,8 @@ export class WorkerProcess {
   #settle: ((end: Played | string) => void) | undefined;
 
   constructor() {
-    this.#child = fork(WORKER, { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
+    const execArgv = [...HEAP_FLAGS, ...process.execArgv];
+    this.#child = fork(WORKER, { execArgv, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
     this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       this.#lastWords = (this.#lastWords + text).slice(-LAST_WORDS);
     });

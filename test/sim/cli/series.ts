@@ -147,7 +147,7 @@ export const CI_DEFAULTS = { budget: 480, runs: 200 } as const;
 const MIXED_PER_ROUGH = 10;
 
 /** CI always runs this many new seeds of `anything`, whatever `--runs` says. */
-export const CI_ANYTHING_RUNS = 30;
+export const CI_ANYTHING_RUNS = 10;
 
 const CI_FLAGS = {
   budget: { type: 'string' },

@@ -69,8 +69,7 @@ test('completes keys from the node given on the command line', async () => {
 /** A stub for the program. It prints its arguments to stderr and offers two words. */
 const PROGRAM = 'repram-node() { echo "$*" >&2; printf \'north\\nnotes\\n\'; }';
 
-// Skips shells that aren't installed. bash is always available.
-test.each<[Shell, string]>([
+test.for<[Shell, string]>([
   [
     'bash',
     `${PROGRAM}; COMP_LINE='repram-node get no' COMP_POINT=18; _repram_node repram-node no get; printf '%s\\n' "\${COMPREPLY[@]}"`,
@@ -80,8 +79,8 @@ test.each<[Shell, string]>([
     `${PROGRAM}; _describe() { printf '%s\\n' $found }; words=(repram-node get no) CURRENT=3 PREFIX=no; _repram_node`,
   ],
   ['fish', "function repram-node; echo $argv >&2; printf 'north\\nnotes\\n'; end; complete -C 'repram-node get no'"],
-])('the %s script calls the program for completions', async (shell, call) => {
-  if (spawnSync(shell, ['--version']).status !== 0) return;
+])('the %s script calls the program for completions', async ([shell, call], { skip }) => {
+  skip(spawnSync(shell, ['--version']).status !== 0, `${shell} is not installed`);
   const { stdout: script } = await run({}, 'completion', shell);
   const before = shell === 'zsh' ? 'compdef() { }' : '';
   // Match fish 4, which treats a question mark as a literal.
@@ -96,9 +95,9 @@ test.each<[Shell, string]>([
   });
 });
 
-test('fish completes a file path after an equals sign', async () => {
+test('fish completes a file path after an equals sign', async ({ skip }) => {
   const shell: Shell = 'fish';
-  if (spawnSync(shell, ['--version']).status !== 0) return;
+  skip(spawnSync(shell, ['--version']).status !== 0, `${shell} is not installed`);
   const { stdout: script } = await run({}, 'completion', shell);
   const call = "function repram-node; echo :file; end; complete -C 'repram-node --config=./package-l'";
   const ran = spawnSync(shell, ['-c', `${script}\n${call}`], { encoding: 'utf8' });
