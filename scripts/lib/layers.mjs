@@ -9,12 +9,13 @@
  */
 
 /** @type {(...imports: string[]) => Layer} */
-const core = (...imports) => ({ imports, packages: ['cbor-x/index-no-eval', 'yallist'], isCore: true });
+const core = (...imports) => ({ imports, packages: ['cbor-x/index-no-eval', 'sorted-btree', 'yallist'], isCore: true });
 
 const CORE = {
   'src/gossip': core(),
   'src/tree': core('src/gossip'),
   'src/omega': core('src/gossip'),
+  'src/jobs': core('src/gossip'),
   'src/operations': core('src/gossip', 'src/tree', 'src/omega'),
 };
 

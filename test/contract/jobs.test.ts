@@ -23,6 +23,7 @@ beforeAll(async () => {
   running.laptop = await nodes.start({ nodeId: 'laptop', inbound: 'false', peers });
   for (const { url } of Object.values(running))
     await vi.waitUntil(async () => (await fetch(`${url}/readyz`)).ok, { timeout: 60_000 });
+  await vi.waitUntil(async () => (await metric(running.second.port, 'repram_voters')) === 2, { timeout: 60_000 });
 });
 afterAll(() => nodes.stop());
 

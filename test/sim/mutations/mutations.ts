@@ -29,6 +29,7 @@ import { INVARIANTS } from '../oracle/invariant.js';
 import { CHECKS } from '../scenarios/traps/support.js';
 import { TREE_CHECKS } from '../scenarios/tree.js';
 import { SimNode } from '../world/node.js';
+import { JOBS } from './jobs.js';
 import type { Mutation } from './patch.js';
 import { both, getter, method, type Plant } from './patch.js';
 import { VOTERS } from './voters.js';
@@ -421,6 +422,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...VALUES,
   ...WRITES,
   ...VOTERS,
+  ...JOBS,
   ...MEMBERS,
   ...TRAFFIC,
   ...TREE,

@@ -1,0 +1,23 @@
+// Deliberate bugs in counters and queues.
+import { Queues } from '../../../src/jobs/queues.js';
+import { Tickets } from '../../../src/jobs/tickets.js';
+import { COUNTS_ONCE } from '../scenarios/jobs/counting.js';
+import { ONE_LEASE } from '../scenarios/jobs/working.js';
+import { type Mutation, method } from './patch.js';
+
+export const JOBS: readonly Mutation[] = [
+  {
+    name: 'a-repeated-request-counts-again',
+    caughtBy: COUNTS_ONCE,
+    scenario: 'jobs',
+    plant: method(Tickets, 'once', (_self, _once, _from, _ticket, run) => run()),
+  },
+  {
+    name: 'a-lease-ends-early',
+    caughtBy: ONE_LEASE,
+    scenario: 'jobs',
+    plant: method(Queues, 'run', (_, run, call) =>
+      run(call.kind === 'take' ? { ...call, leaseSeconds: call.leaseSeconds - 1 } : call),
+    ),
+  },
+];
