@@ -22,8 +22,8 @@ interface Standing {
 }
 
 /**
- * Casts this node's votes. It checks that the node may vote on a key, waits until the data directory covers the value,
- * and then passes the step to `Registers`.
+ * Casts this node's votes. It checks that the node may vote on a key, waits until the value's expiry is saved in the
+ * data directory, and then passes the step to `Registers`.
  */
 export class Acceptor {
   /** Stores a decision that another node has committed. */
@@ -51,12 +51,12 @@ export class Acceptor {
     return results instanceof Promise ? results.then((saved) => saved?.[0]) : results?.[0];
   }
 
-  /** Whether this voter could take the offer, if its register fits. */
+  /** Whether this voter is allowed to take the offer. `Registers` still has to check it against the key's state. */
   mayTake(step: VoteStep): boolean {
     return this.#standing.mayVote && this.#objectionTo(step) === undefined;
   }
 
-  /** See `Registers.vouch`. The value is saved while the offer is under way. */
+  /** Calls `Registers.vouch`, and starts saving the value's expiry so that the disk write overlaps the round trip. */
   vouch(step: VoteStep): boolean {
     if (!this.#registers.vouch(step)) return false;
     this.#memory.covers([step]);
@@ -96,7 +96,7 @@ export class Acceptor {
     }
     const proposer = this.#peers.members.get(from);
     if (proposer !== undefined && supports(proposer, 'offers')) return { op: 'vote', results };
-    // An earlier release gets no result that it can't read, and retries. An open offer is settled within seconds.
+    // Earlier releases can't parse offers, so send no results. The proposer retries, and offers settle within seconds.
     if (results.some((result) => result.kind === 'told' && result.offers !== undefined)) return { op: 'vote' };
     const waits = results.flatMap((result) => (result.kind === 'waiting' ? [result.waitMs] : []));
     if (waits.length === 0 || (proposer !== undefined && supports(proposer, 'blockedKeys')))
@@ -104,14 +104,16 @@ export class Acceptor {
     return { op: 'vote', ...(waits.length === results.length && { waitMs: Math.min(...waits) }) };
   }
 
-  /** Returns a promise if a record that covers the steps has to be saved first. */
+  /** Returns a promise if the values' expiry times have to be saved first. */
   #vote(steps: readonly VoteStep[], transitMs: number): Results | Promise<Results> {
     if (!this.#standing.mayVote) return undefined;
     if (this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
     return this.#memory.isFailing ? undefined : this.#voteOnceSaved(steps, transitMs);
   }
 
-  /** A commit is no vote, so nothing relies on this node's record of it. */
+  /**
+   * Returns the steps whose expiry must be on disk before this node answers. Commits aren't votes, so they don't wait.
+   */
   #toSave(steps: readonly VoteStep[]): readonly VoteStep[] {
     return steps.filter((step) => step.kind !== 'commit' && this.#objectionTo(step) === undefined);
   }
@@ -138,7 +140,9 @@ export class Acceptor {
     return results;
   }
 
-  /** A vote's lifetime starts on arrival, but all stored copies expire together. */
+  /**
+   * Stores a committed value. Subtracts the transit time from its expiry, so that all stored copies expire together.
+   */
   #store(step: VoteStep, transitMs: number): StepResult {
     const decided = this.#registers.commit(step);
     if (decided === undefined) return { kind: 'declined' };
@@ -152,12 +156,13 @@ export class Acceptor {
     const waitMs = knowledge.waitMsOf(key);
     if (waitMs > 0) return { kind: 'waiting', waitMs };
     if (!ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
-    // An offer counts with half of the list, so its takers can't rely on the rest of a majority to know the past.
+    // An offer needs only half of the list, which may include no other voter that knows the earlier decisions. So this
+    // voter must know them all.
     if (kind === 'offer' && (!knowledge.knowsAll || this.#registers.isContested(key))) return { kind: 'declined' };
     return this.#memory.isFailing && kind !== 'accept' && decided !== undefined ? { kind: 'unsaved' } : undefined;
   }
 
-  /** Frees the keys that no longer have a long-lived value, or didn't get the one that was announced. */
+  /** Removes keys from the journal if their long-lived value was replaced, or was announced but never accepted. */
   #release(steps: readonly VoteStep[]): void {
     for (const { kind, key, decided } of steps) {
       if (kind !== 'accept' && decided === undefined) continue;

@@ -1,16 +1,16 @@
 import { firstIndex } from '../basics/search.js';
 import type { BlockedKey } from '../wire/votes.js';
 
-/** Returns a whole number that stands for a key. All nodes use the same function. */
+/** Hashes a key to an integer. All nodes must use the same function. */
 export type KeyHash = (key: string) => number;
 
 const NEVER_MS = Number.NEGATIVE_INFINITY;
 
 /**
- * The keys that may have a conditional value that a voter doesn't know, for example because the voters that knew it
- * have restarted. The voter must not vote on such a key until that value has expired.
+ * The keys that a voter must not vote on yet, and until when. A key is blocked if it may have a conditional value that
+ * the voter couldn't learn, for example because the other voters restarted. The block ends when that value expires.
  *
- * Keys are known only by their hashes, and times are monotonic. Instances never change.
+ * Immutable. Keys are stored as hashes, and times are monotonic.
  */
 export class Blocks {
   static readonly NONE: Blocks = Blocks.of(NEVER_MS);
@@ -39,7 +39,7 @@ export class Blocks {
     return new Blocks(allMs, hashes, hashes.map(untilOf));
   }
 
-  /** Blocks each key until `count` of `sources` no longer do. */
+  /** Combines `sources`, so that each key is blocked until it is free in at least `count` of them. */
   static untilFreeIn(count: number, sources: readonly Blocks[]): Blocks {
     const pick = (times: number[]): number => times.sort((a, b) => a - b)[count - 1] ?? NEVER_MS;
     const allMs = pick(sources.map((source) => source.allMs));
@@ -61,13 +61,13 @@ export class Blocks {
     return new Blocks(allMs, Float64Array.from(hashes), Float64Array.from(untilMs));
   }
 
-  /** Blocks a key as long as either does. */
+  /** Union: each key is blocked until the later of its two times. */
   or(other: Blocks): Blocks {
     if (other === this || other.endMs <= this.allMs) return this;
     return this.endMs <= other.allMs ? other : Blocks.untilFreeIn(2, [this, other]);
   }
 
-  /** Blocks a key as long as both do. */
+  /** Intersection: each key is blocked until the earlier of its two times. */
   and(other: Blocks): Blocks {
     if (other === this || this.endMs <= other.allMs) return this;
     return other.endMs <= this.allMs ? other : Blocks.untilFreeIn(1, [this, other]);
@@ -79,7 +79,7 @@ export class Blocks {
     return this.#hashes[at] === hash ? (this.#untilMs[at] as number) : this.allMs;
   }
 
-  /** Returns the number of keys that are blocked after `ms`, and longer than all the others. */
+  /** Counts the individually listed keys that are still blocked after `ms`. */
   countAfter(ms: number): number {
     return this.endMs <= ms ? 0 : this.#untilMs.reduce((count, untilMs) => count + Number(untilMs > ms), 0);
   }

@@ -24,7 +24,8 @@ export interface Promised {
 }
 
 /**
- * What a record answers for under its list, and under the list before it. Release 0.2 always saves a current `share`.
+ * How much history a record covers under its list and under the previous list. A record from 0.2 has no scopes, and
+ * counts as a `share` of its list.
  */
 export interface Scopes {
   readonly current?: Scope | undefined;
@@ -102,10 +103,13 @@ const RECENT_INSTANCES = 8;
 
 type MemoryClock = Clock & Pick<ClusterClock, 'wallMs' | 'clusterMs' | 'follow'>;
 
-/** A monotonic time in the record that only needs a write every few seconds. */
+/**
+ * A saved upper bound on when votes expire, in monotonic time. It is set `AHEAD_MS` later than needed, so that most
+ * votes don't have to wait for a disk write.
+ */
 class Horizon {
   savedMs = Number.NEGATIVE_INFINITY;
-  /** The earliest time that the next record may name. */
+  /** The next write must save at least this time. */
   wantedMs = Number.NEGATIVE_INFINITY;
 
   get nextMs(): number {
@@ -116,7 +120,11 @@ class Horizon {
     return this.wantedMs - AHEAD_MS / 2 > this.savedMs;
   }
 
-  /** @param setMs how far a clock has jumped since the record was written */
+  /**
+   * Whether the saved bound reaches `untilMs`. Also requests a later bound once half of the padding is used up.
+   *
+   * @param setMs how far a clock has jumped forward since the record was written
+   */
   covers(untilMs: number, setMs: number): boolean {
     if (untilMs + setMs + AHEAD_MS / 2 > this.savedMs) this.wantedMs = Math.max(this.wantedMs, untilMs + AHEAD_MS);
     return untilMs + setMs <= this.savedMs;
@@ -148,7 +156,7 @@ export class ClaimsMemory {
   readonly #journalLeadMs: number;
   /** When all of this process's votes have expired. */
   readonly #end = new Horizon();
-  /** When those votes have expired that the journal doesn't name. */
+  /** When this process's votes have expired, not counting the keys in the journal. */
   readonly #all = new Horizon();
   readonly #keys = new SavedKeys();
   /** The number of the journal's last finished write. */
@@ -158,7 +166,7 @@ export class ClaimsMemory {
   /** The same offset for cluster time. */
   #clusterLeadMs = 0;
   #list: VoterList | undefined;
-  /** The decisions that this node hasn't voted on or learned, but must answer for. */
+  /** Keys that may have a decision that this process doesn't know. They must stay blocked after a restart. */
   #unknown: readonly Blocks[];
   #instances: readonly string[];
   #promised: Promised | undefined;
@@ -255,7 +263,7 @@ export class ClaimsMemory {
     return this.#fault !== undefined;
   }
 
-  /** Whether the last write worked. An idle node may not have written for long, so this also starts another. */
+  /** Whether the last write succeeded. Also starts a test write, because an idle node's last write may be old. */
   checkDisk(): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#checkedMs >= CHECK_MS) {
@@ -285,14 +293,16 @@ export class ClaimsMemory {
   }
 
   /**
-   * @param blocks the decisions that may exist although this node hasn't learned them
-   * @param isWhole true if this node votes on everything else, so that the previous process's votes no longer matter
+   * Saves the current list and the keys that are blocked under it.
+   *
+   * @param blocks the keys that may have a decision that this node hasn't learned
+   * @param isWhole true if this node has learned all other decisions, so the previous process's votes no longer matter
    */
   knows(list: VoterList, blocks: readonly Blocks[], isWhole = false, scopes: Scopes = {}): void {
     this.#scopes = scopes;
     this.#list = list;
     if (isWhole && this.#isRestored) this.#formerBlocks = Blocks.NONE;
-    // This process may exit too before the previous one's votes have expired.
+    // Keep the previous process's blocks on disk, in case this process also exits before they end.
     this.#unknown = [this.#formerBlocks, ...blocks];
     void this.#save();
   }
@@ -371,7 +381,7 @@ export class ClaimsMemory {
   /** Takes the key out of the journal, unless this node's last vote on it is still a long-lived value. */
   release({ key, decided }: Row): void {
     if (this.#keys.isEmpty || this.#lifeOf(decided) > SHORT_MS) return;
-    // The key's value may have been long-lived when it was saved.
+    // A long-lived value may now be close to expiry. Keep its journal entry until the time for all keys covers it.
     if (!this.covers([{ key, decided }])) return;
     this.#keys.release(this.#hashOf(key));
     this.#writeIfDue();

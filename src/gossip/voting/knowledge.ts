@@ -35,7 +35,7 @@ export class Knowledge {
   #terms: readonly Term[] = [];
   /** The term under the current list. */
   #term: Term | undefined;
-  /** The same, but only if the list names this process. */
+  /** Equals `#term` if the list names this process. Undefined if it names only a previous process of this node. */
   #current: Term | undefined;
   #learning = new AbortController();
   #running = new AbortController();
@@ -46,7 +46,7 @@ export class Knowledge {
   #merging: Promise<void> = Promise.resolve();
   /** The rival voters that this node has learned from, oldest first. Bounded by `MAX_MERGED`. */
   readonly #merged = new Set<string>();
-  /** The old claims that a rival list was waiting for. */
+  /** The blocks inherited from rival lists. */
   #rivalBlocks = Blocks.NONE;
   /** The end of the wait that was last logged, in monotonic time. */
   #loggedMs = Number.NEGATIVE_INFINITY;
@@ -80,17 +80,17 @@ export class Knowledge {
     return term !== undefined && (term.hasValues || term.keepsVoting) && this.#merges === 0;
   }
 
-  /** Whether this node also has every earlier decision that still matters, apart from those of single blocked keys. */
+  /** Whether this node has the earlier values and decisions. Individual keys may still be blocked. */
   get isComplete(): boolean {
     return this.hasValues && this.#blocks.allMs <= this.#ports.clock.monotonicMs();
   }
 
-  /** Whether this voter knows the past without the help of other voters. */
+  /** Whether this voter itself has learned the decisions and values of all earlier lists. */
   get knowsAll(): boolean {
     return this.#current?.scope === 'all' && this.#current.hasValues;
   }
 
-  /** How long this voter must still wait for claims that it couldn't learn to expire. 0 until it has the values. */
+  /** Time until the block on all keys ends. It is 0 while this voter is still copying the values. */
   get waitMs(): number {
     return this.hasValues ? this.#leftUntil(this.#blocks.allMs) : 0;
   }
@@ -201,9 +201,9 @@ export class Knowledge {
 
   /**
    * Returns what this node can teach a voter of `list`, or `undefined` if it must finish a merge first. The decisions
-   * are in the registers.
+   * themselves are in the registers.
    *
-   * @param knowsScopes false if the learner would take any answer for a `share`
+   * @param knowsScopes false if the learner runs an earlier release, which treats every answer as a `share`
    */
   lessonFor(list: VoterList, knowsScopes: boolean): Known | undefined {
     if (this.#merges > 0) return undefined;
@@ -213,7 +213,7 @@ export class Knowledge {
     return { ...known, blocks: known.blocks.or(this.#rivalBlocks) };
   }
 
-  /** The old claims that a list that this node has given up would still have waited for. */
+  /** The blocks inherited from rival lists. Claims granted under those lists may still be held. */
   get rivalBlocks(): Blocks {
     return this.#rivalBlocks;
   }
@@ -290,7 +290,7 @@ export class Knowledge {
     return knowsVotes ? { blocks: this.#memory.formerBlocks, scope: 'votes', hasValues: false } : undefined;
   }
 
-  /** What a node that knows nothing must assume. */
+  /** The worst case: blocks all keys for the list's TTL limit. */
   #allKeysUnder({ longestSeconds }: VoterList): Blocks {
     return Blocks.of(this.#ports.clock.monotonicMs() + longestSeconds * 1000);
   }

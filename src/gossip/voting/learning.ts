@@ -13,13 +13,13 @@ const AGAIN = { baseMs: 25, capMs: 100 } as const;
 /** The same delay once this node has the values, and only waits for old claims to expire. */
 const WAITING = { baseMs: 100, capMs: 5000 } as const;
 
-/** A teacher's new answer counts only if it shortens the wait by this much, and not just by a faster reply. */
+/** A teacher's new answer must shorten the wait by this much. Smaller differences may just be network latency. */
 const SHORTER_MS = 1000;
 
-/** How long a node that learns for its previous process waits for more previous voters to start. */
+/** How long a restarted node that isn't a voter again yet waits for more of the previous voters to start. */
 const STARTING_MS = 5000;
 
-/** What a voter knows about the past. */
+/** What a voter knows about the decisions and values of earlier lists. */
 export interface Known {
   /** The keys that may have a decision within `scope` that is missing from its registers. */
   blocks: Blocks;
@@ -41,7 +41,7 @@ export interface Term extends Known {
   readonly keepsVoting: boolean;
 }
 
-/** The progress with one voter of the previous list. */
+/** A voter of the previous list, and what this node has learned from it so far. */
 interface Teacher extends Omit<Known, 'hasValues'> {
   readonly voter: Voter;
   /** Whether the voter's own process has answered. Any other answer comes from a data directory. */
@@ -79,7 +79,7 @@ export class Learning {
   readonly #signal: AbortSignal;
   readonly #teachers: readonly Teacher[];
   readonly #needed: number;
-  /** False if the list names a previous process. This one then learns only the decisions, to pass them on. */
+  /** False if the list names a previous process of this node. The node then learns only decisions, to pass them on. */
   readonly #isVoter: boolean;
   /** What this node's previous process may have voted for under this list. */
   readonly #formerVotes: Blocks;
@@ -194,7 +194,7 @@ export class Learning {
     else if (!this.#isAskingAll && this.#parts.lessons.mayCopyValues && this.#areValuesLost) void this.#askAll();
   }
 
-  /** Returns true when it is no longer worth waiting for an answer. */
+  /** Updates the term's blocks from the answers so far. Returns true if there is no need to wait for more answers. */
   #judgeDecisions(): boolean {
     const { clock, peers } = this.#parts;
     const [term, teachers, nowMs] = [this.#term, this.#teachers, clock.monotonicMs()];
@@ -209,7 +209,10 @@ export class Learning {
     return this.#isVoter || hasEnough || nowMs - this.#seekingMs >= STARTING_MS;
   }
 
-  /** A node that needn't guess keeps what it knew, because that may help the next list more. */
+  /**
+   * Stores the learned blocks in the term. If they are no better than the worst case, only a voter that needs them to
+   * start voting does so. Other nodes keep their more precise blocks, to teach the next list.
+   */
   #adopt(blocks: Blocks): void {
     const term = this.#term;
     this.#hasNews = false;
@@ -246,8 +249,10 @@ export class Learning {
 }
 
 /**
- * Returns the keys that may have a decision that none of the teachers could pass on. Half of them cover the votes under
- * their list. The time before it is covered by one teacher that has learned all of it, or by half that have a share.
+ * Returns the keys that may have a decision that no teacher could pass on. A key is free once both periods are covered:
+ *
+ * - The previous list: by half of the teachers.
+ * - All lists before it: by one teacher with the scope `all`, or by half of the teachers with at least a `share`.
  */
 function blocksFrom(teachers: readonly Teacher[], guess: Blocks): Blocks {
   const needed = overlapOf(teachers.length);
@@ -255,7 +260,8 @@ function blocksFrom(teachers: readonly Teacher[], guess: Blocks): Blocks {
   let earlier = ofHalf(({ scope, blocks }) => (scope === 'votes' ? guess : blocks));
   for (const { scope, blocks } of teachers) if (scope === 'all') earlier = earlier.and(blocks);
   let unknown = ofHalf(({ blocks }) => blocks).or(earlier);
-  // A data directory may be an old copy. If the result rests on one, a key stays blocked while any directory says so.
+  // With too few surviving processes, the result depends on data directories, which may be outdated copies. So keep a
+  // key blocked as long as any teacher blocks it.
   if (teachers.filter(({ isSameProcess }) => isSameProcess).length < needed) {
     for (const { scope, blocks } of teachers) if (scope !== undefined) unknown = unknown.or(blocks);
   }

@@ -22,7 +22,7 @@ const LATE_MS = 2 * VOTE_TIMEOUT_MS;
 export interface Lesson {
   /** The process that answered. */
   readonly instance: string;
-  /** The decisions that it couldn't pass on. `undefined` if it passed on nothing. */
+  /** The keys whose decisions the member couldn't pass on. `undefined` if it passed on nothing. */
   readonly blocks: Blocks | undefined;
   readonly scope?: Scope | undefined;
   /** Whether it has the values that were written under its list. */
@@ -31,7 +31,7 @@ export interface Lesson {
   readonly records: number;
 }
 
-/** Returns the part of `blocks` that answers a learner's `fromHash`. */
+/** Returns one page of `blocks` for a learner, starting at `fromHash`. */
 export function pageOfBlocks(blocks: Blocks, fromHash: number, nowMs: number): Omit<ReplicaReply<'learn'>, 'op'> {
   const blocked: BlockedKey[] = [];
   for (const [hash, untilMs] of blocks.keysAfter(nowMs, fromHash)) {
@@ -116,7 +116,7 @@ export class Lessons {
       const { page, waitMs = 0, lacksValues, scope } = answer;
       if (page === undefined) return { instance, blocks: undefined, hasValues: false, records };
       this.#registers.learn(page.records, page.floor, page.offers);
-      // The voters that saved these values may all be replaced before the values expire.
+      // Save the expiry times here too. The voters that saved them may all be replaced before the values expire.
       this.#memory.covers([...page.records, ...(page.offers ?? [])]);
       this.#positions.set(instance, page.next);
       records += page.records.length;

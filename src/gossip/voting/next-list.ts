@@ -7,7 +7,7 @@ export type Seating = Pick<VoterList, 'voters' | 'tieBreaker'>;
 /** Returns a node's zone. The nodes without a zone count as one more zone. */
 export type ZoneOf = (voter: Voter) => string | undefined;
 
-/** The nodes that the next list can have. */
+/** The current voters and the candidates, grouped by their state. */
 export interface Roll {
   /** The voters whose processes are running. */
   readonly staying: readonly Voter[];
@@ -15,7 +15,7 @@ export interface Roll {
   readonly away: readonly Voter[];
   /** The other nodes that are ready to vote, in order of preference. */
   readonly joining: readonly Voter[];
-  /** Those of `joining` that have been ready for a while. */
+  /** The nodes in `joining` that have been ready long enough to replace a running voter. */
   readonly steady: readonly Voter[];
   readonly zoneOf: ZoneOf;
   /** The voters that an operator or the healer has given up on. */
@@ -49,14 +49,22 @@ export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
   return { voters, tieBreaker: voters.length % 2 === 0 ? departed : undefined };
 }
 
-/** A seat that would give a zone the majority stays free for a while, because its voter may only be restarting. */
+/**
+ * Whether the node must wait because its seat would give its zone the majority. The voter that had the seat may only be
+ * restarting.
+ */
 function mustWait(node: Voter, seated: readonly Voter[], list: Seating, { steady, zoneOf }: Roll): boolean {
   const [electors, most] = [electorsOf(list), majorityOf(MAX_VOTERS)];
   const isSpread = electors.length === MAX_VOTERS && electors.every((each) => seatsOf(each, electors, zoneOf) < most);
   return isSpread && seatsOf(node, seated, zoneOf) + 1 >= most && !isIn(steady, node);
 }
 
-/** @param kept the number of voters that haven't left */
+/**
+ * Returns the size of the next list.
+ *
+ * @param able the number of running nodes that can vote
+ * @param kept the number of current voters that haven't left, including dead ones
+ */
 function sizeAfter({ voters }: Seating, able: number, kept: number): number {
   if (able >= kept) return able;
   if (able >= majorityOf(kept)) return kept % 2 === 0 ? kept - 1 : kept;

@@ -2,8 +2,10 @@ import type { StepResult, VoteStep } from '../wire/votes.js';
 import type { Asking, VoterLink } from './voter-links.js';
 
 /**
- * Collects the answers to an offer. It ends when all voters that were asked have answered. If some are late or object,
- * it ends as soon as the offer counts, and a round of accepts does the rest.
+ * Collects the answers to an offer. An offer "counts" as a Paxos proposal once `step.needed` voters have taken it.
+ *
+ * The poll normally ends when all voters that were asked have answered. If some are late or decline, it ends as soon as
+ * the offer counts, and a round of accepts finishes the decision.
  */
 export class OfferPoll implements Asking {
   readonly step: VoteStep;
@@ -55,7 +57,7 @@ export class OfferPoll implements Asking {
     if (result?.kind === 'declined') this.#possible--;
     if (result?.kind === 'accepted' || result?.kind === 'taken') this.takers.push(link);
     else this.isContested ||= result !== undefined;
-    // The wait for the slowest voter starts now, or distant voters would always be late.
+    // Restart the timeout once the offer counts. Otherwise distant voters would always be late.
     if (this.takers.at(-1) === link && this.takers.length === this.step.needed && this.pending.length > 0) {
       this.#isLate = false;
       this.#onProgress();

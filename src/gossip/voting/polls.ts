@@ -13,7 +13,7 @@ import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } fro
 
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
-/** After a voter has kept an offer from being decided by all, proposals take two rounds for this long. */
+/** After a voter answers an offer late, this node skips offers that need all voters for this long. */
 const TWO_ROUNDS_MS = 5000;
 
 /**
@@ -210,8 +210,8 @@ export class Polls {
   /**
    * Asks only a majority of the voters, unless one of them is slow to answer. Never rejects.
    *
-   * @param countsWaiting whether a voter that waits for old claims counts as one that knows nothing about the key. It
-   * has accepted nothing under this list, so that is enough for a read, but not to decide anything
+   * @param countsWaiting whether a blocked voter counts as an empty answer. It has accepted nothing under this list, so
+   * that is safe for reads, but not for decisions
    */
   ask(step: VoteStep, countsWaiting = false): Promise<PollOutcome> {
     const { list, mayUseList } = this.#voters;
@@ -250,7 +250,8 @@ export class Polls {
   }
 
   /**
-   * Tells the voters that a step's value is decided. Returns the ids of those that therefore don't need it as a write.
+   * Tells the voters that a step's value is decided. Returns the ids of the voters that it told, so that the caller
+   * doesn't also send them the value as a write.
    *
    * @param onMissed called with the id of a voter that needs the write after all
    */
@@ -336,8 +337,10 @@ export class Polls {
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * A sole voter needs no messages anyway. And with a tie-breaker, half of the voters can elect the next list without
- * hearing of a ballot that the other half has taken. That can't happen if one of two voters offers to the other.
+ * Whether offers can be used under this list. A sole voter sends no messages, so it has no round to save.
+ *
+ * A tie-breaker makes offers unsafe: with it, half of the voters can elect the next list without seeing an offer that
+ * the other half has taken. The exception is an offer between the only two voters, because both see it.
  */
 function takesOffers({ voters, tieBreaker }: VoterList, isVoter: boolean): boolean {
   return voters.length > 1 && (tieBreaker === undefined || (voters.length === 2 && isVoter));

@@ -24,10 +24,7 @@ import {
   withBytes,
 } from '../wire/votes.js';
 
-/**
- * The heap that a register takes besides its texts, and that each version in it takes. They include the room that the
- * garbage collector needs.
- */
+/** Heap overhead per register and per version, not counting strings. Includes headroom for the garbage collector. */
 const REGISTER_BYTES = 640;
 const VERSION_BYTES = 96;
 /**
@@ -50,8 +47,8 @@ const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 /** After a `prepare`, other proposers are refused for this long, so that the first one can finish. */
 const COURTESY_MS = 25;
 /**
- * After a refused `prepare`, a key takes no offers for this long. They would keep overtaking a proposer with two
- * rounds.
+ * After refusing a `prepare`, a voter declines offers for that key for this long. Otherwise one-round offers could
+ * starve a proposer that needs two rounds.
  */
 const CONTESTED_MS = 250;
 /** Number of proposers whose last taken offer is remembered under one list. */
@@ -205,7 +202,7 @@ export class Registers {
     return { kind: 'refused', promised: register?.promised ?? this.#floor };
   }
 
-  /** An offer may arrive twice, and the second answer must not deny the first. */
+  /** Whether this voter may have taken the offer before. If so, it must not answer a duplicate with `declined`. */
   #mayHaveTaken(ballot: Ballot): boolean {
     const last = this.#taken.get(ballot.origin);
     return last === undefined ? this.#taken.size >= MAX_OFFERERS : compareVersions(ballot, last) <= 0;
@@ -222,7 +219,10 @@ export class Registers {
     return this.#tell({ key }, this.#registers.get(key)?.value);
   }
 
-  /** Promises the ballot of this node's own offer, and returns whether it could take that offer. */
+  /**
+   * Checks this node's own offer against its register. If it could take the offer, promises the ballot and returns
+   * true.
+   */
   vouch(step: VoteStep): boolean {
     const node = this.#registers.get(step.key);
     const isFree = node === undefined ? this.#hasRoomFor(step, true) : !this.#isAwaited(node.value, step.ballot);
@@ -233,7 +233,8 @@ export class Registers {
   }
 
   /**
-   * Records a final decision. Returns it with its value, or `undefined` if neither the step nor this voter has that.
+   * Records a final decision, and returns it with its value. Returns `undefined` if the value is in neither the step
+   * nor the register.
    */
   commit(step: VoteStep): Decided | undefined {
     const { key, ballot, decided } = step;
@@ -306,7 +307,7 @@ export class Registers {
     if (compareVersions(accepted, node.value.accepted ?? LOWEST) <= 0) return;
     this.#set(node, accepted, decided);
     node.value.acceptedUnder = 0;
-    // Otherwise voters could pass a finished key back and forth for as long as the list keeps changing.
+    // Backdate the copy to the original vote. Otherwise every change of the list would delay forgetting the key.
     node.value.steppedMs -= this.#clock.sinceMs(accepted.ms);
   }
 
@@ -340,7 +341,9 @@ export class Registers {
     if (!ballot.origin.endsWith(NO_CHANGE_SUFFIX)) this.#raise(register, ballot);
   }
 
-  /** Promises an offer's ballot in any case, so that a late copy of a declined offer is never taken. */
+  /**
+   * Takes or declines an offer. Promises its ballot either way, so that a duplicate of a declined offer is never taken.
+   */
   #consider(step: VoteStep, known: Node<Register> | undefined, mayTake: boolean): StepResult {
     const { key, ballot, needed = 0 } = step;
     if (known === undefined && !this.#hasRoomFor(step, true)) {
@@ -495,8 +498,9 @@ export class Registers {
   }
 
   /**
-   * Proposers take a value for decided if a majority reports the same ballot. That holds only for votes under one list.
-   * So a copied or older vote gets a suffix that no other voter uses, which keeps its order among all other ballots.
+   * Returns the accepted ballot to report. A proposer treats a value as decided if a majority reports the same ballot,
+   * which is only valid for votes under one list. So a copied or older vote gets a suffix that is unique to this voter.
+   * The suffix doesn't change its order relative to other ballots.
    */
   #reportedBallot({ accepted, acceptedUnder }: Register): Ballot | undefined {
     if (accepted === undefined || acceptedUnder === this.#lists) return accepted;
@@ -551,8 +555,8 @@ export class Registers {
   };
 
   /**
-   * Whether the store's entry can stand for the register. That is so for a deletion that is as new as the accepted
-   * ballot, because it then outranks every proposal that the register would have outranked.
+   * Whether the store's entry makes the register redundant. That requires a deletion at least as new as the accepted
+   * ballot, because it outranks every proposal that the register would have outranked.
    */
   #isSettled({ key, accepted, untilMs, offers }: Register): boolean {
     const version = this.#store.lastVersion(key);
@@ -562,9 +566,11 @@ export class Registers {
   }
 
   /**
-   * Whether only this register may outrank a lost proposal that an absent voter still has. That is so if it accepted
-   * an older state again, which leaves no trace in the store. The lost proposal matters while it can be alive, and while
-   * it could replace the stored value.
+   * Whether the register must be kept to stop an aborted proposal from coming back. An absent voter may still have it.
+   *
+   * A proposal is aborted by accepting the older state again under a higher ballot, and the store doesn't record that
+   * ballot. So the register stays until the proposal must have expired, and as long as the store has a value to
+   * protect.
    */
   #mayAbort({ key, accepted, decided, steppedMs, longestSeconds }: Register): boolean {
     const version = this.#store.lastVersion(key) ?? decided?.version ?? LOWEST;
@@ -607,7 +613,10 @@ function offerBytesOf({ offers }: Register): number {
   return offers?.reduce((sum, { decided }) => sum + bytesOf('', decided), 0) ?? 0;
 }
 
-/** Whether `next` names `own` and its predecessors, as far as it has room. Their proposers may still look for them. */
+/**
+ * Whether a new decision's history includes `own` and its predecessors, apart from versions too old to fit. Proposers
+ * search that history to find out whether their writes won.
+ */
 function continuesHistory({ former }: Decided, own: Decided): boolean {
   const oldest = former[MAX_FORMER - 1] ?? LOWEST;
   const isKept = (version: Version): boolean =>

@@ -35,7 +35,10 @@ export class SavedKeys {
     return this.#pending.size > 0 || this.#entries === undefined;
   }
 
-  /** Whether the key is saved until `neededMs`. If no write will see to that, the next one saves it until `wantedMs`. */
+  /**
+   * Whether the journal blocks the key until `neededMs`. If neither it nor a pending write does, queues an entry that
+   * lasts until `wantedMs`.
+   */
   covers(hash: number, neededMs: number, wantedMs: number): boolean {
     if ((this.#saved.get(hash) ?? Number.NEGATIVE_INFINITY) >= neededMs) return true;
     const comingMs = this.#pending.get(hash) ?? this.#writing.get(hash) ?? Number.NEGATIVE_INFINITY;

@@ -78,7 +78,9 @@ class Votes {
     return this.replies.filter(({ hasForgotten }) => !hasForgotten).length >= this.#needed;
   }
 
-  /** Whether a majority of the voters agreed, counting all nodes in their places and leaving out the `writtenOff`. */
+  /**
+   * Whether enough voters agreed to start an era. Restarted nodes count as voters, and the `writtenOff` are left out.
+   */
   isEnoughForEra(writtenOff: readonly Voter[]): boolean {
     if (this.#list === undefined || this.isRefused) return false;
     const left = this.#list.voters.length - writtenOff.length;
@@ -235,7 +237,7 @@ export class Succession {
   }
 }
 
-/** An earlier release votes only as long as the voter's own process runs. */
+/** A node of an earlier release loses its vote when it restarts. */
 function couldAgree(node: Counted, list: VoterList | undefined): boolean {
   if (typeof node !== 'object' || supports(node, 'lists')) return true;
   return node.extension !== undefined && isIn(list?.voters ?? [], node.extension);

@@ -9,10 +9,10 @@ import type { Registers } from './registers.js';
 export const UNUSED_MS = 15_000;
 
 /**
- * Keeps the list's `longestSeconds` true: no conditional value that a client was told about has a longer TTL. If most
- * voters lose their memory, that is how long all keys are blocked, so the limit goes down when it is no longer needed.
+ * Enforces the list's TTL limit, `longestSeconds`: no confirmed conditional value has a longer TTL. If most voters lose
+ * their memory, all keys are blocked for that long. So the limit is lowered when no value needs it.
  *
- * Before it goes down, a majority promises to accept no longer TTL under the current list. A voter that still meets a
+ * Before it is lowered, a majority promises to accept no longer TTL under the current list. A voter that still sees a
  * longer TTL doesn't vote on that key, and asks for a higher limit.
  */
 export class TtlLimit {

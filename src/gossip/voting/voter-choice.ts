@@ -11,7 +11,9 @@ import { electorsOf, isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, vote
 import { improving, nextSeating, type Seating, spread, type ZoneOf } from './next-list.js';
 import type { Voters } from './voters.js';
 
-/** How long a node has to say that it is ready or stays. A stalled node delays a change of the list by this much. */
+/**
+ * Timeout for asking a node whether it is ready or stopping. A stalled node delays a change of the list by this much.
+ */
 const READY_MS = 500;
 /** How long a node must have been ready before it replaces a running voter. */
 const STEADY_MS = 10_000;
@@ -143,7 +145,7 @@ export class VoterChoice {
     if (this.#isOut(voter, node, list)) return 'out';
     if (node === undefined || !isLive(node) || this.#voters.isGoneForGood(voter) || node.id !== voter.id) return 'away';
     if (!this.#voters.isLeaving) return 'stays';
-    // Others may be stopping or have just died. The list must not shrink to them.
+    // Ask the voter first. It may be stopping too or have just died, and the smaller list must not depend on it.
     const outcome = await this.exchange(node, READY_MS);
     if (outcome.kind !== 'ok') return 'away';
     return outcome.answer.isLeaving ? 'out' : 'stays';
@@ -177,7 +179,10 @@ export class VoterChoice {
     return improving(voters, free, this.#zoneOf).length > 0;
   }
 
-  /** Returns the candidates that have been ready for a while, but none unless the `staying` answer and have learned. */
+  /**
+   * Returns the candidates that have been ready for `STEADY_MS`. Returns none unless all `staying` voters answer and
+   * have finished learning.
+   */
   async #steadyOf(ready: readonly Voter[], staying: readonly Voter[], list: VoterList): Promise<readonly Voter[]> {
     const nowMs = this.#clock.monotonicMs();
     const sinceMs = ({ instance }: Voter): number => this.#readyMs.get(instance) ?? nowMs;

@@ -36,8 +36,8 @@ const TOGETHER_MS = 2000;
 /** Number of members that a node without a list asks for one. */
 const ASKED = 3;
 /**
- * A node without a list pauses this long per member between two searches. All such nodes ask the same few members, so a
- * large cluster that starts would otherwise overload them.
+ * A node without a list pauses this long per member between searches. All such nodes ask the same few members, and
+ * would overload them when a large cluster starts.
  */
 const SEARCH_PAUSE_MS = 50;
 /**
@@ -330,7 +330,9 @@ export class VoterKeeper {
     });
   }
 
-  /** Keeps stopping nodes waiting, from before `work` asks who stays until it has changed the list. */
+  /**
+   * Reports this node as changing the list while `work` runs. Stopping nodes wait, because `work` may count on them.
+   */
   #whileChanging<Result>(work: () => Promise<Result>): Promise<Result> {
     this.#voters.changes++;
     return work().finally(() => this.#voters.changes--);
@@ -445,7 +447,7 @@ export class VoterKeeper {
     const { succession } = this.#voters;
     const next: VoterList = { ...before, ...change, number: before.number + 1, former: before.voters };
     const writtenOff = this.#choice.writtenOff(before);
-    // A sole voter decides without asking anybody, and the list in its data directory may be from an old copy.
+    // A sole voter needs nobody's vote, so it wouldn't notice that its saved list is outdated. Ask the members first.
     if (before.voters.length === 1 && !isIn(before.voters, this.#peers.self)) await this.#askAround();
     let election = await succession.decide(before, next, { writtenOff });
     if (election.kind === 'short' && mayStartEra && (await this.#isLastResort(before, election.isComplete))) {

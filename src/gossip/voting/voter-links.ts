@@ -35,7 +35,7 @@ export interface VotersView {
   doubted(): void;
 }
 
-/** A step, and what waits for its results. */
+/** A poll, as a link sees it: the step to send, and a callback for each voter's result. */
 export interface Asking {
   readonly step: VoteStep;
   /** Whether no more results are needed. */
@@ -124,8 +124,8 @@ export class RemoteLink implements VoterLink {
   }
 
   ask(poll: Asking): void {
-    // A large value goes alone and at once. In a round it would delay the small steps. Behind a slow voter, such values
-    // would also pile up in the queue and then be encoded all together.
+    // Send a large value at once, in its own request. In a batch it would delay the small steps. If the voter is slow,
+    // large values would also pile up in the queue and then be encoded all at once.
     if ((poll.step.decided?.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES) return void this.#sendBatch([poll]);
     this.#queue.push(poll);
     if (poll.step.kind === 'commit') return this.#commitSoon();

@@ -135,7 +135,8 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * False until the current voters know about the list that this node followed before. They could miss its decisions.
+   * False after this node gives up a rival list, until it has told the current voters. Until then, they could miss that
+   * list's decisions.
    */
   get mayUseList(): boolean {
     return this.#rivals === 0;
@@ -308,7 +309,8 @@ export class Voters implements VotersView, ElectorView {
   #setList(list: VoterList): void {
     if (isIn(this.list?.voters ?? [], this.#peers.self)) this.#seatedMs = this.#ports.clock.monotonicMs();
     this.#peers.voters.set(list);
-    // The news of the list carried the time of the old list's last ballots. The new list's ballots must be higher.
+    // The message that brought the list also advanced the clock to the old list's last ballots. Advance it once more,
+    // so that the new list's ballots are higher.
     this.#ports.clock.version('', { ms: this.#ports.clock.clusterMs() + 1, logical: 0 });
     this.#registers.listChanged(list.longestSeconds);
     this.ttlLimit.listChanged();
@@ -492,7 +494,7 @@ export class Voters implements VotersView, ElectorView {
     const isLater = compareLists(list, own) > 0;
     const isRelated = haveNodeInCommon(list, own) || haveNodeInCommon(own, list);
     if (isRelated || compareEras(list.era, own.era) === 0) return isLater;
-    // If an earlier list names this node, this node has given it up, and is no sign that the list still works.
+    // Don't count this node towards an earlier list's majority, because it has already given up that list.
     const [strength, ownStrength] = [this.#strengthOf(list, isLater), this.#strengthOf(own, true)];
     if (strength > ownStrength || (strength === ownStrength && strength > 0 && isLater)) return true;
     // This node may simply not have met those voters yet.

@@ -26,6 +26,8 @@ export interface VotingOptions extends ConditionalOptions {
 /**
  * Wires together the components that decide conditional writes. `ConditionalWriter` is the entry point, `Decider` and
  * `Registers` are the CASPaxos proposer and acceptor, and `Voters` and `VoterKeeper` maintain the voter list.
+ *
+ * Read `docs/voting.md` first. `docs/glossary.md` defines this folder's terms, such as offer, block, lesson and rival.
  */
 export class Voting {
   readonly registers: Registers;
@@ -65,11 +67,12 @@ export class Voting {
     this.voters.acceptor.onCommitted = (entry) => this.replicas?.keep(entry);
     this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
     const recalls = new PendingValues(ports);
-    // A recall sends the value to every voter again. If it doesn't fit now, the registers report the key again later.
+    // A value that doesn't reach the store may have lost its proposer, so finish its vote with a recall. That resends
+    // the value to every voter. If there is no memory for it now, the registers report the key again later.
     this.registers.onUnshared = (key, valueBytes) => {
-      // A new voter learns the decisions before it copies their values, so those are no sign of a dead proposer.
+      // A new voter learns decisions before it copies their values, so missing values are normal while it learns.
       if (this.voters.isLearning) return;
-      // Only a node that takes part in the recall's vote gets rid of its offers.
+      // A recall clears this node's open offers only if this node can vote in it.
       if (this.registers.get(key)?.offers !== undefined && !this.voters.mayVote) return;
       const bytes = RECALL_BYTES + valueBytes;
       if (recalls.take(bytes, valueBytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));

@@ -18,7 +18,7 @@ const SINCE = {
   remarks: 3,
   /** Counts writes and quorum reads by the voter list, and names its list in ACKs and answers. */
   lists: 4,
-  /** Waits for old claims key by key, and passes on which keys those are. */
+  /** Can block individual keys until their old claims expire, instead of all keys, and tells new voters which keys. */
   blockedKeys: 5,
   /** Says how much of the past its lessons cover, and accepts a lesson that covers only the teacher's own votes. */
   scopes: 6,

@@ -18,7 +18,8 @@ const DATA = 'data';
 export function converted(name: string, value: unknown, type: unknown): unknown {
   const isScalar = typeof value === 'string' || typeof value === 'number';
   if (type === 'boolean' && isScalar) return BOOLEANS.get(String(value).trim().toLowerCase()) ?? value;
-  // A placeholder may mean that the model had nothing to say, so it must not overwrite a note.
+  // Models send null, false, 0, [] or {} for arguments that they mean to omit. Don't turn these into text, which could
+  // overwrite a note.
   if (type !== 'string' || typeof value === 'string' || isPlaceholder(value)) return value;
   // JSON.parse has already rounded a larger integer, so its text would differ from what the model sent.
   if (Number.isInteger(value)) return Number.isSafeInteger(value) ? String(value) : value;

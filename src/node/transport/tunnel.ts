@@ -57,7 +57,8 @@ export async function openTunnel(setting: ProxySetting, to: HostPort, signal: Ab
   signal.throwIfAborted();
   const { server } = setting;
   if (server === undefined) throw malformed(setting);
-  // The socket obeys its signal for life, so it gets one that can't abort after this call.
+  // Aborting a socket's signal destroys the socket, even long after it has connected. Use a separate signal, so that
+  // the caller can cancel the connection attempt but not the open tunnel.
   const opening = new AbortController();
   const abort = (): void => opening.abort();
   signal.addEventListener('abort', abort);
