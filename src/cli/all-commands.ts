@@ -5,6 +5,7 @@ import { isNodeEventKind, NODE_EVENT_KINDS, type NodeEventKind } from '../node/e
 import { quoted } from '../node/text.js';
 import { addClientOptions, type ClientFlags, joined, timeoutOption, upTo } from './client-options.js';
 import { addOperators } from './cluster/operator-commands.js';
+import type { StatusFlags } from './cluster/status.js';
 import type { HealthyFlags } from './healthy.js';
 import { SHELLS, type Shell } from './help/completion.js';
 import { CliOption } from './help/help.js';
@@ -47,7 +48,8 @@ function addStart(program: Command, io: CliIo, finish: Finish): void {
 
 function addWatching(program: Command, io: CliIo, finish: Finish): void {
   const status = program.command('status').description('Show the status of a node and its cluster');
-  status.action(async (flags: ClientFlags) => finish(await (await import('./cluster/status.js')).runStatus(io, flags)));
+  status.addOption(new Option('--header', 'Print the column names first: FIELD and VALUE').conflicts('json'));
+  status.action(async (flags: StatusFlags) => finish(await (await import('./cluster/status.js')).runStatus(io, flags)));
 
   const peers = program.command('peers').description("List a node's peers");
   peers.action(async (flags: ClientFlags) => finish(await (await import('./cluster/status.js')).runPeers(io, flags)));

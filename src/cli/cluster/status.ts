@@ -89,13 +89,17 @@ function stateOf({ status, assessment, stalled, waiting, quorum, members }: Node
   return members?.down ? 'degraded' : status;
 }
 
+export interface StatusFlags extends ClientFlags {
+  readonly header?: true;
+}
+
 /** `status`: prints the status of the node and its cluster. */
-export async function runStatus(io: CliIo, flags: ClientFlags): Promise<number> {
+export async function runStatus(io: CliIo, flags: StatusFlags): Promise<number> {
   const client = clientOf(io, flags);
   const status = await client.status({ verbose: true });
   const rows = (io.stdout.isTty ? readableRows : fieldRows)({ ...status, status: stateOf(status) });
   const shown = rows.map((row) => row.map((cell) => withUrl(cell, client.url, flags)));
-  return print(io, flags, status, undefined, shown);
+  return print(io, flags, status, undefined, flags.header ? [['FIELD', 'VALUE'], ...shown] : shown);
 }
 
 /** Formats a node's address so that it can be passed to `--url`. */

@@ -23,6 +23,17 @@ describe('status', () => {
     );
   });
 
+  test('puts the column names above the same rows with --header', async () => {
+    const { stdout } = await run(world, 'status');
+    expect((await run(world, 'status', '--header')).stdout).toBe(`FIELD\tVALUE\n${stdout}`);
+    expect((await run({ ...world, tty: true }, 'status', '--header')).stdout).toMatch(/^FIELD +VALUE\nstatus /);
+  });
+
+  test('rejects --header with --json', async () => {
+    const ran = await run(world, 'status', '--header', '--json');
+    expect(ran).toMatchObject({ code: 2, stdout: '', stderr: expect.stringMatching(/--header.*--json/) });
+  });
+
   test('shows a node whose transfers keep timing out as "stalled", with the reason', async () => {
     const { stdout } = await run({ answer: () => jsonAnswer({ ...status, stalled: 'check the MTU' }) }, 'status');
     expect(stdout.split('\n')).toEqual(expect.arrayContaining(['status\tstalled', 'stalled\tcheck the MTU']));
