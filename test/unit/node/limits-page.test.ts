@@ -164,12 +164,12 @@ const LIMITS: readonly Row[] = [
   ["Sockets that haven't sent `hello`", MAX_WAITING_SOCKETS, seconds(HELLO_TIMEOUT_MS)],
   ['Frame size', mib(MAX_FRAME_BYTES), kib(MAX_FIRST_BYTES)],
   ['Incomplete frames', budget('frames')],
-  ['Frames per child', FRAMES_PER_SECOND, FRAME_BURST],
-  ['Queue to children', mib(MAX_QUEUED_BYTES), mib(MAX_QUEUED_BYTES_OF_ALL), budget('children')],
-  ['Writes batched for children', MAX_WAITING_WRITES, mib(MAX_WAITING_BYTES)],
-  ['Pending requests per child', MAX_QUESTIONS_UNDER_WAY],
-  ['Queued repair requests of all children', mib(MAX_WAITING_QUESTION_BYTES)],
-  ["A child's unconfirmed writes", MAX_OUTBOX_WRITES, budget('outbox')],
+  ['Frames per attached node', FRAMES_PER_SECOND, FRAME_BURST],
+  ['Queue to attached nodes', mib(MAX_QUEUED_BYTES), mib(MAX_QUEUED_BYTES_OF_ALL), budget('children')],
+  ['Writes batched for attached nodes', MAX_WAITING_WRITES, mib(MAX_WAITING_BYTES)],
+  ['Pending requests per attached node', MAX_QUESTIONS_UNDER_WAY],
+  ['Queued repair requests of all attached nodes', mib(MAX_WAITING_QUESTION_BYTES)],
+  ["An attached node's unconfirmed writes", MAX_OUTBOX_WRITES, budget('outbox')],
   ['Parent candidates', MAX_VIEW_MEMBERS, MAX_DIALS],
 ];
 
