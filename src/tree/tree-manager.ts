@@ -92,7 +92,7 @@ export class TreeManager {
   /** Takes ownership of an inbound link. */
   accept(link: ChildLink): void {
     if (this.role === 'substrate') this.substrate.accept(link);
-    else link.close(CLOSE.tryAgainLater, 'this node accepts no children');
+    else link.close(CLOSE.tryAgainLater, 'this node accepts no attached nodes');
   }
 
   /**

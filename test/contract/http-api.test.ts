@@ -177,7 +177,7 @@ describe('node information', () => {
     expect(await ask(node.port, 'GET', '/readyz')).toMatchObject({ status: 200, body: Buffer.from('ready') });
     const verbose = await ask(node.port, 'GET', '/readyz?verbose');
     expect(verbose.body.toString()).toMatch(
-      /^\[\+\] serving: accepting requests\n\[\+\] member: not removed\n\[\+\] cluster: [\da-f]{16}\n\[\+\] peers: \d+ live[^\n]*\n\[\+\] tree: substrate, 0 attached\n\[\+\] data: [\w .]+\nready\n$/,
+      /^\[\+\] serving: accepting requests\n\[\+\] member: not removed\n\[\+\] cluster: [\da-f]{16}\n\[\+\] peers: \d+ live[^\n]*\n\[\+\] tree: member, 0 attached\n\[\+\] data: [\w .]+\nready\n$/,
     );
   });
 });

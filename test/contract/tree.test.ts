@@ -43,7 +43,7 @@ describe('an attached transient', () => {
       peers: [],
       children: [{ id: 'child', enclave: 'default' }],
     });
-    expect(await readiness(parent)).toMatch(/^\[\+\] tree: substrate, 1 attached$/m);
+    expect(await readiness(parent)).toMatch(/^\[\+\] tree: member, 1 attached$/m);
 
     expect(await status(child)).toMatchObject({ role: 'transient', attachment: 'attached', parent: above });
     expect(await topology(child)).toMatchObject({

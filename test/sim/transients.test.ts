@@ -30,7 +30,7 @@ it('a transient can write as soon as it is attached, without waiting for seeds t
   expect(world.clients.get(parent, 'k')?.value).toBe(write.value);
 });
 
-it('a new node accepts no children while it waits for its seeds, for at most a second', async () => {
+it('a new node accepts no attached nodes while it waits for its seeds, for at most a second', async () => {
   const world = new World(3);
   const dark = world.network.machineAt({ host: '10.9.9.9', port: 8080 });
   dark.hasPower = false;

@@ -135,7 +135,9 @@ export function likelyMistakes(config: NodeConfig): readonly string[] {
   const isBesideOpenDoor = hasTokens && config.clusterSecrets.length === 0 && !isLoopback(config.host ?? '');
   const isKeyIdle = config.omegaPublicKeys.length > 0 && !hasRootListSource(config);
   return [
-    ...(isKeyIdle ? ['the omega public key has no effect because no root list is configured; set --omega-domain'] : []),
+    ...(isKeyIdle
+      ? ['the trusted public key has no effect because no root list is configured; set --omega-domain']
+      : []),
     ...(isBesideOpenDoor
       ? [
           'client tokens do not protect your data without a cluster secret: anyone who can reach this node can join as a peer, then read ' +

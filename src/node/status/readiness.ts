@@ -108,15 +108,14 @@ function peersCheck({ gossip, belonging, tree, self }: DataPlane): ReadinessChec
  * transient don't count towards a quorum, so a cluster of such nodes would have no replicas.
  */
 function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }: DataPlane): ReadinessCheck {
-  if (role === 'substrate')
-    return { name: 'tree', ok: true, detail: `substrate, ${substrate.children.length} attached` };
+  if (role === 'substrate') return { name: 'tree', ok: true, detail: `member, ${substrate.children.length} attached` };
   const { parent, state, isParentCutOff } = transient.status;
   if (hasOwnAddress) {
     const address = formatHostPort(self.address);
     const detail = `no other node can reach this node at ${address}: restart it with the correct --address, or with --inbound false`;
     return { name: 'tree', ok: false, detail };
   }
-  if (parent === undefined) return { name: 'tree', ok: true, detail: `transient, ${state}` };
+  if (parent === undefined) return { name: 'tree', ok: true, detail: `no parent, ${state}` };
   const trouble = isParentCutOff ? ', which is cut off from the majority; looking for another parent' : '';
   return { name: 'tree', ok: true, detail: `attached to ${parent.id}${trouble}` };
 }

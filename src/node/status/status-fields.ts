@@ -160,7 +160,7 @@ export const STATUS_FIELDS = {
   }),
   /** Only a substrate sends `children` and `room`. Only a transient sends `attachment` and the fields after it. */
   role: field({
-    description: '`substrate` or `transient`.',
+    description: '`substrate` for a member, or `transient` for an attached node.',
     schema: ({ text }) => text,
     value: ({ core }) => core.tree.role,
   }),

@@ -59,7 +59,7 @@ export class ChildWrites {
     this.#children = children;
     this.#view = view;
     this.#composer = composer;
-    this.#sent = new Dedup(ports, 'repram_tree_sent_down', 'Ids of writes sent down to children');
+    this.#sent = new Dedup(ports, 'repram_tree_sent_down', 'Ids of writes sent down to attached nodes');
     this.#rounds = new WriteRounds(ports, gossip, children);
     this.#outcomes = outcomeCounters(ports.metrics);
   }
@@ -125,7 +125,7 @@ function withoutReply(put: PutMessage): PutMessage {
 function outcomeCounters(metrics: Metrics): Readonly<Record<ChildWriteResult, Counter>> {
   return countersBy(metrics, {
     name: 'repram_tree_child_writes_total',
-    help: 'Writes received from children, by outcome.',
+    help: 'Writes received from attached nodes, by outcome.',
     label: 'outcome',
     values: ['held', 'passed', 'dropped', 'misplaced'],
   });
@@ -173,7 +173,7 @@ class WriteRounds {
     this.#gossip = gossip;
     this.#children = children;
     this.#counters = counters(metrics, {
-      repram_tree_writes_down_total: 'Copies of writes sent to children.',
+      repram_tree_writes_down_total: 'Copies of writes sent to attached nodes.',
     });
   }
 

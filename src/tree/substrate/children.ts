@@ -27,10 +27,10 @@ export class Children {
     this.#max = max;
     this.#counters = counters(metrics, {
       repram_tree_queues_relieved_total:
-        'Slow children disconnected because the send buffers of all children exceeded the total limit.',
+        'Slow attached nodes disconnected because all send buffers together exceeded the total limit.',
     });
-    metrics.gauge('repram_tree_queued_bytes', 'Bytes queued for children.', () => this.#sum(allBytes));
-    metrics.gauge('repram_tree_children', 'Attached children.', () => this.size);
+    metrics.gauge('repram_tree_queued_bytes', 'Bytes queued for attached nodes.', () => this.#sum(allBytes));
+    metrics.gauge('repram_tree_children', 'Nodes attached to this node.', () => this.size);
   }
 
   get size(): number {

@@ -49,12 +49,12 @@ export class QuestionHandler {
     this.#turns = new Turns(ports);
     this.#answered = countersBy(ports.metrics, {
       name: 'repram_tree_questions_total',
-      help: 'Requests from children, by response status.',
+      help: 'Requests from attached nodes, by response status.',
       label: 'status',
       values: ANSWER_STATUSES,
     });
     this.#counters = counters(ports.metrics, {
-      repram_tree_questions_excessive_total: 'Requests rejected because the child had too many in flight.',
+      repram_tree_questions_excessive_total: 'Requests rejected because an attached node had too many in flight.',
     });
   }
 
