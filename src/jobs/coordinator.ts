@@ -17,6 +17,11 @@ const TAKEOVER_MS = 1000;
 /** The calls that rely on the index being complete. */
 const READS_INDEX: ReadonlySet<JobCall['kind']> = new Set(['take', 'release', 'stats', 'aside']);
 
+const PARTIAL: JobOutcome = {
+  kind: 'declined',
+  why: 'the node may lack tasks, because it is full or has a lower --max-ttl than other nodes',
+};
+
 /** A running voter that could coordinate. `member` is absent for this node. */
 export interface Candidate {
   readonly instance: string;
@@ -33,6 +38,7 @@ export class Coordinator {
   readonly #self: Self;
   readonly #gossip: Gossip;
   readonly #increments: Batches;
+  readonly #index: TaskIndex;
   readonly #queues: Queues;
   /** The last takeover, and the situation in which it started. */
   #takeover: { readonly situation: string; readonly finished: Promise<void> } | undefined;
@@ -42,14 +48,14 @@ export class Coordinator {
     self: Self,
     gossip: Gossip,
     index: TaskIndex,
-    maxSeconds: number,
   ) {
     this.#clock = ports.clock;
     this.#self = self;
     this.#gossip = gossip;
-    const counters = new Counters(ports, gossip.conditional, maxSeconds);
+    this.#index = index;
+    const counters = new Counters(ports, gossip.conditional);
     this.#increments = new Batches((call) => counters.increment(call));
-    this.#queues = new Queues(ports, gossip.conditional, index, maxSeconds);
+    this.#queues = new Queues(ports, gossip.conditional, index);
   }
 
   /** The running voters, in the order of the list. */
@@ -74,7 +80,8 @@ export class Coordinator {
     }
     if (call.kind === 'increment') return this.#increments.add(call);
     if (READS_INDEX.has(call.kind)) await this.#takeOver();
-    return this.#queues.run(call);
+    const outcome = await this.#queues.run(call);
+    return outcome.kind === 'empty' && this.#index.isPartial ? PARTIAL : outcome;
   }
 
   #objectionTo({ kind }: JobCall): string | undefined {

@@ -35,24 +35,25 @@ function countsOf(present: Entry | undefined, steps: readonly Increment[]): read
   });
 }
 
+function planOf(present: Entry | undefined, steps: readonly Increment[]): NewValue | 'keep' {
+  const counts = countsOf(present, steps) ?? [];
+  const first = steps[counts.findIndex(({ refusal }) => refusal === undefined)];
+  if (first === undefined) return 'keep';
+  return { bytes: Buffer.from(String(counts.at(-1)?.value)), ttlSeconds: present ? KEEP_TTL : first.ttlSeconds };
+}
+
 /** Decides a batch of increments with one conditional write. Runs on the coordinator. */
 export class Counters {
   readonly #ports: { readonly clock: Clock; readonly store: Store };
   readonly #writer: Pick<ConditionalWriter, 'update'>;
-  readonly #maxSeconds: number;
 
-  constructor(
-    ports: { readonly clock: Clock; readonly store: Store },
-    writer: Pick<ConditionalWriter, 'update'>,
-    maxSeconds: number,
-  ) {
+  constructor(ports: { readonly clock: Clock; readonly store: Store }, writer: Pick<ConditionalWriter, 'update'>) {
     this.#ports = ports;
     this.#writer = writer;
-    this.#maxSeconds = maxSeconds;
   }
 
   async increment({ key, steps }: CallOf<'increment'>): Promise<JobOutcome> {
-    const plan = (present: Entry | undefined): NewValue | 'keep' => this.#plan(present, steps);
+    const plan = (present: Entry | undefined): NewValue | 'keep' => planOf(present, steps);
     const likely = plan(this.#ports.store.get(key));
     const ttlSeconds = likely === 'keep' || likely.ttlSeconds === KEEP_TTL ? undefined : likely.ttlSeconds;
     const update = { plan, ttlSeconds, isUnfenced: true, isLikelyKept: likely === 'keep' };
@@ -65,13 +66,5 @@ export class Counters {
     const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};
     const leftMs = Math.max(0, Math.min(expiresAtMs - this.#ports.clock.nowMs(), mostSeconds * 1000));
     return { kind: 'counted', counts, leftMs, entry };
-  }
-
-  #plan(present: Entry | undefined, steps: readonly Increment[]): NewValue | 'keep' {
-    const counts = countsOf(present, steps) ?? [];
-    const first = steps[counts.findIndex(({ refusal }) => refusal === undefined)];
-    if (first === undefined) return 'keep';
-    const ttlSeconds = present === undefined ? Math.min(first.ttlSeconds, this.#maxSeconds) : KEEP_TTL;
-    return { bytes: Buffer.from(String(counts.at(-1)?.value)), ttlSeconds };
   }
 }

@@ -76,7 +76,7 @@ export class Forwarding {
     for (const { member, instance } of this.#coordinator.candidates) {
       if (member !== undefined && this.#clock.monotonicMs() < (this.#skipped.get(member) ?? 0)) continue;
       const outcome = await (member ? this.#ask(member, instance, call) : this.#coordinator.run(call));
-      if (outcome.kind !== 'declined') return outcome;
+      if (outcome.kind !== 'declined' && outcome.kind !== 'full') return outcome;
     }
     const outcome = await this.#coordinator.run(call);
     return outcome.kind === 'declined' ? { kind: 'undecided', why: outcome.why } : outcome;

@@ -7,12 +7,14 @@ import type { Store, StoreObserver } from '../gossip/ports/store.js';
 import { within } from '../gossip/ports/timers.js';
 import { PendingValues } from '../gossip/replication/writes/writer.js';
 import type { ReplicaReply, ReplicaRequest } from '../gossip/wire/requests.js';
+import { VOTE_TIMEOUT_MS } from '../gossip/wire/votes.js';
 import { Batches } from './batches.js';
 import { isJobCall, type JobCall, type JobOutcome, MAX_CALLS, OVERLOADED } from './calls.js';
 import { Coordinator } from './coordinator.js';
 import { Forwarding } from './forwarding.js';
+import { Gate } from './gate.js';
 import { Takes } from './takes.js';
-import { TaskIndex } from './task-index.js';
+import { type IndexedStore, TaskIndex } from './task-index.js';
 import { Tickets } from './tickets.js';
 
 /** A member gets a reply after this long even if its call is still running. Peers take a slow connection for broken. */
@@ -22,12 +24,7 @@ const UNSUPPORTED: JobOutcome = { kind: 'declined', why: "another node doesn't s
 
 export interface JobsPorts extends Ports {
   readonly clock: ClusterClock;
-  readonly store: Store & { observeReserved(observer: StoreObserver): void };
-}
-
-export interface JobsOptions {
-  readonly maxTtlSeconds: number;
-  readonly writeTimeoutMs: number;
+  readonly store: Store & IndexedStore & { observeReserved(observer: StoreObserver): void };
 }
 
 /**
@@ -44,16 +41,20 @@ export class Jobs {
   readonly #increments: Batches;
   readonly #tickets: Tickets;
   readonly #values: PendingValues;
+  /** The other calls never wait behind these, so that no lease is lost to a burst. */
+  readonly #gates: Partial<Record<JobCall['kind'], Gate>>;
   #running = 0;
 
-  constructor(ports: JobsPorts, self: Self, gossip: Gossip, { maxTtlSeconds, writeTimeoutMs }: JobsOptions) {
+  constructor(ports: JobsPorts, self: Self, gossip: Gossip, writeTimeoutMs: number) {
+    const timeoutMs = writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#clock = ports.clock;
     this.index = new TaskIndex(ports);
-    this.#coordinator = new Coordinator(ports, self, gossip, this.index, maxTtlSeconds);
-    this.#forwarding = new Forwarding(ports, gossip, this.#coordinator, writeTimeoutMs || SEND_TIMEOUT_MS);
+    this.#coordinator = new Coordinator(ports, self, gossip, this.index);
+    this.#forwarding = new Forwarding(ports, gossip, this.#coordinator, timeoutMs);
     this.#increments = new Batches((call) => this.#forwarding.send(call));
     this.#tickets = new Tickets(ports.clock, self.instance);
     this.#values = new PendingValues(ports);
+    this.#gates = { add: new Gate(ports.clock, timeoutMs), take: new Gate(ports.clock, timeoutMs) };
     this.takes = new Takes(ports.clock, this.index, (call) => this.run(call));
     ports.store.observeReserved(this.index);
     gossip.replica.onJob = (request, isAttached) => this.#receive(request, isAttached);
@@ -63,7 +64,8 @@ export class Jobs {
   async run(call: JobCall): Promise<JobOutcome> {
     if (call.kind === 'increment') return this.#increments.add(call);
     if (call.kind === 'release') await this.takes.end(call.leaseId);
-    return this.#limited(call, () => this.#forwarding.send(call));
+    const send = (): Promise<JobOutcome> => this.#forwarding.send(call);
+    return this.#limited(call, () => this.#gates[call.kind]?.pass(bytesOf(call), send) ?? send());
   }
 
   stop(): void {
@@ -71,7 +73,7 @@ export class Jobs {
   }
 
   async #limited(call: JobCall, run: () => Promise<JobOutcome>): Promise<JobOutcome> {
-    const bytes = call.kind === 'add' ? call.data.byteLength : 0;
+    const bytes = bytesOf(call);
     if (this.#running >= MAX_CALLS || !this.#values.take(bytes, bytes)) return OVERLOADED;
     this.#running++;
     const outcome = await run();
@@ -80,14 +82,21 @@ export class Jobs {
     return outcome;
   }
 
-  async #receive({ call, ticket, instance }: ReplicaRequest<'job'>, isAttached: boolean): Promise<ReplicaReply<'job'>> {
+  async #receive(request: ReplicaRequest<'job'>, isAttached: boolean): Promise<ReplicaReply<'job'>> {
+    const { call, ticket, instance, clusterMs = 0 } = request;
     if (!isJobCall(call)) return replyOf(UNSUPPORTED);
     if (isAttached) return replyOf(await this.run(call));
     if (ticket === undefined || instance === undefined) return replyOf(UNSUPPORTED);
+    // The sender of an old request may have moved on to another coordinator. If it hasn't, it asks again.
+    if (this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'job' };
     const run = (): Promise<JobOutcome> => this.#limited(call, () => this.#coordinator.run(call));
     const outcome = await within(this.#clock, this.#tickets.once(instance, ticket, run), REPLY_MS);
     return outcome === undefined ? { op: 'job' } : replyOf(outcome);
   }
+}
+
+function bytesOf(call: JobCall): number {
+  return call.kind === 'add' ? call.data.byteLength : 0;
 }
 
 function replyOf({ entry, ...outcome }: JobOutcome): ReplicaReply<'job'> {

@@ -2,15 +2,17 @@ import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Store } from '../gossip/ports/store.js';
 import type { ConditionalWriter, Update, UpdateOutcome } from '../gossip/voting/conditional-writer.js';
 import { type CallOf, type JobOutcome, type ListedTask, MAX_TASK_BYTES, type QueueCall } from './calls.js';
-import { decodeTask, encodeTask, keyOfTask, stateOf, type Task, type TaskName } from './task.js';
+import { decodeTask, encodeTask, isExhausted, keyOfTask, stateOf, type Task, type TaskName } from './task.js';
 import type { IndexedTask, TaskIndex } from './task-index.js';
 
 /** Maximum number of tasks on a page. Their data may also take at most `MAX_TASK_BYTES`. */
 const PAGE_TASKS = 100;
 /** A task whose key is blocked is tried again after at most this time, because an operator may end the block. */
-const BLOCKED_MS = 10_000;
-/** A take ends after this many tasks that the voters didn't confirm. Those tasks aren't tried again. */
-const MAX_MISSES = 256;
+const BLOCKED_MS = 60_000;
+/** A blocked task also goes to the end of its queue, so that it doesn't hold up newer tasks again. */
+const LAST_PLACE = { ms: Number.MAX_SAFE_INTEGER, logical: 0 } as const;
+/** After this time, a take tries no further task. Its caller may have moved on to another coordinator. */
+const TAKE_MS = 1000;
 
 const UNMET: JobOutcome = { kind: 'unmet' };
 
@@ -30,19 +32,18 @@ export class Queues {
   readonly #store: Store;
   readonly #writer: Pick<ConditionalWriter, 'update'>;
   readonly #index: TaskIndex;
-  readonly #maxSeconds: number;
+  /** The last running take of each lease id. Bounded by `MAX_CALLS`. */
+  readonly #taking = new Map<string, Promise<JobOutcome>>();
 
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store },
     writer: Pick<ConditionalWriter, 'update'>,
     index: TaskIndex,
-    maxSeconds: number,
   ) {
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#writer = writer;
     this.#index = index;
-    this.#maxSeconds = maxSeconds;
   }
 
   run(call: QueueCall): JobOutcome | Promise<JobOutcome> {
@@ -50,7 +51,7 @@ export class Queues {
       case 'add':
         return this.#add(call);
       case 'take':
-        return this.#take(call);
+        return this.#takeInTurn(call);
       case 'renew':
         return this.#asWorker(call, (task, nowMs) => this.#leased(task, call, nowMs));
       case 'done':
@@ -69,13 +70,12 @@ export class Queues {
   }
 
   async #add(call: CallOf<'add'>): Promise<JobOutcome> {
-    const { id, requestId, data, delayMs, maxAttempts } = call;
+    const { id, requestId, data, ttlSeconds, delayMs, maxAttempts } = call;
     const key = keyOfTask(call);
-    // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
-    if (id === requestId && this.#store.lastVersion(key) !== undefined) return { kind: 'added', isNew: true };
-    const ttlSeconds = Math.min(call.ttlSeconds, this.#maxSeconds);
     const order = this.#clock.version('');
-    const plan: Update['plan'] = (present) => {
+    const plan: Update['plan'] = (present, wasUsed) => {
+      // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
+      if (id === requestId && wasUsed) return 'keep';
       const [former, addedMs] = [decodeTask(present), this.#clock.nowMs()];
       if (former !== undefined && stateOf(former, addedMs) !== 'expired') return 'keep';
       const [expiresAtMs, dueMs] = [addedMs + ttlSeconds * 1000, addedMs + delayMs];
@@ -84,17 +84,29 @@ export class Queues {
     };
     const isLikelyKept = this.#store.get(key) !== undefined;
     const outcome = await this.#writer.update(key, { plan, ttlSeconds, isUnfenced: true, isLikelyKept });
-    if (outcome.kind === 'kept') return { kind: 'added', isNew: decodeTask(outcome.present)?.requestId === requestId };
+    if (outcome.kind === 'kept')
+      return { kind: 'added', isNew: [id, decodeTask(outcome.present)?.requestId].includes(requestId) };
     return outcome.kind === 'changed' ? { kind: 'added', isNew: true } : outcome;
   }
 
-  async #take(call: CallOf<'take'>): Promise<JobOutcome> {
+  /** A repeated take waits for the first, so that it finds that take's lease. */
+  async #takeInTurn(call: CallOf<'take'>): Promise<JobOutcome> {
+    const endMs = this.#clock.monotonicMs() + TAKE_MS;
+    const take = (): Promise<JobOutcome> => this.#take(call, endMs);
+    const turn = this.#taking.get(call.leaseId)?.then(take) ?? take();
+    this.#taking.set(call.leaseId, turn);
+    const outcome = await turn;
+    if (this.#taking.get(call.leaseId) === turn) this.#taking.delete(call.leaseId);
+    return outcome;
+  }
+
+  async #take(call: CallOf<'take'>, endMs: number): Promise<JobOutcome> {
     const step: Step = (task, nowMs) => {
       if (isLeasedAs(call.leaseId, task, nowMs)) return this.#leased(task, call, nowMs);
       if (stateOf(task, nowMs) !== 'waiting') return 'keep';
       return this.#leased({ ...task, attempts: task.attempts + 1 }, call, nowMs);
     };
-    for (let misses = 0; misses < MAX_MISSES; misses++) {
+    while (this.#clock.monotonicMs() < endMs) {
       const queue = this.#index.queue(call.queue);
       const task = queue?.leases.get(call.leaseId) ?? queue?.first;
       if (queue === undefined || task === undefined) return { kind: 'empty' };
@@ -116,12 +128,12 @@ export class Queues {
     }
     if (!('blockedMs' in outcome)) return this.#index.set(queue, id, task);
     const dueMs = this.#clock.nowMs() + Math.min(outcome.blockedMs, BLOCKED_MS);
-    this.#index.set(queue, id, { ...task, leaseId: '', dueMs });
+    this.#index.set(queue, id, { ...task, leaseId: '', dueMs, order: LAST_PLACE });
   }
 
   /** A lease never gets shorter, because a delayed copy of an earlier call may arrive after a renewal. */
   #leased(task: Task, { leaseId, leaseSeconds }: CallOf<'take' | 'renew'>, nowMs: number): Task {
-    return { ...task, leaseId, dueMs: Math.max(task.dueMs, nowMs + Math.min(leaseSeconds, this.#maxSeconds) * 1000) };
+    return { ...task, leaseId, dueMs: Math.max(task.dueMs, nowMs + leaseSeconds * 1000) };
   }
 
   /** Undoes a take whose caller has stopped waiting. */
@@ -174,5 +186,5 @@ function outcomeOf(outcome: UpdateOutcome): JobOutcome {
   if (outcome.kind !== 'changed') return outcome.kind === 'kept' ? UNMET : outcome;
   const task = decodeTask(outcome.entry);
   if (task?.leaseId) return { kind: 'leased', entry: outcome.entry };
-  return { kind: 'ok', isSetAside: task !== undefined && task.attempts >= task.maxAttempts };
+  return { kind: 'ok', isSetAside: task !== undefined && isExhausted(task) };
 }

@@ -5,8 +5,8 @@ import type { TaskIndex } from './task-index.js';
 
 /** The pause after the coordinator had no task although this node's index shows one. Any change ends the pause. */
 const PAUSE = { baseMs: 10, capMs: 1000 } as const;
-/** Timers can't be set for more than 24 days, and a delay may be longer. */
-const MAX_TIMER_MS = 3_600_000;
+/** How often a line checks whether the index has become partial. One worker then keeps asking the coordinator. */
+const CHECK_MS = 1000;
 
 export interface Taken {
   readonly outcome: JobOutcome;
@@ -119,7 +119,7 @@ export class Takes {
     line.asking--;
     if (outcome.kind === 'empty' && worker.mayWait) line.idle.add(worker);
     else worker.resolve({ outcome, waitedMs });
-    const isMiss = outcome.kind !== 'leased' && line.changes === changes && this.#index.queue(line.queue)?.first;
+    const isMiss = outcome.kind !== 'leased' && line.changes === changes && this.#expectedIn(line) > 0;
     if (isMiss) line.pausedMs = this.#clock.nowMs() + ceilingMs(line.misses++, PAUSE);
     this.#wakeSoon(line);
   }
@@ -143,17 +143,22 @@ export class Takes {
     line.isWakeDue = false;
     line.timer?.cancel();
     if (line.idle.size + line.asking === 0) this.#lines.delete(line.queue);
-    const [queue, nowMs] = [this.#index.queue(line.queue), this.#clock.nowMs()];
-    if (queue === undefined) return;
+    const nowMs = this.#clock.nowMs();
     const isPaused = nowMs < line.pausedMs;
-    const wanted = isPaused ? 0 : queue.waiting;
+    const nextMs = isPaused ? line.pausedMs : this.#index.queue(line.queue)?.nextDueMs;
+    const wanted = isPaused ? 0 : this.#expectedIn(line);
     for (const worker of line.idle) {
       if (line.asking >= wanted) break;
       line.idle.delete(worker);
       void this.#ask(line, worker);
     }
-    const nextMs = isPaused ? line.pausedMs : queue.nextDueMs;
-    if (nextMs === undefined || line.idle.size === 0) return;
-    line.timer = this.#clock.setTimer(Math.min(nextMs - nowMs, MAX_TIMER_MS), () => this.#wakeSoon(line));
+    if (line.idle.size === 0) return;
+    const ms = nextMs === undefined ? CHECK_MS : Math.min(nextMs - nowMs, CHECK_MS);
+    line.timer = this.#clock.setTimer(ms, () => this.#wakeSoon(line));
+  }
+
+  /** Returns how many tasks the coordinator may have. */
+  #expectedIn({ queue }: Line): number {
+    return Math.max(this.#index.queue(queue)?.waiting ?? 0, this.#index.isPartial ? 1 : 0);
   }
 }

@@ -10,6 +10,8 @@ import { decodeTask, nameOfTask, stateOf, type TaskFacts, type TaskState } from 
 const TASK_BYTES = 512;
 const QUEUE_BYTES = 2048;
 
+export type IndexedStore = Pick<Store, 'countBeside'> & { readonly isFull: boolean };
+
 export interface IndexedTask extends TaskFacts {
   readonly id: string;
   /** `reserved` means that this node is voting on a lease for it. */
@@ -112,16 +114,23 @@ export class TaskIndex implements StoreObserver {
   /** Called when a task of the queue has changed. The store's write may still be in progress. */
   onChange: ((queue: string) => void) | undefined;
   readonly #clock: Clock;
-  readonly #store: Pick<Store, 'countBeside'>;
+  readonly #store: IndexedStore;
   /** The queues that have tasks. Bounded by the storage cap. */
   readonly #queues = new Map<string, QueueIndex>();
   readonly #expired: Counter;
+  /** When the last task expires that this node's maximum TTL has cut short. */
+  #cutUntilMs = 0;
 
-  constructor(ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: Pick<Store, 'countBeside'> }) {
+  constructor(ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: IndexedStore }) {
     this.#clock = ports.clock;
     this.#store = ports.store;
     const help = 'Tasks of queues that expired before they were done. Every node counts its own copy.';
     this.#expired = ports.metrics.counter('repram_queue_tasks_expired_total', help);
+  }
+
+  /** Whether other nodes may have tasks that this node lacks. */
+  get isPartial(): boolean {
+    return this.#store.isFull || this.#clock.nowMs() < this.#cutUntilMs;
   }
 
   get names(): Iterable<string> {
@@ -141,8 +150,9 @@ export class TaskIndex implements StoreObserver {
 
   stored(entry: Entry): void {
     const [name, task] = [nameOfTask(entry.key), decodeTask(entry)];
-    if (name !== undefined && task !== undefined) this.set(name.queue, name.id, task);
-    else this.removed(entry.key, 'deleted');
+    if (name === undefined || task === undefined) return this.removed(entry.key, 'deleted');
+    if (task.expiresAtMs >= entry.expiresAtMs + 1000) this.#cutUntilMs = Math.max(this.#cutUntilMs, task.expiresAtMs);
+    this.set(name.queue, name.id, task);
   }
 
   set(name: string, id: string, task: TaskFacts): void {

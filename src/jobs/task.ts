@@ -31,8 +31,13 @@ export type TaskState = 'waiting' | 'running' | 'delayed' | 'aside' | 'expired';
 export function stateOf(task: TaskFacts, nowMs: number): TaskState {
   if (nowMs < task.dueMs && task.leaseId !== '') return 'running';
   if (nowMs >= task.expiresAtMs) return 'expired';
-  if (task.attempts >= task.maxAttempts) return 'aside';
+  if (isExhausted(task)) return 'aside';
   return nowMs < task.dueMs ? 'delayed' : 'waiting';
+}
+
+/** Whether the task has no attempts left, or no time for another. */
+export function isExhausted({ attempts, maxAttempts, dueMs, expiresAtMs }: TaskFacts): boolean {
+  return attempts >= maxAttempts || dueMs >= expiresAtMs;
 }
 
 export interface TaskName {
@@ -53,6 +58,8 @@ export function nameOfTask(key: string): TaskName | undefined {
 
 /** A later release may append fields. */
 const HEAD = /^task1(?: \d{1,16}){7} [\w-]{1,64} [\w-]{0,64}(?: |$)/;
+/** The line is padded to its greatest length, so that a take needs no room on a full node. */
+const HEAD_BYTES = 216;
 const MAX_HEAD_BYTES = 512;
 const LINE_FEED = 10;
 
@@ -68,7 +75,8 @@ export function encodeTask(task: Task, nowMs: number): NewValue {
   const fields = [order.ms, order.logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId, leaseId];
   // Subtract the millisecond that the decider adds to every TTL. Otherwise an hour could grow to 3,601 seconds.
   const ttlSeconds = Math.max(1, Math.ceil((Math.max(leftMs, leaseId === '' ? 0 : waitMs) - 1) / 1000));
-  return { bytes: Buffer.concat([Buffer.from(`task1 ${fields.join(' ')}\n`), data]), ttlSeconds };
+  const head = `task1 ${fields.join(' ')}`.padEnd(HEAD_BYTES);
+  return { bytes: Buffer.concat([Buffer.from(`${head}\n`), data]), ttlSeconds };
 }
 
 /** Returns `undefined` if there is no value, or if a client of an earlier release has written something else. */
@@ -78,7 +86,10 @@ export function decodeTask(entry: Entry | undefined): Task | undefined {
   const start = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.byteLength, MAX_HEAD_BYTES));
   const head = start.toString('latin1', 0, Math.max(0, start.indexOf(LINE_FEED)));
   if (!HEAD.test(head)) return undefined;
-  const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = ''] = head.split(' ');
+  const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = ''] = head.split(
+    ' ',
+    10,
+  );
   return {
     order: { ms: Number(ms), logical: Number(logical) },
     attempts: Number(attempts),

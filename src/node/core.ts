@@ -128,7 +128,7 @@ function buildDataPlane(
     store,
     transport,
     gossip,
-    jobs: new Jobs({ ...ports, store }, self, gossip, config),
+    jobs: new Jobs({ ...ports, store }, self, gossip, config.writeTimeoutMs),
     serving: gossip.serving,
     search,
     seeds,

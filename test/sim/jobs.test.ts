@@ -15,11 +15,15 @@ const counting = (step = {}) => ({ kind: 'increment', key: 'hits', steps: [{ by:
 const taskIn = ({ entry }) => entry && { ...nameOfTask(entry.key), ...decodeTask(entry) };
 const times = (count, make) => Array.from({ length: count }, (_, index) => make(index));
 
-async function cluster(size, config = {}) {
+async function cluster(size, configOf = () => ({})) {
   const site = new Site();
   const machines = times(size, (index) => index + 1);
   const disks = machines.map(() => new SimDisk());
-  const optionsOf = (machine) => ({ seeds: [1, 2].slice(0, size), disk: disks[machine - 1], config });
+  const optionsOf = (machine) => ({
+    seeds: [1, 2].slice(0, size),
+    disk: disks[machine - 1],
+    config: configOf(machine),
+  });
   const nodes = await site.startAll('n', machines, optionsOf);
   const voters = nodes[0].core.gossip.voters.list.voters.map(({ id }) => nodes.find((node) => node.id === id));
   const run = (call, node = nodes.at(-1)) => site.result(node.core.jobs.run(call));
@@ -139,20 +143,60 @@ test('a running task outlives its TTL, a waiting one is counted as expired, and 
   expect(nodes.map(({ core }) => core.store.held.bytes)).toEqual([0, 0, 0]);
 });
 
-test.each([10, 5000, 60_000])('workers can empty a queue of %i-byte tasks that has filled the nodes', async (bytes) => {
-  const { site, nodes, run, take } = await cluster(3, { maxStorageBytes: 400_000 });
-  let added = 0;
-  while ((await run(adding(`t${added}`, { data: Buffer.alloc(bytes) }))).kind === 'added') added++;
-  await site.run(3);
-  while ((await run(adding(`t${added}`, { data: Buffer.alloc(bytes) }))).kind === 'added') added++;
-  expect(await run(adding('more', { data: Buffer.alloc(bytes) }))).toMatchObject({ kind: 'full' });
-  for (let done = 0; done < added; ) {
+test.each([
+  [1, 60_000],
+  [3, 10],
+  [3, 5000],
+  [5, 5000],
+])('workers can empty %i nodes that a burst of %i-byte tasks has filled', async (size, bytes) => {
+  const { site, nodes, run, take } = await cluster(size, () => ({ maxStorageBytes: 150_000 + 5 * bytes }));
+  const adds = times(150, (index) =>
+    nodes[index % size].core.jobs.run(adding(`t${index}`, { data: Buffer.alloc(bytes) })),
+  );
+  const kinds = (await site.result(Promise.all(adds))).map(({ kind }) => kind);
+  expect(kinds).toEqual(expect.arrayContaining(['added', 'full']));
+  const left = new Set(kinds.flatMap((kind, index) => (kind === 'added' ? [`t${index}`] : [])));
+  while (left.size > 0 && site.world.elapsedMs < 120_000) {
     const task = await take();
-    if (task) done += Number((await run({ kind: 'done', ...task })).kind === 'ok');
-    else await site.run(1);
-    expect(site.world.elapsedMs).toBeLessThan(120_000);
+    if (task === undefined) await site.run(1);
+    else if ((await run({ kind: 'done', ...task })).kind === 'ok') left.delete(task.id);
   }
-  expect(nodes[0].core.jobs.index.stats(queue)).toMatchObject({ waiting: 0 });
+  expect(left.size).toBe(0);
+});
+
+test.each([{ maxStorageBytes: 200_000 }, { maxTtlSeconds: 20, minTtlSeconds: 1 }])(
+  'a coordinator with %j hides no task, even from its own workers',
+  async (config) => {
+    const { site, nodes, voters, run } = await cluster(3, (machine) => (machine === 1 ? config : {}));
+    expect(voters[0].id).toBe('n1');
+    await site.result(nodes[1].put('filler', Buffer.alloc(180_000), 3600));
+    const { result } = nodes[0].core.jobs.takes.begin(taking());
+    expect(await run(adding('a', { data: Buffer.alloc(30_000), delayMs: 30_000 }))).toMatchObject({ kind: 'added' });
+    expect(taskIn((await site.result(result)).outcome)).toMatchObject({ id: 'a' });
+  },
+);
+
+test('a coordinator that has stalled runs no abandoned call', async () => {
+  const { site, world, voters, run, take } = await cluster(3);
+  await run(adding('first'));
+  await site.run(1);
+  world.stall(voters[0], 3000);
+  const id = newId();
+  const calls = [adding(id, { requestId: id }), taking()].map((call) => voters[2].core.jobs.run(call));
+  const [, first] = await site.result(Promise.all(calls));
+  for (const task of [taskIn(first), await take(voters[2])]) await run({ kind: 'done', ...task }, voters[2]);
+  await run(adding('last'), voters[2]);
+  await site.run(5);
+  expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting: 1, running: 0 });
+});
+
+test('overlapping takes with one lease id get one task, and a delay beyond the TTL sets it aside', async () => {
+  const { site, nodes, run } = await cluster(3);
+  for (const id of ['a', 'b']) await run(adding(id));
+  const call = taking();
+  const tasks = (await site.result(Promise.all(nodes.map(({ core }) => core.jobs.run(call))))).map(taskIn);
+  expect(tasks.map(({ id }) => id)).toEqual(['a', 'a', 'a']);
+  expect(await run({ kind: 'retry', ...tasks[0], delayMs: 4_000_000 })).toMatchObject({ isSetAside: true });
 });
 
 test('tasks whose votes were lost with a majority do not hold up newer tasks', async () => {

@@ -49,8 +49,9 @@ export interface Proposal {
    * Chooses what replaces the current value: a new value, `nothing` to delete it, or `keep` to leave it unchanged.
    *
    * @param present its `bytes` are empty, unless `readsValue` is set or an older node wrote the value
+   * @param wasUsed whether the voters know of any version of the key, even a deleted one
    */
-  plan(present: Present): ProposedValue;
+  plan(present: Present, wasUsed?: boolean): ProposedValue;
   /** Whether `plan` needs the value's bytes, and a creation time that is never too early. */
   readonly readsValue?: true;
   /** Set if nobody gets the new version as a fencing number. It may then share a millisecond with the last version. */
@@ -198,7 +199,7 @@ export class Decider {
     if (seen === undefined) return undefined;
     const { decided, newest } = seen;
     const present = presentOf(this.#ports, key, newest, proposal);
-    if (present === 'no-bytes' || proposal.plan(present) !== 'keep') return undefined;
+    if (present === 'no-bytes' || proposal.plan(present, newest !== undefined) !== 'keep') return undefined;
     return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided) };
   }
 
@@ -279,7 +280,7 @@ class ProposalState {
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal);
     // After a jump of cluster time, a stored copy may look older than it is. A register's copy never does.
     if (present === 'no-bytes' || (present && this.#proposal.readsValue && !last)) return undefined;
-    const plan = this.#proposal.plan(present);
+    const plan = this.#proposal.plan(present, newest !== undefined);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return undefined;
     return this.#offer(newest, present, plan);
   }
@@ -331,7 +332,7 @@ class ProposalState {
     }
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal, nowMs);
     if (present === 'no-bytes') return this.#askForValue();
-    const plan = this.#isFull ? 'keep' : this.#proposal.plan(present);
+    const plan = this.#isFull ? 'keep' : this.#proposal.plan(present, newest !== undefined);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, knowledge, present);
     return this.#change(ballot, newest, present, plan);
   }

@@ -1,5 +1,5 @@
 import { Node, Yallist } from 'yallist';
-import { endOf } from '../basics/entry.js';
+import { type Entry, endOf } from '../basics/entry.js';
 import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../basics/version.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
@@ -214,6 +214,24 @@ export class Registers {
     return contestedMs !== undefined && this.#clock.monotonicMs() - contestedMs < CONTESTED_MS;
   }
 
+  /**
+   * Runs `store`, which stores a decision. If the store is full, it tries again without counting the registers. The
+   * value is in memory anyway, and a burst of votes could otherwise fill a node with values that nobody can read.
+   */
+  moveToStore<T>({ key, version }: Entry, store: () => T): T {
+    const result = store();
+    const register = this.#registers.get(key)?.value;
+    if (register?.decided?.bytes === undefined || compareVersions(register.decided.version, version) !== 0)
+      return result;
+    if (!this.#isShared(register)) {
+      this.#store.countBeside(-this.#bytes);
+      store();
+      this.#store.countBeside(this.#bytes);
+    }
+    if (this.#isShared(register)) this.#dropValue(register);
+    return result;
+  }
+
   /** Returns what this node knows about the key. */
   look(key: string): Told {
     return this.#tell({ key }, this.#registers.get(key)?.value);
@@ -362,7 +380,7 @@ export class Registers {
 
   /** Whether the proposer would have made the same offer after hearing what this voter knows. */
   #fits({ key, decided, replacesValue }: VoteStep, register: Register | undefined): boolean {
-    if (decided === undefined || register?.offers !== undefined || sizeOf(decided) > this.#store.capacity) return false;
+    if (decided === undefined || register?.offers !== undefined || !this.#canStore(key, decided)) return false;
     const own = register?.decided;
     if (own !== undefined && !continuesHistory(decided, own)) return false;
     const newest = this.#tell({ key }, register).held ?? own;
@@ -385,10 +403,17 @@ export class Registers {
   #accept(step: VoteStep, known: Node<Register> | undefined): StepResult {
     const { key, ballot } = step;
     const decided = withOwnExpiry(step, known?.value.decided);
-    const fits = sizeOf(decided) <= this.#store.capacity || isSame(known?.value.decided, decided);
+    const fits = this.#canStore(key, decided) || isSame(known?.value.decided, decided);
     if (!fits || (known === undefined && !this.#hasRoomFor(step, false))) return { kind: 'full' };
     this.#set(known ?? this.#add(key, ballot), ballot, decided);
     return { kind: 'accepted' };
+  }
+
+  /** A full node still replaces a value with one that is no larger. Otherwise a full queue could never be emptied. */
+  #canStore(key: string, decided: Decided | undefined): boolean {
+    const size = sizeOf(decided);
+    if (size <= this.#store.capacity || size <= sizeOf(this.get(key)?.decided)) return true;
+    return size <= (this.#store.get(key)?.bytes.byteLength ?? 0);
   }
 
   /** @param isNewValue true if the register is for a new value, which may not use the last part of the storage */
@@ -465,7 +490,7 @@ export class Registers {
   }
 
   #dropValue(register: Register): void {
-    register.decided = register.decided && withoutValue(register.decided);
+    if (register.decided?.bytes !== undefined) register.decided = withoutValue(register.decided);
     if (register.bytes > 0) this.#count(register);
     this.#large.delete(register);
   }

@@ -64,7 +64,7 @@ export class Voting {
     this.decider = new Decider(proposing, peers.self, this.#polls, options.timeoutMs, (entry, vote) =>
       this.#share(entry, vote),
     );
-    this.voters.acceptor.onCommitted = (entry) => this.replicas?.keep(entry);
+    this.voters.acceptor.onCommitted = (entry) => this.registers.moveToStore(entry, () => this.replicas?.keep(entry));
     this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
     const recalls = new PendingValues(ports);
     // A value that doesn't reach the store may have lost its proposer, so finish its vote with a recall. That resends
@@ -85,7 +85,7 @@ export class Voting {
   #share(entry: Entry, vote: WonVote | undefined): Promise<unknown> | undefined {
     const { replicas } = this;
     if (replicas === undefined) return undefined;
-    const message = replicas.keep(entry);
+    const message = this.registers.moveToStore(entry, () => replicas.keep(entry));
     if (this.voters.list?.voters.length === 1) return replicas.spread(message);
     const resend = (missed: string): void => replicas.announce(message, (id) => id === missed);
     const told = vote ? this.#polls.commit(vote.step, vote.holders, resend) : [];

@@ -47,7 +47,7 @@ export const JOB_SCHEMAS = {
   Count: object({
     value: z.int().describe('The counter after this call.'),
     counted: z.boolean().describe('False if the call would have passed the limit.'),
-    expires_in: whole.describe('Seconds until the counter expires, rounded up. 0 if it does not exist.'),
+    expires_in: whole.describe('Seconds until the counter expires, rounded up, and at least 1.'),
   }),
   QueueAdded: object({
     id,
@@ -57,7 +57,9 @@ export const JOB_SCHEMAS = {
   QueueTaken: object({ task: takenTask.nullable().describe('`null` if no task came in time.') }),
   QueueRenewed: object({ lease }),
   QueueDone: object({ done: z.literal(true) }),
-  QueueRetried: object({ set_aside: z.boolean().describe('True if this was the last attempt.') }),
+  QueueRetried: object({
+    set_aside: z.boolean().describe('True if this was the last attempt, or the delay outlasts the task.'),
+  }),
   QueueReleased: object({ released: z.boolean().describe('False if the take had no task.') }),
   QueueRestored: object({ restored: z.literal(true) }),
   QueueStats: queueStats,

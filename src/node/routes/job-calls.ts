@@ -63,13 +63,14 @@ export const JOB_CALLS = {
     code: OPERATIONS.INCREMENT,
     needs: ['key'],
     takes: ['by', 'limit', 'initial_ttl'],
-    async run({ key, by = 1, limit, initial_ttl: ttlSeconds = DEFAULT_TTL_SECONDS }, { run }) {
+    async run({ key, by = 1, limit, initial_ttl: ttl = DEFAULT_TTL_SECONDS }, { run, maxTtlSeconds }) {
+      const ttlSeconds = Math.min(ttl, maxTtlSeconds);
       const outcome = await run({ kind: 'increment', key, steps: [{ by, limit, ttlSeconds }] });
       if (outcome.kind === 'not-a-number') return refusal(422, NOT_A_NUMBER);
       if (outcome.kind !== 'counted' || outcome.counts[0] === undefined) return failure(outcome, UNKNOWN_COUNT);
       const { value, refusal: why } = outcome.counts[0];
       if (why === REFUSALS.range) return refusal(422, BEYOND_RANGE);
-      const json = { value, counted: why === undefined, expires_in: Math.ceil(outcome.leftMs / 1000) };
+      const json = { value, counted: why === undefined, expires_in: Math.max(1, Math.ceil(outcome.leftMs / 1000)) };
       return json.counted ? success(json) : { ...success(json, 409), retryAfter: json.expires_in };
     },
   }),
@@ -94,8 +95,14 @@ export const JOB_CALLS = {
     code: OPERATIONS.TAKE,
     needs: ['queue'],
     takes: ['wait', 'lease', 'lease_id'],
-    async run({ queue, wait = 0, lease = DEFAULT_LEASE_SECONDS, lease_id: leaseId = randomUUID() }, { take }) {
-      const { outcome, waitedMs } = await take({ kind: 'take', queue, leaseId, leaseSeconds: lease }, wait);
+    async run(
+      { queue, wait = 0, lease = DEFAULT_LEASE_SECONDS, lease_id: leaseId = randomUUID() },
+      { take, maxTtlSeconds },
+    ) {
+      const { outcome, waitedMs } = await take(
+        { kind: 'take', queue, leaseId, leaseSeconds: Math.min(lease, maxTtlSeconds) },
+        wait,
+      );
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
       if (task === undefined) return failure(outcome, `Outcome unknown: repeat the call with lease_id=${leaseId}`);
       return success({ task });
@@ -105,7 +112,8 @@ export const JOB_CALLS = {
     code: OPERATIONS.RENEW,
     needs: ['queue', 'id', 'lease_id'],
     takes: ['lease'],
-    async run({ queue, id, lease_id: leaseId, lease: leaseSeconds = DEFAULT_LEASE_SECONDS }, { run }) {
+    async run({ queue, id, lease_id: leaseId, lease: asked = DEFAULT_LEASE_SECONDS }, { run, maxTtlSeconds }) {
+      const leaseSeconds = Math.min(asked, maxTtlSeconds);
       const outcome = await run({ kind: 'renew', queue, id, leaseId, leaseSeconds });
       const lease = leaseJson(outcome.entry);
       return lease === undefined ? failure(outcome) : success(lease);
