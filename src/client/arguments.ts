@@ -1,4 +1,4 @@
-import { MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../gossip/basics/limits.js';
+import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../gossip/basics/limits.js';
 import { KEEP_TTL } from '../gossip/wire/conditional-change.js';
 import { BadUsage, TooLarge } from './errors.js';
 import { BEARER_TOKEN, parseDuration, withoutSecrets } from './http-api.js';
@@ -33,6 +33,41 @@ export function lifetime(ttl: unknown, name = 'ttl'): number {
   const seconds = milliseconds(name, ttl) / 1000;
   if (Number.isInteger(seconds)) return Math.min(seconds, MAX_WIRE_TTL_S);
   throw new BadUsage(`option '${name}' must be a whole number of seconds; got ${shown(ttl)}`);
+}
+
+export function optionalLifetime(name: string, duration: unknown): number | undefined {
+  return duration === undefined ? undefined : lifetime(duration, name);
+}
+
+/** Converts an optional delay, which may be 0, to the form that nodes accept. */
+export function delayText(name: string, delay: unknown): string | undefined {
+  return delay === undefined ? undefined : `${Math.min(waitingMs(name, delay), 1000 * MAX_WIRE_TTL_S)}ms`;
+}
+
+/** Checks an optional number. */
+export function wholeNumber(
+  name: string,
+  value: number | undefined,
+  min: number = Number.MIN_SAFE_INTEGER,
+  max: number = Number.MAX_SAFE_INTEGER,
+): number | undefined {
+  if (value === undefined || (Number.isInteger(value) && value >= min && value <= max)) return value;
+  throw new BadUsage(`option '${name}' must be a whole number from ${min} to ${max}; got ${shown(value)}`);
+}
+
+export function queueName(name: unknown): string {
+  if (typeof name === 'string' && /^\w[\w.:-]{0,127}$/.test(name)) return name;
+  throw new BadUsage(
+    `a queue's name must be 1 to 128 of A-Z a-z 0-9 _ . : - and start with a letter, a digit or _; got ${shown(name)}`,
+  );
+}
+
+export function taskId(id: unknown): string {
+  if (typeof id === 'string' && /^\P{Cc}+$/u.test(id) && sizeOf(id, MAX_ID_BYTES) <= MAX_ID_BYTES)
+    return wellFormed('id', id);
+  throw new BadUsage(
+    `a task's id must be a string of 1 to ${MAX_ID_BYTES} bytes without control characters; got ${shown(id)}`,
+  );
 }
 
 /** The TTL of a write: seconds, `keep`, or `undefined` for the node's default. */
@@ -108,7 +143,7 @@ export type RequestBody = string | Uint8Array<ArrayBuffer>;
 export async function bodyOf(value: unknown): Promise<RequestBody> {
   const bytes = isBlob(value) ? new Uint8Array(await readBlob(value)) : bytesOf(value);
   const body = bytes ?? (typeof value === 'string' ? wellFormed('value', value) : jsonOf(value));
-  const size = sizeOf(body);
+  const size = sizeOf(body, MAX_VALUE_BYTES);
   if (size <= MAX_VALUE_BYTES) return body;
   throw new TooLarge(`value must be at most ${MAX_VALUE_BYTES} bytes; got ${size}`, 413);
 }
@@ -156,8 +191,8 @@ interface FileReaderLike {
  * Returns the size in bytes. Skips encoding if a string is certainly within the limit, so the result can be an
  * underestimate.
  */
-function sizeOf(body: RequestBody): number {
-  if (typeof body !== 'string' || 3 * body.length <= MAX_VALUE_BYTES) return body.length;
+export function sizeOf(body: RequestBody, limit: number): number {
+  if (typeof body !== 'string' || 3 * body.length <= limit) return body.length;
   return new TextEncoder().encode(body).length;
 }
 

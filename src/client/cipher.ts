@@ -72,8 +72,8 @@ export class Cipher {
   }
 
   /** Returns the value that was encrypted for `key`. Rejects with a `NotReadable` error that says why it can't. */
-  async decrypt(key: string, stored: Bytes): Promise<Bytes> {
-    const subject = `the value of '${key}'`;
+  async decrypt(key: string, stored: Bytes, shownKey: string = key): Promise<Bytes> {
+    const subject = `the value of '${shownKey}'`;
     if (!isEncrypted(stored)) {
       throw new NotEncrypted(`${subject} is not encrypted, so anyone could have written it; read it without a secret`);
     }
@@ -90,6 +90,14 @@ export class Cipher {
     } catch (cause) {
       throw new Damaged(`${subject} is damaged: it was changed, or copied from another key`, { cause });
     }
+  }
+
+  /** Like `decrypt`, but returns the `NotReadable` error, so that one bad value doesn't end a loop over many. */
+  tryDecrypt(key: string, stored: Bytes, shownKey: string = key): Promise<Bytes | NotReadable> {
+    return this.decrypt(key, stored, shownKey).catch((error: unknown) => {
+      if (error instanceof NotReadable) return error;
+      throw error;
+    });
   }
 
   /** Derives the keys on first use. On Workers, a call may use another call's result, but must not wait for it. */

@@ -24,19 +24,27 @@ import { ASYNC_DISPOSE, Closers, clientClosed } from './closing.js';
 import type { NodeRequest } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
+import { BadUsage } from './errors.js';
+import { increment } from './jobs/increment.js';
+import { TaskQueue } from './jobs/queue.js';
+import { MAX_POLLS } from './jobs/take.js';
 import { IF_ABSENT } from './session-format.js';
+import { Slots } from './slots.js';
 import type {
   Change,
   Claim,
   ClaimOptions,
+  Count,
   Decided,
   DeleteOptions,
   Entry,
+  IncrementOptions,
   KeyInfo,
   KeysOptions,
   Listing,
   Presence,
   PutOptions,
+  QueueOptions,
   ReadOptions,
   ReplaceOptions,
   Repram,
@@ -61,14 +69,15 @@ export class Client implements Repram {
   readonly #turns: Turns;
   readonly #order: WriteOrder;
   readonly #updates: Updates;
-  /** Set if the client has a secret. Values only pass through `#bodyOf` and `#entryOf`, which use it. */
+  /** Set if the client has a secret. */
   readonly #cipher: Cipher | undefined;
   readonly #warn: (message: string) => void;
   #hasWarnedOfTtl = false;
-  /** Calls that may wait forever. */
+  /** Calls that may wait forever, and the calls on counters and queues. */
   readonly #waits = new Closers();
-  /** Claims and kept values. */
+  /** Claims, tasks and kept values. */
   readonly #renewals = new Closers();
+  readonly #polls = new Slots(MAX_POLLS);
   #closed: Promise<void> | undefined;
 
   constructor(nodes: Nodes, warn: (message: string) => void, cipher?: Cipher) {
@@ -294,6 +303,19 @@ export class Client implements Repram {
       return this.#entryOf(key, answer).catch(() => new ReadEntry(key, answer));
     },
   };
+
+  async increment(key: string, options: IncrementOptions = {}): Promise<Count> {
+    this.#checkCall('increment', options, ['by', 'limit', 'initialTtl', 'signal']);
+    if (this.#cipher !== undefined)
+      throw new BadUsage("a counter can't be encrypted, because the nodes must read it; use a client without a secret");
+    return this.#waits.finish(increment(this.#nodes, key, options));
+  }
+
+  queue(name: string, options: QueueOptions = {}): TaskQueue {
+    this.#checkCall('queue', options, ['ttl', 'maxAttempts', 'lease']);
+    const shared = { nodes: this.#nodes, cipher: this.#cipher, polls: this.#polls, warn: this.#warn };
+    return new TaskQueue({ ...shared, calls: this.#waits, leases: this.#renewals }, name, options);
+  }
 
   async get(key: string, options?: ReadOptions): Promise<string | undefined> {
     return (await this.#readEntry('get', key, options))?.text();

@@ -43,6 +43,13 @@ export class Closers {
     }
   }
 
+  /** Makes `closeAll` wait for a call that is already running. */
+  finish<T>(running: Promise<T>): Promise<T> {
+    const unregister = this.add(() => running);
+    running.then(unregister, unregister);
+    return running;
+  }
+
   async closeAll(): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled([...this.#closers].map(async (close) => close()));

@@ -8,7 +8,7 @@ import {
   REMAINING_TTL_HEADER,
   SIZE_HEADER,
 } from './http-api.js';
-import type { Entry } from './types.js';
+import type { Bytes, Entry } from './types.js';
 
 /** A node's response, received over HTTP or a session. */
 export interface ClientAnswer {
@@ -59,39 +59,32 @@ export function whole(text: string): number | undefined {
 /** Created lazily because some test runners define `TextDecoder` only after this module has loaded. */
 let utf8: InstanceType<typeof TextDecoder> | undefined;
 
-export class ReadEntry implements Entry {
+/** The bytes of a value or a task. */
+export class Content {
   readonly key: string;
-  readonly size: number;
-  readonly ttl: number;
-  readonly expiresIn: number;
-  readonly createdAt: Date;
-  readonly version: string;
   readonly encrypted: boolean;
-  readonly #bytes: Uint8Array<ArrayBuffer>;
+  readonly #bytes: Bytes | NotReadable;
 
-  /** @param bytes the decrypted value, if it was decrypted */
-  constructor(key: string, { facts, bytes: stored }: ClientAnswer, bytes: Uint8Array<ArrayBuffer> = stored) {
+  /** @param bytes an error if decryption failed. Every method then throws it */
+  constructor(key: string, bytes: Bytes | NotReadable, encrypted: boolean) {
     this.key = key;
-    this.size = bytes.length;
-    this.ttl = facts.ttl ?? 0;
-    this.expiresIn = facts.expiresIn;
-    this.createdAt = new Date(facts.createdMs);
-    this.version = facts.version;
-    this.encrypted = isEncrypted(stored);
+    this.encrypted = encrypted;
     this.#bytes = bytes;
   }
 
-  bytes(): Uint8Array<ArrayBuffer> {
+  bytes(): Bytes {
+    if (!ArrayBuffer.isView(this.#bytes)) throw this.#bytes;
     return this.#bytes;
   }
 
   text(): string {
+    const bytes = this.bytes();
     // `ignoreBOM` preserves a byte order mark, which is part of the stored value.
     utf8 ??= new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
     try {
-      return utf8.decode(this.#bytes);
+      return utf8.decode(bytes);
     } catch {
-      if (isEncrypted(this.#bytes)) throw secretNeeded(this.key);
+      if (isEncrypted(bytes)) throw secretNeeded(this.key);
       throw new NotReadable(`the value of '${this.key}' is not valid UTF-8; read it as bytes`);
     }
   }
@@ -109,5 +102,27 @@ export class ReadEntry implements Entry {
 
   toString(): string {
     return this.text();
+  }
+}
+
+export class ReadEntry extends Content implements Entry {
+  readonly size: number;
+  readonly ttl: number;
+  readonly expiresIn: number;
+  readonly createdAt: Date;
+  readonly version: string;
+
+  /** @param bytes the result of decrypting the value, if the client has a secret */
+  constructor(
+    key: string,
+    { facts, bytes: stored }: Pick<ClientAnswer, 'facts' | 'bytes'>,
+    bytes: Bytes | NotReadable = stored,
+  ) {
+    super(key, bytes, isEncrypted(stored));
+    this.size = (ArrayBuffer.isView(bytes) ? bytes : stored).length;
+    this.ttl = facts.ttl ?? 0;
+    this.expiresIn = facts.expiresIn;
+    this.createdAt = new Date(facts.createdMs);
+    this.version = facts.version;
   }
 }

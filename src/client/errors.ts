@@ -47,14 +47,14 @@ export class NotReachable extends ClientError {
 }
 
 /**
- * A conditional write or a delete may or may not have been applied, because the node or a majority of its peers did not
- * respond. Read the key with `quorum` to find out.
+ * A conditional write, a delete, an increment or a call on a queue may or may not have been applied, because the node
+ * or a majority of its peers did not respond. Read the key with `quorum` to find out.
  */
 export class OutcomeUnknown extends ClientError {
   override readonly name = 'OutcomeUnknown';
 }
 
-/** The abort reason of `Claim.signal`. The claim was lost, and another client may hold it. */
+/** The abort reason of `Claim.signal` and `Task.signal`. The claim was lost, and another client may hold it. */
 export class ClaimLost extends ClientError {
   override readonly name = 'ClaimLost';
 }
@@ -142,6 +142,13 @@ export function refusal(
 /** Builds the error for a key that can't reach this node intact. Another URL may still work. */
 export function unsendableKey(url: string): Refused {
   return Object.assign(new Refused(unsendableKeyText(url), 400), { isFromNode: false });
+}
+
+/** A node doesn't know the calls on counters and queues. Its status makes the client try the other nodes. */
+export class TooOld extends Refused {
+  constructor(url: string) {
+    super(`${url} has no counters or queues; upgrade the node to 0.3.0 or later${pathHelp(url, 404)}`, 501);
+  }
 }
 
 const NOTHING = new Uint8Array(0);

@@ -226,6 +226,123 @@ export interface Presence {
 /** A list of results. Iterate over it with `for await`, or await it to get an array. */
 export interface Listing<T> extends AsyncIterable<T>, Promise<T[]> {}
 
+export interface IncrementOptions extends CallOptions {
+  /** What to add. Defaults to 1, and may be negative. */
+  readonly by?: number | undefined;
+  /** The maximum. If `by` is negative, a limit of 0 or less is the minimum, and a higher limit doesn't apply. */
+  readonly limit?: number | undefined;
+  /** The TTL of a new counter. Defaults to one hour. An existing counter keeps its expiry. */
+  readonly initialTtl?: Duration | undefined;
+}
+
+/** The result of `increment`. */
+export interface Count {
+  /** False if the call would have passed the limit. Nothing has changed then. */
+  readonly counted: boolean;
+  /** The counter after this call. */
+  readonly value: number;
+  /** Seconds until the counter expires, rounded up. */
+  readonly expiresIn: number;
+}
+
+/** Defaults for the calls on a `Queue`. */
+export interface QueueOptions {
+  /** How long a task can be taken. Defaults to one hour. */
+  readonly ttl?: Duration | undefined;
+  /** A task is set aside after this many takes. Defaults to 5. */
+  readonly maxAttempts?: number | undefined;
+  /** How long a dead worker keeps its task. Defaults to 30 s. */
+  readonly lease?: Duration | undefined;
+}
+
+export interface AddOptions extends CallOptions, Pick<QueueOptions, 'ttl' | 'maxAttempts'> {
+  /** Nobody gets the task for this long. Must be shorter than `ttl`. */
+  readonly delay?: Duration | undefined;
+  /** If the queue still has a task with this id, nothing is added. Random by default. */
+  readonly id?: string | undefined;
+}
+
+export interface Added {
+  readonly id: string;
+  /** False if the queue still has a task with this id. */
+  readonly added: boolean;
+}
+
+export interface TakeOptions extends CallOptions, Pick<QueueOptions, 'lease'> {
+  /** How long to wait for a task. Defaults to 0. */
+  readonly wait?: Duration | undefined;
+}
+
+export interface RetryOptions extends CallOptions {
+  /** Nobody gets the task for this long. Defaults to 0. */
+  readonly delay?: Duration | undefined;
+}
+
+export interface WorkOptions extends Pick<QueueOptions, 'lease'> {
+  /** How many tasks run at once. Defaults to 1. */
+  readonly concurrency?: number | undefined;
+  /** Stops taking tasks. `work` resolves when the running ones have finished. */
+  readonly signal?: AbortSignal | undefined;
+  /** The delay after the function throws. Defaults to 1 s, doubling with each attempt, up to a minute. */
+  readonly retryDelay?: Duration | undefined;
+  /** Called with each error that the loop survives. Defaults to a warning. If it throws, `work` stops and rejects. */
+  readonly onError?: ((error: unknown, task?: Task) => void) | undefined;
+}
+
+/** If a task can't be decrypted, `bytes`, `text` and `json` throw `NotReadable`. */
+export interface TaskContent extends Pick<Entry, 'bytes' | 'text' | 'json'> {
+  readonly id: string;
+  /** How often the task has been taken. 1 the first time. */
+  readonly attempts: number;
+}
+
+/** A task that belongs to this worker. Its lease renews itself until you call `done` or `retry`. */
+export interface Task extends TaskContent {
+  /** Fencing number, higher for each new worker of this task. */
+  readonly fence: number;
+  /** Aborts with `ClaimLost` if the lease is lost or the client is closed. */
+  readonly signal: AbortSignal;
+  /** Removes the task. Returns false if the lease was lost. */
+  done(options?: CallOptions): Promise<boolean>;
+  /** Puts the task back, or sets it aside after its last attempt. Returns false if the lease was lost. */
+  retry(options?: RetryOptions): Promise<boolean>;
+}
+
+export interface SetAsideTask extends TaskContent {
+  /** Seconds since the task was added. */
+  readonly age: number;
+  /** Seconds until the task expires. */
+  readonly expiresIn: number;
+}
+
+export interface QueueStats {
+  readonly waiting: number;
+  readonly running: number;
+  readonly delayed: number;
+  readonly setAside: number;
+  /** Seconds since the oldest waiting task was added. `undefined` if none is waiting. */
+  readonly oldestAge: number | undefined;
+}
+
+/** Hands each task to one worker at a time, and at least once unless the task expires. */
+export interface Queue {
+  readonly name: string;
+  /** Adds a task of up to 60 KiB. Strings and bytes are stored unchanged, and everything else as JSON. */
+  add(value: unknown, options?: AddOptions): Promise<Added>;
+  /** Takes the oldest waiting task. Returns `undefined` if none came within `wait`. */
+  take(options?: TakeOptions): Promise<Task | undefined>;
+  /**
+   * Calls `fn` with each task until `signal` aborts or the client is closed. If `fn` returns, the task is done. If it
+   * throws, the task is retried.
+   */
+  work(fn: (task: Task) => unknown, options?: WorkOptions): Promise<void>;
+  stats(options?: CallOptions): Promise<QueueStats>;
+  /** Lists the tasks that have used all their attempts, oldest first. */
+  listSetAside(options?: CallOptions): Listing<SetAsideTask>;
+  /** Puts a task back with fresh attempts. Returns false if it wasn't set aside. */
+  restore(id: string, options?: CallOptions): Promise<boolean>;
+}
+
 /** A client for a REPRAM cluster. Each call goes to one node and fails over to the others. */
 export interface Repram {
   /**
@@ -263,6 +380,14 @@ export interface Repram {
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
 
+  /**
+   * Adds to a whole number. A missing key counts as 0. A call counts at most once, and throws `OutcomeUnknown` if the
+   * client cannot tell whether it did. A client that encrypts can't count.
+   */
+  increment(key: string, options?: IncrementOptions): Promise<Count>;
+  /** Returns the queue with this name: up to 128 letters, digits and `_ . : -`. It sends no request. */
+  queue(name: string, options?: QueueOptions): Queue;
+
   /** Returns the value as a string, or `undefined` if the key doesn't exist. */
   get(key: string, options?: ReadOptions): Promise<string | undefined>;
   getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined>;
@@ -296,8 +421,8 @@ export interface Repram {
   watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
 
   /**
-   * Ends watches and `keep`, waits for pending writes, releases claims and closes the sessions. Pending `wait` and
-   * `claim` calls, and all later calls, throw `BadUsage`. Calling it again is harmless.
+   * Ends watches, `work` and `keep`, waits for pending writes, releases claims and tasks, and closes the sessions.
+   * Pending `wait`, `claim` and `take` calls, and all later calls, throw `BadUsage`. Calling it again is harmless.
    */
   close(): Promise<void>;
   /** Supports `await using`. */

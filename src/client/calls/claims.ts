@@ -127,6 +127,7 @@ function leasedBy(claimant: Claimant): Leased {
   const { repram, nodes, key, text, ttl } = claimant;
   return {
     key,
+    texts: { subject: `the claim on '${key}'`, gone: 'it was overwritten or deleted' },
     nodes,
     closers: repram.closers,
     renew: (etag, signal) => repram.replace(key, text, { ttl, etag, signal }),

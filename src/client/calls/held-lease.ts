@@ -16,11 +16,16 @@ const REQUEST_SHARE = 1 / 3;
 /** How many times to try releasing a claim before leaving it to expire. */
 const RELEASES = 3;
 
+/** A shared abort reason. The default one would capture a stack for each task of a queue. */
+const OVER = new Error('the lease is over');
+
 type Grant = Pick<Decided, 'version' | 'ttl' | 'fence'>;
 
 /** What a lease is held on, and the requests that maintain it. */
 export interface Leased {
   readonly key: string;
+  /** For `ClaimLost`: what was lost, and the reason if the nodes say so. */
+  readonly texts: { readonly subject: string; readonly gone: string };
   readonly nodes: Nodes;
   readonly closers: Closers;
   /** Returns `undefined` if the version has changed. */
@@ -71,6 +76,10 @@ export class HeldLease implements Claim {
     return this.#ttlMs / 1000;
   }
 
+  get hasRunOut(): boolean {
+    return this.#isInDoubt;
+  }
+
   get #leftMs(): number {
     return this.#lease.leftMs(this.#ttlMs);
   }
@@ -106,15 +115,20 @@ export class HeldLease implements Claim {
 
   #lose(why: string): void {
     if (this.#over.signal.aborted) return;
+    this.stopRenewing();
+    this.#lost.abort(new ClaimLost(`lost ${this.#leased.texts.subject}: ${why}`));
+  }
+
+  /** For a holder that ends the lease with a request of its own. */
+  stopRenewing(): void {
     this.#end();
     this.#unregister();
-    this.#lost.abort(new ClaimLost(`lost the claim on '${this.key}': ${why}`));
   }
 
   #end(): void {
     this.#cancelEnd();
     this.#cancelRenewal();
-    this.#over.abort();
+    this.#over.abort(OVER);
   }
 
   /** @param ageMs counted from the last successful write */
@@ -151,7 +165,7 @@ export class HeldLease implements Claim {
     if (written === undefined) {
       if (this.#isInDoubt) return this.#expire();
       // An earlier attempt may have changed the version even though its response was lost.
-      if (!(await this.#isThere())) return this.#lose('it was overwritten or deleted');
+      if (!(await this.#isThere())) return this.#lose(this.#leased.texts.gone);
       throw new Error('not renewed yet');
     }
     this.#hold(written, lease);

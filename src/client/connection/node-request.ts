@@ -1,13 +1,15 @@
 import type { AskedTtl, RequestBody } from '../arguments.js';
+import { OPERATIONS } from '../session-format.js';
 
 export interface NodeRequest {
-  readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE';
-  /** Includes the query string. */
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
+  /** Includes the query string, except the part in `job`. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: RequestBody | undefined;
   /** The same call in the form that a session needs. Set only for calls that read or write a value. */
   readonly value?: ValueCall;
+  readonly job?: JobCall;
   readonly signal?: AbortSignal | undefined;
   /** Overrides the client's timeout. */
   readonly timeoutMs?: number | undefined;
@@ -30,4 +32,29 @@ interface ValueCall {
    * fail over to another node only if the first attempt certainly had no effect.
    */
   readonly condition?: string;
+}
+
+/** A call on a counter or a queue. */
+export interface JobCall {
+  /** One of `OPERATIONS`. */
+  readonly operation: number;
+  /** The counter's key or the queue's name. */
+  readonly subject: string;
+  /** Called just before each request is sent, because a take's wait and lease depend on that moment. */
+  query(url: string): string;
+}
+
+/** Whether the call ends with `OutcomeUnknown` once it may have been applied. Only its caller may repeat it. */
+export function isSentOnce({ method, value, job }: NodeRequest): boolean {
+  return job === undefined ? value?.condition !== undefined : method === 'POST';
+}
+
+/** Calls on queues can settle an unknown outcome, so they don't test a connection before they use it. */
+export function isOnQueue({ job }: NodeRequest): boolean {
+  return job !== undefined && job.operation !== OPERATIONS.INCREMENT;
+}
+
+export function pathOf({ path, job }: NodeRequest, url: string): string {
+  const query = job?.query(url);
+  return query ? `${path}${path.includes('?') ? '&' : '?'}${query}` : path;
 }

@@ -11,6 +11,7 @@ import {
   refusal,
   refusalOf,
   stillBusy,
+  TooOld,
   unreachable,
   unsendableKey,
 } from '../errors.js';
@@ -22,7 +23,7 @@ import { noAnswerWithin, pause, TimeUp, within } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { type Exchange, type ExchangeRequest, exchangeOver, type Fetch, fetchOf, type HttpReply } from './exchange.js';
 import { MajoritySearch } from './majority.js';
-import type { NodeRequest } from './node-request.js';
+import { isOnQueue, isSentOnce, type NodeRequest, pathOf } from './node-request.js';
 import { mustUseFetch } from './platform.js';
 import { Pulse } from './pulse.js';
 import { resendIfDropped } from './resend.js';
@@ -38,7 +39,14 @@ const NONE = Promise.resolve(undefined);
 const UNCOMPRESSED = { 'accept-encoding': 'identity' } as const;
 
 /** Statuses that are returned to the caller instead of being treated as errors. */
-const EXPECTED = { GET: [200, 304, 404], HEAD: [200, 304, 404], PUT: [201, 202], DELETE: [200, 404, 412] } as const;
+const EXPECTED = {
+  GET: [200, 304, 404],
+  HEAD: [200, 304, 404],
+  PUT: [201, 202],
+  POST: [200],
+  DELETE: [200, 404, 412],
+} as const;
+const EXPECTED_OF_JOB: readonly number[] = [200, 201, 409];
 const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
 
 /**
@@ -203,7 +211,7 @@ export class Nodes {
       const shareMs = (endMs - askedMs) / (queue.length + 1);
       if (isTooLate(call, faults.get(url), shareMs)) continue;
       const hangsMs = (queue.length > 0 ? HANGS_MS : LAST_HANGS_MS) + waitsMs;
-      const ask = call.value?.condition === undefined ? this.#askOne : this.#askOnce;
+      const ask = isSentOnce(call) ? this.#askOnce : this.#askOne;
       const outcome = await ask.call(this, url, call, shareMs + waitsMs, hangsMs);
       // Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately would be
       // retried forever.
@@ -251,7 +259,7 @@ export class Nodes {
    */
   async #askOnce(url: string, call: NodeRequest, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     const startMs = performance.now();
-    if (!call.isRenewal && this.#wasIdle(url)) {
+    if (!call.isRenewal && !isOnQueue(call) && this.#wasIdle(url)) {
       const health = await this.#askOne(url, { method: 'GET', path: HEALTH_PATH, signal: call.signal }, ms, hangsMs);
       if (health instanceof Error) return health;
       if (health.isCutOff && (await this.betterThan(url, call.signal)) !== undefined) {
@@ -268,9 +276,8 @@ export class Nodes {
       fault = unreachable(url, error);
       if (!mayHaveHappened(error)) return fault as Error;
     }
-    const what = call.method === 'PUT' ? 'written' : 'deleted';
-    const message = `'${call.value?.key}' may or may not have been ${what}: ${(fault as Error).message}`;
-    throw new OutcomeUnknown(message, { cause: fault });
+    if (call.job !== undefined) this.avoid(url);
+    throw new OutcomeUnknown(`${doubtAbout(call)}: ${(fault as Error).message}`, { cause: fault });
   }
 
   #wasIdle(url: string): boolean {
@@ -307,7 +314,7 @@ export class Nodes {
     // The socket may be free only because the calls ahead gave up, just before this one would have.
     const quietMs = performance.now() - HUNG_SHARE * hangsMs;
     const isHung = sinceMs < quietMs && !this.#pulse.hasHeard(url, quietMs);
-    const isLate = call.value?.condition !== undefined && leftOf(attempt) < Math.min(ms, HANGS_MS) / 2;
+    const isLate = isSentOnce(call) && leftOf(attempt) < Math.min(ms, HANGS_MS) / 2;
     if (!isHung && !isLate) return undefined;
     this.#sockets.release(url);
     return unreachable(url, isHung ? unresponsive(hangsMs) : noAnswerWithin(ms));
@@ -330,7 +337,7 @@ export class Nodes {
       return await this.#request(attempt);
     } catch (error) {
       // Retry once, because a keep-alive connection goes stale when its node restarts and we only find out by using it.
-      const mayRepeat = attempt.call.value?.condition === undefined && !(error instanceof TimeUp);
+      const mayRepeat = !isSentOnce(attempt.call) && !(error instanceof TimeUp);
       if (!mayRepeat || isInterruption(error) || !this.#pulse.hasHeard(attempt.url)) throw error;
       return await this.#request(attempt);
     } finally {
@@ -340,10 +347,10 @@ export class Nodes {
 
   #request(attempt: Attempt): Promise<ClientAnswer | Error> {
     const { url, call } = attempt;
-    const { method, path, body } = call;
+    const { method, body } = call;
     const headers = method === 'HEAD' ? { ...call.headers, ...UNCOMPRESSED } : (call.headers ?? {});
     const send = async (signal: AbortSignal): Promise<ClientAnswer | Error> => {
-      const reply = await this.#keyPaths.send<HttpReply>(url, path, {
+      const reply = await this.#keyPaths.send<HttpReply>(url, pathOf(call, url), {
         send: (sent) => this.#read(url, sent, { method, headers, body, signal }),
         get: (sent) => this.#read(url, sent, { method: 'GET', signal }),
         hasHeader: (answer, name) => answer.headers.has(name),
@@ -387,6 +394,13 @@ interface Attempt {
   readonly hangsMs: number;
 }
 
+function doubtAbout(call: NodeRequest): string {
+  const { method, path, value, job } = call;
+  if (job === undefined) return `'${value?.key}' may or may not have been ${method === 'PUT' ? 'written' : 'deleted'}`;
+  if (!isOnQueue(call)) return `'${job.subject}' may or may not have been incremented`;
+  return `'${path.split('/').at(-1)}' on the queue '${job.subject}' may or may not have been applied`;
+}
+
 function unresponsive(hangsMs: number): TimeUp {
   return new TimeUp(`the node has been unresponsive for ${hangsMs / 1000} s`);
 }
@@ -397,6 +411,7 @@ function leftOf({ startMs, ms }: Attempt): number {
 
 function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAnswer | Error {
   const { status, body } = response;
+  if (call.job !== undefined && status === 404 && isFromNode(response)) return new TooOld(url);
   const facts = factsIn(response.headers);
   // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
   const size = call.method === 'HEAD' ? facts.size : body.length;
@@ -418,8 +433,8 @@ function askAgain(queue: Queue, url: string, fault: Error, isFirst: boolean): vo
 }
 
 /** If the retry of a conditional call timed out, a clear rejection would turn into an unknown outcome. */
-function isTooLate({ value }: NodeRequest, former: Error | undefined, leftMs: number): boolean {
-  return value?.condition !== undefined && former instanceof Busy && leftMs < HANGS_MS / 2;
+function isTooLate(call: NodeRequest, former: Error | undefined, leftMs: number): boolean {
+  return isSentOnce(call) && former instanceof Busy && leftMs < HANGS_MS / 2;
 }
 
 /** Picks the more useful error. A node's `Busy` response explains more than a later timeout. */
@@ -431,18 +446,22 @@ function moreTelling(former: Error | undefined, latter: Error): Error {
  * Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A long
  * poll isn't repeated here, because only its caller knows how much longer to wait.
  */
-function isWorthRepeating({ value, waitsMs }: NodeRequest, { status }: ClientAnswer): boolean {
+function isWorthRepeating({ value, job, waitsMs }: NodeRequest, { status }: ClientAnswer): boolean {
+  if (job !== undefined) return false;
   return status !== 201 && value?.condition === undefined && !value?.isQuorum && waitsMs === undefined;
 }
 
-function isExpected({ method, value }: NodeRequest, status: number): boolean {
+function isExpected({ method, value, job }: NodeRequest, status: number): boolean {
+  if (job !== undefined) return EXPECTED_OF_JOB.includes(status);
   const isChange = method === 'PUT' && value?.condition !== undefined;
   return (isChange ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
 }
 
 /** Picks the error to throw, preferring a node's response to a connection error. */
 function failure(faults: readonly Error[], timeoutMs: number): Error {
-  const said = faults.find((fault) => !(fault instanceof NotReachable));
+  // An old node is to blame only if all are old. Otherwise the call may work when another node is back.
+  const isAllOld = faults.every((fault) => fault instanceof TooOld);
+  const said = faults.find((fault) => isAllOld || !(fault instanceof NotReachable || fault instanceof TooOld));
   if (said instanceof Busy) return stillBusy(said, timeoutMs);
   return said ?? new NotReachable(faults.map(({ message }) => message).join('; '), { cause: faults[0]?.cause });
 }

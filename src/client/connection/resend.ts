@@ -1,6 +1,6 @@
 import { MAX_BODY_BYTES } from '../session-format.js';
 import { onAbort, startTimeout } from '../time.js';
-import type { NodeRequest } from './node-request.js';
+import { isSentOnce, type NodeRequest } from './node-request.js';
 
 /** After this many milliseconds without a response, a request's connection is suspect. */
 const SUSPECT_MS = 1000;
@@ -27,7 +27,7 @@ export interface Resend<T> {
 export function resendIfDropped<T>({ call, wasIdle, send, checkNode }: Resend<T>, signal: AbortSignal): Promise<T> {
   const isPlainWrite = call.method === 'PUT' && call.value?.condition === undefined;
   // A large upload may only be slow, and would start over.
-  const mayResend = call.value?.condition === undefined && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
+  const mayResend = !isSentOnce(call) && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
   const suspectMs = (isPlainWrite && !wasIdle ? SUSPECT_WRITE_MS : SUSPECT_MS) + (call.waitsMs ?? 0);
   return new Promise((resolve) => {
     const running = new Set<AbortController>();

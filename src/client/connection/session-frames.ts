@@ -10,6 +10,8 @@ export interface SessionCall {
   readonly canFailOver?: boolean;
   /** In seconds. 0 uses the node's default. */
   readonly ttl?: number;
+  /** Marks a take that may wait. `WAIT` and `WATCH` always may. */
+  readonly isHeld?: boolean;
   readonly body?: RequestBody;
 }
 

@@ -5,7 +5,7 @@ import { type ClientAnswer, whole } from '../entry.js';
 import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
 import { every, noAnswerWithin, onAbort, pause, platformClock } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
-import type { NodeRequest } from './node-request.js';
+import { isOnQueue, isSentOnce, type JobCall, type NodeRequest } from './node-request.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
 
 /** Interval between checks for an idle or dead session. Counting checks leaves out the time that the process stalls. */
@@ -135,7 +135,7 @@ class Session {
       });
       answer.then(forget, forget);
     }
-    if (call.operation === OPERATIONS.WAIT || call.operation === OPERATIONS.WATCH) this.#held.add(id);
+    if (call.isHeld || call.operation === OPERATIONS.WAIT || call.operation === OPERATIONS.WATCH) this.#held.add(id);
     try {
       this.#send(id, call);
     } catch (error) {
@@ -291,14 +291,35 @@ export class Sessions {
    * Also rejects if the session closes after a conditional write was sent, since the write may have been applied.
    */
   async ask(url: string, call: NodeRequest, ms: number, canFailOver: boolean): Promise<SessionAnswer | undefined> {
+    if (call.job !== undefined) return this.#askJob(url, call, call.job, ms, canFailOver);
     const told = toldOf(call, canFailOver);
     if (told === undefined) return undefined;
     if (told.operation === OPERATIONS.WAIT) return this.hold(url, told, call.signal);
     const session = this.#sessionWith(url);
     const answer = await session?.ask(told, ms, call.signal);
     if (call.value?.condition === undefined) return answer?.status === BY_HTTP ? undefined : answer;
-    if (session !== undefined && answer === undefined) throw new Error('session closed before the response arrived');
-    return answer?.status === BY_HTTP || answer?.status === UNKNOWN ? undefined : answer;
+    return session && unlessForHttp(call, answer);
+  }
+
+  async #askJob(
+    url: string,
+    call: NodeRequest,
+    job: JobCall,
+    ms: number,
+    canFailOver: boolean,
+  ): Promise<SessionAnswer | undefined> {
+    const { waitsMs, signal, body } = call;
+    const isHeld = waitsMs !== undefined;
+    const line = this.#lineOf(url);
+    // After a lost session the node may be down, and HTTP finds that out without waiting for the backoff.
+    if (isHeld && !this.isOpenTo(url) && line.restsUntilMs <= performance.now())
+      await this.#openedWith(url, line, signal);
+    const session = isOnQueue(call) && this.isOpenTo(url) ? line.session : this.#sessionWith(url);
+    if (session === undefined || (isHeld && !session.canHoldMore)) return undefined;
+    const head = { operation: job.operation, key: job.subject, canFailOver, isHeld, body: job.query(url) };
+    const told = body === undefined ? head : changeOf(head, head.body, body);
+    if (told === undefined) return undefined;
+    return unlessForHttp(call, await session.ask(told, isHeld ? waitsMs + ANSWER_MS : ms, signal));
   }
 
   /**
@@ -399,9 +420,15 @@ const NEW_LINE: SessionSlot = {
   ...{ hasOpened: false, holds: true },
 };
 
+/** Handles the answer to an operation that earlier releases may not know. Returns `undefined` to use HTTP instead. */
+function unlessForHttp(call: NodeRequest, answer: SessionAnswer | undefined): SessionAnswer | undefined {
+  if (answer === undefined && isSentOnce(call)) throw new Error('session closed before the response arrived');
+  return answer?.status === BY_HTTP || answer?.status === UNKNOWN ? undefined : answer;
+}
+
 /** Converts a call to session format. Returns `undefined` if the call needs HTTP. */
 function toldOf({ method, value, body = '' }: NodeRequest, canFailOver: boolean): SessionCall | undefined {
-  if (value === undefined) return undefined;
+  if (value === undefined || method === 'POST') return undefined;
   const { key, ttl = 0, isQuorum = false, known = '', waitS, condition } = value;
   if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
   if (ttl === KEEP_TTL)

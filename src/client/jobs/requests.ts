@@ -1,0 +1,90 @@
+import { AGAIN_MS } from '../calls/conditional.js';
+import type { Cipher } from '../cipher.js';
+import type { Closers } from '../closing.js';
+import type { JobCall, NodeRequest } from '../connection/node-request.js';
+import type { Nodes } from '../connection/nodes.js';
+import type { ClientAnswer } from '../entry.js';
+import { isPassing, OutcomeUnknown } from '../errors.js';
+import { randomHex } from '../secrets.js';
+import { OPERATIONS } from '../session-format.js';
+import type { Slots } from '../slots.js';
+import { pause } from '../time.js';
+
+/** What queues need from their client. */
+export interface QueueContext {
+  readonly nodes: Nodes;
+  readonly cipher: Cipher | undefined;
+  /** The calls that `close()` ends or waits for. */
+  readonly calls: Closers;
+  readonly leases: Closers;
+  /** Limits the waiting takes, by queue. */
+  readonly polls: Slots;
+  warn(message: string): void;
+}
+
+export function randomId(): string {
+  // `randomUUID` is much faster, but browsers offer it only on https and localhost.
+  return crypto.randomUUID?.() ?? randomHex(16);
+}
+
+export function queryOf(parameters: Readonly<Record<string, string | number | undefined>>): string {
+  let query = '';
+  for (const [name, value] of Object.entries(parameters)) {
+    if (value !== undefined) query += `${query && '&'}${name}=${encodeURIComponent(value)}`;
+  }
+  return query;
+}
+
+const ROUTES = {
+  ADD: ['POST', '/add'],
+  TAKE: ['POST', '/take'],
+  RENEW: ['POST', '/renew'],
+  DONE: ['POST', '/done'],
+  RETRY: ['POST', '/retry'],
+  RELEASE: ['POST', '/release'],
+  RESTORE: ['POST', '/restore'],
+  STATS: ['GET', ''],
+  ASIDE: ['GET', '/set-aside'],
+} as const;
+
+export function queueRequest(
+  name: keyof typeof ROUTES,
+  queue: string,
+  query: string | JobCall['query'],
+  signal: AbortSignal | undefined,
+): NodeRequest {
+  const [method, end] = ROUTES[name];
+  const job = { operation: OPERATIONS[name], subject: queue, query: typeof query === 'string' ? () => query : query };
+  return { method, path: `/v1/queues/${queue}${end}`, job, signal };
+}
+
+export interface Settled {
+  readonly answer: ClientAnswer;
+  /** Set if an earlier attempt may have been applied. */
+  readonly doubt?: OutcomeUnknown;
+}
+
+/** Sends a call on a queue. After an unknown outcome, it repeats the call for up to the client's timeout. */
+export async function settle(nodes: Nodes, request: NodeRequest, urls?: readonly string[]): Promise<Settled> {
+  try {
+    return { answer: await nodes.ask(request, urls) };
+  } catch (error) {
+    if (error instanceof OutcomeUnknown) return repeat(nodes, request, error);
+    throw error;
+  }
+}
+
+async function repeat(nodes: Nodes, request: NodeRequest, doubt: OutcomeUnknown): Promise<Settled> {
+  const endMs = performance.now() + nodes.timeoutMs;
+  while (performance.now() < endMs) {
+    try {
+      return { answer: await nodes.ask({ ...request, timeoutMs: endMs - performance.now() }), doubt };
+    } catch (error) {
+      request.signal?.throwIfAborted();
+      // A rejection of this attempt says nothing about the first.
+      if (!isPassing(error)) break;
+    }
+    await pause(AGAIN_MS, request.signal);
+  }
+  throw doubt;
+}

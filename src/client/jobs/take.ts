@@ -1,0 +1,141 @@
+import { AGAIN_MS } from '../calls/conditional.js';
+import { Lease } from '../calls/lease.js';
+import { Busy, OutcomeUnknown } from '../errors.js';
+import { jsonIn } from '../json-answers.js';
+import { pause, within } from '../time.js';
+import type { TaskContent } from '../types.js';
+import { contentOf, type TaskJson } from './content.js';
+import { type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
+
+/** How many of a client's takes wait on the node, for each queue. The others wait in the client, which costs nothing. */
+export const MAX_POLLS = 32;
+
+/** Long-poll duration. Proxies may close connections that stay idle for longer. */
+const POLL_MS = 20_000;
+
+/** How long a take that has failed tries to release its task. After that, the lease runs out instead. */
+const RELEASE_MS = 3000;
+
+/** A take fails once this many tasks have arrived after the end of their lease. Each may cost an attempt. */
+const MAX_LATE = 2;
+
+interface TakenJson extends TaskJson {
+  readonly fence: number;
+  readonly lease: number;
+  readonly waited_ms: number;
+}
+
+/** A task with a lease that nothing renews yet. */
+export interface Taken {
+  readonly content: TaskContent;
+  readonly fence: number;
+  readonly leaseId: string;
+  /** The length of the lease that the node granted. */
+  readonly seconds: number;
+  readonly lease: Lease;
+}
+
+export interface TakeTerms {
+  readonly queue: string;
+  /** May be `Infinity`. */
+  readonly waitMs: number;
+  readonly leaseSeconds: number | undefined;
+  readonly signal: AbortSignal;
+}
+
+/** One call of `take`. All its requests have the same lease id, so repeating one never takes a second task. */
+export class Take {
+  readonly #context: QueueContext;
+  readonly #terms: TakeTerms;
+  readonly #endMs: number;
+  readonly #leaseId = randomId();
+  /** The node that got the latest request. */
+  #url: string | undefined;
+  /** Starts with the latest request. */
+  #lease = new Lease();
+  #late = 0;
+
+  constructor(context: QueueContext, terms: TakeTerms) {
+    this.#context = context;
+    this.#terms = terms;
+    this.#endMs = performance.now() + terms.waitMs;
+  }
+
+  async run(): Promise<Taken | undefined> {
+    const [{ polls }, { queue, waitMs, signal }] = [this.#context, this.#terms];
+    const hasSlot = waitMs > 0 && (polls.take(queue) !== undefined || (await this.#waitForSlot()));
+    try {
+      return await this.#poll();
+    } catch (error) {
+      // Release before rejecting, because the program may exit as soon as the call rejects.
+      if (signal.aborted || error instanceof OutcomeUnknown || this.#late > 0) await this.#release();
+      throw error;
+    } finally {
+      if (hasSlot) polls.release(queue);
+    }
+  }
+
+  get #leftMs(): number {
+    return Math.max(0, Math.ceil(this.#endMs - performance.now()));
+  }
+
+  /** Returns false if the wait is over first. The take then asks once, because only a node knows that nothing came. */
+  async #waitForSlot(): Promise<boolean> {
+    const { queue, waitMs, signal } = this.#terms;
+    try {
+      await within(waitMs, signal, (limited) => this.#context.polls.wait(queue, limited));
+      return true;
+    } catch {
+      signal.throwIfAborted();
+      return false;
+    }
+  }
+
+  async #poll(): Promise<Taken | undefined> {
+    for (;;) {
+      const task = await this.#ask();
+      if (task !== null) {
+        const taken = await this.#accept(task);
+        if (taken !== undefined) return taken;
+      } else {
+        if (this.#leftMs === 0) return undefined;
+        await pause(Math.min(this.#leftMs, AGAIN_MS - this.#lease.age()), this.#terms.signal);
+      }
+    }
+  }
+
+  async #ask(): Promise<TakenJson | null> {
+    const { queue, leaseSeconds, signal } = this.#terms;
+    const query = (url: string): string => {
+      this.#url = url;
+      this.#lease = new Lease();
+      return queryOf({ wait: `${Math.min(this.#leftMs, POLL_MS)}ms`, lease: leaseSeconds, lease_id: this.#leaseId });
+    };
+    const [request, waitsMs] = [queueRequest('TAKE', queue, query, signal), Math.min(this.#leftMs, POLL_MS)];
+    const { answer } = await settle(this.#context.nodes, waitsMs > 0 ? { ...request, waitsMs } : request);
+    return jsonIn<{ readonly task: TakenJson | null }>(answer, 'task').task;
+  }
+
+  /** Returns `undefined` if the lease has already run out. Asking again then renews it, or gets another task. */
+  async #accept(task: TakenJson): Promise<Taken | undefined> {
+    const [{ queue, signal }, { fence, lease: seconds }, lease] = [this.#terms, task, this.#lease];
+    const content = await contentOf(this.#context.cipher, queue, task);
+    signal.throwIfAborted();
+    lease.startLater(task.waited_ms);
+    if (lease.age() < seconds * 1000) return { content, fence, leaseId: this.#leaseId, seconds, lease };
+    if (++this.#late < MAX_LATE) return undefined;
+    const message = `the ${seconds} s lease on a task of '${queue}' ran out before the task arrived; use a longer lease`;
+    throw new Busy(message, 408, Number.POSITIVE_INFINITY);
+  }
+
+  async #release(): Promise<void> {
+    if (this.#url === undefined) return;
+    const { nodes } = this.#context;
+    // Any node can return the task, but only the node that has the take can end its wait.
+    const urls = [...new Set([this.#url, ...nodes.urls])];
+    const query = queryOf({ lease_id: this.#leaseId });
+    await within(RELEASE_MS, undefined, (signal) =>
+      settle(nodes, queueRequest('RELEASE', this.#terms.queue, query, signal), urls),
+    ).catch(() => undefined);
+  }
+}

@@ -1,0 +1,96 @@
+import { delayText, wholeNumber } from '../arguments.js';
+import { BadUsage, ClaimLost, isPassing, TooOld } from '../errors.js';
+import { onAbort, pause } from '../time.js';
+import type { Task, WorkOptions } from '../types.js';
+import type { QueueContext } from './requests.js';
+import type { HeldTask } from './task.js';
+
+const MAX_CONCURRENCY = 10_000;
+const MAX_RETRY_DELAY_S = 60;
+
+/** The pause after a take has failed on every node. */
+const REST_MS = 1000;
+
+/** Waits for a task without a time limit. */
+type NextTask = (signal: AbortSignal) => Promise<HeldTask | undefined>;
+
+/** One call of `work`: several loops that each take a task, run it and report the result. */
+export class Work {
+  readonly #context: QueueContext;
+  readonly #next: NextTask;
+  readonly #fn: (task: Task) => unknown;
+  readonly #concurrency: number;
+  readonly #retryDelay: string | undefined;
+  readonly #onError: (error: unknown, task?: Task) => unknown;
+  readonly #stop = new AbortController();
+  /** When a failed take was last reported. All loops fail together, and one report is enough. */
+  #reportedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: QueueContext, queue: string, next: NextTask, fn: (task: Task) => unknown, options: WorkOptions) {
+    const warn = (error: unknown, task?: Task): void =>
+      context.warn(
+        task === undefined
+          ? `cannot take a task from '${queue}', still trying: ${String(error)}`
+          : `attempt ${task.attempts} of task '${task.id}' in '${queue}' failed: ${String(error)}`,
+      );
+    const { onError = warn } = options;
+    if (typeof fn !== 'function') throw new BadUsage('the first argument of work must be a function that runs a task');
+    if (typeof onError !== 'function') throw new BadUsage("option 'onError' must be a function");
+    this.#context = context;
+    this.#next = next;
+    this.#fn = fn;
+    this.#concurrency = wholeNumber('concurrency', options.concurrency, 1, MAX_CONCURRENCY) ?? 1;
+    this.#retryDelay = delayText('retryDelay', options.retryDelay);
+    this.#onError = onError;
+  }
+
+  async run(signal: AbortSignal | undefined): Promise<void> {
+    if (signal?.aborted) return;
+    const stop = (): void => this.#stop.abort();
+    // `close()` doesn't wait for running tasks, because one of them may be the caller of `close()`.
+    const [forget, unregister] = [onAbort(signal, stop), this.#context.calls.add(stop)];
+    const ends = await Promise.allSettled(Array.from({ length: this.#concurrency }, () => this.#loop().finally(stop)));
+    forget();
+    unregister();
+    for (const end of ends) if (end.status === 'rejected') throw end.reason;
+  }
+
+  async #loop(): Promise<void> {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      const task = await this.#next(signal).catch((error: unknown) => this.#rest(error));
+      if (task !== undefined) await this.#runTask(task);
+    }
+  }
+
+  /** Pauses after a failed take. Throws the error if retrying can't help. */
+  async #rest(error: unknown): Promise<undefined> {
+    const { signal } = this.#stop;
+    if (signal.aborted) return;
+    if (!isPassing(error) || error instanceof TooOld) throw error;
+    if (performance.now() - this.#reportedMs >= REST_MS) {
+      this.#reportedMs = performance.now();
+      await this.#onError(error);
+    }
+    await pause(REST_MS, signal).catch(() => undefined);
+  }
+
+  async #runTask(task: HeldTask): Promise<void> {
+    const errors: unknown[] = [];
+    try {
+      // Throws if the task can't be decrypted. Anyone could have added such a task, so the function never sees it.
+      task.bytes();
+      await this.#fn.call(undefined, task);
+    } catch (error) {
+      errors.push(error);
+    }
+    if (!task.isEnded) await this.#end(task, errors.length > 0).catch((error: unknown) => errors.push(error));
+    for (const error of errors) await this.#onError(error, task);
+  }
+
+  async #end(task: HeldTask, hasFailed: boolean): Promise<void> {
+    if (hasFailed)
+      await task.retry({ delay: this.#retryDelay ?? Math.min(2 ** (task.attempts - 1), MAX_RETRY_DELAY_S) });
+    else if (!(await task.done())) throw new ClaimLost(`lost the lease on task '${task.id}', so it may run again`);
+  }
+}

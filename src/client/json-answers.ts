@@ -1,0 +1,30 @@
+import type { ClientAnswer } from './entry.js';
+import { Refused } from './errors.js';
+import type { Bytes } from './types.js';
+
+/** A value or a task inside a JSON response. */
+export interface InlineValue {
+  readonly value?: string;
+  readonly value_base64?: string;
+}
+
+/** Created lazily because some test runners define `TextDecoder` only after this module has loaded. */
+let decoder: InstanceType<typeof TextDecoder> | undefined;
+
+/** @param field a field that every such response has */
+export function jsonIn<T extends object>({ status, bytes }: ClientAnswer, field: keyof T & string): T {
+  decoder ??= new TextDecoder();
+  try {
+    const json = JSON.parse(decoder.decode(bytes)) as T;
+    if (field in json) return json;
+  } catch {}
+  throw new Refused(`the server is not a REPRAM node: its response is not JSON with the field '${field}'`, status);
+}
+
+/** Returns `undefined` if the node left the value out. */
+export function inlineBytes({ value, value_base64: base64 }: InlineValue): Bytes | undefined {
+  if (value !== undefined) return new TextEncoder().encode(value);
+  if (base64 === undefined) return undefined;
+  const binary = atob(base64);
+  return new Uint8Array(binary.length).map((_, at) => binary.charCodeAt(at));
+}
