@@ -16,6 +16,7 @@ import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
 import { Turns } from './calls/turns.js';
 import { type UpdateCalls, Updates } from './calls/update.js';
+import { Values } from './calls/values.js';
 import { waitFor } from './calls/wait.js';
 import { watch } from './calls/watch.js';
 import { WriteOrder } from './calls/write-order.js';
@@ -31,7 +32,9 @@ import { MAX_POLLS } from './jobs/take.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
 import type {
+  CallOptions,
   Change,
+  ChangeWithValue,
   Claim,
   ClaimOptions,
   Count,
@@ -42,6 +45,7 @@ import type {
   KeyInfo,
   KeysOptions,
   Listing,
+  ListOptions,
   Presence,
   PutOptions,
   QueueOptions,
@@ -66,6 +70,7 @@ const PRESENCE_TTL_S = 300;
  */
 export class Client implements Repram {
   readonly #nodes: Nodes;
+  readonly #values: Values;
   readonly #turns: Turns;
   readonly #order: WriteOrder;
   readonly #updates: Updates;
@@ -84,6 +89,7 @@ export class Client implements Repram {
     this.#cipher = cipher;
     this.#warn = warn;
     this.#nodes = nodes;
+    this.#values = new Values(nodes, cipher);
     this.#turns = new Turns(nodes);
     this.#order = new WriteOrder(nodes.timeoutMs);
     this.#updates = new Updates(this.#updateCalls, this.#order);
@@ -314,7 +320,8 @@ export class Client implements Repram {
   queue(name: string, options: QueueOptions = {}): TaskQueue {
     this.#checkCall('queue', options, ['ttl', 'maxAttempts', 'lease']);
     const shared = { nodes: this.#nodes, cipher: this.#cipher, polls: this.#polls, warn: this.#warn };
-    return new TaskQueue({ ...shared, calls: this.#waits, leases: this.#renewals }, name, options);
+    const checkTtl = this.#checkTtl.bind(this);
+    return new TaskQueue({ ...shared, checkTtl, calls: this.#waits, leases: this.#renewals }, name, options);
   }
 
   async get(key: string, options?: ReadOptions): Promise<string | undefined> {
@@ -331,6 +338,19 @@ export class Client implements Repram {
 
   getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     return this.#readEntry('getEntry', key, options);
+  }
+
+  async getMany(keys: readonly string[], options: CallOptions = {}): Promise<Map<string, Entry>> {
+    const entries = new Map<string, Entry>();
+    for await (const entry of this.readEach(keys, options)) if (entry !== undefined) entries.set(entry.key, entry);
+    return entries;
+  }
+
+  /** Like `getMany`, but yields one result for each key. The MCP tools use it to hold few large values at once. */
+  readEach(keys: readonly string[], options: CallOptions): AsyncIterable<Entry | undefined> {
+    this.#checkCall('getMany', options, ['signal']);
+    if (!Array.isArray(keys)) throw new BadUsage("getMany takes an array of keys, as in getMany(['a', 'b'])");
+    return this.#values.read(keys, options.signal);
   }
 
   async getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined> {
@@ -381,10 +401,13 @@ export class Client implements Repram {
     });
   }
 
-  list(prefix = '', options: KeysOptions = {}): Listing<KeyInfo> {
+  list(prefix: string, options: ListOptions & { readonly values: true }): Listing<Entry>;
+  list(prefix?: string, options?: ListOptions): Listing<KeyInfo>;
+  list(prefix = '', options: ListOptions = {}): Listing<KeyInfo> {
     checkPrefix('list', prefix);
-    this.#checkCall('list', options, ['after', 'signal']);
+    this.#checkCall('list', options, ['after', 'values', 'signal']);
     const query = { prefix, after: options.after, signal: options.signal };
+    if (options.values) return listing(() => this.#values.list(query));
     const nodes = this.#nodes;
     return listing(async function* () {
       for await (const item of listKeys(nodes, query, true)) {
@@ -394,10 +417,16 @@ export class Client implements Repram {
     });
   }
 
+  watch(
+    prefix: string,
+    options: WatchOptions & { readonly values: true },
+  ): AsyncGenerator<ChangeWithValue, void, undefined>;
+  watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
   watch(prefix = '', options: WatchOptions = {}): AsyncGenerator<Change, void, undefined> {
     checkPrefix('watch', prefix);
-    this.#checkCall('watch', options, ['existing', 'signal']);
-    return watch(this.#nodes, this.#waits, prefix, options.existing === true, options.signal);
+    this.#checkCall('watch', options, ['existing', 'values', 'signal']);
+    const scope = { prefix, existing: options.existing === true, values: options.values ? this.#values : undefined };
+    return watch(this.#nodes, this.#waits, scope, options.signal);
   }
 }
 

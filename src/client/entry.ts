@@ -126,3 +126,14 @@ export class ReadEntry extends Content implements Entry {
     this.version = facts.version;
   }
 }
+
+/** Returns `undefined` if the client has no secret that fits the value or the task. */
+export function readableBytes(content: Pick<Entry, 'bytes'>): Bytes | undefined {
+  try {
+    const bytes = content.bytes();
+    return isEncrypted(bytes) ? undefined : bytes;
+  } catch (error) {
+    if (error instanceof NotReadable) return undefined;
+    throw error;
+  }
+}

@@ -118,7 +118,14 @@ export interface KeysOptions extends CallOptions {
   readonly after?: string | undefined;
 }
 
+export interface ListOptions extends KeysOptions {
+  /** Returns entries, which include the values. */
+  readonly values?: boolean | undefined;
+}
+
 export interface WatchOptions {
+  /** Adds `entry` to each write. A write may be skipped if its value has already been replaced or removed. */
+  readonly values?: boolean | undefined;
   /** Reports the existing values first. */
   readonly existing?: boolean | undefined;
   /** Stops the watch and exits the loop. */
@@ -193,7 +200,10 @@ export interface KeyInfo {
   readonly version: string;
 }
 
-/** A value and its metadata. */
+/**
+ * A value and its metadata. `getMany`, `list` and `watch` also return values that they can't decrypt. The methods of
+ * such an entry throw `NotReadable`.
+ */
 export interface Entry extends KeyInfo {
   readonly createdAt: Date;
   /** Whether the nodes store the value encrypted. */
@@ -212,6 +222,11 @@ export interface Entry extends KeyInfo {
 export type Change =
   | ({ readonly kind: 'written' } & KeyInfo)
   | { readonly kind: 'expired' | 'deleted'; readonly key: string };
+
+/** A change reported by `watch` with `values`. */
+export type ChangeWithValue =
+  | ({ readonly kind: 'written'; readonly entry: Entry } & KeyInfo)
+  | Exclude<Change, { readonly kind: 'written' }>;
 
 /** A value that `keep` renews in the background. */
 export interface Presence {
@@ -266,6 +281,8 @@ export interface Added {
   readonly id: string;
   /** False if the queue still has a task with this id. */
   readonly added: boolean;
+  /** The TTL that the node applies to a new task, in seconds. */
+  readonly ttl: number;
 }
 
 export interface TakeOptions extends CallOptions, Pick<QueueOptions, 'lease'> {
@@ -394,6 +411,8 @@ export interface Repram {
   getBytes(key: string, options?: ReadOptions): Promise<Bytes | undefined>;
   /** Returns the value with its TTL and version. */
   getEntry(key: string, options?: ReadOptions): Promise<Entry | undefined>;
+  /** Reads many keys with few requests. The map follows the order of `keys`, and lacks the keys that don't exist. */
+  getMany(keys: readonly string[], options?: CallOptions): Promise<Map<string, Entry>>;
   /** Returns the size, TTL and version without downloading the value. */
   getInfo(key: string, options?: ReadOptions): Promise<KeyInfo | undefined>;
   exists(key: string, options?: ReadOptions): Promise<boolean>;
@@ -412,12 +431,17 @@ export interface Repram {
   /** Lists the keys that start with `prefix`, in sorted order. */
   keys(prefix?: string, options?: KeysOptions): Listing<string>;
   /** Like `keys`, but includes the size, TTL and version of each value. */
-  list(prefix?: string, options?: KeysOptions): Listing<KeyInfo>;
+  list(prefix: string, options: ListOptions & { readonly values: true }): Listing<Entry>;
+  list(prefix?: string, options?: ListOptions): Listing<KeyInfo>;
 
   /**
    * Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. Continues on
    * another node if one fails. `return()` ends it at once, even while it waits for a change.
    */
+  watch(
+    prefix: string,
+    options: WatchOptions & { readonly values: true },
+  ): AsyncGenerator<ChangeWithValue, void, undefined>;
   watch(prefix?: string, options?: WatchOptions): AsyncGenerator<Change, void, undefined>;
 
   /**

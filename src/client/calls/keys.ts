@@ -11,6 +11,7 @@ export interface ListQuery {
   readonly prefix: string;
   readonly after?: string | undefined;
   readonly signal: AbortSignal | undefined;
+  readonly withValues?: boolean;
   /** Restricts the query to these nodes. */
   readonly urls?: readonly string[];
 }
@@ -39,11 +40,12 @@ export interface KeyListPage {
 /** A cursor is just a key, so any node can continue a listing. */
 export async function keyPage(
   nodes: Nodes,
-  { prefix, after, signal, urls }: ListQuery,
+  { prefix, after, signal, urls, withValues }: ListQuery,
   limit: number,
   withDetails = false,
 ): Promise<KeyListPage> {
   const query = new URLSearchParams({ prefix, limit: String(limit), ...(withDetails && { details: 'true' }) });
+  if (withValues) query.set('values', 'true');
   if (after) query.set('cursor', after);
   const page = pageOf((await nodes.ask({ method: 'GET', path: `/v1/keys?${query}`, signal }, urls)).bytes);
   if (after && page.next_cursor === after) throw new Refused('the node returned the same page of keys twice', 200);

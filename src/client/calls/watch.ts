@@ -1,11 +1,12 @@
 import { dataPath, isSendable } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
-import { eventIn, streamEvents, type WatchEvent } from '../connection/stream.js';
+import { eventIn, streamEvents, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
 import { Busy, ClientError, isPassing, Refused, refusalOf, stillBusy, unreachable } from '../errors.js';
 import { onAbort, pause, TimeUp } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
+import type { Values } from './values.js';
 
 /** Minimum interval between connection attempts to the same node. */
 const ROUND_MS = 2000;
@@ -25,6 +26,13 @@ const MAX_FIRST_KEYS = 10_000;
 /** Timeout for the quorum read that confirms a deletion. */
 const CONFIRM_MS = 5000;
 
+interface Scope {
+  readonly prefix: string;
+  readonly existing: boolean;
+  /** Set if the caller wants the values. */
+  readonly values: Values | undefined;
+}
+
 /**
  * Starts a watch that `return()` and `throw()` end at once. A plain generator would queue them behind a pending
  * `next()`, and stay connected until the next change.
@@ -32,12 +40,11 @@ const CONFIRM_MS = 5000;
 export function watch(
   nodes: Nodes,
   closers: Closers,
-  prefix: string,
-  existing: boolean,
+  scope: Scope,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Change, void, undefined> {
   const ended = new AbortController();
-  const watcher = new Watch(nodes, prefix, existing, ended.signal);
+  const watcher = new Watch(nodes, scope, ended.signal);
   const changes = (async function* () {
     if (signal?.aborted || closers.isClosed) return;
     const unregister = closers.add(() => ended.abort());
@@ -67,6 +74,7 @@ export function watch(
 class Watch {
   readonly #nodes: Nodes;
   readonly #prefix: string;
+  readonly #values: Values | undefined;
   readonly #signal: AbortSignal;
   /** Values written before this time are not reported. */
   readonly #sinceMs: number;
@@ -87,7 +95,8 @@ class Watch {
   /** Why the last connection failed, unless another one has worked since. */
   #failure: unknown;
 
-  constructor(nodes: Nodes, prefix: string, existing: boolean, signal: AbortSignal) {
+  constructor(nodes: Nodes, { prefix, existing, values }: Scope, signal: AbortSignal) {
+    this.#values = values;
     this.#nodes = nodes;
     this.#prefix = prefix;
     this.#signal = signal;
@@ -165,7 +174,12 @@ class Watch {
     const isBehind = this.#isBehind && lastId === undefined;
     this.#isBehind = true;
     try {
-      const query = { prefix: this.#prefix, since: lastId, signal: this.#signal };
+      const query = {
+        prefix: this.#prefix,
+        since: lastId,
+        signal: this.#signal,
+        withValues: this.#values !== undefined,
+      };
       for await (const event of changesAt(this.#nodes, url, query)) {
         const better = event.kind === 'cut-off' ? await this.#leave(url) : yield* this.#report(url, event, isBehind);
         if (better) return better;
@@ -195,7 +209,7 @@ class Watch {
     this.#hasAnswer = true;
     this.#failure = undefined;
     if (event.kind === 'gap' || (event.kind === 'hello' && isBehind)) yield* this.#catchUp(url, true);
-    if (event.kind === 'written') yield* this.#written(infoOf(event));
+    if (event.kind === 'written') yield* this.#written(url, event, infoOf(event));
     if (event.kind === 'expired' || event.kind === 'deleted') yield this.#gone(event.kind, event.key);
     this.#last = { url, id: event.id };
   }
@@ -221,14 +235,14 @@ class Watch {
 
   /** Lists the node's keys and reports how they differ from `#known`. */
   async *#catchUp(url: string, hasQuorumReads: boolean): AsyncGenerator<Change, void, undefined> {
-    const query = { prefix: this.#prefix, signal: this.#signal, urls: [url] };
+    const query = { prefix: this.#prefix, signal: this.#signal, urls: [url], withValues: this.#values !== undefined };
     const listed = new Set<string>();
     const looks = new Set([...this.#known.keys()].slice(0, LOOKS_A_ROUND));
     for await (const item of listKeys(this.#nodes, query, true)) {
       const key = typeof item === 'string' ? item : item.key;
       listed.add(key);
       if (typeof item === 'string' && this.#canBeLater(key, looks)) continue;
-      yield* this.#written(await askInfo(this.#nodes, item, query));
+      yield* this.#written(url, item, await askInfo(this.#nodes, item, query));
     }
     yield* this.#reportMissing(url, listed, hasQuorumReads);
   }
@@ -280,15 +294,30 @@ class Watch {
     return true;
   }
 
-  *#written(info: KeyInfo | undefined): Generator<Change, void, undefined> {
+  async *#written(
+    url: string,
+    item: string | ValueMetadata,
+    info: KeyInfo | undefined,
+  ): AsyncGenerator<Change, void, undefined> {
     if (info === undefined) return;
     const { key, version, ttl, expiresIn } = info;
     const known = this.#known.get(key)?.version;
     const nowMs = performance.now();
+    const isRecent = nowMs - (ttl - expiresIn) * 1000 > this.#sinceMs - ROUNDING_MS;
+    const isNews = known === undefined ? isRecent : known !== version;
+    // Read before noting the version, so that the write is still news after a failed read.
+    const more = isNews && (await this.#valueOf(url, item, version));
     this.#known.delete(key);
     this.#known.set(key, { version, endMs: nowMs + expiresIn * 1000 });
-    const isRecent = nowMs - (ttl - expiresIn) * 1000 > this.#sinceMs - ROUNDING_MS;
-    if (known === undefined ? isRecent : known !== version) yield { kind: 'written', ...info };
+    if (more) yield { kind: 'written', ...info, ...more };
+  }
+
+  /** Returns what to add to a write, or `undefined` if its value is gone. A later change then reports why. */
+  async #valueOf(url: string, item: string | ValueMetadata, version: string): Promise<object | undefined> {
+    if (this.#values === undefined) return {};
+    if (typeof item !== 'string' && item.value_omitted === 'changed') return undefined;
+    const entry = await this.#values.entryOf(item, { signal: this.#signal, urls: [url] });
+    return entry?.version === version ? { entry } : undefined;
   }
 
   #gone(kind: 'expired' | 'deleted', key: string): Change {
@@ -315,6 +344,7 @@ const CUT_OFF = { kind: 'cut-off' } as WatchEvent;
 
 interface Query {
   readonly prefix: string;
+  readonly withValues: boolean;
   /** Resume after the event with this id. */
   readonly since: number | undefined;
   readonly signal: AbortSignal | undefined;
@@ -325,10 +355,11 @@ interface Query {
  * `streamEvents`.
  */
 async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerator<WatchEvent, void, undefined> {
-  const hasSession = yield* changesBySession(nodes, url, query);
+  // Sessions carry no values.
+  const hasSession = !query.withValues && (yield* changesBySession(nodes, url, query));
   if (hasSession) return;
   const { prefix, since, signal } = query;
-  const path = `/v1/watch?${new URLSearchParams({ prefix })}${nodes.failoverQuery}`;
+  const path = `/v1/watch?${new URLSearchParams({ prefix })}${query.withValues ? '&values=true' : ''}${nodes.failoverQuery}`;
   const headers: Record<string, string> = since === undefined ? {} : { 'last-event-id': String(since) };
   const open = (limited: AbortSignal) => nodes.fetch(url, path, { headers, signal: limited });
   yield* streamEvents<WatchEvent>(url, open, signal, nodes.openingMs);

@@ -1,5 +1,6 @@
 import { ClientError, isFromNode, refusal, unreachable } from '../errors.js';
 import { dataIn, eventsIn } from '../http-api.js';
+import type { InlineValue } from '../json-answers.js';
 import { onAbort, within } from '../time.js';
 
 /** Nodes send a heartbeat every 15 s. A stream that is idle for this long is considered dead. */
@@ -13,12 +14,16 @@ export interface WatchEvent extends ValueMetadata {
 }
 
 /** Value metadata as it appears in events and key listings. */
-export interface ValueMetadata {
+export interface ValueMetadata extends InlineValue {
   readonly key: string;
   readonly size: number;
   readonly original_ttl: number;
   readonly remaining_ttl: number;
   readonly etag: string;
+  /** Comes with an included value. */
+  readonly created_at?: string;
+  /** Why a value that was asked for is left out. */
+  readonly value_omitted?: string;
 }
 
 /** Parses one block of an event stream. Returns an empty array if the block has no data. */

@@ -54,7 +54,6 @@ export class TaskQueue implements Queue {
   readonly #ttl: number | undefined;
   readonly #maxAttempts: number | undefined;
   readonly #lease: number | undefined;
-  #hasWarnedOfTtl = false;
 
   constructor(context: QueueContext, name: string, { ttl, maxAttempts, lease }: QueueOptions) {
     this.name = queueName(name);
@@ -85,14 +84,9 @@ export class TaskQueue implements Queue {
     const request = queueRequest('ADD', this.name, queryOf(parameters), options.signal);
     const body = await this.#bodyOf(parameters.id ?? parameters.request_id, value);
     const { answer } = await settle(this.#context.nodes, { ...request, body });
-    const { id, added, ttl } = jsonIn<Added & { readonly ttl: number }>(answer, 'added');
-    if (ttl < (parameters.ttl ?? 0) && !this.#hasWarnedOfTtl) {
-      this.#hasWarnedOfTtl = true;
-      this.#context.warn(
-        `the node queued '${id}' for ${ttl} s instead of ${parameters.ttl} s because of its --max-ttl`,
-      );
-    }
-    return { id, added };
+    const { id, added, ttl } = jsonIn<Added>(answer, 'added');
+    if (added) this.#context.checkTtl(`${this.name}/${id}`, parameters.ttl, ttl);
+    return { id, added, ttl };
   }
 
   async #bodyOf(id: string, value: unknown): Promise<RequestBody> {

@@ -19,6 +19,7 @@ export interface QueueContext {
   readonly leases: Closers;
   /** Limits the waiting takes, by queue. */
   readonly polls: Slots;
+  checkTtl(name: string, asked: number | undefined, given: number): void;
   warn(message: string): void;
 }
 

@@ -1,0 +1,98 @@
+import { dataPath, sizeOf } from '../arguments.js';
+import type { Cipher } from '../cipher.js';
+import type { Nodes } from '../connection/nodes.js';
+import type { ValueMetadata } from '../connection/stream.js';
+import { type ClientAnswer, ReadEntry } from '../entry.js';
+import { Refused } from '../errors.js';
+import { inlineBytes, jsonIn } from '../json-answers.js';
+import type { Entry } from '../types.js';
+import { infoOf, type ListQuery, listKeys } from './keys.js';
+
+/** The limits of a request to `/v1/read`. */
+const MAX_KEYS = 1000;
+const MAX_REQUEST_BYTES = 1024 * 1024;
+
+/** Each single read in progress may hold a value of 10 MiB. */
+const READS_AT_A_TIME = 4;
+
+/** How earlier releases, and proxies that allow no POST, reject `/v1/read`. */
+const UNSUPPORTED: readonly number[] = [403, 404, 405];
+
+/** A key with whatever the node sent about it. `undefined` stands for a key that has no value. */
+type Item = string | ValueMetadata | undefined;
+
+type Limits = Pick<ListQuery, 'signal' | 'urls'>;
+
+/**
+ * Turns the items of listings, watches and `/v1/read` into entries. If the node left a value out, or is too old to
+ * include values, it reads that key by itself.
+ */
+export class Values {
+  readonly #nodes: Nodes;
+  readonly #cipher: Cipher | undefined;
+
+  constructor(nodes: Nodes, cipher: Cipher | undefined) {
+    this.#nodes = nodes;
+    this.#cipher = cipher;
+  }
+
+  /** Returns `undefined` if the key has no value by now. */
+  async entryOf(item: Item, { signal, urls }: Limits): Promise<Entry | undefined> {
+    if (item === undefined) return undefined;
+    const key = typeof item === 'string' ? item : item.key;
+    const answer =
+      included(item) ?? (await this.#nodes.ask({ method: 'GET', path: dataPath(key), value: { key }, signal }, urls));
+    if (answer.status === 404) return undefined;
+    return new ReadEntry(key, answer, await this.#cipher?.tryDecrypt(key, answer.bytes));
+  }
+
+  /** Yields one result for each item, in order. */
+  async *#entriesOf(items: AsyncIterable<Item>, limits: Limits): AsyncGenerator<Entry | undefined, void, undefined> {
+    const batch: Item[] = [];
+    const read = () => Promise.all(batch.splice(0).map((item) => this.entryOf(item, limits)));
+    for await (const item of items) if (batch.push(item) === READS_AT_A_TIME) yield* await read();
+    yield* await read();
+  }
+
+  async *list(query: ListQuery): AsyncGenerator<Entry, void, undefined> {
+    const items = listKeys(this.#nodes, { ...query, withValues: true }, true);
+    for await (const entry of this.#entriesOf(items, query)) if (entry !== undefined) yield entry;
+  }
+
+  /** Yields one result for each key, in order. */
+  read(keys: readonly string[], signal: AbortSignal | undefined): AsyncGenerator<Entry | undefined, void, undefined> {
+    for (const key of keys) dataPath(key);
+    return this.#entriesOf(this.#itemsOf([...keys], signal), { signal });
+  }
+
+  async *#itemsOf(keys: readonly string[], signal: AbortSignal | undefined): AsyncGenerator<Item, void, undefined> {
+    for (let from = 0; from < keys.length; ) {
+      const items = await this.#ask(keys.slice(from, from + MAX_KEYS), signal);
+      from += items.length;
+      yield* items;
+    }
+  }
+
+  /** Returns the items for as many of the first keys as fit into one response, and at least one. */
+  async #ask(keys: readonly string[], signal: AbortSignal | undefined): Promise<readonly Item[]> {
+    const request = { method: 'POST', path: '/v1/read', body: JSON.stringify({ keys }), signal } as const;
+    if (sizeOf(request.body, MAX_REQUEST_BYTES) > MAX_REQUEST_BYTES)
+      return this.#ask(keys.slice(0, keys.length / 2), signal);
+    try {
+      const page = jsonIn<{ readonly keys: readonly ValueMetadata[] }>(await this.#nodes.ask(request), 'keys');
+      const found = new Map(page.keys.map((item) => [item.key, item]));
+      const items = keys.map((key) => found.get(key));
+      const end = items.findIndex((item) => item?.value_omitted === 'response_full');
+      return end > 0 ? items.slice(0, end) : items;
+    } catch (error) {
+      if (error instanceof Refused && UNSUPPORTED.includes(error.status)) return keys;
+      throw error;
+    }
+  }
+}
+
+function included(item: string | ValueMetadata): Omit<ClientAnswer, 'isCutOff'> | undefined {
+  if (typeof item === 'string') return undefined;
+  const bytes = inlineBytes(item);
+  return bytes && { status: 200, bytes, facts: { ...infoOf(item), createdMs: Date.parse(item.created_at ?? '') } };
+}
