@@ -12,7 +12,9 @@ import {
   type Task,
   TooLarge,
 } from '../../src/client/node.js';
+import { TOOLS } from '../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../src/node/node.js';
+import { FakeWorld } from '../unit/cli/harness.js';
 import { startTestNode } from './support/test-node.js';
 
 let node: RunningNode;
@@ -70,7 +72,7 @@ describe.each([
     };
     const working = jobs.work(run, { signal: stop.signal, retryDelay: 0, onError: (error) => errors.push(error) });
     await jobs.add(new Uint8Array([255, 10, 0]), { id: 'bad &+' });
-    expect(await jobs.add('again', { id: 'bad &+' })).toEqual({ id: 'bad &+', added: false });
+    expect(await jobs.add('again', { id: 'bad &+' })).toMatchObject({ id: 'bad &+', added: false });
     await jobs.add({ last: true }, { id: 'good' });
     await working;
     expect([seen, errors.length]).toEqual([['bad &+ 1', 'bad &+ 2', 'good 1'], 2]);
@@ -177,4 +179,64 @@ test('bad arguments say what is allowed', async () => {
   await expect(jobs.add('é'.repeat(31_000))).rejects.toThrow(TooLarge);
   await expect(jobs.add('x', { ttl: 5, delay: 5 })).rejects.toThrow('shorter');
   await expect(jobs.work(() => undefined, { concurrency: 0 })).rejects.toThrow('from 1 to');
+});
+
+describe('an agent', () => {
+  // Each call gets a new client, because the tools must keep no state.
+  const call = (name: string, args: Record<string, unknown>) =>
+    TOOLS[`repram_${name}`].run(args, { notes: client(), signal: new AbortController().signal });
+
+  test('takes a task with one call and finishes it with another', async () => {
+    const queue = newName();
+    const { id } = await call('add_task', { queue, data: 'task', max_attempts: 1, id: '', ttl_seconds: 0 });
+    const first = await call('take_task', { queue, lease_seconds: 900 });
+    expect(first).toMatchObject({ id, data: 'task', attempts: 1, lease_seconds: 900 });
+    const finish = ({ lease_id }, retry = false) => call('finish_task', { queue, id, lease_id, retry });
+    expect(await finish(first, true)).toEqual({ finished: true, state: 'set_aside' });
+    expect(await call('queue_stats', { queue, list_set_aside: true })).toMatchObject({
+      set_aside: 1,
+      set_aside_tasks: [{ id, data: 'task' }],
+    });
+    expect(await call('restore_task', { queue, id })).toEqual({ restored: true });
+    const second = await call('take_task', { queue });
+    expect([(await finish(first)).finished, (await finish(second)).state]).toEqual([false, 'done']);
+    expect(await call('take_task', { queue })).toMatch(/^null/);
+  });
+
+  test('counts with placeholders, and down to zero', async () => {
+    const key = newName();
+    expect(await call('increment', { key, by: 0, limit: 0 })).toMatchObject({ counted: true, value: 1 });
+    expect(await call('increment', { key, by: -2, not_below_zero: true })).toMatchObject({ counted: false, value: 1 });
+  });
+});
+
+describe('the command line', () => {
+  const run = (...args: string[]) => new FakeWorld({ client: client() }).run(...args);
+
+  test('increment fails at the limit', async () => {
+    const args = ['increment', newName(), '--by', '-2', '--limit', '-3'];
+    expect([await run(...args), await run(...args)]).toMatchObject([
+      { code: 0, stdout: '-2\n' },
+      { code: 1, stdout: '-2\n' },
+    ]);
+  });
+
+  test('work passes each task to a command, and stops on a signal', async () => {
+    const [name, world] = [newName(), new FakeWorld({ client: client() })];
+    expect((await run('queue', 'add', name, 'good 1', '--id', 'good')).stdout).toBe('good\n');
+    await run('queue', 'add', name, 'wrong', '--id', 'bad', '--max-attempts', '1');
+    // This must use no attempt.
+    expect((await run('work', name, '--', './no-such-program')).code).toBe(127);
+    const check = `const { env } = process; process.exit(fs.readFileSync(0, 'utf8') === env.REPRAM_TASK_ID + ' ' + env.REPRAM_TASK_ATTEMPTS ? 0 : 7)`;
+    const working = world.run('work', name, '--concurrency', '2', '--', process.execPath, '-e', check);
+    await expect.poll(() => node.client.queue(name).stats()).toEqual({ ...EMPTY, setAside: 1 });
+    world.signal('SIGTERM');
+    expect(await working).toMatchObject({ code: 0, stderr: expect.stringContaining('exited with 7') });
+    expect((await run('queue', 'set-aside', name)).stdout).toMatch(/^bad\t1\t.*\twrong\n$/);
+    for (const code of [0, 1]) expect((await run('queue', 'restore', name, 'bad')).code).toBe(code);
+    expect(JSON.parse((await run('queue', 'stats', name, '--json')).stdout)).toMatchObject({
+      waiting: 1,
+      set_aside: 0,
+    });
+  });
 });

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { connect, createSecret, NotEncrypted } from '../../src/client/index.js';
 import { AntiEntropy } from '../../src/gossip/replication/repair/anti-entropy.js';
 import { TOOLS } from '../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../src/node/node.js';
@@ -115,4 +116,44 @@ test('an agent pages through values', async () => {
   const second = await call('repram_list_keys', { prefix: 'p/', values: true, cursor: first.next_cursor });
   expect([...first.entries, ...second.entries]).toMatchObject(entries);
   expect([first.more, second.more]).toEqual([true, undefined]);
+});
+
+/** Behaves like a release that ignores `values` and has no `/v1/read`. */
+const earlierRelease: typeof fetch = (url, init) =>
+  fetch(String(url).replace('&values=true', '').replace('/v1/read', '/v1/unknown'), init);
+
+test.each([
+  ['this', fetch],
+  ['an earlier', earlierRelease],
+])('the client gets many values from %s release', async (name, send) => {
+  const repram = connect(node.url, { fetch: send });
+  onTestFinished(() => repram.close());
+  const expected = VALUES.map((value) => Buffer.from(value).toString('hex'));
+  const hexOf = (entries) => [...entries].map((entry) => Buffer.from(entry.bytes()).toString('hex'));
+  expect(hexOf(await repram.list('a/', { values: true }))).toEqual(expected);
+  expect(hexOf((await repram.getMany(['none', ...KEYS, ...KEYS])).values())).toEqual(expected);
+  await repram.put(name, 'existing');
+  const changes = repram.watch(name, { values: true, existing: true });
+  expect((await changes.next()).value.entry.text()).toBe('existing');
+  for (const value of ['short', VALUES[4]]) {
+    const { version } = await repram.put(name, value);
+    const { entry } = (await changes.next()).value;
+    expect([entry.text(), entry.version, entry.createdAt.getTime() > 0]).toEqual([value, version, true]);
+  }
+});
+
+test('getMany splits its keys only if the request or the response would be too large', async () => {
+  const send = vi.fn(fetch);
+  const repram = connect(node.url, { fetch: send });
+  expect([...(await repram.getMany(LARGE)).keys()]).toEqual(LARGE);
+  expect((await repram.getMany(Array(600).fill('"'.repeat(1024)))).size).toBe(0);
+  expect(send.mock.calls.filter(([url]) => !String(url).endsWith('/health'))).toHaveLength(4);
+});
+
+test("a value that can't be decrypted doesn't end a listing", async () => {
+  const encrypting = node.encryptedClient(createSecret());
+  await Promise.all([node.client.put('mixed/1', 'plain'), encrypting.put('mixed/2', 'hidden')]);
+  const [plain, hidden] = await encrypting.list('mixed/', { values: true });
+  expect(() => plain.bytes()).toThrow(NotEncrypted);
+  expect(hidden.text()).toBe('hidden');
 });

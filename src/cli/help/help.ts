@@ -81,7 +81,7 @@ Examples:
   repram-node secret --out team.secret
   REPRAM_VALUE_SECRET_FILE=team.secret repram-node put deploy/token -
 
-With either variable set, put, get, wait, claim and mcp encrypt and decrypt values. Give the secret to readers
+With either variable set, put, get, wait, claim, queue, work and mcp encrypt and decrypt values. Give the secret to readers
 and writers, but not to nodes. To change it, list several secrets: the first writes, and all of them read.`,
   bench: `
 Examples:
@@ -115,6 +115,35 @@ Examples:
 Exits with the command's exit code, with 1 if another client holds the claim, and with 126 or 127 if the
 command can't be run. If the claim is lost, the command gets SIGTERM, then SIGKILL after 5 seconds, and
 the exit code is non-zero.`,
+  increment: `
+Examples:
+  repram-node increment visits
+  repram-node increment mails/ada --limit 100 --initial-ttl 1m && ./send.sh
+  repram-node increment seats --by -1 --limit 0
+
+A missing key counts as 0, and an existing key keeps its expiry. Exits with 1 at the limit, and with 5 if the
+outcome is unknown. The call may have counted then.`,
+  queue: `
+Examples:
+  repram-node queue add images cat.png
+  repram-node queue add reports --file order.json --id daily --delay 5m
+  repram-node queue stats reports
+  repram-node queue set-aside reports --json
+  repram-node queue restore reports daily
+
+There is nothing to create. A task has at most 60 KiB. If its id is still queued, "add" adds nothing and
+exits with 0. To run the tasks, see "repram-node help work".`,
+  work: `
+Examples:
+  repram-node work images --concurrency 4 -- ./resize.sh
+  repram-node work images -- sh -c 'echo "$REPRAM_TASK_ID: $(cat)"'
+
+The command gets the task on stdin, and the variables REPRAM_TASK_ID, REPRAM_TASK_ATTEMPTS and REPRAM_FENCE.
+If it exits with 0, the task is done. Otherwise the task is retried. If the lease is lost, the command gets
+SIGTERM, then SIGKILL after 5 seconds.
+
+After SIGINT or SIGTERM, the worker lets running commands finish and exits with 0. A second signal stops them.
+Exits with 126 or 127 if the command can't be run.`,
   mcp: `
 Examples:
   repram-node mcp                                  # Use an embedded node

@@ -114,7 +114,7 @@ function readAll(source: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   return readInput(source, MAX_VALUE_BYTES, `value too large: the limit is ${MAX_VALUE_BYTES} bytes (10 MiB)`);
 }
 
-function readValue(io: CliIo, value: string | undefined, file: string | undefined): Promise<Uint8Array> {
+export function readValue(io: CliIo, value: string | undefined, file: string | undefined): Promise<Uint8Array> {
   if (value !== undefined && file !== undefined) {
     throw new RepramError('BAD_USAGE', 'pass the value as an argument or with --file, not both');
   }

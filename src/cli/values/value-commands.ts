@@ -1,40 +1,21 @@
-import { type Command, InvalidArgumentError, Option } from 'commander';
-import { DEFAULT_TTL_SECONDS, parseDuration } from '../../client/http-api.js';
-import { MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
-import { formatDuration, LIFETIME_FORM, parseLifetime } from '../../node/config/value-types.js';
+import { type Command, Option } from 'commander';
+import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
+import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
+import { formatDuration } from '../../node/config/value-types.js';
 import { addAccessOptions, addClientOptions, addUrlOption, timeoutMs, upTo } from '../client-options.js';
 import { CliOption } from '../help/help.js';
 import type { CliIo } from '../io.js';
 import type { BenchFlags } from './bench.js';
 import type { ClaimFlags } from './claim.js';
 import type { ExistsFlags, GetFlags, LsFlags, PutFlags, RmFlags, WaitFlags } from './data-commands.js';
+import { addIncrement, addQueue, addWork } from './job-commands.js';
 import type { SecretFlags } from './secret.js';
+import { ANY_NODE, seconds, secondsOrKeep, waitingMs } from './value-options.js';
 
 type Finish = (code: number) => void;
 
 const MAX_LIMIT = 100_000;
 const MAX_PARALLEL = 256;
-
-/** Help text for `--url` in commands that fail over to another node. */
-const ANY_NODE = 'Node URL, or a comma-separated list for failover';
-
-function seconds(text: string): number {
-  const value = parseLifetime(text);
-  if (value === undefined || value > MAX_WIRE_TTL_S)
-    throw new InvalidArgumentError(`Expected ${LIFETIME_FORM} (at most ${MAX_WIRE_TTL_S} seconds).`);
-  return value;
-}
-
-function secondsOrKeep(text: string): number | 'keep' {
-  return text === 'keep' ? text : seconds(text);
-}
-
-/** Parses how long to wait for something. Unlike a request timeout, it may be 0. */
-function waitingMs(text: string): number {
-  const ms = parseDuration(text);
-  if (ms === undefined) throw new InvalidArgumentError('Expected 0 or a duration such as 500ms, 2s or 10m.');
-  return ms;
-}
 
 function addShowOptions(command: Command): void {
   command.addOption(new CliOption('-o, --output <file>', 'Write the value to a file').completedWith('file'));
@@ -148,6 +129,19 @@ function addSecret(program: Command, io: CliIo, finish: Finish): void {
 
 /** Adds the commands that read and write values. Their implementations are loaded lazily. */
 export function addValues(program: Command, io: CliIo, finish: Finish): void {
-  for (const add of [addGet, addPut, addRm, addLs, addExists, addWait, addClaim, addSecret, addBench])
+  for (const add of [
+    addGet,
+    addPut,
+    addRm,
+    addLs,
+    addExists,
+    addWait,
+    addClaim,
+    addIncrement,
+    addQueue,
+    addWork,
+    addSecret,
+    addBench,
+  ])
     add(program, io, finish);
 }

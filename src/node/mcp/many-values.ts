@@ -1,6 +1,6 @@
-import { NotReadable } from '../../client/errors.js';
-import { isEncrypted } from '../../client/http-api.js';
-import type { Repram } from '../../client/index.js';
+import type { Client } from '../../client/client.js';
+import { readableBytes } from '../../client/entry.js';
+import type { Entry } from '../../client/index.js';
 import { PART_BYTES, partOf } from './parts.js';
 
 /** Maximum number of values per result. */
@@ -9,9 +9,6 @@ export const MAX_VALUES = 100;
 /** Larger values are left out, so that a result has room for several. */
 export const MAX_SHOWN_BYTES = 4096;
 
-/** Each read in progress may hold a value of 10 MiB. */
-const READS_AT_A_TIME = 4;
-
 interface Reading {
   readonly key: string;
   readonly exists?: false;
@@ -19,31 +16,27 @@ interface Reading {
 }
 
 /** Reads keys in order until the result is full. The first key always fits. */
-export async function readMany(notes: Repram, keys: readonly string[], signal: AbortSignal): Promise<Reading[]> {
+export async function readMany(notes: Client, keys: readonly string[], signal: AbortSignal): Promise<Reading[]> {
   const readings: Reading[] = [];
   let size = 0;
-  for (let from = 0; from < keys.length; from += READS_AT_A_TIME) {
-    const reads = keys.slice(from, from + READS_AT_A_TIME).map((key) => read(notes, key, signal));
-    for (const reading of await Promise.all(reads)) {
-      // The nesting gives the reading the indentation that it has in the result.
-      size += Buffer.byteLength(JSON.stringify([[reading]], null, 2));
-      if (size > PART_BYTES && readings.length > 0) return readings;
-      readings.push(reading);
-    }
+  for await (const entry of notes.readEach(keys, { signal })) {
+    const reading = readingOf(keys[readings.length] as string, entry);
+    // The nesting gives the reading the indentation that it has in the result.
+    size += Buffer.byteLength(JSON.stringify([[reading]], null, 2));
+    if (size > PART_BYTES && readings.length > 0) break;
+    readings.push(reading);
   }
   return readings;
 }
 
-async function read(notes: Repram, key: string, signal: AbortSignal): Promise<Reading> {
-  try {
-    const entry = await notes.getEntry(key, { signal });
-    if (entry === undefined) return { key, exists: false };
-    const bytes = entry.bytes();
-    if (isEncrypted(bytes)) return { key, data_omitted: 'cannot_decrypt' };
-    const data = bytes.length > MAX_SHOWN_BYTES ? { data_omitted: 'too_large', size: bytes.length } : partOf(bytes, 0);
-    return { key, ...data, remaining_ttl_seconds: entry.expiresIn, version: entry.version };
-  } catch (error) {
-    if (error instanceof NotReadable) return { key, data_omitted: 'cannot_decrypt' };
-    throw error;
-  }
+function readingOf(key: string, entry: Entry | undefined): Reading {
+  if (entry === undefined) return { key, exists: false };
+  return { key, ...shownData(entry), remaining_ttl_seconds: entry.expiresIn, version: entry.version };
+}
+
+/** The fields for a value or a task in a list of several. */
+export function shownData(content: Pick<Entry, 'bytes'>): object {
+  const bytes = readableBytes(content);
+  if (bytes === undefined) return { data_omitted: 'cannot_decrypt' };
+  return bytes.length > MAX_SHOWN_BYTES ? { data_omitted: 'too_large', size: bytes.length } : partOf(bytes, 0);
 }

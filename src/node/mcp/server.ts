@@ -6,14 +6,16 @@ import {
   type Tool as ToolInfo,
 } from '@modelcontextprotocol/server';
 import { z } from 'zod';
+import type { Client } from '../../client/client.js';
 import type { Repram } from '../../client/index.js';
 import { reasonOf } from '../text.js';
 import { VERSION } from '../version.js';
-import { TOOLS, type Tool, type ToolAnswer } from './tools.js';
+import type { Tool, ToolAnswer } from './tool.js';
+import { TOOLS } from './tools.js';
 
 const INSTRUCTIONS =
   'A shared key-value store in which agents leave notes for each other. Each note is deleted when its TTL expires. ' +
-  'Agree on a key with the agent that will read the note, or list keys by prefix.';
+  'Agree on a key with the agent that will read the note, or list keys by prefix. Queues share out tasks among agents.';
 
 /** Tells the agent who can read what it stores. */
 const PRIVACY = {
@@ -41,7 +43,7 @@ export interface NotesAccess {
   readonly isEncrypted?: boolean;
   /** Returns why the caller may not use a tool, or `undefined` if it may. */
   readonly refusalOf?: (isReadOnly: boolean) => string | undefined;
-  /** Aborts when the node starts to shut down. Reads then fail with its reason, while writes finish. */
+  /** Aborts when the node starts to shut down. Reads and takes then fail with its reason, while writes finish. */
   readonly stopping?: AbortSignal;
 }
 
@@ -80,12 +82,13 @@ export function createMcpServer({ notes, complete, isEncrypted = false, refusalO
     const read = new AbortController();
     // Passing `stopping` to `AbortSignal.any` would leak: in Node.js 20, a signal keeps an entry per derived signal.
     const endRead = (): void => read.abort(stopping?.reason);
-    if (tool.isReadOnly) stopping?.addEventListener('abort', endRead);
+    if (tool.isReadOnly || tool.endsAtShutdown) stopping?.addEventListener('abort', endRead);
     try {
       stopping?.throwIfAborted();
       const refusal = refusalOf?.(tool.isReadOnly);
       if (refusal !== undefined) throw new Error(refusal);
-      const context = { notes: await notes, signal: AbortSignal.any([mcpReq.signal, read.signal]) };
+      // `connect` always returns a `Client`. The tools need a few of its methods that aren't public.
+      const context = { notes: (await notes) as Client, signal: AbortSignal.any([mcpReq.signal, read.signal]) };
       if (tool.isReadOnly) await complete;
       return resultOf(await tool.run(params.arguments ?? {}, context));
     } catch (error) {

@@ -1,32 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import { DEFAULT_TTL_SECONDS, isEncrypted, MAX_WAIT_SECONDS, SECRET_VARIABLE } from '../../client/http-api.js';
-import type { Decided, Entry, Repram } from '../../client/index.js';
-import { didYouMean } from '../config/similar-names.js';
-import { converted, versionOf } from './arguments.js';
+import type { Decided, Entry } from '../../client/index.js';
+import { versionOf } from './arguments.js';
+import { JOB_TOOLS } from './job-tools.js';
 import { MAX_SHOWN_BYTES, MAX_VALUES, readMany } from './many-values.js';
 import { PART_BYTES, partOf } from './parts.js';
-import { isPlaceholder } from './placeholders.js';
+import { expiresAt, type Tool, type ToolAnswer, type ToolContext, tool } from './tool.js';
 import { waitForPrefix } from './waits.js';
-
-export interface ToolContext {
-  readonly notes: Repram;
-  /** Aborts when the caller cancels the call. */
-  readonly signal: AbortSignal;
-}
-
-/** Objects are returned as JSON, and strings unchanged. */
-export type ToolAnswer = Readonly<Record<string, unknown>> | string;
-
-export interface Tool {
-  readonly description: string;
-  readonly schema: z.ZodObject;
-  /** `schema` as JSON Schema. */
-  readonly inputSchema: Readonly<Record<string, unknown>>;
-  readonly isReadOnly: boolean;
-  /** On failure, rejects with the error from the node or the client. */
-  run(args: Readonly<Record<string, unknown>>, context: ToolContext): Promise<ToolAnswer>;
-}
 
 /** Maximum number of keys per result, because the model has to read them all. */
 export const MAX_KEYS = 1000;
@@ -44,43 +25,6 @@ const offset = z.coerce
   .min(0)
   .default(0)
   .describe('Byte offset to continue reading a long value from. Pass next_offset from the previous result.');
-
-/**
- * Defines a tool. A placeholder for an optional argument counts as omitted. The schema of each optional argument must
- * allow the empty value of its type, because frameworks validate calls against it. It can't also list `null`: some
- * models reject union types.
- *
- * @param meaningful the placeholders that have a meaning of their own, by argument
- */
-function tool<Shape extends z.ZodRawShape>(
-  isReadOnly: boolean,
-  description: string,
-  shape: Shape,
-  run: (args: z.output<z.ZodObject<Shape>>, context: ToolContext) => Promise<ToolAnswer>,
-  meaningful: { readonly [Name in keyof Shape]?: unknown } = {},
-): Tool {
-  const schema = z.object(shape);
-  const names = Object.keys(shape);
-  const optional = Object.entries(shape).flatMap(([name, type]) => (z.safeParse(type, undefined).success ? name : []));
-  const isOmitted = (name: string, value: unknown): boolean =>
-    value === null || (optional.includes(name) && isPlaceholder(value) && value !== meaningful[name]);
-  // Some models reject a schema that contains `$schema`.
-  const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, { io: 'input' });
-  const typeOf = (name: string): unknown => Object(inputSchema.properties?.[name]).type;
-  const checked = (sent: Readonly<Record<string, unknown>>) => {
-    const given = Object.entries(sent).filter(([name, value]) => !isOmitted(name, value));
-    const args = Object.fromEntries(given.map(([name, value]) => [name, converted(name, value, typeOf(name))]));
-    const unknown = Object.keys(args).find((name) => !names.includes(name));
-    if (unknown === undefined) return schema.parse(args);
-    const hint = didYouMean(unknown, names) || `; valid arguments: ${names.join(', ')}`;
-    throw new TypeError(`unknown argument ${unknown}${hint}`);
-  };
-  return { description, isReadOnly, schema, inputSchema, run: async (args, context) => run(checked(args), context) };
-}
-
-function expiresAt(seconds: number): string {
-  return new Date(Date.now() + seconds * 1000).toISOString();
-}
 
 function readingOf(entry: Entry, from = 0): ToolAnswer {
   if (isEncrypted(entry.bytes())) {
@@ -156,7 +100,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     false,
     'Store a note for other agents, or for yourself later. It is deleted when its TTL expires. ' +
       'By default, an existing key gets the new value and TTL. ' +
-      'To divide up work, have each agent store a note with only_if_absent before it starts a task: only one will succeed.',
+      'If several agents store a key with only_if_absent, only one succeeds. To divide up work, use repram_add_task.',
     {
       data: z.string().describe('The text to store, at most 10 MiB.'),
       ttl_seconds: z.coerce
@@ -318,4 +262,5 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       return { entries, ...(entries.length < keys.length && { more: true }) };
     },
   ),
+  ...JOB_TOOLS,
 };

@@ -165,7 +165,7 @@ describe('the tools', () => {
     const client = new Client({ name: 'test', version: '1' });
     await Promise.all([createMcpServer({ notes: {} as Repram }).connect(there), client.connect(here)]);
     const { tools } = await client.listTools();
-    expect(tools).toHaveLength(7);
+    expect(tools).toHaveLength(13);
     expect(JSON.stringify(tools)).not.toMatch(/\$schema|exclusiveM|additionalProperties|"anyOf"|"type":\[/);
   });
 

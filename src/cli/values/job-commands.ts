@@ -1,0 +1,68 @@
+import { type Command, InvalidArgumentError } from 'commander';
+import type { ClientFlags } from '../client-options.js';
+import { addAccessOptions, addClientOptions, upTo } from '../client-options.js';
+import { CliOption } from '../help/help.js';
+import type { CliIo, Finish } from '../io.js';
+import type { AddFlags, IncrementFlags } from './jobs.js';
+import { ANY_NODE, seconds, waitingMs } from './value-options.js';
+import type { WorkFlags } from './work.js';
+
+const MAX_ATTEMPTS = 1000;
+const MAX_COMMANDS = 256;
+
+function integer(text: string): number {
+  if (/^-?\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+  throw new InvalidArgumentError(`Expected a whole number within ±${Number.MAX_SAFE_INTEGER}.`);
+}
+
+export function addIncrement(program: Command, io: CliIo, finish: Finish): void {
+  const increment = program.command('increment').description('Add to a counter and print its new value');
+  increment.argument('<key>', 'Key of the counter');
+  increment.option('--by <number>', 'What to add; may be negative (default: 1)', integer);
+  increment.option('--limit <number>', 'Change nothing if the counter would pass this number', integer);
+  increment.option('--initial-ttl <duration>', 'Time to live of a new counter (default: 1h)', seconds);
+  increment.action(async (key: string, flags: IncrementFlags) =>
+    finish(await (await import('./jobs.js')).runIncrement(io, key, flags)),
+  );
+  addClientOptions(increment, ANY_NODE);
+}
+
+export function addQueue(program: Command, io: CliIo, finish: Finish): void {
+  const queue = program.command('queue').description('Add tasks to a queue, or inspect it').helpCommand(false);
+  const command = (name: string, description: string): Command =>
+    queue.command(name).description(description).argument('<queue>', 'Name of the queue');
+
+  const add = command('add', 'Add a task and print its id').argument('[task]', 'The task; reads stdin if omitted or -');
+  add.addOption(new CliOption('-f, --file <file>', 'Read the task from a file').completedWith('file'));
+  add.option('-t, --ttl <duration>', 'How long the task can be taken (default: 1h)', seconds);
+  add.option('--delay <duration>', 'How long nobody gets the task', waitingMs);
+  add.option('--id <id>', 'Add nothing if the queue still has a task with this id');
+  add.option('--max-attempts <count>', 'Set the task aside after this many takes (default: 5)', upTo(MAX_ATTEMPTS));
+  add.action(async (name: string, task: string | undefined, flags: AddFlags) =>
+    finish(await (await import('./jobs.js')).runAdd(io, name, task, flags)),
+  );
+
+  command('stats', 'Count the tasks in each state').action(async (name: string, flags: ClientFlags) =>
+    finish(await (await import('./jobs.js')).runStats(io, name, flags)),
+  );
+  command('set-aside', 'List the tasks that have used all their attempts').action(
+    async (name: string, flags: ClientFlags) => finish(await (await import('./jobs.js')).runSetAside(io, name, flags)),
+  );
+  const restore = command('restore', 'Put back a task that was set aside').argument('<id>', 'Id of the task');
+  restore.action(async (name: string, id: string, flags: ClientFlags) =>
+    finish(await (await import('./jobs.js')).runRestore(io, name, id, flags)),
+  );
+  for (const each of queue.commands) addClientOptions(each, ANY_NODE);
+}
+
+export function addWork(program: Command, io: CliIo, finish: Finish): void {
+  const work = program.command('work').description('Run a command for each task of a queue');
+  work.argument('<queue>', 'Name of the queue').argument('<command...>', 'Command and arguments, after --');
+  work.option('-c, --concurrency <count>', 'How many commands run at once (default: 1)', upTo(MAX_COMMANDS));
+  work.option('--lease <duration>', 'How long a task stays taken if this machine dies (default: 30s)', seconds);
+  work.option('--retry-delay <duration>', 'Delay after a failure (default: 1s, doubling up to 1m)', waitingMs);
+  work.action(async (name: string, command: readonly string[], flags: WorkFlags) =>
+    finish(await (await import('./work.js')).runWork(io, name, command, flags)),
+  );
+  addAccessOptions(work, ANY_NODE);
+}

@@ -1,0 +1,25 @@
+import { InvalidArgumentError } from 'commander';
+import { parseDuration } from '../../client/http-api.js';
+import { MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
+import { LIFETIME_FORM, parseLifetime } from '../../node/config/value-types.js';
+
+/** Help text for `--url` in commands that fail over to another node. */
+export const ANY_NODE = 'Node URL, or a comma-separated list for failover';
+
+export function seconds(text: string): number {
+  const value = parseLifetime(text);
+  if (value === undefined || value > MAX_WIRE_TTL_S)
+    throw new InvalidArgumentError(`Expected ${LIFETIME_FORM} (at most ${MAX_WIRE_TTL_S} seconds).`);
+  return value;
+}
+
+export function secondsOrKeep(text: string): number | 'keep' {
+  return text === 'keep' ? text : seconds(text);
+}
+
+/** Parses how long to wait for something. Unlike a request timeout, it may be 0. */
+export function waitingMs(text: string): number {
+  const ms = parseDuration(text);
+  if (ms === undefined) throw new InvalidArgumentError('Expected 0 or a duration such as 500ms, 2s or 10m.');
+  return ms;
+}

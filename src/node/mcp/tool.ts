@@ -1,0 +1,63 @@
+import { z } from 'zod';
+import type { Client } from '../../client/client.js';
+import { didYouMean } from '../config/similar-names.js';
+import { converted } from './arguments.js';
+import { isPlaceholder } from './placeholders.js';
+
+export interface ToolContext {
+  readonly notes: Client;
+  /** Aborts when the caller cancels the call. */
+  readonly signal: AbortSignal;
+}
+
+/** Objects are returned as JSON, and strings unchanged. */
+export type ToolAnswer = Readonly<Record<string, unknown>> | string;
+
+export interface Tool {
+  readonly description: string;
+  readonly schema: z.ZodObject;
+  /** `schema` as JSON Schema. */
+  readonly inputSchema: Readonly<Record<string, unknown>>;
+  readonly isReadOnly: boolean;
+  /** Set for a tool that writes, but may wait too long for a shutdown. Tools that only read always end then. */
+  readonly endsAtShutdown?: true;
+  /** On failure, rejects with the error from the node or the client. */
+  run(args: Readonly<Record<string, unknown>>, context: ToolContext): Promise<ToolAnswer>;
+}
+
+/**
+ * Defines a tool. A placeholder for an optional argument counts as omitted. The schema of each optional argument must
+ * allow the empty value of its type, because frameworks validate calls against it. It can't also list `null`: some
+ * models reject union types.
+ *
+ * @param meaningful the placeholders that have a meaning of their own, by argument
+ */
+export function tool<Shape extends z.ZodRawShape>(
+  isReadOnly: boolean,
+  description: string,
+  shape: Shape,
+  run: (args: z.output<z.ZodObject<Shape>>, context: ToolContext) => Promise<ToolAnswer>,
+  meaningful: { readonly [Name in keyof Shape]?: unknown } = {},
+): Tool {
+  const schema = z.object(shape);
+  const names = Object.keys(shape);
+  const optional = Object.entries(shape).flatMap(([name, type]) => (z.safeParse(type, undefined).success ? name : []));
+  const isOmitted = (name: string, value: unknown): boolean =>
+    value === null || (optional.includes(name) && isPlaceholder(value) && value !== meaningful[name]);
+  // Some models reject a schema that contains `$schema`.
+  const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, { io: 'input' });
+  const typeOf = (name: string): unknown => Object(inputSchema.properties?.[name]).type;
+  const checked = (sent: Readonly<Record<string, unknown>>) => {
+    const given = Object.entries(sent).filter(([name, value]) => !isOmitted(name, value));
+    const args = Object.fromEntries(given.map(([name, value]) => [name, converted(name, value, typeOf(name))]));
+    const unknown = Object.keys(args).find((name) => !names.includes(name));
+    if (unknown === undefined) return schema.parse(args);
+    const hint = didYouMean(unknown, names) || `; valid arguments: ${names.join(', ')}`;
+    throw new TypeError(`unknown argument ${unknown}${hint}`);
+  };
+  return { description, isReadOnly, schema, inputSchema, run: async (args, context) => run(checked(args), context) };
+}
+
+export function expiresAt(seconds: number): string {
+  return new Date(Date.now() + seconds * 1000).toISOString();
+}

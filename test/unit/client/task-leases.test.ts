@@ -1,0 +1,57 @@
+import { expect, test, vi } from 'vitest';
+import { ClaimLost, connect } from '../../../src/client/index.js';
+import { answerWith, asked, unreached, useScriptedFetch } from './scripted-fetch.js';
+
+useScriptedFetch();
+
+const after = (ms: number, json: object): Promise<Response> =>
+  new Promise((resolve) => setTimeout(() => resolve(Response.json(json)), ms));
+const taken = (waitedMs: number) => ({
+  task: { id: 'a', attempts: 1, fence: 1, value: 'x', lease: 3, waited_ms: waitedMs },
+});
+const queue = () => connect('http://a').queue('jobs', { lease: '1h' });
+const calls = (name: string) => asked.filter(({ path }) => path.includes(name));
+
+test('a lease has the length that the node granted, and starts after the wait', async () => {
+  answerWith(({ path }) => (path.includes('/take') ? after(10_000, taken(9500)) : unreached()));
+  const [task] = await Promise.all([queue().take({ wait: 15 }), vi.advanceTimersByTimeAsync(12_400)]);
+  expect(task?.signal.aborted).toBe(false);
+  await vi.advanceTimersByTimeAsync(200);
+  expect(task?.signal.reason).toBeInstanceOf(ClaimLost);
+  expect([await task?.done(), calls('/done')]).toEqual([false, []]);
+});
+
+test('a lease renews itself until the node says that it has ended', async () => {
+  answerWith(({ path }) => Response.json(path.includes('/take') ? taken(0) : { lease: 3 }));
+  const task = await queue().take();
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(task?.signal.aborted).toBe(false);
+  answerWith(() => new Response('ended', { status: 409 }));
+  await vi.advanceTimersByTimeAsync(1100);
+  expect(task?.signal.reason.message).toContain('the nodes have ended it');
+});
+
+test('a task that arrives after its lease has run out is not handed out', async () => {
+  answerWith(({ path }) => (path.includes('/take') ? after(3500, taken(0)) : Response.json({})));
+  await Promise.all([expect(queue().take()).rejects.toThrow('longer lease'), vi.advanceTimersByTimeAsync(8000)]);
+  expect(calls('/release')).toHaveLength(1);
+});
+
+test('a long wait takes several polls', async () => {
+  const waitOf = ({ path }: { readonly path: string }): number => Number(/wait=(\d+)ms/.exec(path)?.[1] ?? 0);
+  answerWith((call) => after(waitOf(call), { task: null }));
+  const [task] = await Promise.all([queue().take({ wait: 45 }), vi.advanceTimersByTimeAsync(45_000)]);
+  expect([task, calls('/take').map(waitOf)]).toEqual([undefined, [20_000, 20_000, 5000]]);
+});
+
+test('work outlasts an outage, even if the only node that answers is too old', async () => {
+  answerWith(({ host }) => (host === 'old' ? new Response('Not found', { status: 404 }) : unreached()));
+  const [stop, onError] = [new AbortController(), vi.fn()];
+  const working = connect('http://old,http://new')
+    .queue('jobs')
+    .work(() => stop.abort(), { signal: stop.signal, onError });
+  await vi.advanceTimersByTimeAsync(2500);
+  answerWith(() => Response.json(taken(0)));
+  await Promise.all([working, vi.advanceTimersByTimeAsync(1000)]);
+  expect([onError.mock.calls.length, calls('/done').length]).toEqual([3, 1]);
+});
