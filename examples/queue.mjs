@@ -1,26 +1,24 @@
-// A work queue: each task is done once, and if a worker dies, another takes over its task. Run several copies at once.
+// A work queue. If a worker dies or a task throws, the task runs again. Run several copies at once.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'repram-node/client';
 
-const repram = connect();
-for (const task of process.argv.slice(2)) await repram.create(`queue/${task}`, task);
+const jobs = connect().queue('jobs', { lease: '5s' });
+for (const text of process.argv.slice(2)) await jobs.add(text);
 
-async function work(task, signal) {
-  console.log('started', task);
-  await sleep(200, undefined, { signal });
-  console.log('done', task);
+async function run(task) {
+  console.log('started', task.text());
+  await sleep(200, undefined, { signal: task.signal });
+  console.log('done', task.text());
 }
 
-for (let tasks = await repram.keys('queue/'); tasks.length > 0; tasks = await repram.keys('queue/')) {
-  for (const key of tasks) {
-    const claim = await repram.claim(`claims/${key}`, { ttl: '5s', wait: 0 });
-    // Another worker may have finished the task since we listed it.
-    const task = claim && (await repram.get(key, { quorum: true }));
-    if (task !== undefined) {
-      await work(task, claim.signal);
-      await repram.delete(key);
-    }
-    await claim?.release();
+// A real worker would stop on SIGTERM. This one stops when no work is left.
+const stop = new AbortController();
+async function stopWhenEmpty() {
+  while (!stop.signal.aborted) {
+    await sleep(200);
+    const { waiting, running, delayed } = await jobs.stats();
+    if (waiting + running + delayed === 0) stop.abort();
   }
-  await sleep(200);
 }
+
+await Promise.all([jobs.work(run, { signal: stop.signal }), stopWhenEmpty()]);

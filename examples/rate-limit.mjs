@@ -2,16 +2,10 @@
 import { connect } from 'repram-node/client';
 
 const repram = connect();
-const LIMIT = 5;
-
-/** The first request starts the window. Later ones keep its expiry, and rejected ones write nothing. */
-async function isAllowed(user) {
-  const count = (entry) => {
-    const used = entry?.json() ?? 0;
-    return used < LIMIT ? used + 1 : undefined;
-  };
-  return (await repram.update(`requests/${user}`, count, { initialTtl: '1m' })) !== undefined;
-}
-
 const user = process.argv[2] ?? 'ada';
-for (let i = 0; i < 8; i++) console.log((await isAllowed(user)) ? 'allowed' : 'rejected');
+
+for (let i = 0; i < 8; i++) {
+  // The first request starts the window, and later ones keep its expiry.
+  const { counted, expiresIn } = await repram.increment(`requests/${user}`, { limit: 5, initialTtl: '1m' });
+  console.log(counted ? 'allowed' : `rejected; try again in ${expiresIn} s`);
+}

@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RunningNode } from '../../src/node/node.js';
@@ -26,7 +27,7 @@ test('the handover and presence examples work with the built client', async () =
   ]);
   expect(handover).toBe("received { title: 'What I found', pages: 3 }\n");
   expect(presence).toBe(
-    "present: 10\nnine workers stopped; waiting for their keys to expire in 3s\npresent: [ 'workers/0' ]\n",
+    'present: 10\nnine workers stopped; waiting for their keys to expire in 3s\npresent: workers/0 at work\n',
   );
   expect(await node.client.exists('handover/report')).toBe(true);
 });
@@ -44,7 +45,7 @@ const doneIn = (outputs: readonly string[]): string[] =>
 
 test('JavaScript and Python workers run every task exactly once', async ({ skip }) => {
   const tasks = Array.from({ length: 9 }, (_, i) => `task ${i}`);
-  await Promise.all(tasks.map((task) => node.client.create(`queue/${task}`, task)));
+  await Promise.all(tasks.map((task) => node.client.queue('jobs').add(task)));
   const javaScript = [1, 2, 3].map(() => outputOf(process.execPath, 'examples/queue.mjs'));
   const python = outputOf('python3', 'examples/queue.py').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
@@ -56,8 +57,8 @@ test('JavaScript and Python workers run every task exactly once', async ({ skip 
 });
 
 test('another worker picks up the task of a dead worker', async () => {
-  await node.client.create('queue/left', 'left');
-  await node.client.create('claims/queue/left', 'of the one that died', { ttl: 2 });
+  await node.client.queue('jobs').add('left');
+  await fetch(`${node.url}/v1/queues/jobs/take?lease=1`, { method: 'POST' });
   expect(doneIn([await outputOf(process.execPath, 'examples/queue.mjs')])).toEqual(['left']);
 });
 
@@ -67,4 +68,16 @@ test('the Python example reads back its own write', async ({ skip }) => {
     throw error;
   });
   expect(output).toMatch(/^from Python for \d+ s\n$/);
+});
+
+test('the programs in the pages on counters and queues work', async () => {
+  const pages = ['counters', 'queues'].map((name) => readFileSync(`docs/${name}.md`, 'utf8')).join('');
+  const programs = [...pages.replaceAll('http://127.0.0.1:8080', node.url).matchAll(/^```js\n(.*?)^```$/gms)];
+  const outputs = programs.map(([, code = '']) => outputOf(process.execPath, '--input-type=module', '-e', code));
+  expect(await Promise.all(outputs)).toEqual([
+    expect.stringMatching(/^request \d of 100\n$/),
+    'https://example.com\n',
+    '',
+  ]);
+  expect(await node.client.queue('pages').stats()).toEqual({ waiting: 0, running: 0, delayed: 0, setAside: 0 });
 });
