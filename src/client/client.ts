@@ -27,7 +27,7 @@ import type { Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { BadUsage } from './errors.js';
 import { increment } from './jobs/increment.js';
-import { TaskQueue } from './jobs/queue.js';
+import { MAX_ADDS, TaskQueue } from './jobs/queue.js';
 import { MAX_POLLS } from './jobs/take.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
@@ -83,6 +83,7 @@ export class Client implements Repram {
   /** Claims, tasks and kept values. */
   readonly #renewals = new Closers();
   readonly #polls = new Slots(MAX_POLLS);
+  readonly #adds = new Slots(MAX_ADDS);
   #closed: Promise<void> | undefined;
 
   constructor(nodes: Nodes, warn: (message: string) => void, cipher?: Cipher) {
@@ -319,7 +320,7 @@ export class Client implements Repram {
 
   queue(name: string, options: QueueOptions = {}): TaskQueue {
     this.#checkCall('queue', options, ['ttl', 'maxAttempts', 'lease']);
-    const shared = { nodes: this.#nodes, cipher: this.#cipher, polls: this.#polls, warn: this.#warn };
+    const shared = { nodes: this.#nodes, cipher: this.#cipher, polls: this.#polls, adds: this.#adds, warn: this.#warn };
     const checkTtl = this.#checkTtl.bind(this);
     return new TaskQueue({ ...shared, checkTtl, calls: this.#waits, leases: this.#renewals }, name, options);
   }

@@ -12,7 +12,8 @@ import {
 } from '../arguments.js';
 import { listing } from '../calls/keys.js';
 import { clientClosed } from '../closing.js';
-import { TooLarge } from '../errors.js';
+import type { NodeRequest } from '../connection/node-request.js';
+import { Busy, TooLarge } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import type {
   Added,
@@ -28,7 +29,7 @@ import type {
   WorkOptions,
 } from '../types.js';
 import { cipherKey, contentOf, type TaskJson } from './content.js';
-import { type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
+import { type QueueContext, queryOf, queueRequest, randomId, type Settled, settle } from './requests.js';
 import { Take, type Taken, type TakeTerms } from './take.js';
 import { type Ending, HeldTask, sendEnding } from './task.js';
 import { Work } from './work.js';
@@ -36,6 +37,9 @@ import { Work } from './work.js';
 /** The nodes' limits. */
 const MAX_TASK_BYTES = 60 * 1024;
 const MAX_ATTEMPTS = 1000;
+
+/** How many adds a client sends to a queue at once. A larger burst can time out on slow nodes, and repeats add load. */
+export const MAX_ADDS = 64;
 
 interface StatsJson extends Pick<QueueStats, 'waiting' | 'running' | 'delayed'> {
   readonly set_aside: number;
@@ -83,10 +87,27 @@ export class TaskQueue implements Queue {
     };
     const request = queueRequest('ADD', this.name, queryOf(parameters), options.signal);
     const body = await this.#bodyOf(parameters.id ?? parameters.request_id, value);
-    const { answer } = await settle(this.#context.nodes, { ...request, body });
+    const { answer } = await this.#sendInTurn({ ...request, body });
     const { id, added, ttl } = jsonIn<Added>(answer, 'added');
     if (added) this.#context.checkTtl(`${this.name}/${id}`, parameters.ttl, ttl);
     return { id, added, ttl };
+  }
+
+  /** The timeout restarts whenever an add succeeds, so a burst doesn't fail just because it is long. */
+  async #sendInTurn(request: NodeRequest): Promise<Settled> {
+    const [{ nodes, adds }, startMs] = [this.#context, performance.now()];
+    const line = adds.take(this.name) ?? (await adds.wait(this.name, request.signal));
+    try {
+      if (performance.now() - Math.max(startMs, line.movedMs) >= nodes.timeoutMs) {
+        const message = `did not add a task to '${this.name}': this client's earlier adds did not succeed in time`;
+        throw new Busy(message, 408, Number.POSITIVE_INFINITY);
+      }
+      const settled = await settle(nodes, request);
+      line.movedMs = performance.now();
+      return settled;
+    } finally {
+      adds.release(this.name);
+    }
   }
 
   async #bodyOf(id: string, value: unknown): Promise<RequestBody> {

@@ -19,6 +19,8 @@ export interface QueueContext {
   readonly leases: Closers;
   /** Limits the waiting takes, by queue. */
   readonly polls: Slots;
+  /** Limits the adds in flight, by queue. */
+  readonly adds: Slots;
   checkTtl(name: string, asked: number | undefined, given: number): void;
   warn(message: string): void;
 }

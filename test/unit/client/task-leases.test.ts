@@ -55,3 +55,11 @@ test('work outlasts an outage, even if the only node that answers is too old', a
   await Promise.all([working, vi.advanceTimersByTimeAsync(1000)]);
   expect([onError.mock.calls.length, calls('/done').length]).toEqual([3, 1]);
 });
+
+test('a burst of adds is sent in parts, and may take longer than the timeout', async () => {
+  answerWith(() => after(400, { added: true }));
+  const jobs = connect('http://a', { timeout: 1 }).queue('jobs');
+  const adds = Promise.all(Array.from({ length: 260 }, () => jobs.add('x')));
+  await Promise.all([expect(adds).resolves.toHaveLength(260), vi.advanceTimersByTimeAsync(2100)]);
+  expect(calls('/add').filter(({ ms }) => ms === 0)).toHaveLength(64);
+});
