@@ -126,7 +126,7 @@ def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda 
             self.end_headers()
             self.wfile.write(content)
 
-        do_GET = do_HEAD = do_PUT = do_DELETE = forward
+        do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
 
     return Way
 
@@ -145,7 +145,7 @@ def stand_in(respond):
                 self.end_headers()
                 self.wfile.write(body.encode())
 
-        do_GET = do_HEAD = do_PUT = do_DELETE = answer
+        do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = answer
 
     return StandIn
 
@@ -264,9 +264,12 @@ class Values(unittest.TestCase):
 
     def test_has_every_method_of_the_javascript_client(self):
         types = (FOLDER.parents[1] / "src" / "client" / "types.ts").read_text("utf-8")
-        names = re.findall(r"^  (\w+)[(<]", types.split("export interface Repram {")[1].split("\n}")[0], re.M)
-        expected = {re.sub("[A-Z]", r"_\g<0>", name).lower() for name in names} | {"close", "try_claim"}
-        self.assertEqual({name for name in vars(repram.Repram) if name[0] != "_"}, expected)
+        extras = {repram.Repram: {"close", "try_claim"}, repram.Queue: set(), repram.AsyncQueue: set()}
+        for kind, extra in extras.items():
+            interface = types.split(f"export interface {kind.__name__.removeprefix('Async')} {{")[1].split("\n}")[0]
+            names = re.findall(r"^  (\w+)[(<]", interface, re.M)
+            expected = {re.sub("[A-Z]", r"_\g<0>", name).lower() for name in names} | extra
+            self.assertEqual({name for name in vars(kind) if name[0] != "_"}, expected)
 
     def test_reads_and_lists_metadata(self):
         self.repram.put("info/a", "")
@@ -1207,7 +1210,15 @@ class Interruptions(unittest.TestCase):
             with client.keep(key, 1):
                 pass
 
+        def take(key):
+            jobs = client.queue(key.replace("/", "."))
+            jobs.add("x")
+            with jobs.take():
+                pass
+
         with connect(URLS[0]) as client:
+            # Later steps are inside the request for `done`, when the renewals have stopped.
+            self.assertTrue(all(self.is_interrupted(take, step) for step in range(1, 16)))
             for task in (claim, try_claim, keep):
                 self.assertGreater(next(step for step in itertools.count(1) if not self.is_interrupted(task, step)), 4)
             gc.collect()
@@ -1413,6 +1424,258 @@ class Encryption(unittest.TestCase):
                     client.replace(held.key, held._lease.text, etag="*")
                 self.assertEqual(losses, [])
                 self.assertIsNone(client.get("found encrypted", quorum=True))
+
+    def test_encrypts_tasks_and_sets_unreadable_ones_aside(self):
+        stop, seen, errors = threading.Event(), [], []
+        with connect(URLS, secret=SECRET) as client, connect(URLS) as plain:
+            self.assertRaisesRegex(repram.BadUsage, "encrypts cannot increment", client.increment, "n")
+            jobs = client.queue("secret")
+            id = jobs.add("one").id
+            with plain.queue("secret").take() as task:
+                self.assertRaises(repram.SecretNeeded, task.text)
+                self.assertEqual(client._calls.cipher.decrypt(f"\U0010ffffqueue/secret/{id}", task.value), b"one")
+            plain.queue("secret").add("forged", id="forged", max_attempts=1)
+            jobs.add("two", id="named")
+            jobs.work(
+                lambda task: (seen.append(task.text()), stop.set()),
+                stop=stop,
+                on_error=lambda error, _: errors.append(type(error)),
+            )
+            self.assertEqual((seen, errors), (["two"], [repram.NotEncrypted]))
+            self.assertRaisesRegex(repram.NotEncrypted, "task 'forged'", jobs.list_set_aside()[0].text)
+
+    def test_decrypts_many_values(self):
+        values = {"secret many/a": "a", "secret many/b": "b" * 40_000}
+        with connect(URLS[0], secret=SECRET) as client:
+            for key, value in values.items():
+                client.put(key, value)
+            watched = (change.entry for change in client.watch("secret many/", existing=True, values=True, timeout=0))
+            for entries in (client.get_many(values).values(), client.list("secret many/", values=True), watched):
+                self.assertEqual({entry.key: entry.text() for entry in entries}, values)
+
+
+def refusing(status, words="No"):
+    """Returns a handler for a healthy node that rejects every call."""
+    return stand_in(lambda _, path: (200, {}, "") if path == "/v1/health" else (status, {}, words))
+
+
+class Counters(unittest.IsolatedAsyncioTestCase):
+    async def test_gives_each_caller_its_own_number_up_to_the_limit(self):
+        async with connect_async(URLS) as client:
+            counts = await asyncio.gather(*(client.increment(ODD, limit=15, initial_ttl=500) for _ in range(20)))
+            self.assertEqual(sorted(count.value for count in counts if count.counted), list(range(1, 16)))
+            self.assertTrue(all(400 < count.expires_in <= 501 for count in counts))
+            self.assertFalse((await client.increment(ODD, -16, limit=0)).counted)
+
+    async def test_sends_increments_of_one_key_at_the_same_time(self):
+        both = threading.Barrier(2, timeout=20)
+        with served(way_to_node(lambda method: method == "POST" and both.wait() < 0)) as url:
+            async with connect_async(url) as client:
+                counts = await asyncio.gather(client.increment("both"), client.increment("both"))
+        self.assertEqual({count.value for count in counts}, {1, 2})
+
+    def test_fails_over_only_if_the_call_had_no_effect(self):
+        for handler in (way_to_node(lambda method: method == "POST"), refusing(504)):
+            with served(handler) as url, connect([url, URLS[0]]) as client:
+                self.assertRaisesRegex(repram.OutcomeUnknown, "incremented", client.increment, "once")
+        with served(refusing(503)) as busy, served(refusing(404)) as old, socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            dead = f"127.0.0.1:{closed.getsockname()[1]}"
+            self.assertEqual(connect([busy, dead, old, URLS[0]]).increment("once").value, 2)
+            self.assertRaisesRegex(repram.Refused, "upgrade", connect(old).increment, "once")
+            self.assertRaises(repram.NotReachable, connect([old, dead]).increment, "once")
+
+    def test_rejects_anything_but_whole_numbers(self):
+        with connect(URLS) as client:
+            for by in (1.5, True, "1", 2**53):
+                self.assertRaisesRegex(repram.BadUsage, "whole number", client.increment, "word", by)
+            client.create("word", "x")
+            self.assertRaisesRegex(repram.Refused, "not a whole number", client.increment, "word")
+
+
+EMPTY = repram.QueueStats(0, 0, 0, 0, None)
+
+
+class Queues(unittest.TestCase):
+    def setUp(self):
+        self.repram = connect(URLS)
+        self.addCleanup(self.repram.close)
+        self.jobs = self.repram.queue(self._testMethodName)
+
+    def test_a_block_finishes_or_retries_its_task(self):
+        self.assertIsNone(self.jobs.take(wait=0.01))
+        added = [self.jobs.add({"n": n}, id="a b/+é", max_attempts=2).added for n in (1, 2)]
+        self.assertEqual(added, [True, False])
+        with self.jobs.take() as first:
+            self.assertTrue(first.retry())
+        with self.assertRaises(KeyError), self.jobs.take() as second:
+            raise KeyError
+        self.assertGreater(second.fence, first.fence)
+        (aside,) = self.jobs.list_set_aside()
+        self.assertEqual((aside.attempts, aside.json()), (2, {"n": 1}))
+        self.assertEqual([self.jobs.restore(aside.id) for _ in range(2)], [True, False])
+        with self.jobs.take() as task:
+            self.assertEqual((task.attempts, task.held, first.done()), (1, True, False))
+        self.assertEqual((self.jobs.stats(), task.held, task.lost.is_set()), (EMPTY, False, False))
+
+    def test_settles_lost_responses(self):
+        losses = itertools.cycle([True, False])
+        with served(way_to_node(lambda method: method == "POST" and next(losses))) as url, connect(url) as client:
+            jobs = client.queue(self.jobs.name)
+            self.assertTrue(jobs.add(b"\xff", id="one").added)
+            self.assertTrue(jobs.take().retry())
+            task = jobs.take()
+            self.assertEqual((task.value, task.attempts, task.done()), (b"\xff", 2, True))
+        self.assertEqual(self.jobs.stats(), EMPTY)
+
+    def test_reports_an_add_that_it_cannot_settle(self):
+        with served(refusing(504)) as url:
+            self.assertRaises(repram.OutcomeUnknown, connect(url, timeout=1).queue("q").add, "x")
+
+    def test_skips_a_lease_that_ran_out_and_notices_a_lost_one(self):
+        leases, verbs = [3, 0], []
+
+        def respond(_, path):
+            verbs.append(path.split("?")[0].split("/")[-1])
+            if verbs[-1] == "take":
+                task = {"id": "a", "attempts": 1, "max_attempts": 5, "fence": 1, "waited_ms": 0, "value": ""}
+                return 200, {}, json.dumps({"task": {**task, "lease": leases.pop()}})
+            return (200, {}, '{"lease": 3}') if verbs.count("renew") < 2 else (409, {}, "Ended")
+
+        with served(stand_in(respond)) as url, connect(url) as client:
+            with (
+                self.assertRaisesRegex(repram.ClaimLost, "nodes have ended"),
+                client.queue("q").take(lease="1h") as task,
+            ):
+                self.assertTrue(task.lost.wait(20))
+            self.assertFalse(task.done())
+        self.assertEqual((verbs.count("take"), verbs.count("done")), (2, 0))
+
+    def test_an_interrupted_take_uses_no_attempt(self):
+        self.jobs.add("x")
+        with mock.patch("json.loads", side_effect=KeyboardInterrupt):
+            self.assertRaises(KeyboardInterrupt, self.jobs.take)
+        self.assertEqual(self.jobs.take(wait=20).attempts, 1)
+
+    def test_closing_the_client_or_dropping_the_task_gives_it_back(self):
+        self.jobs.add("x")
+        with connect(URLS) as client:
+            task = client.queue(self.jobs.name).take()
+        self.assertEqual((task.lost.is_set(), task.done()), (True, False))
+        self.assertEqual([self.jobs.take(wait=20).attempts for _ in range(2)], [2, 3])
+
+    def test_work_retries_and_finishes_its_tasks_after_ctrl_c(self):
+        both, interrupted = threading.Barrier(2, timeout=20), threading.Event()
+
+        def interrupt(*_):
+            interrupted.set()
+            raise KeyboardInterrupt
+
+        def run(task):
+            if task.attempts == 1:
+                raise KeyError
+            if both.wait() == 0:
+                signal.raise_signal(signal.SIGINT)
+            interrupted.wait(20)
+
+        self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, interrupt))
+        self.jobs.add(1)
+        self.jobs.add(2)
+        with self.assertLogs("repram") as logs, self.assertRaises(KeyboardInterrupt):
+            self.jobs.work(run, concurrency=2, retry_delay=0)
+        self.assertEqual((len(logs.output), self.jobs.stats()), (2, EMPTY))
+
+    def test_skips_an_earlier_release_or_asks_for_an_upgrade(self):
+        with served(refusing(404)) as old:
+            jobs = connect(old).queue("q")
+            for call in (jobs.stats, jobs.take, lambda: jobs.add("x"), lambda: jobs.work(print, concurrency=2)):
+                self.assertRaisesRegex(repram.Refused, "upgrade", call)
+            self.assertTrue(connect([old, URLS[0]]).queue(self.jobs.name).add("x").added)
+
+    def test_rejects_bad_arguments(self):
+        self.assertRaisesRegex(repram.BadUsage, "name", self.repram.queue, "a/b")
+        self.assertRaisesRegex(repram.TooLarge, "61440", self.jobs.add, bytes(61441))
+        self.assertRaisesRegex(repram.BadUsage, "max_attempts", self.jobs.add, "x", max_attempts=0)
+        self.assertRaisesRegex(repram.BadUsage, "concurrency", self.jobs.work, print, concurrency=0)
+        self.assertRaisesRegex(repram.BadUsage, "connect_async", self.jobs.work, asyncio.sleep)
+
+
+class AsyncQueues(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        client = connect_async(URLS)
+        self.addAsyncCleanup(client.close)
+        self.jobs = client.queue(self._testMethodName)
+
+    async def test_idle_workers_block_no_other_call(self):
+        stop, errors = asyncio.Event(), []
+
+        async def run(task):
+            if task.attempts == 1:
+                raise asyncio.CancelledError
+            stop.set()
+
+        async def add():
+            await self.jobs.stats()
+            await self.jobs.add("x")
+
+        with mock.patch.object(repram._calls, "MAX_CALLS", 1):
+            work = self.jobs.work(run, concurrency=3, stop=stop, retry_delay=0, on_error=lambda *it: errors.append(it))
+            await asyncio.wait_for(asyncio.gather(work, add()), 15)
+        self.assertEqual((len(errors), await self.jobs.stats()), (1, EMPTY))
+
+    async def test_cancelled_work_gives_its_task_back(self):
+        async def run(_):
+            work.cancel()
+            await asyncio.Event().wait()
+
+        await self.jobs.add("x")
+        work = asyncio.create_task(self.jobs.work(run))
+        with self.assertRaises(asyncio.CancelledError):
+            await work
+        async with await self.jobs.take(wait=20) as task:
+            self.assertEqual(task.attempts, 2)
+        self.assertEqual((await task.wait_lost(), await self.jobs.stats()), (False, EMPTY))
+
+    async def test_a_cancelled_take_uses_no_attempt(self):
+        loop = asyncio.get_running_loop()
+        await self.jobs.add("x")
+        with served(way_to_node(lambda method: method == "POST" and loop.call_soon_threadsafe(take.cancel))) as url:
+            take = asyncio.create_task(connect_async(url).queue(self.jobs.name).take())
+            with self.assertRaises(asyncio.CancelledError):
+                await take
+            async with await self.jobs.take(wait=20) as task:
+                self.assertEqual(task.attempts, 1)
+
+
+class ManyValues(unittest.IsolatedAsyncioTestCase):
+    async def test_lists_watches_and_reads_values_of_any_size(self):
+        values = {"many/a": b"", "many/b": b"\xff", "many/c": bytes(40_000), "many/" + ODD: "é".encode()}
+
+        def older(path):
+            return path.replace("&values=true", "").replace("/v1/read", "/v1/unknown")
+
+        async with connect_async(URLS[0]) as client:
+            changes = client.watch("many/", existing=True, values=True, timeout=30)
+            for key, value in values.items():
+                await client.put(key, value)
+                self.assertEqual((await changes.__anext__()).entry.value, value)
+            await changes.aclose()
+            self.assertEqual({entry.key: entry.value async for entry in client.list("many/", values=True)}, values)
+            self.assertEqual(list(await client.get_many([*values, "many/none", "many/a"])), list(values))
+        with served(way_to_node(path=older)) as url, connect(url) as client:
+            for entries in (client.get_many([*values, "many/none"]).values(), client.list("many/", values=True)):
+                self.assertEqual({entry.key: entry.value for entry in entries}, values)
+
+    def test_splits_large_requests_and_responses(self):
+        keys = [f"full/{n}" for n in range(34)]
+        missing = [*map("none/{}".format, range(1000)), *(f"{n}{'é' * 500}" for n in range(400))]
+        with connect(URLS[0]) as client:
+            for key in keys:
+                client.put(key, "x" * 32768)
+            with mock.patch.object(repram._calls.Calls, "read_stored", side_effect=AssertionError):
+                self.assertEqual(list(client.get_many(keys + missing)), keys)
+            self.assertEqual(client.get_many([]), {})
+            self.assertRaisesRegex(repram.BadUsage, "list", client.get_many, "key")
 
 
 class KilledNode(unittest.TestCase):

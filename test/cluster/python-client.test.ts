@@ -32,6 +32,13 @@ test.concurrent('the Python client keeps values, and survives dropped connection
   await Promise.all(['Connections', 'Interruptions', 'Presences'].map((name) => runPythonTests(name, cluster.nodes)));
 });
 
+test.concurrent('the Python client counts, works on queues and reads many values', async ({ skip }) => {
+  skip(!hasPython, NO_PYTHON);
+  await Promise.all(
+    ['Counters', 'Queues', 'AsyncQueues', 'ManyValues'].map((name) => runPythonTests(name, cluster.nodes)),
+  );
+});
+
 test.concurrent('the Python client encrypts values', async ({ skip }) => {
   skip(!pythonSucceeds('import cryptography'), "Python's cryptography package is not installed");
   await runPythonTests('Encryption', cluster.nodes);

@@ -36,13 +36,16 @@ from ._errors import (
     WrongSecret,
 )
 from ._keep import Presence
-from ._results import Change, Decided, Entry, KeyInfo, Tag, Updated, Written
+from ._queues import AsyncQueue, Queue
+from ._results import Added, Change, Count, Decided, Entry, KeyInfo, QueueStats, Tag, Updated, Written
+from ._tasks import AsyncTask, SetAsideTask, Task
 
 __all__ = [
-    "AsyncClaim", "AsyncRepram", "BadUsage", "Busy", "Change", "Claim", "ClaimLost", "ClientError", "Damaged",
-    "Decided", "Duration", "Entry", "Full", "KeyInfo", "NotEncrypted", "NotReachable", "NotReadable",
-    "OutcomeUnknown", "Presence", "Refused", "Repram", "SecretNeeded", "Tag", "TooLarge", "Updated", "Written",
-    "WrongSecret", "connect", "connect_async",
+    "Added", "AsyncClaim", "AsyncQueue", "AsyncRepram", "AsyncTask", "BadUsage", "Busy", "Change", "Claim",
+    "ClaimLost", "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "Full", "KeyInfo", "NotEncrypted",
+    "NotReachable", "NotReadable", "OutcomeUnknown", "Presence", "Queue", "QueueStats", "Refused", "Repram",
+    "SecretNeeded", "SetAsideTask", "Tag", "Task", "TooLarge", "Updated", "Written", "WrongSecret", "connect",
+    "connect_async",
 ]  # fmt: skip
 
 # Tracebacks and pickles name an error by its public path.

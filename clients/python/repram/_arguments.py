@@ -17,6 +17,7 @@ Duration = Union[str, int, float, timedelta]
 MAX_KEY_BYTES = 1024
 MAX_VALUE_BYTES = 10 * 1024 * 1024
 MAX_TTL = 2**31 - 1
+_MAX_SAFE = 2**53 - 1
 
 # As a TTL, keeps the expiry of the value that is replaced.
 KEEP: Literal["keep"] = "keep"
@@ -60,6 +61,16 @@ def lifetime(ttl: Optional[Duration], name: str = "ttl") -> Optional[int]:
 def lifetime_or_keep(ttl: Optional[Duration]) -> AskedTtl:
     """Like `lifetime`, for a write that replaces a value and can therefore keep its expiry."""
     return KEEP if ttl == KEEP else lifetime(ttl)
+
+
+def milliseconds(seconds: float) -> str:
+    return f"{round(seconds * 1000)}ms"
+
+
+def whole_number(name: str, number: object, least: int = -_MAX_SAFE, most: int = _MAX_SAFE) -> int:
+    if isinstance(number, int) and not isinstance(number, bool) and least <= number <= most:
+        return int(number)
+    raise BadUsage(f"option '{name}' must be a whole number from {least} to {most}; got {number!r:.100}")
 
 
 def end_after(name: str, duration: Optional[Duration]) -> float:

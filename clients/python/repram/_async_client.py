@@ -6,18 +6,34 @@ import asyncio
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
-from typing import Any, AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Optional, TypeVar, Union, overload
+from typing import (
+    Any,
+    AsyncGenerator,
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Dict,
+    Iterable,
+    Literal,
+    Optional,
+    TypeVar,
+    Union,
+    overload,
+)
 
 from ._arguments import Duration, body_of, lifetime, lifetime_or_keep, tag_of
 from ._claims import AsyncClaim, acquire, lease_for
 from ._client import Repram, connect
+from ._counters import increment
 from ._io import Asyncio, in_thread
 from ._keep import Keeper, Presence
-from ._listing import key_infos, key_names
-from ._pool import MAX_CALLS
-from ._results import Change, Decided, Entry, KeyInfo, Tag, Updated, Written
+from ._listing import key_entries, key_infos, key_names
+from ._queue_calls import QueueCalls
+from ._queues import AsyncQueue
+from ._results import Change, Count, Decided, Entry, KeyInfo, Tag, Updated, Written
 from ._secrets import Default, SecretOption
 from ._update import Update, Updater
+from ._values import read_many
 from ._wait import wait
 from ._watch import watch
 
@@ -32,6 +48,7 @@ class AsyncRepram:
 
     def __init__(self, client: Repram):
         self._calls = client._calls.under(replace(client._calls.open, io=Asyncio()))
+        self._limited = self._calls.limited
 
     async def __aenter__(self) -> AsyncRepram:
         return self
@@ -40,18 +57,9 @@ class AsyncRepram:
         await self.close()
 
     async def close(self) -> None:
-        """Releases the client's claims, stops `keep` and ends its calls. Closing is optional."""
+        """Releases the client's claims and tasks, stops `keep` and ends its calls. Closing is optional."""
         self._calls.open.stop.set()
         await asyncio.wrap_future(in_thread(self._calls.close))
-
-    async def _limited(self, call: Callable[..., Awaitable[_T]], *arguments: object) -> _T:
-        """Limits the number of sockets. A call's timeout starts when it gets one."""
-        line = self._calls.line("sockets", size=MAX_CALLS)
-        await line.enter(self._calls.open)
-        try:
-            return await call(*arguments)
-        finally:
-            line.leave()
 
     def _write(self, verb: str, call: Callable[..., Awaitable[_T]], key: str, *arguments: object) -> Awaitable[_T]:
         return self._calls.in_order(verb, key, lambda _: self._limited(call, key, *arguments))
@@ -74,6 +82,23 @@ class AsyncRepram:
         update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
         return await self._calls.in_order("update", key, partial(update.run, self._calls, self._limited))
 
+    async def increment(
+        self, key: str, by: int = 1, *, limit: Optional[int] = None, initial_ttl: Optional[Duration] = None
+    ) -> Count:
+        """Doesn't wait for this client's other writes to the key, so that the nodes can decide many calls at once."""
+        return await self._limited(increment, self._calls, key, by, limit, initial_ttl)
+
+    def queue(
+        self,
+        name: str,
+        *,
+        ttl: Optional[Duration] = None,
+        max_attempts: Optional[int] = None,
+        lease: Optional[Duration] = None,
+    ) -> AsyncQueue:
+        """Sends nothing, so it needs no `await`."""
+        return AsyncQueue(QueueCalls(self._calls, name, ttl, max_attempts, lease))
+
     async def delete(self, key: str, *, etag: Tag = "*") -> bool:
         return await self._write("delete", self._calls.delete, key, tag_of(etag))
 
@@ -91,6 +116,9 @@ class AsyncRepram:
 
     async def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
         return await self._limited(self._calls.read, key, quorum)
+
+    async def get_many(self, keys: Iterable[str]) -> Dict[str, Entry]:
+        return await self._limited(read_many, self._calls, keys)
 
     async def get_info(self, key: str, *, quorum: bool = False) -> Optional[KeyInfo]:
         return await self._limited(self._calls.info, key, quorum)
@@ -121,16 +149,30 @@ class AsyncRepram:
         async for key in key_names(self._calls, prefix, after):
             yield key
 
-    async def list(self, prefix: str = "", *, after: Optional[str] = None) -> AsyncGenerator[KeyInfo, None]:
+    @overload
+    def list(
+        self, prefix: str = "", *, after: Optional[str] = None, values: Literal[False] = False
+    ) -> AsyncGenerator[KeyInfo, None]: ...
+    @overload
+    def list(
+        self, prefix: str = "", *, after: Optional[str] = None, values: Literal[True]
+    ) -> AsyncGenerator[Entry, None]: ...
+    @overload
+    def list(
+        self, prefix: str = "", *, after: Optional[str] = None, values: bool
+    ) -> AsyncGenerator[Union[KeyInfo, Entry], None]: ...
+    async def list(
+        self, prefix: str = "", *, after: Optional[str] = None, values: bool = False
+    ) -> AsyncGenerator[Union[KeyInfo, Entry], None]:
         """Use it with `async for`."""
-        async for info in key_infos(self._calls, prefix, after):
-            yield info
+        async for item in key_entries(self._calls, prefix, after) if values else key_infos(self._calls, prefix, after):
+            yield item
 
     async def watch(
-        self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
+        self, prefix: str = "", *, existing: bool = False, values: bool = False, timeout: Optional[Duration] = None
     ) -> AsyncGenerator[Change, None]:
         """Use it with `async for`."""
-        changes = watch(self._calls, prefix, existing, timeout)
+        changes = watch(self._calls, prefix, existing, values, timeout)
         try:
             async for change in changes:
                 yield change

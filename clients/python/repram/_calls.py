@@ -27,6 +27,7 @@ from ._errors import ClientError, NotReadable, OutcomeUnknown, Refused, timed_ou
 from ._io import Limits
 from ._lines import Line, Turn
 from ._nodes import Nodes
+from ._pool import MAX_CALLS
 from ._renewal import Renewal
 from ._request import QUORUM, Answer, Call
 from ._results import Decided, Entry, KeyInfo, Written
@@ -43,9 +44,9 @@ class Calls:
     def __init__(self, nodes: Nodes, cipher: Optional[Cipher]):
         self.nodes = nodes
         self.open = Limits()
-        # The claims and kept values. Each is removed when its thread ends.
+        # The claims, tasks and kept values. Each is removed when its thread ends.
         self.renewals: Set[Renewal] = set()
-        self._cipher = cipher
+        self.cipher = cipher
         # The lines that have calls in them, by owner, purpose and key.
         self._lines: MutableMapping[Tuple[Hashable, str, str], Line] = weakref.WeakValueDictionary()
         # Taken by the first warning about a TTL, and never released.
@@ -69,6 +70,15 @@ class Calls:
     def line(self, purpose: str, key: str = "", size: int = 1) -> Line:
         name = (self.open.io.owner(), purpose, key)
         return self._lines.get(name) or self._lines.setdefault(name, Line(size))
+
+    async def limited(self, call: Callable[..., Awaitable[_T]], *arguments: object) -> _T:
+        """Limits the number of sockets in an event loop. A call's timeout starts when it gets one."""
+        line = self.line("sockets", size=MAX_CALLS)
+        await line.enter(self.open)
+        try:
+            return await call(*arguments)
+        finally:
+            line.leave()
 
     async def in_order(self, verb: str, key: str, write: Callable[[Turn], Awaitable[_T]]) -> _T:
         """
@@ -100,7 +110,7 @@ class Calls:
 
     async def put(self, key: str, body: bytes, asked: Optional[int], warns: bool = True) -> Written:
         path = path_of(key) + ("" if asked is None else f"?ttl={asked}")
-        answer = told = await self.nodes.ask(Call("PUT", path, self.open, body=self._encrypted(key, body)))
+        answer = told = await self.nodes.ask(Call("PUT", path, self.open, body=self.encrypted(key, body)))
         if "x-original-ttl" not in answer.headers:
             # Older nodes report the TTL only on reads.
             told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
@@ -114,11 +124,11 @@ class Calls:
         except NotReadable:
             return False
 
-    def _encrypted(self, key: str, body: bytes) -> bytes:
-        return body if self._cipher is None else self._cipher.encrypt(key, body)
+    def encrypted(self, key: str, body: bytes) -> bytes:
+        return body if self.cipher is None else self.cipher.encrypt(key, body)
 
     def decrypted(self, stored: Entry) -> Entry:
-        return stored if self._cipher is None else replace(stored, value=self._cipher.decrypt(stored.key, stored.value))
+        return stored if self.cipher is None else replace(stored, value=self.cipher.decrypt(stored.key, stored.value))
 
     async def read(self, key: str, quorum: bool) -> Optional[Entry]:
         stored = await self.read_stored(key, quorum)
@@ -140,7 +150,7 @@ class Calls:
         self, key: str, body: bytes, ttl: AskedTtl, condition: Mapping[str, str], limits: Optional[Limits] = None
     ) -> Optional[Decided]:
         path = path_of(key) + ("" if ttl is None else f"?ttl={ttl}")
-        stored = self._encrypted(key, body)
+        stored = self.encrypted(key, body)
         try:
             answer = await self._change(Call("PUT", path, limits or self.open, condition, stored, changes=key))
         except Refused as error:

@@ -61,9 +61,9 @@ class Cipher:
         header, nonce = self._header, secrets.token_bytes(_NONCE_BYTES)
         return header + nonce + self._aes[header].encrypt(nonce, plain, header + key.encode())
 
-    def decrypt(self, key: str, stored: bytes) -> bytes:
+    def decrypt(self, key: str, stored: bytes, subject: str = "") -> bytes:
         """Returns the value that was encrypted for `key`. Raises a `NotReadable` error that says why it can't."""
-        subject = f"the value of {key!r}"
+        subject = subject or f"the value of {key!r}"
         if not stored.startswith(MARKER):
             raise NotEncrypted(f"{subject} is not encrypted, so anyone could have written it; read it without a secret")
         version = stored[len(MARKER)] if len(stored) > len(MARKER) else _FORMAT_VERSION

@@ -14,8 +14,8 @@ from ._arguments import Duration, body_of, end_after, lifetime, path_of
 from ._calls import AGAIN, Calls
 from ._clock import now
 from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, is_passing
-from ._io import POLL, Asyncio, Limits, in_thread, run_blocking
-from ._lease import Lease
+from ._io import Asyncio, Limits, in_thread, run_blocking
+from ._lease import ClaimLease
 from ._renewal import Handle
 from ._request import Call
 from ._results import Decided, Entry
@@ -41,7 +41,7 @@ class Claim(Handle):
     Leaving a `with` block releases it. A forked child doesn't hold its parent's claims, and can't release them.
     """
 
-    def __init__(self, lease: Lease, written: Decided):
+    def __init__(self, lease: ClaimLease, written: Decided):
         super().__init__(lease)
         self.key = lease.key
         self.fence = written.fence
@@ -117,18 +117,17 @@ class AsyncClaim:
 
     async def wait_lost(self) -> bool:
         """Waits until the claim ends. Returns `True` if it was lost, and `False` if it was released."""
-        # Polls, because a claim also ends when the clock passes its deadline.
-        while self.held:  # noqa: ASYNC110
-            await asyncio.sleep(min(self.expires_in, POLL))
-        return self._claim.lost.is_set()
+        return await self._claim._lease.wait_lost()
 
 
-def lease_for(calls: Calls, key: str, value: object) -> Lease:
+def lease_for(calls: Calls, key: str, value: object) -> ClaimLease:
     """The random holder id lets us recognize our own write if the response is lost."""
-    return Lease(calls, key, body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})}))
+    return ClaimLease(
+        calls, key, body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})})
+    )
 
 
-async def acquire(calls: Calls, lease: Lease, ttl: Duration, wait: Optional[Duration]) -> Optional[Claim]:
+async def acquire(calls: Calls, lease: ClaimLease, ttl: Duration, wait: Optional[Duration]) -> Optional[Claim]:
     """After any exception, the caller must abandon the lease."""
     end, seconds = end_after("wait", wait), lifetime(ttl) or 0
     # Try right away, so the call fails fast if no node is reachable. Later failures are retried.
@@ -148,7 +147,9 @@ async def acquire(calls: Calls, lease: Lease, ttl: Duration, wait: Optional[Dura
         line.leave()
 
 
-async def _await_turn(calls: Calls, lease: Lease, ttl: int, holder: Optional[Entry], end: float) -> Optional[Claim]:
+async def _await_turn(
+    calls: Calls, lease: ClaimLease, ttl: int, holder: Optional[Entry], end: float
+) -> Optional[Claim]:
     """
     Tries to acquire the claim whenever it appears to be free. Retries after errors, but raises an error that occurs
     once the deadline has passed.
@@ -173,7 +174,7 @@ async def _await_turn(calls: Calls, lease: Lease, ttl: int, holder: Optional[Ent
     return turn
 
 
-async def _take(calls: Calls, lease: Lease, ttl: int) -> Union[Claim, Entry, None]:
+async def _take(calls: Calls, lease: ClaimLease, ttl: int) -> Union[Claim, Entry, None]:
     """Acquires the claim. If that fails, returns the current holder's entry, or `None` if there is no holder."""
     calls.open.check()
     if isinstance(calls.open.io, Asyncio):
@@ -190,7 +191,7 @@ async def _take(calls: Calls, lease: Lease, ttl: int) -> Union[Claim, Entry, Non
         raise
 
 
-async def _take_in_thread(calls: Calls, lease: Lease, ttl: int) -> Union[Claim, Entry, None]:
+async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int) -> Union[Claim, Entry, None]:
     """If the task is cancelled, the thread still learns the outcome, even if the event loop has ended by then."""
     blocking = calls.under(Limits())
     taking = in_thread(lambda: run_blocking(_take(blocking, lease, ttl)))
@@ -205,7 +206,7 @@ async def _take_in_thread(calls: Calls, lease: Lease, ttl: int) -> Union[Claim, 
         raise
 
 
-async def _write_claim(calls: Calls, lease: Lease, ttl: int) -> Union[Claim, Entry, None]:
+async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int) -> Union[Claim, Entry, None]:
     end = now() + ttl
     condition = {"If-None-Match": "*"}
     while True:

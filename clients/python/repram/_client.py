@@ -5,20 +5,24 @@ from __future__ import annotations
 import os
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, Generator, Iterable, Iterator, Optional, Union, overload
+from typing import Any, Dict, Generator, Iterable, Iterator, Literal, Optional, Union, overload
 
 from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, tag_of
 from ._calls import Calls
 from ._cipher import Cipher
 from ._claims import Claim, acquire, lease_for
+from ._counters import increment
 from ._errors import BadUsage
 from ._io import iterate_blocking, run_blocking
 from ._keep import Keeper, Presence
-from ._listing import key_infos, key_names
+from ._listing import key_entries, key_infos, key_names
 from ._nodes import Nodes
-from ._results import Change, Decided, Entry, KeyInfo, Tag, Updated, Written
+from ._queue_calls import QueueCalls
+from ._queues import Queue
+from ._results import Change, Count, Decided, Entry, KeyInfo, Tag, Updated, Written
 from ._secrets import Default, SecretOption, secrets_in
 from ._update import Update, Updater
+from ._values import read_many
 from ._wait import wait
 from ._watch import watch
 
@@ -27,8 +31,8 @@ class Repram:
     """
     A client for a REPRAM cluster. Each call goes to one node and fails over to the others.
 
-    Closing the client is optional. Calling `close` or leaving a `with` block releases its claims, stops `keep` and
-    cancels calls that are waiting in other threads.
+    Closing the client is optional. Calling `close` or leaving a `with` block releases its claims and tasks, stops
+    `keep` and cancels calls that are waiting in other threads.
     """
 
     def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None):
@@ -82,6 +86,26 @@ class Repram:
         run = partial(update.run, self._calls, lambda call, *arguments: call(*arguments))
         return run_blocking(self._calls.in_order("update", key, run))
 
+    def increment(
+        self, key: str, by: int = 1, *, limit: Optional[int] = None, initial_ttl: Optional[Duration] = None
+    ) -> Count:
+        """
+        Adds to a whole number, unless that would pass `limit`. A missing key counts as 0 and gets `initial_ttl`, which
+        defaults to one hour. A call counts at most once, and raises `OutcomeUnknown` if it may have counted.
+        """
+        return run_blocking(increment(self._calls, key, by, limit, initial_ttl))
+
+    def queue(
+        self,
+        name: str,
+        *,
+        ttl: Optional[Duration] = None,
+        max_attempts: Optional[int] = None,
+        lease: Optional[Duration] = None,
+    ) -> Queue:
+        """Returns a queue, without sending anything. The options are defaults for its calls."""
+        return Queue(QueueCalls(self._calls, name, ttl, max_attempts, lease))
+
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """
         Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
@@ -108,6 +132,10 @@ class Repram:
     def get_entry(self, key: str, *, quorum: bool = False) -> Optional[Entry]:
         """Returns the value with its TTL and version."""
         return run_blocking(self._calls.read(key, quorum))
+
+    def get_many(self, keys: Iterable[str]) -> Dict[str, Entry]:
+        """Reads many keys in few requests. The result follows the order of `keys`, and leaves out missing keys."""
+        return run_blocking(read_many(self._calls, keys))
 
     def get_info(self, key: str, *, quorum: bool = False) -> Optional[KeyInfo]:
         """Returns the size, TTL and version without transferring the value."""
@@ -144,19 +172,34 @@ class Repram:
         """Lists the keys that start with `prefix`, in byte order. With `after`, starts after that key."""
         return iterate_blocking(key_names(self._calls, prefix, after))
 
-    def list(self, prefix: str = "", *, after: Optional[str] = None) -> Iterator[KeyInfo]:
-        """Like `keys`, with the metadata of each key."""
+    @overload
+    def list(
+        self, prefix: str = "", *, after: Optional[str] = None, values: Literal[False] = False
+    ) -> Iterator[KeyInfo]: ...
+    @overload
+    def list(self, prefix: str = "", *, after: Optional[str] = None, values: Literal[True]) -> Iterator[Entry]: ...
+    @overload
+    def list(
+        self, prefix: str = "", *, after: Optional[str] = None, values: bool
+    ) -> Iterator[Union[KeyInfo, Entry]]: ...
+    def list(
+        self, prefix: str = "", *, after: Optional[str] = None, values: bool = False
+    ) -> Iterator[Union[KeyInfo, Entry]]:
+        """Like `keys`, with the metadata of each key. With `values`, it yields entries."""
+        if values:
+            return iterate_blocking(key_entries(self._calls, prefix, after))
         return iterate_blocking(key_infos(self._calls, prefix, after))
 
     def watch(
-        self, prefix: str = "", *, existing: bool = False, timeout: Optional[Duration] = None
+        self, prefix: str = "", *, existing: bool = False, values: bool = False, timeout: Optional[Duration] = None
     ) -> Generator[Change, None, None]:
         """
         Reports every write, expiry and delete under `prefix` at least once, starting when the loop starts. With
         `existing`, reports the existing values first. Continues on another node if one fails, and stops after
-        `timeout`. With `existing` and a `timeout` of 0, it reports the existing values and stops.
+        `timeout`. With `existing` and a `timeout` of 0, it reports the existing values and stops. With `values`, each
+        write has an `entry`, and a write is skipped if its key is gone before the value can be read.
         """
-        return iterate_blocking(watch(self._calls, prefix, existing, timeout))
+        return iterate_blocking(watch(self._calls, prefix, existing, values, timeout))
 
     @overload
     def claim(self, key: str, ttl: Duration = 15, *, wait: None = None, value: object = None) -> Claim: ...

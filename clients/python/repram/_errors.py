@@ -42,13 +42,13 @@ class NotReachable(ClientError):
 
 class OutcomeUnknown(ClientError):
     """
-    A conditional write or a delete may or may not have been applied, because the node or a majority of its peers did
-    not respond. Read the key with `quorum=True` to find out.
+    A change may or may not have been applied, because the node or a majority of its peers did not respond. After a
+    conditional write or a delete, read the key with `quorum=True` to find out.
     """
 
 
 class ClaimLost(ClientError):
-    """The claim was lost, and another client may hold it."""
+    """A claim or a task's lease was lost, and another client may hold it."""
 
 
 class Refused(ClientError):
@@ -80,6 +80,10 @@ class Full(Refused):
 
 class Busy(Refused):
     """The nodes are overloaded, this client is being rate limited, or `update` ran out of time."""
+
+
+class Outdated(Refused):
+    """The node's release doesn't have this call."""
 
 
 class TimeUp(OSError):

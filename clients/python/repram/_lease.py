@@ -1,8 +1,10 @@
-"""Holds on to a key that this client wrote conditionally."""
+"""Leases: the rules that claims and tasks share, and the lease on a claim's key."""
 
 from __future__ import annotations
 
+import asyncio
 import threading
+from abc import abstractmethod
 from contextlib import contextmanager
 from math import inf
 from typing import Iterator, Optional
@@ -10,7 +12,7 @@ from typing import Iterator, Optional
 from ._calls import Calls
 from ._clock import now
 from ._errors import ClientError
-from ._io import TICK, Limits, run_blocking
+from ._io import POLL, TICK, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
 from ._results import Decided
 
@@ -42,27 +44,22 @@ class _Lost(threading.Event):
 
 
 class Lease(Renewal):
-    """Rewrites a key while it still has our value, and deletes it at the end. `text` must be unique to this lease."""
+    """Something that this client holds until a deadline, which each renewal moves."""
 
-    def __init__(self, calls: Calls, key: str, text: bytes):
+    def __init__(self, calls: Calls):
         super().__init__(calls.renewals)
-        self.key = key
-        self.text = text
         self.ttl = 0
         self.lost: threading.Event = _Lost(self)
         self.why_lost = ""
         self._calls = calls
         self._period = 0.0
-        self._version = ""
         self._end = 0.0
 
-    def hold(self, handle: Handle, written: Decided, began: float) -> None:
-        """Starts renewing. `began` is from before the write was sent, so the key can't expire earlier on the nodes."""
-        self.ttl = written.ttl
-        self._period = written.ttl / RENEWALS
-        self._version = written.version
-        self._end = began + written.ttl
-        self.start(handle, began + self._period)
+    def _extend(self, ttl: int, began: float) -> None:
+        """`began` must not be after the node started the lease, so that it can't end earlier on the nodes."""
+        self.ttl = ttl
+        self._period = ttl / RENEWALS
+        self._end = began + ttl
 
     @property
     def held(self) -> bool:
@@ -76,6 +73,12 @@ class Lease(Renewal):
     def expires_in(self) -> float:
         return max(0.0, self._end - now()) if self.held else 0.0
 
+    async def wait_lost(self) -> bool:
+        # Polls, because a lease also ends when the clock passes its deadline.
+        while self.held:  # noqa: ASYNC110
+            await asyncio.sleep(min(self.expires_in, POLL))
+        return self.lost.is_set()
+
     def _lose(self, why: str) -> None:
         if not self.over.is_set():
             # In this order, nobody can mistake the loss for a release.
@@ -88,12 +91,9 @@ class Lease(Renewal):
         is_renewed = self.held and self._is_renewed(began)
         return began + (self._period if is_renewed else self._period / ATTEMPTS)
 
-    def finish(self) -> None:
-        limits = Limits(until=self._end)
-        for _ in range(_RELEASES):
-            # A cancelled renewal may still have written a new version. Stop trying once the key has expired.
-            if now() >= self._end or self._is_deleted(limits) or not self._may_be_there(limits):
-                break
+    @abstractmethod
+    def _is_renewed(self, began: float) -> bool:
+        """Makes one attempt to extend the lease."""
 
     @contextmanager
     def _request(self, limits: Limits) -> Iterator[Limits]:
@@ -107,6 +107,29 @@ class Lease(Renewal):
             if not limits.stop.is_set():
                 nodes.avoid(url)
             raise
+
+
+class ClaimLease(Lease):
+    """Rewrites a key while it still has our value, and deletes it at the end. `text` must be unique to this lease."""
+
+    def __init__(self, calls: Calls, key: str, text: bytes):
+        super().__init__(calls)
+        self.key = key
+        self.text = text
+        self._version = ""
+
+    def hold(self, handle: Handle, written: Decided, began: float) -> None:
+        """Starts renewing. `began` is from before the write was sent."""
+        self._version = written.version
+        self._extend(written.ttl, began)
+        self.start(handle, began + self._period)
+
+    def finish(self) -> None:
+        limits = Limits(until=self._end)
+        for _ in range(_RELEASES):
+            # A cancelled renewal may still have written a new version. Stop trying once the key has expired.
+            if now() >= self._end or self._is_deleted(limits) or not self._may_be_there(limits):
+                break
 
     def _is_renewed(self, began: float) -> bool:
         try:

@@ -12,13 +12,14 @@ from ._errors import Refused
 from ._io import Limits, closing
 from ._nodes import Nodes
 from ._request import Call
-from ._results import KeyInfo
+from ._results import Entry, KeyInfo
+from ._values import entry_in
 
 _KEYS_A_PAGE = 1000
 
 
 def with_query(path: str, **parameters: object) -> str:
-    encoded = {name: utf8(name, str(value)) for name, value in parameters.items()}
+    encoded = {name: utf8(name, str(value)) for name, value in parameters.items() if value is not None}
     return f"{path}?{urllib.parse.urlencode(encoded)}"
 
 
@@ -52,6 +53,10 @@ def key_infos(calls: Calls, prefix: str, after: Optional[str]) -> AsyncGenerator
     return _infos_of(calls, _checked(calls, prefix, after, details="true"))
 
 
+def key_entries(calls: Calls, prefix: str, after: Optional[str]) -> AsyncGenerator[Entry, None]:
+    return _entries_of(calls, _checked(calls, prefix, after, values="true"))
+
+
 def _checked(calls: Calls, prefix: str, after: Optional[str], **details: str) -> AsyncGenerator[Any, None]:
     utf8("prefix", prefix)
     if after is not None:
@@ -67,3 +72,12 @@ async def _infos_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGene
                 yield KeyInfo(item["key"], item["size"], item["original_ttl"], item["remaining_ttl"], item["etag"])
             elif info := await calls.info(item, False):
                 yield info
+
+
+async def _entries_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGenerator[Entry, None]:
+    """A large value costs a request, and so does each value on a node that lists only names."""
+    async with closing(items):
+        async for listed in items:
+            item = {"key": listed} if isinstance(listed, str) else listed
+            if stored := entry_in(item) or await calls.read_stored(item["key"], False):
+                yield calls.decrypted(stored)

@@ -20,6 +20,7 @@ from ._errors import (
     ClientError,
     NotReachable,
     OutcomeUnknown,
+    Outdated,
     Refused,
     TimeUp,
     is_passing,
@@ -181,7 +182,8 @@ class Nodes:
                     self._prefer(url)
                 return await self._leave(url, call, answer, end) if answer.is_cut_off and urls is None else answer
             except ClientError as error:
-                if isinstance(error, OutcomeUnknown) or not is_passing(error):
+                call.is_in_doubt |= may_have_happened(error)
+                if isinstance(error, OutcomeUnknown) or not (is_passing(error) or isinstance(error, Outdated)):
                     raise
                 call.limits.check()
                 # A node's `Busy` response explains more than a later timeout.
@@ -192,8 +194,11 @@ class Nodes:
             # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately
             # would be retried forever.
             end += min(call.waits, call.clock.now() - asked)
+        # An upgrade is needed only if no other node may take the call later.
+        if faults and all(isinstance(fault, Outdated) for fault in faults.values()):
+            raise Refused("; ".join(map(str, faults.values())), 404)
         # Prefer a node's response to a connection error.
-        said = [fault for fault in faults.values() if not isinstance(fault, NotReachable)]
+        said = [fault for fault in faults.values() if not isinstance(fault, (NotReachable, Outdated))]
         if not said:
             raise NotReachable("; ".join(map(str, faults.values())))
         if isinstance(said[0], Busy) and said[0].retry_after < inf:
@@ -230,7 +235,7 @@ class Nodes:
         except ClientError as error:
             if not may_have_happened(error):
                 raise
-            what = "written" if call.method == "PUT" else "deleted"
+            what = {"PUT": "written", "POST": "incremented", "DELETE": "deleted"}[call.method]
             raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
 
     async def _is_well(self, url: str, attempt: Attempt, since: float) -> bool:
@@ -263,6 +268,8 @@ class Nodes:
         answer = await send(url, call, attempt)
         if answer.is_from_node and call.is_expected(answer):
             return answer
+        if call.feature and answer.is_from_node and answer.status == 404:
+            raise Outdated(f"{url} does not support {call.feature}: upgrade it to repram-node 0.3.0 or later", 404)
         raise refusal(url, answer)
 
     async def _exchange_key(self, url: str, call: Call, attempt: Attempt) -> Answer:

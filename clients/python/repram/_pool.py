@@ -72,6 +72,7 @@ class Connections:
                 return idle, await _request(idle, call, attempt)
             except OSError as error:
                 self._drop_idle(call.limits.io, url, began)
+                call.is_in_doubt = True
                 if call.changes or isinstance(error, TimeUp):
                     raise unreachable(url, error, True) from error
             except Ended:
@@ -134,6 +135,7 @@ class Connections:
 
 
 async def _request(connection: Connection, call: Call, attempt: Attempt) -> Answer:
+    call.sent_to, call.sent_at = connection.url, now()
     try:
         return await connection.request(call, attempt)
     except BaseException:

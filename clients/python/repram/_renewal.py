@@ -74,14 +74,14 @@ class Renewal(ABC):
         """Whether this process is a forked child, which must leave its parent's renewals alone."""
         return os.getpid() != self.pid
 
-    def start(self, handle: Handle, at: float) -> None:
-        """Schedules the first renewal for the time `at`."""
+    def start(self, handle: object, at: float) -> None:
+        """Schedules the first renewal for the time `at`. Renewals stop if `handle` becomes unreachable."""
         self._running.add(self)
         # An interrupted `Thread.start` can replace the signal handler's exception with a `KeyError`. Like a daemon
         # thread, this one doesn't keep the program alive.
         self._thread_id = _thread.start_new_thread(self._run, (weakref.ref(handle), at))
 
-    def _run(self, handle: Callable[[], Optional[Handle]], at: float) -> None:
+    def _run(self, handle: Callable[[], object], at: float) -> None:
         try:
             while not self.over.wait(max(0, min(at - now(), TICK))) and handle() is not None:
                 # Green threads survive a fork.

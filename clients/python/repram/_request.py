@@ -66,10 +66,17 @@ class Call:
     """How long the node may hold a long poll, in seconds. This time doesn't count toward the timeout."""
     changes: str = ""
     """
-    The key, if this is a conditional write or a delete. These calls must not be applied twice, so they fail over to
-    another node only if the first attempt certainly had no effect.
+    The key, if this is a conditional write, a delete or an increment. These calls must not be applied twice, so they
+    fail over to another node only if the first attempt certainly had no effect.
     """
     clock: CallClock = field(default_factory=CallClock)
+    feature: str = ""
+    """'counters' or 'queues'. The voters decide these calls, and earlier releases don't have them."""
+    sent_to: str = ""
+    sent_at: float = 0
+    """Where and when the request was last sent."""
+    is_in_doubt: bool = False
+    """Whether an attempt that failed may still have been applied."""
 
     def health_check(self) -> Call:
         return Call("GET", "/v1/health", self.limits, clock=self.clock)
@@ -79,12 +86,14 @@ class Call:
         Whether another node may give a better answer than one that is cut off. An answer that a quorum gave is final. A
         long poll isn't repeated here, because only its caller knows how much longer to wait.
         """
-        return answer.status != 201 and not (self.changes or self.waits or self.path.endswith(QUORUM))
+        return answer.status != 201 and not (self.changes or self.feature or self.waits or self.path.endswith(QUORUM))
 
     def is_expected(self, answer: Answer) -> bool:
         """Whether the response is returned to the caller instead of being treated as an error."""
         if self.method == "PUT":
             return answer.status in ((200, 201, 412) if self.changes else (201, 202))
+        if self.method == "POST":
+            return answer.status in ((200, 201, 409) if self.feature else (200,))
         if self.method == "DELETE":
             return answer.status in (200, 404, 412)
         # A 404 with a body means an unknown path rather than a missing key.

@@ -93,20 +93,26 @@ class Entry:
         return datetime.fromisoformat(self._created.replace("Z", "+00:00"))
 
     def text(self) -> str:
-        try:
-            return self.value.decode()
-        except UnicodeDecodeError:
-            if self.value.startswith(MARKER):
-                raise SecretNeeded(
-                    f"the value of {self.key!r} is encrypted; to read it, set {SECRET_VARIABLE} to its secret"
-                ) from None
-            raise NotReadable(f"the value of {self.key!r} is not valid UTF-8; read it as bytes") from None
+        return text_of(f"the value of {self.key!r}", self.value)
 
     def json(self) -> Any:
-        try:
-            return json.loads(self.text().removeprefix("\ufeff"))
-        except (json.JSONDecodeError, RecursionError) as error:
-            raise NotReadable(f"the value of {self.key!r} is not valid JSON: {error}") from error
+        return json_of(f"the value of {self.key!r}", self.value)
+
+
+def text_of(subject: str, value: bytes) -> str:
+    try:
+        return value.decode()
+    except UnicodeDecodeError:
+        if value.startswith(MARKER):
+            raise SecretNeeded(f"{subject} is encrypted; to read it, set {SECRET_VARIABLE} to its secret") from None
+        raise NotReadable(f"{subject} is not valid UTF-8; read it as bytes") from None
+
+
+def json_of(subject: str, value: bytes) -> Any:
+    try:
+        return json.loads(text_of(subject, value).removeprefix("\ufeff"))
+    except (json.JSONDecodeError, RecursionError) as error:
+        raise NotReadable(f"{subject} is not valid JSON: {error}") from error
 
 
 @dataclass(frozen=True)
@@ -121,6 +127,40 @@ class Change:
     ttl: int = 0
     expires_in: int = 0
     version: str = ""
+    entry: Optional[Entry] = None
+    """The value, if the watch has `values=True`. It may come from a later write to the key."""
+
+
+@dataclass(frozen=True)
+class Count:
+    """The result of `increment`."""
+
+    counted: bool
+    """False if the call would have passed the limit. Nothing has changed then."""
+    value: int
+    expires_in: int
+    """Seconds until the counter expires, rounded up."""
+
+
+@dataclass(frozen=True)
+class Added:
+    """The result of adding a task."""
+
+    id: str
+    added: bool
+    """False if the queue still has a task with this id."""
+
+
+@dataclass(frozen=True)
+class QueueStats:
+    """The number of tasks in each state."""
+
+    waiting: int
+    running: int
+    delayed: int
+    set_aside: int
+    oldest_age: Optional[int]
+    """The age of the oldest waiting task in seconds, if there is one."""
 
 
 # A version, or an object that has one, such as an entry or the result of a write.

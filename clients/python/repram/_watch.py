@@ -7,7 +7,7 @@ import os
 from contextlib import suppress
 from dataclasses import replace
 from math import inf
-from typing import Any, AsyncGenerator, Dict, Mapping, Optional, Set, Tuple
+from typing import Any, AsyncGenerator, Dict, List, Mapping, Optional, Set, Tuple
 
 from ._arguments import Duration, end_after, is_zero, path_of, utf8
 from ._calls import Calls
@@ -16,9 +16,10 @@ from ._errors import Busy, ClientError, Ended, NotReachable, Refused, is_passing
 from ._failures import refusal, unreachable
 from ._io import Limits, closing
 from ._listing import list_keys, with_query
-from ._nodes import LAST_HANGS, OPENING, Nodes
+from ._nodes import LAST_HANGS, OPENING
 from ._request import QUORUM, Attempt, Call
-from ._results import Change
+from ._results import Change, Entry
+from ._values import entry_in
 
 # Minimum interval between connection attempts to the same node, in seconds.
 _ROUND = 2
@@ -47,8 +48,11 @@ class _Watch:
     leaves a node that is cut off from its cluster if there is a better one.
     """
 
-    def __init__(self, nodes: Nodes, prefix: str, existing: bool, limits: Limits):
-        self._nodes = nodes
+    def __init__(self, calls: Calls, prefix: str, existing: bool, values: bool, limits: Limits):
+        self._calls = calls
+        self._nodes = calls.nodes
+        # The query parameter that asks for values, if the caller wants them.
+        self._values = {"values": "true"} if values else {}
         self._prefix = prefix
         self._limits = limits
         # Values written before this time are not reported.
@@ -116,10 +120,10 @@ class _Watch:
 
     async def snapshot(self) -> AsyncGenerator[Change, None]:
         """Reports the existing values from one listing, without opening a stream."""
-        async for item in list_keys(self._nodes, self._prefix, self._limits, details="true"):
+        async for item in list_keys(self._nodes, self._prefix, self._limits, None, details="true", **self._values):
             if isinstance(item, str):
                 raise Refused("the node is an older node, which does not support watch", 200)
-            if change := self._written(item):
+            if change := await self._written(item, None):
                 yield change
 
     async def _follow(self, url: str, ready: Mapping[str, float]) -> AsyncGenerator[Change, None]:
@@ -141,7 +145,7 @@ class _Watch:
                 if kind == "gap" or (kind == "hello" and is_behind):
                     async for missed in self._catch_up(url):
                         yield missed
-                elif kind == "written" and (change := self._written(event)):
+                elif kind == "written" and (change := await self._written(event, [url])):
                     yield change
                 elif kind in ("expired", "deleted"):
                     self._known.pop(event["key"], None)
@@ -170,7 +174,7 @@ class _Watch:
     async def _events(self, url: str, last: Optional[int]) -> AsyncGenerator[Any, None]:
         """Yields the events from one connection until the node closes it."""
         headers = {} if last is None else {"Last-Event-ID": str(int(last))}
-        path = with_query("/v1/watch", prefix=self._prefix) + self._nodes.failover_query
+        path = with_query("/v1/watch", prefix=self._prefix, **self._values) + self._nodes.failover_query
         call = Call("GET", path, self._limits, headers)
         opening = min(self._nodes.timeout, OPENING if self._nodes.can_fail_over else LAST_HANGS)
         attempt = Attempt(call, now() + opening)
@@ -204,9 +208,9 @@ class _Watch:
     async def _catch_up(self, url: str) -> AsyncGenerator[Change, None]:
         """Lists the node's keys and reports how they differ from `_known`."""
         listed = set()
-        async for item in list_keys(self._nodes, self._prefix, self._limits, [url], details="true"):
+        async for item in list_keys(self._nodes, self._prefix, self._limits, [url], details="true", **self._values):
             listed.add(item["key"])
-            if change := self._written(item):
+            if change := await self._written(item, [url]):
                 yield change
         # Sorted by expiry, because expired keys need no quorum.
         for end, key in sorted((end, key) for key, (_, end) in self._known.items() if key not in listed):
@@ -226,20 +230,37 @@ class _Watch:
             self._limits.check()
             raise NotReachable(f"{url} found no quorum in time") from None
 
-    def _written(self, event: Mapping[str, Any]) -> Optional[Change]:
+    async def _written(self, event: Mapping[str, Any], urls: Optional[List[str]]) -> Optional[Change]:
         key, ttl, expires_in, version = (event[name] for name in ("key", "original_ttl", "remaining_ttl", "etag"))
         known, _ = self._known.get(key, (None, 0))
-        self._known[key] = (version, now() + expires_in)
         is_recent = now() - (ttl - expires_in) > self._since - _ROUNDING
         is_news = is_recent if known is None else known != version
-        return Change("written", key, event["size"], ttl, expires_in, version) if is_news else None
+        noted = (version, now() + expires_in)
+        # If the read fails, the write must still count as new after the reconnect.
+        entry = await self._entry(event, urls) if is_news and self._values else None
+        self._known[key] = noted
+        if not is_news or (self._values and entry is None):
+            return None
+        return Change("written", key, event["size"], ttl, expires_in, version, entry)
+
+    async def _entry(self, event: Mapping[str, Any], urls: Optional[List[str]]) -> Optional[Entry]:
+        """Reads an omitted value from the node that reported it, because another node may not have it yet."""
+        stored = entry_in(event)
+        if stored is None:
+            answer = await self._nodes.ask(Call("GET", path_of(event["key"]), self._limits), urls)
+            if answer.status == 404:
+                return None
+            stored = answer.entry(event["key"])
+        return self._calls.decrypted(stored)
 
 
-def watch(calls: Calls, prefix: str, existing: bool, timeout: Optional[Duration]) -> AsyncGenerator[Change, None]:
+def watch(
+    calls: Calls, prefix: str, existing: bool, values: bool, timeout: Optional[Duration]
+) -> AsyncGenerator[Change, None]:
     utf8("prefix", prefix)
     if existing and is_zero(timeout):
-        return _until_end(_Watch(calls.nodes, prefix, existing, calls.open).snapshot())
-    watch = _Watch(calls.nodes, prefix, existing, calls.open.before(end_after("timeout", timeout)))
+        return _until_end(_Watch(calls, prefix, existing, values, calls.open).snapshot())
+    watch = _Watch(calls, prefix, existing, values, calls.open.before(end_after("timeout", timeout)))
     return _until_end(watch.changes())
 
 

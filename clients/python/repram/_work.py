@@ -1,0 +1,164 @@
+"""Runs a function on each task of a queue, in threads or in asyncio tasks."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+import random
+import time
+from concurrent.futures import Future
+from dataclasses import replace
+from typing import Any, Callable, List, Optional, Protocol, Type
+
+from ._arguments import Duration, lifetime, seconds_of, whole_number
+from ._clock import now
+from ._errors import BadUsage, ClientError, Ended, is_passing
+from ._io import POLL, Asyncio, in_thread, run_blocking
+from ._queue_calls import QueueCalls
+from ._task_lease import TaskLease
+from ._tasks import AsyncTask, TakenTask, Task
+from ._wait import PAUSE, WAIT
+
+# Each worker needs a socket, and a thread while it has a task.
+_MAX_CONCURRENCY = 1000
+
+# The longest average pause between takes that fail, in seconds.
+_MAX_PAUSE = 8
+
+_NEEDS_ASYNCIO = "work cannot await an async function on a blocking client; use connect_async"
+
+
+class Event(Protocol):
+    """An event from `threading`, `asyncio` or `multiprocessing`."""
+
+    def is_set(self) -> bool: ...
+
+
+class _Halt:
+    """Is set if any of its events is. It has no lock that a signal handler could leave taken."""
+
+    def __init__(self, *events: Optional[Event]):
+        self._events = [event for event in events if event is not None]
+        self._is_set = False
+
+    def set(self) -> None:
+        self._is_set = True
+
+    def is_set(self) -> bool:
+        return self._is_set or any(event.is_set() for event in self._events)
+
+    def wait(self, timeout: float) -> bool:
+        end = now() + timeout
+        while not self.is_set() and now() < end:
+            time.sleep(min(timeout, POLL))
+        return self.is_set()
+
+
+class Work:
+    """One call of `work`. Each worker takes and runs one task at a time. If one worker ends, they all stop."""
+
+    def __init__(
+        self,
+        queue: QueueCalls,
+        fn: Callable[[Any], object],
+        concurrency: int,
+        stop: Optional[Event],
+        lease: Optional[Duration],
+        retry_delay: Optional[Duration],
+        on_error: Optional[Callable[[Exception, Any], object]],
+    ):
+        self._is_async = isinstance(queue.calls.open.io, Asyncio)
+        self._fn = fn
+        self._on_error = self._warn if on_error is None else on_error
+        for name, function in (("fn", fn), ("option 'on_error'", self._on_error)):
+            if not callable(function):
+                raise BadUsage(f"{name} must be a function; got {function!r:.100}")
+            if inspect.iscoroutinefunction(function) and not self._is_async:
+                raise BadUsage(_NEEDS_ASYNCIO)
+        if stop is not None and not hasattr(stop, "is_set"):
+            raise BadUsage(f"option 'stop' must be a threading.Event or an asyncio.Event; got {stop!r:.100}")
+        self._queue = queue
+        self._concurrency = whole_number("concurrency", concurrency, 1, _MAX_CONCURRENCY)
+        self._lease = lifetime(lease, "lease")
+        self._retry_delay = None if retry_delay is None else seconds_of("retry_delay", retry_delay, 0)
+        self._halt = _Halt(stop, queue.calls.open.stop)
+        self._limits = replace(queue.calls.open, stop=self._halt)
+
+    def in_threads(self) -> None:
+        """The calling thread only waits, so Ctrl-C never interrupts a task."""
+        workers: List[Future[None]] = []
+        try:
+            for _ in range(self._concurrency):
+                workers.append(in_thread(lambda: run_blocking(self._worker(Task))))
+            self._halt.wait(float("inf"))
+        finally:
+            self._halt.set()
+            for worker in workers:
+                worker.exception()
+        for worker in workers:
+            worker.result()
+
+    async def in_tasks(self) -> None:
+        # If it is cancelled, `gather` cancels the workers and waits for all of them.
+        workers = (self._worker(AsyncTask) for _ in range(self._concurrency))
+        for outcome in await asyncio.gather(*workers, return_exceptions=True):
+            if outcome is not None:
+                raise outcome
+
+    async def _worker(self, kind: Type[TakenTask]) -> None:
+        pause = PAUSE
+        try:
+            while True:
+                try:
+                    task = await TaskLease(self._queue, self._lease).take(kind, WAIT, self._limits)
+                except ClientError as error:
+                    if not is_passing(error):
+                        raise
+                    await self._await(self._on_error(error, None))
+                    await self._limits.pause(pause * random.uniform(0.5, 1.5))
+                    pause = min(2 * pause, _MAX_PAUSE)
+                    continue
+                pause = PAUSE
+                if task is not None:
+                    await self._run(task)
+        except Ended:
+            pass
+        finally:
+            self._halt.set()
+
+    async def _run(self, task: TakenTask) -> None:
+        try:
+            try:
+                # Anyone could have added a task that we can't decrypt, so the function must not get it.
+                _ = task.value
+                await self._await(self._fn(task))
+            except BaseException as error:
+                await task._conclude(error, self._retry_delay)
+                raise
+            await task._conclude(None)
+        except Exception as error:
+            await self._await(self._on_error(error, task))
+
+    async def _await(self, returned: object) -> None:
+        """Uses an asyncio task of its own, to tell a cancelled worker from a function that raises `CancelledError`."""
+        if not inspect.isawaitable(returned):
+            return
+        if not self._is_async:
+            raise BadUsage(_NEEDS_ASYNCIO)
+        running = asyncio.ensure_future(returned)
+        try:
+            await asyncio.wait([running])
+        except asyncio.CancelledError:
+            running.cancel()
+            await asyncio.wait([running])
+            raise
+        if running.cancelled():
+            raise RuntimeError("the function was cancelled")
+        running.result()
+
+    def _warn(self, error: Exception, task: Optional[TakenTask]) -> None:
+        what = f"cannot take a task from queue {self._queue.name!r}" if task is None else f"{task!r} failed"
+        logging.getLogger("repram").warning(
+            "repram: %s: %r", what, error, exc_info=None if isinstance(error, ClientError) else error
+        )
