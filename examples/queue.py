@@ -1,5 +1,6 @@
-# A worker for the queue in queue.mjs. If it dies, another worker takes over its task.
+# A worker for the queue in queue.mjs. If it dies or a task raises, the task runs again.
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -8,12 +9,26 @@ sys.path[0] = str(Path(__file__).resolve().parents[1] / "clients" / "python")
 
 from repram import connect  # noqa: E402
 
-repram = connect()
-while keys := list(repram.keys("queue/")):
-    for key in keys:
-        with repram.try_claim(f"claims/{key}", ttl="5s") as held:
-            # Another worker may have finished the task since we listed it.
-            if held and (task := repram.get(key, quorum=True)) is not None:
-                print("done", task, flush=True)
-                repram.delete(key)
+jobs = connect().queue("jobs", lease="5s")
+for text in sys.argv[1:]:
+    jobs.add(text)
+
+
+def run(task):
+    print("started", task.text(), flush=True)
     time.sleep(0.2)
+    print("done", task.text(), flush=True)
+
+
+# A real worker would stop on SIGTERM. This one stops when no work is left.
+def stop_when_empty():
+    try:
+        while (stats := jobs.stats()).waiting + stats.running + stats.delayed > 0:
+            time.sleep(0.2)
+    finally:
+        stop.set()
+
+
+stop = threading.Event()
+threading.Thread(target=stop_when_empty, daemon=True).start()
+jobs.work(run, stop=stop)

@@ -1449,8 +1449,11 @@ class Encryption(unittest.TestCase):
         with connect(URLS[0], secret=SECRET) as client:
             for key, value in values.items():
                 client.put(key, value)
+            connect(URLS[0]).put("secret many/0", "forged")
+            many = client.get_many(["secret many/0", *values]).values()
             watched = (change.entry for change in client.watch("secret many/", existing=True, values=True, timeout=0))
-            for entries in (client.get_many(values).values(), client.list("secret many/", values=True), watched):
+            for forged, *entries in (many, client.list("secret many/", values=True), watched):
+                self.assertRaisesRegex(repram.NotEncrypted, forged.key, forged.text)
                 self.assertEqual({entry.key: entry.text() for entry in entries}, values)
 
 

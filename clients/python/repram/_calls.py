@@ -30,7 +30,7 @@ from ._nodes import Nodes
 from ._pool import MAX_CALLS
 from ._renewal import Renewal
 from ._request import QUORUM, Answer, Call
-from ._results import Decided, Entry, KeyInfo, Written
+from ._results import Decided, Entry, KeyInfo, UnreadableEntry, Written
 
 _T = TypeVar("_T")
 
@@ -129,6 +129,13 @@ class Calls:
 
     def decrypted(self, stored: Entry) -> Entry:
         return stored if self.cipher is None else replace(stored, value=self.cipher.decrypt(stored.key, stored.value))
+
+    def decrypted_or_unreadable(self, stored: Entry) -> Entry:
+        """For calls that return many values, so that one bad value doesn't hide the others."""
+        try:
+            return self.decrypted(stored)
+        except NotReadable as error:
+            return UnreadableEntry(stored, error)
 
     async def read(self, key: str, quorum: bool) -> Optional[Entry]:
         stored = await self.read_stored(key, quorum)

@@ -80,4 +80,4 @@ async def _entries_of(calls: Calls, items: AsyncGenerator[Any, None]) -> AsyncGe
         async for listed in items:
             item = {"key": listed} if isinstance(listed, str) else listed
             if stored := entry_in(item) or await calls.read_stored(item["key"], False):
-                yield calls.decrypted(stored)
+                yield calls.decrypted_or_unreadable(stored)

@@ -100,7 +100,8 @@ class QueueCalls:
             max_attempts=_attempts(max_attempts) or self._max_attempts,
         )
         answer = await self.settle(call, f"{self.subject_of(task_id)} may or may not have been added")
-        return Added(task_id, json.loads(answer.body)["added"])
+        result = json.loads(answer.body)
+        return Added(task_id, result["added"], result["ttl"])
 
     async def restore(self, id: str) -> bool:
         utf8("id", id)

@@ -99,6 +99,19 @@ class Entry:
         return json_of(f"the value of {self.key!r}", self.value)
 
 
+class UnreadableEntry(Entry):
+    """An entry that can't be decrypted. It has its metadata, but everything that needs `value` raises the error."""
+
+    _error: NotReadable
+
+    def __init__(self, stored: Entry, error: NotReadable):
+        vars(self).update(vars(stored), _error=error)
+
+    @property
+    def value(self) -> bytes:
+        raise self._error.with_traceback(None)
+
+
 def text_of(subject: str, value: bytes) -> str:
     try:
         return value.decode()
@@ -149,6 +162,8 @@ class Added:
     id: str
     added: bool
     """False if the queue still has a task with this id."""
+    ttl: int
+    """The TTL that the node applies to a new task, in seconds."""
 
 
 @dataclass(frozen=True)

@@ -49,7 +49,7 @@ async def read_many(calls: Calls, keys: Iterable[str]) -> Dict[str, Entry]:
                     batch.append(item["key"])
                 else:
                     found[item["key"]] = entry_in(item) or await calls.read_stored(item["key"], False)
-    return {key: calls.decrypted(stored) for key, stored in found.items() if stored is not None}
+    return {key: calls.decrypted_or_unreadable(stored) for key, stored in found.items() if stored is not None}
 
 
 def _batches(keys: List[str]) -> Iterator[List[str]]:

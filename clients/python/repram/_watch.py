@@ -251,7 +251,7 @@ class _Watch:
             if answer.status == 404:
                 return None
             stored = answer.entry(event["key"])
-        return self._calls.decrypted(stored)
+        return self._calls.decrypted_or_unreadable(stored)
 
 
 def watch(
