@@ -9,6 +9,7 @@ import { defaultConfig } from '../../src/node/config/resolve.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { valuePaths } from '../../src/node/openapi/values.js';
 import { PlainRoutes } from '../../src/node/routes/data-routes.js';
+import { JOB_CALLS } from '../../src/node/routes/job-calls.js';
 import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from '../../src/node/routes/value-calls.js';
 import { requestText } from './hostile/input.js';
 import { RawConnection, statusOf } from './support/raw-connection.js';
@@ -80,6 +81,13 @@ test.each(CALLS.flatMap(pathsOf))('%s needs its permission', async (_, { permiss
   expect(allowed).toContain(await send(TOKENS.write));
 });
 
+test.each(Object.entries(JOB_CALLS))('%s needs its permission in a session', async (name, call) => {
+  const send = bySession(call, call.code);
+  expect(await send(undefined)).toBe(401);
+  expect((await send(TOKENS.read)) === 403).toBe(!['stats', 'aside'].includes(name));
+  expect([401, 403, 500]).not.toContain(await send(TOKENS.write));
+});
+
 test('the fast lane serves the permitted reads and writes of these tests itself', async () => {
   const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
   onTestFinished(() => lane.mockRestore());
@@ -89,7 +97,11 @@ test('the fast lane serves the permitted reads and writes of these tests itself'
 });
 
 test('each session code and each method belongs to exactly one call', () => {
-  const codes = [OPERATIONS.TOKEN, ...CALLS.flatMap((call) => call.codes)];
+  const codes = [
+    OPERATIONS.TOKEN,
+    ...CALLS.flatMap((call) => call.codes),
+    ...Object.values(JOB_CALLS).map(({ code }) => code),
+  ];
   expect(codes.sort()).toEqual([...new Set(Object.values(OPERATIONS))].sort());
   expect([...CALL_BY_METHOD.keys()]).toEqual(CALLS.flatMap(({ method }) => method ?? []));
 });

@@ -476,8 +476,10 @@ class ProposalState {
     return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry };
   }
 
-  #isTooLong({ decided }: WonVote['step']): boolean {
-    return !isDeletion(decided.version) && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0);
+  /** Checks a TTL that depends on the current value. The caller checks any other TTL before it proposes. */
+  #isTooLong({ decided, keepsExpiry }: WonVote['step']): boolean {
+    const isDerived = keepsExpiry === true || (this.#proposal.readsValue === true && !isDeletion(decided.version));
+    return isDerived && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0);
   }
 
   #win(step: WonVote['step'], former: Present, holders: readonly VoterLink[] = []): ProposalResult {

@@ -123,7 +123,13 @@ function voter() {
   const time = new VirtualClock();
   const clock = new ClusterClock(time);
   const [stored, unshared] = [new Map(), []];
-  const store = { capacity: 100, lastVersion: (key) => stored.get(key), countBeside() {}, hasRoomBeside: () => true };
+  const store = {
+    capacity: 100,
+    get: () => undefined,
+    lastVersion: (key) => stored.get(key),
+    countBeside() {},
+    hasRoomBeside: () => true,
+  };
   const registers = new Registers({ clock, metrics: new ReadableMetrics(), store });
   registers.onUnshared = (key) => void unshared.push(key);
   const prepare = (key, ballot) => registers.take({ kind: 'prepare', key, ballot });
