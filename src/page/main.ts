@@ -11,12 +11,14 @@ import { KeyForm } from './keys.js';
 import { Live } from './live.js';
 import { ShortNames } from './names.js';
 import { Picture } from './picture.js';
+import { QueueTable } from './queues.js';
 import { NodeTable } from './table.js';
 
 const SIGNS = { good: '●', warn: '▲', bad: '✕' } as const;
 
 const picture = new Picture(document.querySelector('svg#ring') as SVGSVGElement);
 const table = new NodeTable(byId('nodes'), (id) => picture.point(id));
+const queues = new QueueTable();
 const figures = new UsagePanel();
 const happenings = new Happenings(byId('events'));
 const rates = new Rates();
@@ -57,6 +59,7 @@ function draw(overview: Overview): void {
   latest = { overview, cluster, names };
   picture.show(overview, cluster, names);
   table.show(cluster, names);
+  queues.show(overview);
   happenings.useNames(names);
   for (const [id, text] of Object.entries(adviceOf(overview))) setText(byId(id), text);
   figures.show(overview, rates);

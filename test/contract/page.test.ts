@@ -33,6 +33,21 @@ test('any node reports which nodes are attached to which, and the quorum', async
   expect(await overviewOf(laptop)).toMatchObject({ role: 'transient', parent: 'second', enclaves: [] });
 });
 
+test('the overview counts all queues, and lists the first 100 by name', async () => {
+  const node = await nodes.start({});
+  const post = async (path: string) => (await ask(node.port, 'POST', `/v1/queues/${path}`)).status;
+  expect(await overviewOf(node)).toMatchObject({ queues: [], queues_total: 0 });
+  await expect.poll(() => post('mail/add')).toBe(201);
+  for (const path of ['mail/add', 'mail/add', 'mail/take?lease=10m', 'later/add?delay=10m']) await post(path);
+  for (let number = 0; number < 99; number++) await post(`other-${number}/add`);
+  const { queues, queues_total: total } = await overviewOf(node);
+  expect([queues.length, total]).toEqual([100, 101]);
+  expect(queues.slice(0, 2)).toEqual([
+    { name: 'later', waiting: 0, running: 0, delayed: 1, set_aside: 0, oldest_age: null },
+    { name: 'mail', waiting: 2, running: 1, delayed: 0, set_aside: 0, oldest_age: expect.any(Number) },
+  ]);
+});
+
 test('browsers get the page, with a CSP that allows only its own script and style', async () => {
   const { port } = await nodes.start({});
   const { status, headers, body } = await ask(port, 'GET', '/', BROWSER);

@@ -89,6 +89,17 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     expect(complaints).toEqual([]);
   });
 
+  it('shows a queue once it has tasks, and fits the longest name', async () => {
+    const name = 'q'.repeat(128);
+    expect(await page.$eval('#queues', (section) => section.checkVisibility())).toBe(false);
+    const add = async () => (await nodes[1]?.request(`/v1/queues/${name}/add`, { method: 'POST', body: 'x' }))?.status;
+    await expect.poll(add, WITHIN).toBe(201);
+    await page.waitForSelector('#queues', { visible: true, ...WITHIN });
+    const cells = await page.$$eval('#queue-rows tr > *', (all) => all.map(({ textContent }) => textContent));
+    expect(cells).toEqual([name, '1', '0', '0', '0', expect.stringMatching(/^\d+ s$/)]);
+    expect(await page.$eval('#queues', (section) => section.scrollWidth - section.clientWidth)).toBe(0);
+  });
+
   it('shows a node failure live, and reconnects after its own node restarts', async () => {
     await nodes[2]?.kill();
     await shows('#findings li', `Degraded: ${EVIL} is down; writes still work`);

@@ -38,6 +38,8 @@ function overview(nodes: readonly OverviewNode[], parts: Partial<Overview> = {})
     },
     writes: { quorum: 0, pending: 0, refused: 0, received: 0, waiting: 0 },
     enclaves: [{ name: 'default', replicas: nodes.length, live, quorum }],
+    queues: [],
+    queues_total: 0,
     nodes,
     ...parts,
   };

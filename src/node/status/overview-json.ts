@@ -1,6 +1,7 @@
 // The response of `GET /v1/overview`. The status page imports only its types, so the page doesn't bundle zod.
 import { z } from 'zod';
 import { ASSESSMENT_STATES, type Assessment } from '../../operations/assessment.js';
+import { queueStats } from '../api-client/job-answers.js';
 import { type Infer, storage, texts, voters, whole, zones } from '../api-client/schema-parts.js';
 
 const overviewNode = z.object({
@@ -68,6 +69,10 @@ export const overview = z.object({
   enclaves: z.array(z.object({ name: z.string(), replicas: whole, live: whole, quorum: whole })),
   voters: voters.optional().describe("The voters of the node's enclave, if it knows them."),
   zones: zones.optional().describe("Whether the node's enclave survives the loss of a zone."),
+  queues: z
+    .array(queueStats)
+    .describe('Up to 100 queues, by name. If there are more, those that have had tasks the longest.'),
+  queues_total: whole.describe('The number of queues that have tasks on this node.'),
   /** All known nodes, starting with the responding node. */
   nodes: z.array(overviewNode),
 });

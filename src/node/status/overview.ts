@@ -7,6 +7,7 @@ import { zoneReport } from '../../operations/zones.js';
 import type { Candidate } from '../../tree/frame.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
+import { statsJson } from '../routes/job-answers.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { VERSION } from '../version.js';
 import { byId, viewOf } from './cluster-view.js';
@@ -14,6 +15,8 @@ import type { Overview, OverviewNode } from './overview-json.js';
 import { problemsOf, readinessOf } from './readiness.js';
 import { storageOf, votersOf } from './status-fields.js';
 import { Survey } from './survey.js';
+
+const MAX_QUEUES = 100;
 
 export interface OverviewParts {
   readonly metrics: PrometheusMetrics;
@@ -65,6 +68,7 @@ export class ClusterOverview {
       enclaves: role === 'substrate' ? enclavesOf(facts, config.replication) : [],
       voters: votersOf(facts),
       zones: zoneReport(facts),
+      ...this.#queues(),
       nodes: withZonesAndVotes([this.#own(), ...others], facts),
     };
   }
@@ -79,6 +83,14 @@ export class ClusterOverview {
       received: metrics.valueOf('repram_writes_received_total'),
       waiting: core.tree.role === 'transient' ? core.tree.transient.status.outbox.writes : 0,
     };
+  }
+
+  /** Reads this node's own index, so it works without a majority. Sorts only the listed queues, to stay cheap. */
+  #queues(): Pick<Overview, 'queues' | 'queues_total'> {
+    const { index } = this.#parts.core.jobs;
+    const names = [...index.names];
+    const listed = names.slice(0, MAX_QUEUES).sort();
+    return { queues: listed.map((name) => statsJson(name, index.stats(name))), queues_total: names.length };
   }
 
   #own(): OverviewNode {
