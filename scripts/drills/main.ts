@@ -7,6 +7,7 @@ import { crowd } from './drills/crowd.js';
 import { halves } from './drills/halves.js';
 import { heal, healDisturbed } from './drills/heal.js';
 import { history } from './drills/history.js';
+import { jobs } from './drills/jobs.js';
 import { join } from './drills/join.js';
 import { mtu, slowLine } from './drills/lines.js';
 import { moveCrashes, moveLoad } from './drills/moves.js';
@@ -51,6 +52,7 @@ const ALL: readonly Drill[] = [
   queue,
   claims,
   history,
+  jobs,
   upgrade,
 ];
 

@@ -132,6 +132,7 @@ const DEFAULTS = {
   queue: { keys: '1000000', rate: '1700' },
   claims: { nodes: '3', runs: '20' },
   history: { nodes: '3', seconds: '60', seed: 'random' },
+  jobs: { nodes: '5', seconds: '60', seed: 'random' },
   upgrade: { nodes: '3', seed: 'random' },
 } as const satisfies Readonly<Record<string, Defaults>>;
 export type DrillName = keyof typeof DEFAULTS;
@@ -248,7 +249,8 @@ function parseSizes(drill: DrillName | undefined, list: string): readonly number
   const [nodes = 0] = sizes;
   if (sizes.length > 1 && drill !== 'changes') throw new UsageError('--nodes: expected a single number');
   if (drill === 'halves' && nodes % 2 !== 0) throw new UsageError('--nodes: halves needs an even number');
-  if (drill === 'history' && ![3, 5, 7].includes(nodes)) throw new UsageError('--nodes: history needs 3, 5 or 7');
+  if ((drill === 'history' || drill === 'jobs') && ![3, 5, 7].includes(nodes))
+    throw new UsageError(`--nodes: ${drill} needs 3, 5 or 7`);
   if (drill === 'upgrade' && ![3, 5].includes(nodes)) throw new UsageError('--nodes: upgrade needs 3 or 5');
   return sizes;
 }
@@ -389,6 +391,13 @@ Drills, with their options and defaults
       stay cut off for 75 s. --seed N repeats the faults and the clients' choices, but not their timing.
       Targets: the history checker finds no wrong answer; once /v1/cluster/next says yes, conditional writes
       survive the loss of another node.
+  jobs [--nodes ${DEFAULTS.jobs.nodes}] [--seconds ${DEFAULTS.jobs.seconds}] [--seed ${DEFAULTS.jobs.seed}]
+      JavaScript clients use counters and a queue on 3, 5 or 7 nodes with data directories. The coordinator is killed
+      and cut off, and all nodes restart one by one. Random faults fill the rest of --seconds. Workers are killed
+      and paused throughout.
+      Targets: every confirmed task is done or set aside; no task has two leases at once; a counter ends between
+      its confirmed calls and those plus its unknown calls; no number is returned twice; no limit is passed;
+      neither tasks nor counters stall for 20 s.
   upgrade --former PATH [--nodes ${DEFAULTS.upgrade.nodes}] [--seed ${DEFAULTS.upgrade.seed}] [--patient]
       Upgrade 3 or 5 nodes with data directories one by one, and downgrade them again, with stops and kills. Then
       do both with a stop of all nodes. Clients hold locks, compete for them and write values. PATH is the
@@ -404,7 +413,7 @@ DrillOptions
   -h, --help              Show this help
 
 drop, halves, reattach-silent, reattach-cut-off, omega-tick and omega-eviction put each node in its own network
-namespace. So do tasks, history and one row of changes, if possible.
+namespace. So do tasks, history, jobs and one row of changes, if possible.
 This needs Linux, unshare and nsenter (package util-linux), ip (iproute2),
 nft (nftables), and either root or permission to create user namespaces. The namespaces disappear when the drill exits,
 for any reason. Nothing is left on the machine, and its own network is not touched.
