@@ -6,6 +6,7 @@ import { locks, warming } from './clients/locks.js';
 import { CLIENT_TARGETS } from './clients/targets.js';
 import { enclave } from './enclave.js';
 import { encryption } from './encryption.js';
+import { jobs } from './jobs/jobs.js';
 import { MAX_NEW_KEYS, NEW_KEYS_PER_SECOND } from './keys.js';
 import type { Measurement } from './measurement.js';
 import { REPORT_SCHEMA } from './measurement.js';
@@ -36,7 +37,7 @@ export function measurementsOf(names: readonly string[]): readonly Measurement[]
   return names.length === 0 ? MEASUREMENTS : MEASUREMENTS.filter(({ id }) => names.includes(id));
 }
 
-const TARGETS: readonly TargetMeasurement[] = [...CLIENT_TARGETS, locks, ...RAW_TARGETS];
+const TARGETS: readonly TargetMeasurement[] = [...CLIENT_TARGETS, locks, jobs, ...RAW_TARGETS];
 
 /** Selects all measurements that have a target. */
 const ALL_TARGETS = 'targets';
@@ -207,8 +208,8 @@ First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run besi
 installed. python needs redis-py (set PYTHON to pick the interpreter), and token and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
 sizes and warming run only if named, and have the same defaults as the targets.
 
-  --against REVISION      Build this git revision, and compare idle nodes, reads, writes and locks with it. Takes about
-                          eight minutes on Linux, and exits with 1 if a cost has grown by more than the noise
+  --against REVISION      Build this git revision, and compare idle nodes, reads, writes, locks, counters and queues.
+                          Takes about ten minutes on Linux, and exits with 1 if a cost has grown by more than the noise
   --revision REVISION     With that, measure this revision instead of the working tree
   --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without
                           a shell. It gets the wire v1 environment variables, or can use these placeholders:
@@ -227,7 +228,8 @@ sizes and warming run only if named, and have the same defaults as the targets.
                           one cluster would get more than ${MAX_NEW_KEYS} keys
   --warm-up N             Seconds of uncounted load before measuring (default ${DEFAULTS['warm-up']}, or ${TARGET_DEFAULTS['warm-up']} for the targets)
   --idle-seconds N        How long to watch idle nodes (default ${DEFAULTS['idle-seconds']})
-  --keys N                Number of keys for the memory figures (default ${DEFAULTS.keys}, or ${TARGET_DEFAULTS.keys} for small without --quick)
+  --keys N                Number of keys for the memory figures (default ${DEFAULTS.keys}, or ${TARGET_DEFAULTS.keys} for small and jobs without
+                          --quick). The long queue of jobs gets a tenth as many tasks
   --eviction-timeout N    Seconds to wait for an eviction (default 120)
   --generator NAME        Load generator: wrk, autocannon or auto. auto prefers wrk, which leaves more CPU for the nodes.
                           The targets and --rivals always use plain sockets

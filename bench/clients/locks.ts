@@ -9,7 +9,7 @@ import { type Program, type RunningProgram, withRunning } from './programs.js';
 import { withOurNodes } from './servers.js';
 import { jsPrograms } from './targets.js';
 
-function programsOf(systems: readonly System[]): readonly Program[] {
+export function programsWithDataDirs(systems: readonly System[]): readonly Program[] {
   return jsPrograms(systems, undefined, (use) => withFolder((folder) => withOurNodes(SERVERS, { folder }, use)));
 }
 
@@ -68,7 +68,7 @@ export const locks: TargetMeasurement = {
   title: 'JavaScript clients, locks and creates, with data directories',
   rivals: [nats],
   run: (systems, { runs, loadSeconds, warmUpSeconds }, takeTurns) =>
-    withRunning(programsOf(systems), (runs + 1) * ROWS.length, async (running) => {
+    withRunning(programsWithDataDirs(systems), (runs + 1) * ROWS.length, async (running) => {
       await takeTurns(warmUp(planOf(warmUpSeconds)), running, 1);
       return takeTurns(planOf(loadSeconds), running, runs);
     }),
@@ -106,6 +106,6 @@ export const warming: TargetMeasurement = {
     const figures = STAGES.map(({ id, title }): Figure => ({ id, title, unit: '/s', better: 'higher' }));
     const run = (program: Program): Promise<Sample> =>
       withRunning([program], 1, async ([running]) => (running ? measureStages(running) : {}));
-    return takeTurns({ id: warming.id, title: warming.title, figures, run }, programsOf(systems), runs);
+    return takeTurns({ id: warming.id, title: warming.title, figures, run }, programsWithDataDirs(systems), runs);
   },
 };

@@ -19,3 +19,21 @@ export interface ClientOrder {
   /** Stops after this time, even if keys are left. JavaScript only. */
   readonly seconds?: number;
 }
+
+/** An order for `jobs/client.ts`. */
+export interface JobOrder {
+  /** The first three run on every system, and return calls per second. The others are methods of `OwnLoads`. */
+  readonly load:
+    | 'increment'
+    | 'add'
+    | 'finishOne'
+    | 'take'
+    | 'idle'
+    | 'wake'
+    | 'putValues'
+    | 'listValues'
+    | 'readValues';
+  /** Seconds for `increment`. Otherwise the number of tasks, workers or values. */
+  readonly size: number;
+  readonly callers?: number;
+}

@@ -5,7 +5,7 @@ import { EXISTING_KEYS, NewKeys } from '../keys.js';
 import type { MeasurementPlan, MeasurementResult, Subject } from '../measurement.js';
 import { bound } from '../rivals/system.js';
 import { type TakeTurns, type TargetConditions, warmUp } from '../rivals/targets.js';
-import type { ClientOrder, ClientSetup } from './orders.js';
+import type { ClientOrder, ClientSetup, JobOrder } from './orders.js';
 import type { UsePorts } from './servers.js';
 
 /** A client program and the servers that it talks to. */
@@ -25,6 +25,7 @@ export interface CallRow extends Pick<ClientOrder, 'call' | 'atOnce'> {
 export interface RunningProgram extends Subject {
   readonly newKeys: NewKeys;
   rateOf(order: ClientOrder): Promise<number>;
+  measure(order: JobOrder): Promise<number>;
 }
 
 /** Measures each row for all programs in turn. Reads come first, before the new keys fill the stores. */
@@ -72,14 +73,14 @@ export function withRunning<T>(
     const child = spawn(file, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     child.stdin.on('error', () => undefined);
-    const rateOf = async (order: ClientOrder): Promise<number> => {
+    const ask = async (order: ClientOrder | JobOrder): Promise<number> => {
       child.stdin.write(`${JSON.stringify(order)}\n`);
       const { done, value } = await lines.next();
       if (done) throw new Error(`the client of ${label} has exited`);
       return Number(value);
     };
     try {
-      const own = { label, template, newKeys: new NewKeys(loads), rateOf };
+      const own = { label, template, newKeys: new NewKeys(loads), rateOf: ask, measure: ask };
       return await withRunning(others, loads, (running) => use([own, ...running]));
     } finally {
       child.kill('SIGKILL');

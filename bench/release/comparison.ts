@@ -6,7 +6,7 @@ import { RawConnection } from '../../scripts/lib/raw-connection.js';
 import type { Kind, KindNode } from '../../scripts/live-wire-compat/cluster/nodes.js';
 import { untilRested, withNodes } from '../nodes.js';
 import { withBuild } from './builds.js';
-import { type Pair, renderCosts, verdictOn } from './verdict.js';
+import { hasAnyGrown, type Pair, renderCosts } from './verdict.js';
 import { takeAndRelease, WORKLOADS, type Workload } from './workloads.js';
 
 /** Each load runs on this many fresh pairs of clusters, because one process can be faster than the next. */
@@ -31,7 +31,7 @@ export async function compareBuilds(measured: string | undefined, baseline: stri
   const record: Recorder = (title, pair) => costs.set(title, [...(costs.get(title) ?? []), pair]);
   await withBuild(measured, (ours) => withBuild(baseline, (theirs) => measureAll([ours, theirs], record)));
   process.stdout.write(`\n${renderCosts(costs, measured ?? 'this tree', baseline)}\n`);
-  return [...costs.values()].every((pairs) => verdictOn(pairs).change !== 'WORSE');
+  return !hasAnyGrown(costs);
 }
 
 async function measureAll(kinds: Both<Kind>, record: Recorder): Promise<void> {
@@ -88,17 +88,24 @@ async function measureLoad([ours, theirs]: Both<Nodes>, workload: Workload, reco
     const measured = await runTurn(ours, workload, turn);
     const baseline = early ?? (await runTurn(theirs, workload, turn));
     if (turn < TURNS.warmUp) continue;
-    record(`${title}: µs`, [measured.time, baseline.time]);
-    record(`${title}: µs of CPU`, [measured.cpu, baseline.cpu]);
+    record(`${title}: µs`, [measured?.time, baseline?.time]);
+    record(`${title}: µs of CPU`, [measured?.cpu, baseline?.cpu]);
   }
 }
 
-/** Returns the elapsed time and the CPU time of all nodes, in microseconds per call. */
+/**
+ * Returns the elapsed time and the CPU time of all nodes, in microseconds per call. Returns `undefined` if the build
+ * lacks the calls.
+ */
 async function runTurn(
   nodes: Nodes,
-  { title, callers, calls, isSpread, call }: Workload,
+  { title, callers, calls, isSpread, isSupported, call }: Workload,
   turn: number,
-): Promise<{ readonly time: number; readonly cpu: number }> {
+): Promise<{ readonly time: number; readonly cpu: number } | undefined> {
+  if (isSupported !== undefined) {
+    const client = new RawConnection(nodes[0]?.port ?? 0);
+    if (!(await isSupported(client).finally(() => client.close()))) return undefined;
+  }
   const targets = isSpread ? nodes : nodes.slice(0, 1);
   const clients = Array.from({ length: callers }, () => targets.map(({ port }) => new RawConnection(port)));
   let next = turn * calls;

@@ -3,8 +3,8 @@ import { alignColumns, formatNumber, median } from '../../scripts/lib/figures.js
 /** Two processes of the same build differ by about this factor, however long they are measured. */
 const SAME_BUILD = 1.1;
 
-/** One cost, such as CPU per write, of the measured build and of the baseline. */
-export type Pair = readonly [measured: number, baseline: number];
+/** One cost, such as CPU per write, of the measured build and of the baseline. `undefined` if a build lacks the calls. */
+export type Pair = readonly [measured: number | undefined, baseline: number | undefined];
 
 /** The pairs of each row, by its title. */
 export type Costs = ReadonlyMap<string, readonly Pair[]>;
@@ -18,7 +18,9 @@ export interface Verdict {
 
 /** A cost has changed if five of six pairs say so. Chance alone rarely does that, whatever the shape of the noise. */
 export function verdictOn(pairs: readonly Pair[]): Verdict {
-  const ratios = pairs.map(([measured, baseline]) => measured / baseline).sort((a, b) => a - b);
+  const ratios = pairs
+    .map(([measured = Number.NaN, baseline = Number.NaN]) => measured / baseline)
+    .sort((a, b) => a - b);
   if (ratios.length === 0 || !ratios.every(Number.isFinite)) throw new RangeError('a cost could not be measured');
   const outliers = Math.floor(ratios.length / 6);
   const [low = 1, high = 1] = [ratios[outliers], ratios.at(-1 - outliers)];
@@ -26,10 +28,22 @@ export function verdictOn(pairs: readonly Pair[]): Verdict {
   return { ratio: median(ratios), spread: [low, high], change: low > SAME_BUILD ? 'WORSE' : gain };
 }
 
+function isComparable(pairs: readonly Pair[]): boolean {
+  return !pairs.flat().includes(undefined);
+}
+
+export function hasAnyGrown(costs: Costs): boolean {
+  return [...costs.values()].some((pairs) => isComparable(pairs) && verdictOn(pairs).change === 'WORSE');
+}
+
 export function renderCosts(costs: Costs, measured: string, baseline: string): string {
   const rows = [...costs].map(([title, pairs]) => {
+    const medians = ([0, 1] as const).map((side) => {
+      const values = pairs.flatMap((pair) => pair[side] ?? []);
+      return values.length === 0 ? 'unsupported' : formatNumber(median(values));
+    });
+    if (!isComparable(pairs)) return [title, ...medians, '', '', 'not compared'];
     const { ratio, spread, change } = verdictOn(pairs);
-    const medians = ([0, 1] as const).map((side) => formatNumber(median(pairs.map((pair) => pair[side]))));
     return [title, ...medians, ratio.toFixed(2), spread.map((end) => end.toFixed(2)).join(' to '), change];
   });
   return alignColumns([['cost', measured, baseline, 'ratio', 'spread', ''], ...rows], (column) => column % 5 === 0);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { EXISTING_KEYS, MAX_NEW_KEYS, NewKeys, shareOf } from '../../bench/keys.js';
 import { renderTable, runInTurn } from '../../bench/measurement.js';
-import { verdictOn } from '../../bench/release/verdict.js';
+import { hasAnyGrown, type Pair, renderCosts, verdictOn } from '../../bench/release/verdict.js';
 import { type CreateAnswer, timesOf } from '../../bench/rivals/race.js';
 
 describe('benchmark keys', () => {
@@ -55,6 +55,13 @@ describe('a comparison of two builds', () => {
     ['better', [0.5, 0.6, 0.5, 2, 0.9, 0.7]],
   ])('says %s for the ratios %j', (change, ratios) => {
     expect(verdictOn(ratios.map((ratio) => [100 * ratio, 100])).change).toBe(change);
+  });
+
+  it('says which build lacks a call, and still judges the other costs', () => {
+    const costs = new Map<string, readonly Pair[]>([['counter', [[50, undefined]]]]);
+    expect(renderCosts(costs, 'new', 'old')).toMatch(/counter +50 +unsupported +not compared/);
+    expect(hasAnyGrown(costs)).toBe(false);
+    expect(hasAnyGrown(costs.set('lock', [[2, 1]]))).toBe(true);
   });
 
   it('does not pass a cost that it could not measure', () => {
