@@ -3,7 +3,7 @@ import { alignColumns, formatNumber, median } from '../../scripts/lib/figures.js
 /** Two processes of the same build differ by about this factor, however long they are measured. */
 const SAME_BUILD = 1.1;
 
-/** One cost, such as CPU per write, of the measured build and of the baseline. `undefined` if a build lacks the calls. */
+/** One cost, such as CPU per write, of both builds. It is `undefined` for a build that lacks the calls. */
 export type Pair = readonly [measured: number | undefined, baseline: number | undefined];
 
 /** The pairs of each row, by its title. */

@@ -6,8 +6,8 @@ import {
   leaseViolations,
 } from '../../scripts/drills/jobs/verdict.js';
 
-const FIRST: LeaseRecord = { task: 1, fence: 1, takenMs: 10, heldMs: 20 };
-const SECOND: LeaseRecord = { task: 1, fence: 2, takenMs: 30, heldMs: 40 };
+const FIRST: LeaseRecord = { task: 1, attempts: 1, fence: 1, takenMs: 10, heldMs: 20 };
+const SECOND: LeaseRecord = { task: 1, attempts: 2, fence: 2, takenMs: 30, heldMs: 40 };
 
 it.each([
   [0, {}],

@@ -6,6 +6,7 @@ import { type DrillFault, type FaultContext, PARTITION, PROCESS_FAULTS } from '.
 import { restartsInPartitions } from '../history/partitions.js';
 import { Recorder } from '../history/recorder.js';
 import type { DrillNode } from '../nodes.js';
+import { machineMs } from './verdict.js';
 
 const RECOVERY = { timeoutMs: 60_000, everyMs: 250 } as const;
 /** Lets the calls reach the new coordinator before the next fault. */
@@ -85,7 +86,7 @@ export class JobFaults {
     if (victim === undefined) throw new Error(`the first voter is no node of the drill: ${coordinator}`);
     const name = fault.name + (victim.id === coordinator ? ' (coordinator)' : '');
     const number = this.#applied.push(name);
-    progress(`fault ${number}: ${name}, ${victim.id}`);
+    progress(`fault ${number} at ${machineMs().toFixed(0)} ms: ${name}, ${victim.id}`);
     await fault.apply({
       ...this.#setup,
       victim,

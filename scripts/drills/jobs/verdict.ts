@@ -4,9 +4,15 @@ import type { Progress } from '../options.js';
 
 const NAMED_VIOLATIONS = 5;
 
-/** What a worker knows about its lease. Times are on the machine's monotonic clock, which all processes share. */
+export function machineMs(): number {
+  return Number(process.hrtime.bigint() / 1000n) / 1000;
+}
+
+/** What a worker knows about its lease. Times come from `machineMs`, a monotonic clock that all processes share. */
 export interface LeaseRecord {
   readonly task: number;
+  /** Shows whether a task has returned, or was added again. */
+  readonly attempts: number;
   readonly fence: number;
   readonly takenMs: number;
   /** The last time at which the lease's signal had not aborted. */

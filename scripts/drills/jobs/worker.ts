@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Task } from '../../../src/client/index.js';
 import { clientOf, LEASE_SECONDS, QUEUE } from './clients.js';
-import type { LeaseRecord } from './verdict.js';
+import { type LeaseRecord, machineMs } from './verdict.js';
 
 /** A later report about a lease replaces the earlier ones. */
 export type WorkerReport = { readonly lease: LeaseRecord } | { readonly call: string; readonly error: string };
@@ -12,17 +12,18 @@ const CONCURRENCY = 8;
 const SPECIAL_EVERY = 50;
 const STEP_MS = 100;
 
-function nowMs(): number {
-  return Number(process.hrtime.bigint() / 1000n) / 1000;
-}
-
 /** Resolves once the report would survive a kill. */
 function report(message: WorkerReport): Promise<unknown> {
   return new Promise((resolve) => process.send?.(message, resolve));
 }
 
 async function work(task: Task): Promise<void> {
-  let lease: LeaseRecord = { task: task.json<number>(), fence: task.fence, takenMs: nowMs() };
+  let lease: LeaseRecord = {
+    task: task.json<number>(),
+    attempts: task.attempts,
+    fence: task.fence,
+    takenMs: machineMs(),
+  };
   const update = (change: Partial<LeaseRecord>): Promise<unknown> => {
     lease = { ...lease, ...change };
     return report({ lease });
@@ -31,10 +32,10 @@ async function work(task: Task): Promise<void> {
   const endMs = lease.takenMs + (lease.task % SPECIAL_EVERY === 1 ? 1500 * LEASE_SECONDS : 0);
   do {
     // Read the time first. After a pause, the lease's overdue timer then fires before we look at the signal.
-    const heldMs = nowMs();
+    const heldMs = machineMs();
     await delay(STEP_MS);
     if (!task.signal.aborted) await update({ heldMs });
-  } while (nowMs() < endMs);
+  } while (machineMs() < endMs);
   if (lease.task % SPECIAL_EVERY === 0) return void (await task.retry());
   // Call `done` even if the lease is lost. It must not remove the task then.
   await update({ done: 'unknown' });
