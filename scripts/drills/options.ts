@@ -392,8 +392,8 @@ Drills, with their options and defaults
       Targets: the history checker finds no wrong answer; once /v1/cluster/next says yes, conditional writes
       survive the loss of another node.
   jobs [--nodes ${DEFAULTS.jobs.nodes}] [--seconds ${DEFAULTS.jobs.seconds}] [--seed ${DEFAULTS.jobs.seed}]
-      JavaScript clients use counters and a queue on 3, 5 or 7 nodes with data directories. The coordinator is killed
-      and cut off, and all nodes restart one by one. Random faults fill the rest of --seconds. Workers are killed
+      JavaScript clients use counters and a queue on 3, 5 or 7 nodes with data directories. The coordinator is killed,
+      cut off and paused, and all nodes restart one by one. Random faults fill the rest of --seconds. Workers are killed
       and paused throughout.
       Targets: every confirmed task is done or set aside; no task has two leases at once; a counter ends between
       its confirmed calls and those plus its unknown calls; no number is returned twice; no limit is passed;

@@ -12,9 +12,19 @@ const RECOVERY = { timeoutMs: 60_000, everyMs: 250 } as const;
 /** Lets the calls reach the new coordinator before the next fault. */
 const CALM_MS = 1000;
 
+/** The others take over meanwhile. The coordinator then wakes up with old calls and an old copy of the queue. */
+const LONG_PAUSE: DrillFault = {
+  name: 'long pause',
+  async apply({ victim }) {
+    victim.signal('SIGSTOP');
+    await delay(6000);
+    victim.signal('SIGCONT');
+  },
+};
+
 type Setup = Pick<FaultContext, 'cluster' | 'network' | 'choices' | 'progress'>;
 
-/** Applies faults of the `history` drill, one at a time. None of them takes down a majority. */
+/** Applies one fault at a time, mostly from the `history` drill. None of them takes down a majority. */
 export class JobFaults {
   readonly #setup: Setup;
   readonly #adminToken: string;
@@ -31,6 +41,7 @@ export class JobFaults {
     const { cluster, choices } = this.#setup;
     const endMs = performance.now() + durationMs;
     for (const fault of this.#named('crash', 'restart of a cut-off minority', 'crash')) await this.#apply(fault);
+    await this.#apply(LONG_PAUSE);
     for (const fault of this.#named('graceful restart')) {
       for (const node of cluster.nodes) await this.#apply(fault, node);
     }
