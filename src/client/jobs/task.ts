@@ -76,8 +76,10 @@ export class HeldTask implements Task {
     try {
       const ending = { as, id: this.id, leaseId: this.#leaseId, delay, signal };
       const { answer, doubt } = await sendEnding(this.#context, this.#queue, ending);
+      if (answer.status === 200 || doubt === undefined) return answer.status === 200;
       // Before the lease runs out, only our own earlier attempt can have ended it.
-      return answer.status === 200 || (doubt !== undefined && !this.#held.hasRunOut);
+      if (this.#held.hasRunOut) throw doubt;
+      return true;
     } catch (error) {
       this.#isEnded = false;
       throw error;

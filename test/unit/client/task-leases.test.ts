@@ -37,6 +37,16 @@ test('a task that arrives after its lease has run out is not handed out', async 
   expect(calls('/release')).toHaveLength(1);
 });
 
+test('done reports an unknown outcome that is settled only after the lease', async () => {
+  answerWith(() => Response.json(taken(0)));
+  const task = await queue().take();
+  answerWith(() => new Response('unknown', { status: 504 }));
+  const failed = expect(task?.done()).rejects.toMatchObject({ name: 'OutcomeUnknown' });
+  await vi.advanceTimersByTimeAsync(3500);
+  answerWith(() => new Response('ended', { status: 409 }));
+  await Promise.all([failed, vi.advanceTimersByTimeAsync(1000)]);
+});
+
 test('a long wait takes several polls', async () => {
   const waitOf = ({ path }: { readonly path: string }): number => Number(/wait=(\d+)ms/.exec(path)?.[1] ?? 0);
   answerWith((call) => after(waitOf(call), { task: null }));
