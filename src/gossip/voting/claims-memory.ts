@@ -1,6 +1,6 @@
 import { isDeletion } from '../basics/version.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
-import type { Clock, Log } from '../ports/ports.js';
+import type { Clock, Log, Timer } from '../ports/ports.js';
 import { Ticker } from '../ports/timers.js';
 import { electorsOf, FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from '../wire/voter-list.js';
 import type { Ballot, Decided, Scope } from '../wire/votes.js';
@@ -95,6 +95,8 @@ const SHORT_MS = (FIRST_LONGEST_S + 1) * 1000;
 const ROUNDING_MS = 2;
 /** Interval between retries while the record can't be written. */
 const RETRY_MS = 1000;
+/** A freed key waits this long to share a write with others. After a crash in that time, it is blocked needlessly. */
+const FREE_MS = 20;
 /** Minimum interval between two writes that only test the disk. */
 const CHECK_MS = 3000;
 
@@ -180,6 +182,7 @@ export class ClaimsMemory {
   /** Why the last write failed. */
   #fault: string | undefined;
   readonly #retries: Ticker;
+  #freeing: Timer | undefined;
   #isStopped = false;
   #checkedMs = Number.NEGATIVE_INFINITY;
 
@@ -281,6 +284,8 @@ export class ClaimsMemory {
 
   stop(): void {
     this.#isStopped = true;
+    this.#freeing?.cancel();
+    this.#freeing = undefined;
     this.#retries.stop();
   }
 
@@ -396,7 +401,13 @@ export class ClaimsMemory {
   }
 
   #writeIfDue(): void {
-    if (!this.isFailing && (this.#isRecordDue || this.#keys.hasChanges)) void this.#write();
+    if (this.isFailing) return;
+    if (this.#isRecordDue || this.#keys.isUrgent) return void this.#write();
+    if (!this.#keys.hasChanges || this.#isStopped) return;
+    this.#freeing ??= this.#clock.setTimer(FREE_MS, () => {
+      this.#freeing = undefined;
+      if (this.#keys.hasChanges) void this.#write();
+    });
   }
 
   async #save(): Promise<boolean> {

@@ -26,6 +26,7 @@ export class SavedKeys {
   #inheritedKeys = 0;
   /** Number of entries on disk. Undefined if the journal has to be rewritten. */
   #entries: number | undefined;
+  #hasNewKeys = false;
 
   get isEmpty(): boolean {
     return this.#saved.size + this.#writing.size + this.#pending.size === 0;
@@ -35,6 +36,11 @@ export class SavedKeys {
     return this.#pending.size > 0 || this.#entries === undefined;
   }
 
+  /** Whether a vote may be waiting for the next write. Nothing waits for a write that only frees keys. */
+  get isUrgent(): boolean {
+    return this.#hasNewKeys || this.#entries === undefined;
+  }
+
   /**
    * Whether the journal blocks the key until `neededMs`. If neither it nor a pending write does, queues an entry that
    * lasts until `wantedMs`.
@@ -42,7 +48,9 @@ export class SavedKeys {
   covers(hash: number, neededMs: number, wantedMs: number): boolean {
     if ((this.#saved.get(hash) ?? Number.NEGATIVE_INFINITY) >= neededMs) return true;
     const comingMs = this.#pending.get(hash) ?? this.#writing.get(hash) ?? Number.NEGATIVE_INFINITY;
-    if (comingMs < neededMs) this.#pending.set(hash, wantedMs);
+    if (comingMs >= neededMs) return false;
+    this.#pending.set(hash, wantedMs);
+    this.#hasNewKeys = true;
     return false;
   }
 
@@ -75,6 +83,7 @@ export class SavedKeys {
   /** Returns what to write next. Call `finish` once that write has ended. */
   begin(nowMs: number): JournalWrite {
     [this.#writing, this.#pending] = [this.#pending, new Map()];
+    this.#hasNewKeys = false;
     const current = this.#saved.size + this.#inheritedKeys;
     const isWhole = this.#entries === undefined || this.#entries - current > Math.max(MIN_OUTDATED, current);
     const inherited = isWhole ? this.#inherited.flatMap((blocks) => [...blocks.keysAfter(nowMs)]) : [];

@@ -134,7 +134,11 @@ export class MuxServer extends WebSocketEndpoint {
   async #answerLater(ws: WebSocket, socket: Socket, id: number, answer: Promise<PeerReply>): Promise<void> {
     const answers = new FrameBatch();
     answers.add({ id, ...(await answer) });
-    if (ws.readyState === ws.OPEN) socket.write(answers.takeFrame(false));
+    if (ws.readyState !== ws.OPEN) return;
+    // One round of votes finishes many calls. Their answers share a system call.
+    socket.cork();
+    socket.write(answers.takeFrame(false));
+    process.nextTick(() => socket.uncork());
   }
 
   #used(ws: WebSocket): void {
