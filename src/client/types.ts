@@ -315,6 +315,8 @@ export interface TaskContent extends Pick<Entry, 'bytes' | 'text' | 'json'> {
 
 /** A task that belongs to this worker. Its lease renews itself until you call `done` or `retry`. */
 export interface Task extends TaskContent {
+  /** If this attempt fails and `attempts` has reached this number, the task is set aside. */
+  readonly maxAttempts: number;
   /** Fencing number, higher for each new worker of this task. */
   readonly fence: number;
   /** Aborts with `ClaimLost` if the lease is lost or the client is closed. */

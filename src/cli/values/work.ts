@@ -46,7 +46,7 @@ export async function runWork(
   };
   const onError = (error: unknown, task?: Task): void => {
     const what = task
-      ? `attempt ${task.attempts} of task ${quoted(task.id)} failed`
+      ? `task ${quoted(task.id)} failed in attempt ${task.attempts} of ${task.maxAttempts}`
       : 'cannot take a task, still trying';
     if (exitCode === EXIT.ok) void say(io, `${what}: ${printable(reasonOf(error))}`);
   };

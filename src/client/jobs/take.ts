@@ -22,6 +22,7 @@ const MAX_LATE = 2;
 interface TakenJson extends TaskJson {
   readonly fence: number;
   readonly lease: number;
+  readonly max_attempts: number;
   readonly waited_ms: number;
 }
 
@@ -29,6 +30,7 @@ interface TakenJson extends TaskJson {
 export interface Taken {
   readonly content: TaskContent;
   readonly fence: number;
+  readonly maxAttempts: number;
   readonly leaseId: string;
   /** The length of the lease that the node granted. */
   readonly seconds: number;
@@ -122,7 +124,8 @@ export class Take {
     const content = await contentOf(this.#context.cipher, queue, task);
     signal.throwIfAborted();
     lease.startLater(task.waited_ms);
-    if (lease.age() < seconds * 1000) return { content, fence, leaseId: this.#leaseId, seconds, lease };
+    if (lease.age() < seconds * 1000)
+      return { content, fence, maxAttempts: task.max_attempts, leaseId: this.#leaseId, seconds, lease };
     if (++this.#late < MAX_LATE) return undefined;
     const message = `the ${seconds} s lease on a task of '${queue}' ran out before the task arrived; use a longer lease`;
     throw new Busy(message, 408, Number.POSITIVE_INFINITY);

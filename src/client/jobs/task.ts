@@ -24,6 +24,7 @@ export function sendEnding({ nodes, calls }: QueueContext, queue: string, ending
 export class HeldTask implements Task {
   readonly id: string;
   readonly attempts: number;
+  readonly maxAttempts: number;
   readonly fence: number;
   readonly bytes: Task['bytes'];
   readonly text: Task['text'];
@@ -39,6 +40,7 @@ export class HeldTask implements Task {
     const { content, fence, seconds, lease } = taken;
     this.id = content.id;
     this.attempts = content.attempts;
+    this.maxAttempts = taken.maxAttempts;
     this.fence = fence;
     this.bytes = content.bytes;
     this.text = content.text;

@@ -31,7 +31,7 @@ export class Work {
       context.warn(
         task === undefined
           ? `cannot take a task from '${queue}', still trying: ${String(error)}`
-          : `attempt ${task.attempts} of task '${task.id}' in '${queue}' failed: ${String(error)}`,
+          : `task '${task.id}' in '${queue}' failed in attempt ${task.attempts} of ${task.maxAttempts}: ${String(error)}`,
       );
     const { onError = warn } = options;
     if (typeof fn !== 'function') throw new BadUsage('the first argument of work must be a function that runs a task');
