@@ -42,6 +42,8 @@ describe('a tree of processes', () => {
     const substrates = [first, second];
     await Promise.all(substrates.filter((node) => node.hasExited).map((node) => node.start()));
     await cluster.complete(substrates);
+    await cluster.ready(substrates);
+    await cluster.voting(substrates);
     for (const node of substrates) {
       await eventually(async () => (await node.metric('repram_quorum_basis')) === 2, 'a quorum of two');
       await eventually(
@@ -83,6 +85,9 @@ describe('a tree of processes', () => {
     await parent.start();
     await cluster.complete([first, second]);
     await holds(parent, 'meanwhile');
+    // Two nodes have no majority until the restarted one votes again.
+    await cluster.ready([first, second]);
+    await cluster.voting([first, second]);
     expect(await node.put('afterwards', 'x')).toBe(201);
   });
 

@@ -59,7 +59,7 @@ describe('a session', () => {
     const refused: [SessionCall, number, string | RegExp][] = [
       [{ operation: GET, key: '' }, 400, /^Invalid key/],
       [{ operation: PUT, key: 'k'.repeat(1025), body: 'x' }, 400, /^Invalid key/],
-      [{ operation: 9, key: 'k' }, 400, 'Unknown operation'],
+      [{ operation: 255, key: 'k' }, 400, 'Unknown operation'],
       [{ operation: GET, key: 'k', body: 'x'.repeat(4097) }, 400, 'Invalid body'],
       [{ operation: PUT, key: 'k', body: 'x'.repeat(MAX_BODY_BYTES + 1) }, BY_HTTP, ''],
     ];

@@ -125,8 +125,9 @@ const PROMISE = { after: { era: ERA, number: 1 }, ballot: { ms: 5, logical: 0, o
 
 /** Creates the memory of the process `instance`, with a real cluster clock. */
 function opening(former, instance = 'aaaa', formerKeys = undefined) {
-  const [clock, file] = [new ClusterClock(new VirtualClock()), new FakeClaimsFile(former, formerKeys)];
-  return { clock, file, memory: new ClaimsMemory({ clock, log: new RecordingLog() }, file, instance, Number) };
+  const time = new VirtualClock();
+  const [clock, file] = [new ClusterClock(time), new FakeClaimsFile(former, formerKeys)];
+  return { time, clock, file, memory: new ClaimsMemory({ clock, log: new RecordingLog() }, file, instance, Number) };
 }
 
 test('saves the voters in the form that earlier releases read, next to the list', async () => {
@@ -202,13 +203,13 @@ const HOUR_MS = 3_600_000;
 
 /** A node that has voted for a short claim on key 1, and for an hour on the keys 2 and 3. */
 async function voted() {
-  const { clock, file, memory } = opening(undefined);
+  const { time, clock, file, memory } = opening(undefined);
   const vote = (key, leftMs) => valueFor(leftMs, { monotonicMs: clock.nowMs() }, key)[0];
   const rows = [vote('1', 15_000), vote('2', HOUR_MS), vote('3', HOUR_MS)];
   memory.knows(listOf('self'), []);
   expect(memory.covers(rows)).toBe(false);
   await memory.cover(rows, { aborted: false });
-  return { file, memory, rows, vote };
+  return { time, file, memory, rows, vote };
 }
 
 /** Returns for how many seconds the next process blocks the keys 1 to 4. */
@@ -219,9 +220,10 @@ function waitsAfterRestart({ saved, keys }) {
 }
 
 test('after a crash, a long TTL blocks only its own key, and not once the key was deleted', async () => {
-  const { file, memory } = await voted();
+  const { time, file, memory } = await voted();
   expect(waitsAfterRestart(file)).toEqual([25, 3610, 3610, 25]);
   memory.release({ key: '3' });
+  time.advance(20);
   await settle();
   expect(waitsAfterRestart(file)).toEqual([25, 3610, 25, 25]);
 });
