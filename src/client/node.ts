@@ -1,6 +1,5 @@
 // The entry point of `repram-node/client` on Node.js. Its sessions use `ws`, because Node.js 20 has no WebSocket, and
 // the one in later versions needs almost twice the CPU time for a write.
-import type { Socket as TcpSocket } from 'node:net';
 import { connect as connectAnywhere } from './index.js';
 import type { ConnectOptions, Repram, WebSocketClass, WebSocketLike } from './types.js';
 
@@ -29,7 +28,7 @@ function connectsByDefault(): boolean {
 }
 
 interface Ws extends WebSocketLike {
-  once(event: 'upgrade', listener: (response: { readonly socket: TcpSocket }) => void): void;
+  once(event: 'upgrade', listener: (response: { readonly socket: { ref(): void; unref(): void } }) => void): void;
 }
 
 function withRef(ws: Ws): WebSocketLike {

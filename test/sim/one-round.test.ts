@@ -121,3 +121,17 @@ describe('a failed offer', () => {
     expect([...kinds]).not.toContain('unknown');
   });
 });
+
+test.each([3, 5])('%i voters forget the keys that they raced to delete', async (size) => {
+  const { site, world, nodes } = await cluster(size);
+  world.network.setBase({});
+  for (let index = 0; index < 20; index++) {
+    const key = `task ${index}`;
+    await site.put(nodes[0], key);
+    await site.run(0.1);
+    const outcomes = await site.result(Promise.all(nodes.map((node) => node.change({ key, condition: IF_PRESENT }))));
+    expect(outcomes.filter(({ kind }) => kind !== 'unmet').map(({ kind }) => kind)).toEqual(['deleted']);
+  }
+  await site.run(46);
+  expect(nodes.map(({ metrics }) => metrics.value('repram_registers'))).toEqual(nodes.map(() => 0));
+});

@@ -17,7 +17,7 @@ export interface StoreObserver {
   stored(entry: Entry): void;
   /**
    * Called when a key loses its value. An expiry is reported when the memory is freed, which may be some time later. A
-   * deletion is reported even if the key had no value.
+   * deletion is reported even if the key had no value, unless it was already deleted.
    */
   removed(key: string, why: 'expired' | 'deleted'): void;
 }

@@ -324,7 +324,8 @@ class ProposalState {
     const { decided, newest } = knowledge;
     const earlier = this.#fateOfEarlier(decided);
     if (earlier === 'unknown') return { kind: 'unknown' };
-    if (earlier !== undefined) return (await this.#finish(ballot, decided)) ?? changed(this.#key, earlier);
+    if (earlier !== undefined)
+      return (await this.#finish(ballot, this.#restated(ballot, knowledge))) ?? changed(this.#key, earlier);
     const nowMs = this.#ports.clock.nowMs();
     if (expiresBetween(newest, askedMs, nowMs) && !isSame(newest.version, this.#expired)) {
       this.#expired = newest.version;
@@ -388,11 +389,8 @@ class ProposalState {
    * Makes sure that the current state is decided before reporting it, so that a later read can't return something
    * older.
    */
-  async #keep(
-    ballot: Ballot,
-    { decided, isAgreed, newest }: Knowledge,
-    present: Present,
-  ): Promise<ProposalResult | Again> {
+  async #keep(ballot: Ballot, knowledge: Knowledge, present: Present): Promise<ProposalResult | Again> {
+    const { decided, isAgreed, newest } = knowledge;
     const { isToBeTold, isConcluding } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
     if (isToBeTold && !isWhole) return this.#askForValue();
@@ -406,9 +404,16 @@ class ProposalState {
       ? { kind: 'full' }
       : { kind: 'kept', present, version, lineage: lineageOf(decided) };
     if (isCertain && !this.isOpen && !needsVote(this.#proposal)) return verdict;
-    if (gone === undefined) return (await this.#finish(ballot, decided)) ?? verdict;
-    const votes = await this.#accept(ballot, gone);
-    return votes.kind === 'majority' ? verdict : votes.kind;
+    return (await this.#finish(ballot, gone ?? this.#restated(ballot, knowledge))) ?? verdict;
+  }
+
+  /**
+   * Returns what to accept in order to confirm the last decision. A write confirms a deletion with a new one. The store
+   * then records that lower ballots have lost, so the voters can forget the key.
+   */
+  #restated(ballot: Ballot, { decided, newest }: Knowledge): Decided | undefined {
+    const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
+    return isDeleted && !needsVote(this.#proposal) ? this.#deletion(ballot, decided) : decided;
   }
 
   /**
@@ -421,7 +426,7 @@ class ProposalState {
     return again;
   }
 
-  /** Asks the voters to accept the last accepted value again under this ballot. Returns `undefined` on success. */
+  /** Asks the voters to accept the key's current state again under this ballot. Returns `undefined` on success. */
   async #finish(ballot: Ballot, decided: Decided | undefined): Promise<Again | undefined> {
     const own = this.#asked.find((each) => isSame(each.decided.version, decided?.version));
     const whole = own?.decided ?? decided;

@@ -283,6 +283,8 @@ export class Registers {
    * position to resume from, and `isLast` is true if there are currently no more.
    */
   page(from = 0): RegisterPage {
+    // The learner would keep a finished key until its own next sweep.
+    if (from === 0) this.#forget();
     const records: RegisterRecord[] = [];
     const offers: KeyOffer[] = [];
     const resumed = this.#pageEnds.get(from);
@@ -605,6 +607,7 @@ export class Registers {
   }
 
   readonly #forget = (): void => {
+    this.#forgetting?.cancel();
     this.#forgetting = undefined;
     const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
     const idleMs = this.#clock.monotonicMs() - this.#idleMs;

@@ -314,12 +314,13 @@ export class MemoryStore implements Store {
   }
 
   #replace(slot: number, entry: Entry, formerEndMs: number): void {
+    const wasDeleted = this.#slots.isDeletion(slot);
     this.#onRelease?.(this.#slots.peekAt(slot, entry.key));
     this.#unlink(slot, entry.key);
     this.#slots.replace(slot, entry);
     this.#slots.extend(slot, formerEndMs);
     this.#link(slot, entry.key);
-    this.#tellStored(slot, entry.key);
+    if (!(wasDeleted && this.#slots.isDeletion(slot))) this.#tellStored(slot, entry.key);
   }
 
   /**
