@@ -18,7 +18,7 @@ const TAKEOVER_MS = 1000;
 const READS_INDEX: ReadonlySet<JobCall['kind']> = new Set(['take', 'release', 'stats', 'aside']);
 
 const PARTIAL: JobOutcome = {
-  kind: 'declined',
+  kind: 'unsure',
   why: 'the node may lack tasks, because it is full or has a lower --max-ttl than other nodes',
 };
 

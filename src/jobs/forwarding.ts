@@ -17,6 +17,9 @@ const PAUSE = { baseMs: 2, capMs: 200 } as const;
 /** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */
 const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set(['unmet', 'declined', 'undecided', 'full', 'overloaded']);
 
+/** After these outcomes, nothing has changed and another coordinator may do better. */
+const ASK_NEXT: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'unsure', 'full']);
+
 const WITHOUT_REPLY = {
   detached: { kind: 'declined', why: 'this node is not attached to a parent' },
   overloaded: { kind: 'declined', why: "too many calls are waiting for this node's parent" },
@@ -76,10 +79,10 @@ export class Forwarding {
     for (const { member, instance } of this.#coordinator.candidates) {
       if (member !== undefined && this.#clock.monotonicMs() < (this.#skipped.get(member) ?? 0)) continue;
       const outcome = await (member ? this.#ask(member, instance, call) : this.#coordinator.run(call));
-      if (outcome.kind !== 'declined' && outcome.kind !== 'full') return outcome;
+      if (!ASK_NEXT.has(outcome.kind)) return outcome;
     }
     const outcome = await this.#coordinator.run(call);
-    return outcome.kind === 'declined' ? { kind: 'undecided', why: outcome.why } : outcome;
+    return outcome.kind === 'declined' || outcome.kind === 'unsure' ? { kind: 'undecided', why: outcome.why } : outcome;
   }
 
   async #ask(member: Member, to: string, call: JobCall): Promise<JobOutcome> {

@@ -2,7 +2,7 @@ import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Store } from '../gossip/ports/store.js';
 import type { ConditionalWriter, Update, UpdateOutcome } from '../gossip/voting/conditional-writer.js';
 import { type CallOf, type JobOutcome, type ListedTask, MAX_TASK_BYTES, type QueueCall } from './calls.js';
-import { decodeTask, encodeTask, isExhausted, keyOfTask, stateOf, type Task, type TaskName } from './task.js';
+import { decodeTask, encodeTask, keyOfTask, stateOf, type Task, type TaskName } from './task.js';
 import type { IndexedTask, TaskIndex } from './task-index.js';
 
 /** Maximum number of tasks on a page. Their data may also take at most `MAX_TASK_BYTES`. */
@@ -186,5 +186,5 @@ function outcomeOf(outcome: UpdateOutcome): JobOutcome {
   if (outcome.kind !== 'changed') return outcome.kind === 'kept' ? UNMET : outcome;
   const task = decodeTask(outcome.entry);
   if (task?.leaseId) return { kind: 'leased', entry: outcome.entry };
-  return { kind: 'ok', isSetAside: task !== undefined && isExhausted(task) };
+  return { kind: 'ok', isSetAside: task !== undefined && stateOf(task, outcome.entry.createdMs) === 'aside' };
 }

@@ -36,7 +36,7 @@ export function stateOf(task: TaskFacts, nowMs: number): TaskState {
 }
 
 /** Whether the task has no attempts left, or no time for another. */
-export function isExhausted({ attempts, maxAttempts, dueMs, expiresAtMs }: TaskFacts): boolean {
+function isExhausted({ attempts, maxAttempts, dueMs, expiresAtMs }: TaskFacts): boolean {
   return attempts >= maxAttempts || dueMs >= expiresAtMs;
 }
 

@@ -1567,6 +1567,13 @@ class Queues(unittest.TestCase):
         self.assertEqual((task.lost.is_set(), task.done()), (True, False))
         self.assertEqual([self.jobs.take(wait=20).attempts for _ in range(2)], [2, 3])
 
+    def test_work_ends_if_its_function_needs_asyncio(self):
+        with connect(URLS) as client:
+            jobs = client.queue("needs-asyncio")
+            jobs.add("one")
+            self.assertRaisesRegex(repram.BadUsage, "connect_async", jobs.work, lambda _: asyncio.sleep(0))
+            self.assertEqual(jobs.stats().set_aside, 0)
+
     def test_work_retries_and_finishes_its_tasks_after_ctrl_c(self):
         both, interrupted = threading.Barrier(2, timeout=20), threading.Event()
 

@@ -135,3 +135,15 @@ test.each([3, 5])('%i voters forget the keys that they raced to delete', async (
   await site.run(46);
   expect(nodes.map(({ metrics }) => metrics.value('repram_registers'))).toEqual(nodes.map(() => 0));
 });
+
+test('a late renewal does not turn an expiry into a delete', async () => {
+  const { site, world, nodes, change } = await cluster(3);
+  world.network.setBase({});
+  const events = [];
+  nodes[0].core.store.observe({ stored: () => undefined, removed: (_, why) => events.push(why) });
+  await change(nodes[0], 'lock', IF_ABSENT, { ...VALUE, ttlSeconds: 1 });
+  await site.run(3);
+  expect(await change(nodes[0], 'lock', IF_PRESENT, VALUE)).toMatch('unmet');
+  await site.run(5);
+  expect(events).toEqual(['expired']);
+});

@@ -29,6 +29,10 @@ _MAX_PAUSE = 8
 _NEEDS_ASYNCIO = "work cannot await an async function on a blocking client; use connect_async"
 
 
+class _NeedsAsyncio(BadUsage):
+    """Ends `work`, because every other task would fail in the same way."""
+
+
 class Event(Protocol):
     """An event from `threading`, `asyncio` or `multiprocessing`."""
 
@@ -137,6 +141,8 @@ class Work:
                 await task._conclude(error, self._retry_delay)
                 raise
             await task._conclude(None)
+        except _NeedsAsyncio:
+            raise
         except Exception as error:
             await self._await(self._on_error(error, task))
 
@@ -145,7 +151,9 @@ class Work:
         if not inspect.isawaitable(returned):
             return
         if not self._is_async:
-            raise BadUsage(_NEEDS_ASYNCIO)
+            if inspect.iscoroutine(returned):
+                returned.close()
+            raise _NeedsAsyncio(_NEEDS_ASYNCIO)
         running = asyncio.ensure_future(returned)
         try:
             await asyncio.wait([running])

@@ -404,7 +404,10 @@ class ProposalState {
       ? { kind: 'full' }
       : { kind: 'kept', present, version, lineage: lineageOf(decided) };
     if (isCertain && !this.isOpen && !needsVote(this.#proposal)) return verdict;
-    return (await this.#finish(ballot, gone ?? this.#restated(ballot, knowledge))) ?? verdict;
+    if (gone === undefined) return (await this.#finish(ballot, this.#restated(ballot, knowledge))) ?? verdict;
+    // This deletion isn't announced, because watchers would take the expiry for a delete.
+    const votes = await this.#accept(ballot, gone);
+    return votes.kind === 'majority' ? verdict : votes.kind;
   }
 
   /**

@@ -323,12 +323,13 @@ export class Registers {
 
   #copy({ key, accepted, decided }: RegisterRecord): void {
     if (accepted === undefined) return;
+    const ownMs = this.#registers.get(key)?.value.steppedMs ?? Number.NEGATIVE_INFINITY;
     const node = this.#registers.get(key) ?? this.#add(key, this.#floor);
     if (compareVersions(accepted, node.value.accepted ?? LOWEST) <= 0) return;
     this.#set(node, accepted, decided);
     node.value.acceptedUnder = 0;
     // Backdate the copy to the original vote. Otherwise every change of the list would delay forgetting the key.
-    node.value.steppedMs -= this.#clock.sinceMs(accepted.ms);
+    node.value.steppedMs = Math.max(ownMs, node.value.steppedMs - this.#clock.sinceMs(accepted.ms));
   }
 
   stop(): void {

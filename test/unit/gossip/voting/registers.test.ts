@@ -242,3 +242,17 @@ test('an offer is recalled even after its value has expired', async () => {
   await time.run(1500);
   expect(recalled).toEqual(['k']);
 });
+
+test('learning an old decision does not shorten the memory of a fresh promise', () => {
+  const { time, clock, registers, prepare } = voter();
+  const [old, untilMs] = [ballot(clock.clusterMs()), clock.nowMs()];
+  prepare('k', old);
+  for (let seconds = 0; seconds < 20; seconds++) {
+    time.advance(1000);
+    prepare('k', ballot(clock.clusterMs()));
+  }
+  const decided = { version: old, former: [], ttlSeconds: 1, expiresAtMs: untilMs, untilMs };
+  registers.learn([{ key: 'k', accepted: old, decided }], ballot(0));
+  registers.page();
+  expect(registers.mayOvertake('k', ballot(clock.clusterMs() - 1))).toBe(true);
+});
