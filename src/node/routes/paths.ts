@@ -34,5 +34,9 @@ export function isJobPath(path: string): boolean {
 
 /** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */
 export function isSharedPath(path: string): boolean {
-  return path.startsWith(DATA_PREFIX) || isJobPath(path) || [KEYS_PATH, READ_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path);
+  return (
+    path.startsWith(DATA_PREFIX) ||
+    isJobPath(path) ||
+    [KEYS_PATH, READ_PATH, EVENTS_PATH, WATCH_PATH, MCP_PATH].includes(path)
+  );
 }
