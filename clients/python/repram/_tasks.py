@@ -31,7 +31,7 @@ class _Content:
         self._subject = queue.subject_of(self.id)
 
     def __repr__(self) -> str:
-        return f"<{self._subject}, attempt {self.attempts} of {self.max_attempts}>"
+        return f"<{self._subject}, attempt {self.attempts}>"
 
     @property
     def value(self) -> bytes:

@@ -166,7 +166,9 @@ class Work:
         running.result()
 
     def _warn(self, error: Exception, task: Optional[TakenTask]) -> None:
-        what = f"cannot take a task from queue {self._queue.name!r}" if task is None else f"{task!r} failed"
+        what = f"cannot take a task from queue {self._queue.name!r}"
+        if task is not None:
+            what = f"{task!r} failed" + (" for the last time" if task.attempts >= task.max_attempts else "")
         logging.getLogger("repram").warning(
             "repram: %s: %r", what, error, exc_info=None if isinstance(error, ClientError) else error
         )
