@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SimDisk } from './world/node.js';
-import { Site } from './world/site.js';
+import { isReady, Site } from './world/site.js';
 
 const HOUR_S = 3600;
 const upTo = (count) => Array.from({ length: count }, (_, index) => index + 1);
@@ -182,4 +182,37 @@ test('a child of another enclave gets 201 only from a majority of its own voters
   expect(await site.put(child, 'before')).toBe(201);
   kill(...voters.slice(0, 4));
   expect(await site.put(child, 'after')).toBe(202);
+});
+
+describe('a cluster that has just started', () => {
+  /** Starts the nodes `gapMs` apart. */
+  async function starting(size, gapMs) {
+    const site = new Site();
+    const nodes = [];
+    for (const n of upTo(size)) {
+      nodes.push(site.start(`n${n}`, n, { seeds: upTo(size) }));
+      await site.world.run(gapMs);
+    }
+    return { site, nodes };
+  }
+
+  test.each([2, 3, 5])('reports %i ready nodes only when all of them vote', async (size) => {
+    for (const gapMs of [0, 3, 7, 20, 60]) {
+      const { site, nodes } = await starting(size, gapMs);
+      expect(await site.world.runUntil(() => nodes.every(isReady), 5000)).toBe(true);
+      expect(nodes.map(({ core }) => core.gossip.voters.report.canVote)).toEqual(nodes.map(() => true));
+    }
+  });
+
+  test.each([0, 1])('goes on if node %i of two stops while they elect their first list', async (at) => {
+    const early = await starting(2, 0);
+    await early.site.world.runUntil(() => early.nodes.some(({ core }) => core.gossip.voters.list), 5000);
+    for (let aheadMs = 0; aheadMs < 8; aheadMs += 0.5) {
+      const { site, nodes } = await starting(2, 0);
+      await site.world.run(early.site.world.elapsedMs - aheadMs);
+      await site.stop(nodes[at]);
+      await site.run(5);
+      expect([aheadMs, await site.put(nodes[1 - at], 'key')]).toEqual([aheadMs, 201]);
+    }
+  });
 });

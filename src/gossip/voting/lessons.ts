@@ -47,7 +47,7 @@ export class Lessons {
   readonly #client: ReplicaClient;
   readonly #registers: Registers;
   readonly #memory: ClaimsMemory;
-  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>;
+  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'takeFrom'>;
   /** How far this node has read in each process's records, keyed by instance. Pruned when the list changes. */
   readonly #positions = new Map<string, number>();
   /** The monotonic times of each process's latest run of failures, keyed by instance. Holds only recent runs. */
@@ -59,7 +59,7 @@ export class Lessons {
     client: ReplicaClient,
     registers: Registers,
     memory: ClaimsMemory,
-    repair: Pick<Repair, 'hasCaughtUp' | 'takeFrom'>,
+    repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'takeFrom'>,
   ) {
     this.#ports = ports;
     this.#peers = peers;
@@ -70,9 +70,12 @@ export class Lessons {
     peers.voters.changes.subscribe(() => this.#prune());
   }
 
-  /** Values are copied only after the catch-up, which would otherwise transfer them a second time. */
+  /**
+   * Values are copied only after the catch-up, which would otherwise transfer them a second time. A stopping voter
+   * never finishes its catch-up, but must still learn, or it couldn't vote for its replacement.
+   */
   get mayCopyValues(): boolean {
-    return this.#repair.hasCaughtUp;
+    return this.#repair.hasCaughtUp || this.#repair.isStopping;
   }
 
   /**

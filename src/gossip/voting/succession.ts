@@ -30,6 +30,7 @@ export interface ElectorView {
   readonly isLearning: boolean;
   /** Whether this node may vote on the enclave's first list. */
   readonly mayBegin: boolean;
+  readonly isLeaving: boolean;
   /** Whether so many voters' processes have exited that the others aren't a majority. */
   readonly isLost: boolean;
   readonly ttlLimit: Pick<TtlLimit, 'promise'>;
@@ -135,6 +136,11 @@ export class Succession {
     this.#saved = promised?.accepted;
   }
 
+  /** Whether this node has taken part in the election of a first list, and hasn't heard the result. */
+  get isElectingFirst(): boolean {
+    return this.#peers.voters.list === undefined && this.#first !== undefined;
+  }
+
   /** True once this node has accepted a successor to its list. It then stops voting under the current list. */
   get isClosed(): boolean {
     const { list } = this.#peers.voters;
@@ -208,7 +214,9 @@ export class Succession {
   #mayElect(after: ListName): boolean {
     const { list } = this.#peers.voters;
     if (after.number > 0) return list !== undefined && compareLists(list, after) === 0 && !this.#view.isLearning;
-    return list === undefined ? this.#view.mayBegin : list.era.losses < after.era.losses && this.#view.isLost;
+    if (list !== undefined) return list.era.losses < after.era.losses && this.#view.isLost;
+    // A stopping node stays only for an election that it has already joined.
+    return this.#view.mayBegin && (!this.#view.isLeaving || this.isElectingFirst);
   }
 
   /** Resolves as soon as a majority agrees, a node reports a later list, or all nodes have answered. */

@@ -47,7 +47,10 @@ const SEARCH_PAUSE_MS = 50;
 const ALONE_MS = 3000;
 /** Minimum interval between asking random members for a later list, and maximum delay between reviews. */
 const LOST_MS = 1000;
-/** Before it starts a new era, a node waits this long for running members that don't answer. */
+/**
+ * How long a node waits for running members that don't answer, before it starts a new era, or reports ready although
+ * its enclave has no list yet.
+ */
 const PATIENCE_MS = 10_000;
 
 /** Member events that may require a new voter list. */
@@ -91,6 +94,8 @@ export class VoterKeeper {
   #turnMs: number | undefined;
   /** Monotonic time since which only a new era could replace the list. */
   #shortMs: number | undefined;
+  /** Monotonic time at which this node found that its enclave has no list. */
+  #unlistedMs: number | undefined;
   #raising: Promise<void> | undefined;
   #timer: Timer | undefined;
   #dueMs = Number.POSITIVE_INFINITY;
@@ -167,11 +172,17 @@ export class VoterKeeper {
     const { self, members, voters } = this.#peers;
     const { list, isLearning } = this.#voters;
     if (this.#hasJoined || voters.isMixed || members.ownCopies === 0) return false;
-    if (list === undefined) return !voters.isUnlisted && this.#capable.length > 0;
+    if (list === undefined) return this.#isListDue;
     const isDue = list.voters.length < MAX_VOTERS || voters.nodesOf(list.voters).includes('self');
     const isJoining = voters.hasVoters && (isIn(list.voters, self) ? isLearning : isDue);
     this.#hasJoined = !isJoining && this.#voters.isSettled;
     return isJoining;
+  }
+
+  /** Whether this node is about to hear of a list, or its enclave is about to elect the first one. */
+  get #isListDue(): boolean {
+    const isLate = this.#ports.clock.monotonicMs() - (this.#unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
+    return this.#capable.length > 0 && !isLate;
   }
 
   get report(): VotersReport {
@@ -315,9 +326,11 @@ export class VoterKeeper {
    * @param isLate true once the wait for a replacement has timed out
    */
   async #hasHandedOn(isEarly: boolean, isLate: boolean): Promise<boolean> {
-    const { list, isLearning, cannotSave } = this.#voters;
+    const { list, isLearning, cannotSave, succession } = this.#voters;
     const { voters: table } = this.#peers;
-    if (list === undefined || !this.#isConcerned || !table.hasVoters || !this.areThere) return true;
+    // The first list may be decided at any moment, with this node on it.
+    if (list === undefined) return isLate || !succession.isElectingFirst;
+    if (!this.#isConcerned || !table.hasVoters || !this.areThere) return true;
     // The new voters may still need to learn from this node.
     if (!table.nodesOf(list.voters).includes('self')) return this.#haveLearned(list);
     return this.#whileChanging(async () => {
@@ -555,8 +568,10 @@ export class VoterKeeper {
       );
     };
     const isSure = hasAsked && !oldest.some(isStillAsking);
-    if (isSure) voters.foundNone();
-    return isSure;
+    if (!isSure) return false;
+    this.#unlistedMs ??= this.#ports.clock.monotonicMs();
+    voters.foundNone();
+    return true;
   }
 
   /** Asks up to ten members for their list, including suspects. Returns whether all of them answered. */

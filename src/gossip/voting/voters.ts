@@ -94,7 +94,7 @@ export class Voters implements VotersView, ElectorView {
     registers: Registers,
     memory: ClaimsMemory,
     belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
-    repair: Pick<Repair, 'hasCaughtUp' | 'unheld' | 'takeFrom'>,
+    repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'unheld' | 'takeFrom'>,
     hashOf: KeyHash,
   ) {
     this.#repair = repair;

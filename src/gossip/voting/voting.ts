@@ -44,7 +44,7 @@ export class Voting {
     peers: Peers,
     client: ReplicaClient,
     belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
-    repair: Pick<Repair, 'hasCaughtUp' | 'unheld' | 'takeFrom'>,
+    repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'unheld' | 'takeFrom'>,
     options: VotingOptions,
   ) {
     this.registers = new Registers(ports, options.timeoutMs, peers.self.instance);

@@ -115,6 +115,11 @@ export class Repair {
     return this.catchUp.kind === 'over';
   }
 
+  /** True once the shutdown has ended anti-entropy, and with it any catch-up. */
+  get isStopping(): boolean {
+    return this.#isStopping;
+  }
+
   /** Number of the enclave's values that this node had no room for. Stays 0 once the node has had a complete copy. */
   get unheld(): number {
     return this.#partners.unheld;
