@@ -121,6 +121,16 @@ test('an invalid message is rejected with a reason, and the next message is answ
   expect(await rpc(node, 'tools/list')).toMatchObject({ status: 200 });
 });
 
+test('a message with too many JSON values is rejected, but a string may hold any number of brackets', async () => {
+  const node = await nodes.start({});
+  const nested = `${'['.repeat(300_000)}${']'.repeat(300_000)}`;
+  const answer = await ask(node.port, 'POST', '/mcp', { headers: HEADERS, body: nested });
+  expect([answer.status, answer.body.toString()]).toEqual([413, expect.stringContaining('250000 JSON values')]);
+  const call = { name: 'repram_store', arguments: { key: 'brackets', data: `"\\"${nested}` } };
+  expect(await rpc(node, 'tools/call', call)).toMatchObject({ status: 200 });
+  expect((await ask(node.port, 'GET', '/v1/data/brackets')).body.toString()).toBe(call.arguments.data);
+});
+
 test('cross-origin requests are rejected, whichever host name they use', async () => {
   const node = await nodes.start({});
   const own = `127.0.0.1:${node.port}`;

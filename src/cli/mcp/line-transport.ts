@@ -6,21 +6,15 @@ import {
   type RequestId,
   type Transport,
 } from '@modelcontextprotocol/server';
-import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
+import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../../node/mcp/message-limits.js';
 import { withoutEmptyFields } from '../../node/mcp/placeholders.js';
 import type { CliIo } from '../io.js';
-
-/**
- * Maximum length of an input line. It has room for the largest value, even if JSON escapes every byte as six
- * characters.
- */
-const MAX_LINE_BYTES = 6 * MAX_VALUE_BYTES + 1024 * 1024;
 
 /** How long to keep answering pending calls after stdin closes, in milliseconds. The client may already be gone. */
 const LAST_ANSWERS_MS = 1000;
 
 /**
- * Reading from stdin pauses while this many requests are pending, or while their total size reaches `MAX_LINE_BYTES`.
+ * Reading from stdin pauses while this many requests are pending, or while their total size reaches `MAX_MESSAGE_BYTES`.
  */
 const MAX_PENDING = 2000;
 
@@ -91,7 +85,7 @@ export class LineTransport implements Transport {
 
   async #read(): Promise<void> {
     try {
-      for await (const line of linesOf(this.#io.stdin, MAX_LINE_BYTES)) {
+      for await (const line of linesOf(this.#io.stdin, MAX_MESSAGE_BYTES)) {
         await this.#take(line);
         await this.#until(() => this.#hasRoom());
       }
@@ -110,8 +104,12 @@ export class LineTransport implements Transport {
 
   async #take(line: string | undefined): Promise<void> {
     if (line === undefined)
-      return this.#refuse(ProtocolErrorCode.InvalidRequest, `message too large: the limit is ${MAX_LINE_BYTES} bytes`);
+      return this.#refuse(
+        ProtocolErrorCode.InvalidRequest,
+        `message too large: the limit is ${MAX_MESSAGE_BYTES} bytes`,
+      );
     if (line.trim() === '') return;
+    if (hasTooManyValues(Buffer.from(line))) return this.#refuse(ProtocolErrorCode.InvalidRequest, TOO_MANY_VALUES);
     const json = parsed(line);
     if (json === undefined) return this.#refuse(ProtocolErrorCode.ParseError, 'invalid JSON');
     if (Array.isArray(json)) return this.#takeBatch(json, line.length);
@@ -170,7 +168,7 @@ export class LineTransport implements Transport {
 
   #hasRoom(): boolean {
     const length = [...this.#open.values()].reduce((sum, each) => sum + each, 0);
-    return this.#open.size < MAX_PENDING && length < MAX_LINE_BYTES;
+    return this.#open.size < MAX_PENDING && length < MAX_MESSAGE_BYTES;
   }
 
   async #until(condition: () => boolean): Promise<void> {

@@ -75,7 +75,7 @@ export function isJsonObject(value: unknown): value is JsonObject {
  * follows a comma or an opening bracket, so counting those characters, even inside strings, can only overestimate. Call
  * this before `JSON.parse`, which takes seconds on 10 MB of opening brackets.
  */
-function countsAtMost(text: string, maxValues: number): boolean {
+export function countsAtMost(text: string, maxValues: number): boolean {
   if (text.length <= maxValues) return true;
   let count = 1;
   for (const opener of VALUE_OPENERS) {

@@ -1,20 +1,15 @@
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Repram } from '../../client/index.js';
-import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import { shownToken, whyForeignPage } from '../http/admin-access.js';
 import type { BodyReader } from '../http/bodies.js';
 import { BASE_HEADERS, pairsOf, reply, replyText } from '../http/replies.js';
 import type { McpHttp } from '../mcp/http-handler.js';
+import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../mcp/message-limits.js';
 import type { ClientAccess } from './client-access.js';
 import { replyToBadBody } from './data-routes.js';
 import { MCP_PATH } from './paths.js';
-
-/**
- * Maximum size of an MCP message. It has room for the largest value, even if JSON escapes every character as six bytes.
- */
-export const MAX_MESSAGE_BYTES: number = 6 * MAX_VALUE_BYTES + 1024 * 1024;
 
 /** The "parse error" response (JSON-RPC 2.0 section 5.1). */
 const NO_JSON = '{"jsonrpc":"2.0","id":null,"error":{"code":-32700,"message":"the body is not valid JSON"}}';
@@ -80,6 +75,7 @@ export class McpRoutes {
     const maxBytes = Math.min(MAX_MESSAGE_BYTES, bodies.largestBytes);
     const body = await bodies.read(req, maxBytes, 'clients');
     if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
+    if (hasTooManyValues(body.bytes)) return replyText(req, res, 413, TOO_MANY_VALUES);
     try {
       return JSON.parse(Buffer.from(body.bytes).toString());
     } catch {

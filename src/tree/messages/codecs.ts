@@ -1,7 +1,13 @@
-import { MAX_MESSAGE_VALUES } from '../../gossip/basics/limits.js';
 import { cborFields, decodeCbor, encodeCbor, textFields } from '../../gossip/wire/cbor.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
-import { encodeBase64, isJsonObject, type JsonObject, parseJsonText, textOf } from '../../gossip/wire/fields.js';
+import {
+  countsAtMost,
+  encodeBase64,
+  isJsonObject,
+  type JsonObject,
+  parseJsonText,
+  textOf,
+} from '../../gossip/wire/fields.js';
 import { encodeMessage } from '../../gossip/wire/message-codec.js';
 import type { Frame } from '../frame.js';
 import type { LinkCodec, Signer } from '../ports.js';
@@ -45,9 +51,10 @@ export class JsonCodec implements FrameCodec {
   decode(data: string | Uint8Array): FrameResult {
     if (Buffer.byteLength(data) > MAX_FRAME_BYTES) return faultOf('malformed');
     const text = typeof data === 'string' ? data : textOf(data);
-    const frame = text === undefined ? undefined : parseJsonText(text, maxValuesIn(text));
+    const frame = text === undefined ? undefined : parseJsonText(text, maxValuesOf('welcome'));
     if (text === undefined || frame === undefined) return faultOf('malformed');
     const { type, payload, signature } = frame;
+    if (!countsAtMost(text, maxValuesOf(type))) return faultOf('malformed');
     if (this.#signer.areGiven && !this.#isSigned(text, payload, signature)) return faultOf('unsigned');
     return frameOf(type, payload);
   }
@@ -83,13 +90,6 @@ function payloadBytes(frame: Frame): Buffer {
   const body = fields['body'];
   const json = body instanceof Uint8Array ? { ...fields, body: encodeBase64(body) } : fields;
   return Buffer.from(JSON.stringify(json));
-}
-
-function maxValuesIn(text: string): number {
-  // A text can't contain more values than characters. So a short frame is within the limit, and we can skip looking up
-  // its type.
-  if (text.length <= MAX_MESSAGE_VALUES) return MAX_MESSAGE_VALUES;
-  return maxValuesOf(memberText(text, 'type')?.slice(1, -1));
 }
 
 /** Returns `undefined` if the payload is nested too deeply. */

@@ -13,6 +13,7 @@ describe('mcp on stdin and stdout', () => {
     const lines = [
       `\uFEFF${call(2, 'unknown')}`,
       'no JSON',
+      '['.repeat(300_000),
       '{"id":1}',
       '',
       call(3, 'repram_store'),
@@ -24,7 +25,8 @@ describe('mcp on stdin and stdout', () => {
       .split('\n')
       .map((line) => JSON.parse(line));
     expect(code).toBe(0);
-    expect(answers).toHaveLength(5);
+    expect(answers).toHaveLength(6);
+    expect(stdout).toContain('the limit is 250000 JSON values');
     expect(answers).toContainEqual(expect.objectContaining({ error: expect.objectContaining({ code: -32700 }) }));
     expect(answers.find(({ id }) => id === 1).error.code).toBe(-32600);
     expect(answers.find(({ id }) => id === 2).error).toMatchObject({ code: -32602 });

@@ -1,5 +1,5 @@
 import { Encoder } from 'cbor-x/index-no-eval';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type CborValue, encodeCbor } from '../../../../src/gossip/wire/cbor.js';
 import type { PutFrame } from '../../../../src/tree/frame.js';
 import { CborCodec, JsonCodec, memberText } from '../../../../src/tree/messages/codecs.js';
@@ -170,6 +170,16 @@ describe('JsonCodec', () => {
         expect(decode(text, OPEN)).toEqual(MALFORMED);
         expect(decode(text, SECRET).ok).toBe(false);
       }
+    }
+  });
+
+  it('parses a frame at most once, even if it is full of invalid names', () => {
+    const parse = vi.spyOn(JSON, 'parse');
+    onTestFinished(() => parse.mockRestore());
+    for (const separator of [',', ' ']) {
+      parse.mockClear();
+      expect(decode(`{${`"\\x":1${separator}`.repeat(10_000)}"b":1}`, SECRET)).toEqual(MALFORMED);
+      expect(parse).toHaveBeenCalledOnce();
     }
   });
 });
