@@ -53,8 +53,8 @@ export class ProcessCluster {
   }
 
   /**
-   * Waits until every node counts all these nodes as live voters. Call this before killing or pausing a node: right
-   * after a start, the nodes can be ready while the list of voters is still short.
+   * Waits until every node counts all these nodes as live voters. Call this before killing or pausing a node: a new
+   * voter can be ready before the others have heard of the new list.
    */
   async voting(nodes: readonly NodeProcess[] = this.nodes): Promise<void> {
     const count = Math.min(nodes.length, MAX_VOTERS);
