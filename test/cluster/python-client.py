@@ -1134,6 +1134,16 @@ class Connections(unittest.TestCase):
                 self.assertEqual([client.get("nothing") for _ in range(3)], [None] * 3)
         self.assertEqual(sockets.call_count, 1)
 
+    def test_resolves_names_with_the_signature_that_eventlet_has(self):
+        real = socket.getaddrinfo
+
+        def look_up(host, port, family=0, socktype=0):
+            return real(host, port, family, socktype)
+
+        with mock.patch("socket.getaddrinfo", look_up):
+            for url in (URLS[0], URLS[0].replace("127.0.0.1", "localhost")):
+                self.assertEqual([get_blocking(url), get_async(url)], [None, None])
+
     def test_does_not_blame_the_node_for_a_blocked_event_loop(self):
         async def create():
             stalled, read = 0, time.clock_gettime

@@ -118,6 +118,11 @@ async def is_done_within(future: asyncio.Future[Any], seconds: float) -> bool:
     return future.done()
 
 
+def _look_up(host: str, port: int) -> List[Any]:
+    # No keyword arguments: eventlet's `getaddrinfo` may call the type `socktype`.
+    return socket.getaddrinfo(host, port, socket.AF_UNSPEC, socket.SOCK_STREAM)
+
+
 class Stop(Protocol):
     """The part of `threading.Event` that cancels a call."""
 
@@ -144,7 +149,7 @@ class _Blocking:
             turn.result(max(0, min(seconds, TICK)))
 
     async def resolve(self, host: str, port: int, _clock: CallClock) -> List[Any]:
-        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        return _look_up(host, port)
 
     async def result_of(self, returned: object, _limits: Limits) -> object:
         return returned
@@ -168,11 +173,10 @@ class Asyncio:
         await is_done_within(turn, seconds)
 
     async def resolve(self, host: str, port: int, clock: CallClock) -> List[Any]:
-        look_up = partial(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
         try:
             ipaddress.ip_address(host)
         except ValueError:
-            addresses = asyncio.wrap_future(in_thread(look_up))
+            addresses = asyncio.wrap_future(in_thread(partial(_look_up, host, port)))
             try:
                 while not addresses.done():
                     began = clock.now()
@@ -181,7 +185,7 @@ class Asyncio:
             finally:
                 addresses.cancel()
             return addresses.result()
-        return look_up()
+        return _look_up(host, port)
 
     async def result_of(self, returned: object, limits: Limits) -> object:
         """Awaits what the caller's function returned, within the limits."""
