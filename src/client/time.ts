@@ -29,17 +29,22 @@ function unref(timer: unknown): void {
 /**
  * Calls `onTimeout` after `ms`, and returns a function that cancels it. After a stall, timers run before the responses
  * that arrived meanwhile are read. So a late timer waits a little longer instead of blaming the node.
+ *
+ * A stall that ends right at the deadline doesn't make the timer late. So the last `STALL_MS` get their own timer, and
+ * the event loop reads its sockets between the two.
  */
 export function startTimeout(ms: number, onTimeout: () => void): () => void {
-  const wait = (delayMs: number, graces: number): (() => void) => {
+  const wait = (delayMs: number, graces: number, restMs = 0): (() => void) => {
     const dueMs = performance.now() + Math.max(0, delayMs);
     return startTimer(delayMs, () => {
       const lateMs = performance.now() - dueMs;
-      if (lateMs < STALL_MS || graces === 0) onTimeout();
-      else cancel = wait(Math.min(lateMs, ms, MAX_GRACE_MS), graces - 1);
+      if (lateMs >= STALL_MS && graces > 0) cancel = wait(Math.min(lateMs, ms, MAX_GRACE_MS), graces - 1);
+      else if (restMs > 0) cancel = wait(restMs, graces);
+      else onTimeout();
     });
   };
-  let cancel = wait(ms, MAX_GRACES);
+  const lastMs = ms > STALL_MS ? STALL_MS : 0;
+  let cancel = wait(ms - lastMs, MAX_GRACES, lastMs);
   return () => cancel();
 }
 

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { TimeUp, within } from '../../../src/client/time.js';
+import { startTimeout, TimeUp, within } from '../../../src/client/time.js';
 
 const ended = (signal: AbortSignal): Promise<never> =>
   new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
@@ -34,4 +34,20 @@ test('a response that arrives while the process stalls beats the timeout', async
   );
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
   expect(await call).toBe('answer');
+});
+
+test.each([2995, 3000, 3005])('a stall of %i ms does not fire a 3 s timeout before sockets are read', (stallMs) => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const now = vi.spyOn(performance, 'now').mockReturnValue(0);
+  onTestFinished(() => {
+    now.mockRestore();
+    vi.useRealTimers();
+  });
+  const onTimeout = vi.fn();
+  startTimeout(3000, onTimeout);
+  now.mockReturnValue(stallMs);
+  vi.runOnlyPendingTimers();
+  expect(onTimeout).not.toHaveBeenCalled();
+  vi.runOnlyPendingTimers();
+  expect(onTimeout).toHaveBeenCalledOnce();
 });
