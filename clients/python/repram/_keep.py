@@ -10,9 +10,9 @@ from math import inf
 from typing import Optional
 
 from ._arguments import Duration, body_of, lifetime, path_of
-from ._calls import Calls
+from ._calls import AGAIN, Calls
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable, is_passing
+from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_passing
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
 
@@ -125,9 +125,13 @@ class Keeper(Renewal):
     async def _overwrite(self, body: bytes, ttl: int, limits: Limits) -> int:
         """Writes conditionally, whether or not the key exists, and returns the TTL."""
         while True:
-            for condition in ("If-Match", "If-None-Match"):
-                if written := await self._calls.write(self._key, body, ttl, {condition: "*"}, limits):
-                    return written.ttl
+            try:
+                for condition in ("If-Match", "If-None-Match"):
+                    if written := await self._calls.write(self._key, body, ttl, {condition: "*"}, limits):
+                        return written.ttl
+            except OutcomeUnknown:
+                # A node failed during the write. Writing twice is harmless, and a plain write would raise the TTL.
+                await limits.pause(AGAIN)
 
     def _written(self, ttl: int, pace: int) -> None:
         """`pace` is the TTL that determines the renewal period."""

@@ -1,9 +1,10 @@
 import type { RequestBody } from '../arguments.js';
 import { type Closers, DISPOSE } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
-import { isPassing } from '../errors.js';
-import { laterOn, onAbort, stopwatch, TimeUp, within } from '../time.js';
+import { isPassing, OutcomeUnknown } from '../errors.js';
+import { laterOn, onAbort, pause, stopwatch, TimeUp, within } from '../time.js';
 import type { Presence } from '../types.js';
+import { AGAIN_MS } from './conditional.js';
 
 /**
  * How many times a value is renewed per TTL, and how many attempts each renewal gets. This lets several attempts fail
@@ -73,12 +74,24 @@ class Keeper {
     const spareMs = ((plainTtl ?? asked) * 1000) / RENEWALS;
     const ms = Math.min(Math.max(spareMs, MIN_CONDITIONAL_MS), MAX_CONDITIONAL_MS);
     try {
-      this.#written(await within(ms, this.#stopped.signal, (signal) => kept.overwrite(body, signal)));
+      this.#written(await within(ms, this.#stopped.signal, (signal) => this.#overwrite(body, signal)));
     } catch (error) {
       this.#stopped.signal.throwIfAborted();
       const ttl = plainTtl ?? (await put());
       // A majority may be back soon, but an older node will never support conditional writes.
       this.#written(ttl, error instanceof TimeUp || isPassing(error) ? Math.min(ttl, asked) : ttl);
+    }
+  }
+
+  /** Retries if a node fails during the write. Writing twice is harmless, and a plain write would raise the TTL. */
+  async #overwrite(body: RequestBody, signal: AbortSignal): Promise<number> {
+    for (;;) {
+      try {
+        return await this.#kept.overwrite(body, signal);
+      } catch (error) {
+        if (!(error instanceof OutcomeUnknown)) throw error;
+      }
+      await pause(AGAIN_MS, signal);
     }
   }
 

@@ -68,6 +68,14 @@ test('keep falls back to plain writes while there is no majority, and says so', 
   expect([presence.ttl, writes().at(-1)]).toEqual([6, 'replace 6000']);
 });
 
+test('keep repeats a conditional write whose outcome is unknown, instead of raising the TTL', async () => {
+  useNode(({ ms }) => (ms === 2000 ? new Response('No answer from the leader', { status: 504 }) : undefined));
+  const { presence, onWarning } = await start(6);
+  await vi.advanceTimersByTimeAsync(3000);
+  expect(writes().slice(2)).toEqual(['replace 2000', 'replace 2200']);
+  expect([presence.ttl, onWarning.mock.calls]).toEqual([6, []]);
+});
+
 test('keep with a TTL of one second falls back before the value expires', async () => {
   useNode(({ ms }) => (ms > 0 ? undecided() : undefined));
   const { presence } = await start(1);
