@@ -1,3 +1,6 @@
+import { once } from 'node:events';
+import { request as httpRequest } from 'node:http';
+import { text as textOf } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { OPERATIONS } from '../../src/client/session-format.js';
 import { RESERVED_PREFIX } from '../../src/gossip/basics/reserved-keys.js';
@@ -102,4 +105,46 @@ test('a session can cancel its waiting take', async () => {
   await answer(3);
   expect((await request('first', 'POST', 'queues/session/take')).task).toMatchObject({ value: 'two\nlines' });
   ws.close();
+});
+
+describe("an agent's take over HTTP", () => {
+  const waits = (count) => expect.poll(() => metric(running.first.port, 'repram_waits')).toBe(count);
+
+  function send(message) {
+    const headers = { 'content-type': 'application/json' };
+    const sent = httpRequest(`${running.first.url}/mcp`, { method: 'POST', headers, agent: false });
+    return sent.on('error', () => undefined).end(JSON.stringify({ jsonrpc: '2.0', ...message }));
+  }
+
+  const answerTo = async (sent) => textOf((await once(sent, 'response'))[0]);
+  const cancel = (requestId) => answerTo(send({ method: 'notifications/cancelled', params: { requestId } }));
+  const take = (args) => send({ id: 1, method: 'tools/call', params: { name: 'repram_take_task', arguments: args } });
+
+  test.each([
+    ['disconnects', (sent) => sent.socket.end()],
+    ['cancels', () => cancel(1)],
+  ])('takes no task after the agent %s', async (queue, leave) => {
+    const sent = take({ queue, timeout_seconds: 300 });
+    const answer = answerTo(sent);
+    await waits(1);
+    await leave(sent);
+    await waits(0);
+    expect(await answer).toContain('took no task');
+    await request('first', 'POST', `queues/${queue}/add`, 'mine');
+    expect((await request('first', 'POST', `queues/${queue}/take`)).task).toMatchObject({ attempts: 1 });
+  });
+
+  test('keeps waiting if another call is cancelled', async () => {
+    const answer = answerTo(take({ queue: 'patient', timeout_seconds: 300 }));
+    await waits(1);
+    await cancel(2);
+    await request('first', 'POST', 'queues/patient/add', 'mine');
+    expect(await answer).toContain('mine');
+  });
+
+  test("is answered after a half-close if it doesn't wait", async () => {
+    await request('first', 'POST', 'queues/brief/add', 'mine');
+    const sent = take({ queue: 'brief' });
+    expect(await answerTo(sent.on('finish', () => sent.socket.end()))).toContain('mine');
+  });
 });

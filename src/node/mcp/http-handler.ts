@@ -3,9 +3,27 @@ import { toNodeHandler } from '@modelcontextprotocol/node';
 import { createMcpHandler } from '@modelcontextprotocol/server';
 import type { Repram } from '../../client/index.js';
 import type { Log } from '../../gossip/ports/ports.js';
+import { onceHalfClosed } from '../http/connections.js';
 import { reasonOf } from '../text.js';
 import { withoutEmptyFields } from './placeholders.js';
 import { createMcpServer } from './server.js';
+
+const ABANDONED = 'the call was cancelled, and took no task; call the tool again if you still need one';
+
+/** The fields of a JSON-RPC message that are read before the SDK has checked it. */
+interface Message {
+  readonly id?: unknown;
+  readonly method?: unknown;
+  readonly params?: { readonly requestId?: unknown } | null;
+}
+
+/** A tool call whose response is still open. */
+interface OpenCall {
+  readonly id: unknown;
+  /** The client's address and token. Without sessions, clients that share both can't be told apart. */
+  readonly caller: string;
+  abandon(): void;
+}
 
 /** Handles MCP requests over the Streamable HTTP transport. */
 export interface McpHttp {
@@ -29,7 +47,12 @@ export function createMcpHttp(
 ): McpHttp {
   const handler = createMcpHandler(
     ({ authInfo }) =>
-      createMcpServer({ notes, refusalOf: (isReadOnly) => refusalOf(authInfo?.token, isReadOnly), stopping }),
+      createMcpServer({
+        notes,
+        refusalOf: (isReadOnly) => refusalOf(authInfo?.token || undefined, isReadOnly),
+        stopping,
+        abandoned: authInfo?.extra?.['abandoned'] as AbortSignal | undefined,
+      }),
     {
       // Proxies close connections that are idle for a minute, but a call can wait for five. Streaming keeps the
       // connection alive.
@@ -39,21 +62,31 @@ export function createMcpHttp(
     },
   );
   const nodeHandler = toNodeHandler(handler);
-  /** The responses to tool calls that are still open. Bounded by the node's connection limit. */
-  const calls = new Set<Promise<void>>();
+  /** The tool calls by response. Bounded by the node's connection limit. */
+  const calls = new Map<Promise<void>, OpenCall>();
   return {
     answer: (req, res, message, token) => {
-      const auth = token === undefined ? {} : { auth: { token, clientId: 'client', scopes: [] } };
+      const { id, method, params }: Message = Object(message);
+      const caller = `${req.socket.remoteAddress} ${token}`;
+      // The SDK has a separate server for each request, so it can't find the call that this one cancels.
+      if (method === 'notifications/cancelled')
+        for (const call of calls.values()) if (call.id === params?.requestId && call.caller === caller) call.abandon();
+      const abandoned = new AbortController();
+      const abandon = (): void => abandoned.abort(new Error(ABANDONED));
+      // A client that exits only half-closes the connection, which the SDK doesn't notice.
+      onceHalfClosed(res, abandon);
+      // `auth` is the only data of a request that the SDK passes on to the server.
+      const auth = { token: token ?? '', clientId: 'client', scopes: [], extra: { abandoned: abandoned.signal } };
       // The SDK wants both types spelled out, although it answers every call with an event stream.
       if (acceptsEventStream(req.headers.accept)) req.headers.accept = 'application/json, text/event-stream';
-      const request = Object.assign(req, auth) as Parameters<typeof nodeHandler>[0];
+      const request = Object.assign(req, { auth }) as Parameters<typeof nodeHandler>[0];
       const answered = nodeHandler(request, res, withoutEmptyFields(message));
-      if ((message as { readonly method?: unknown } | null | undefined)?.method === 'tools/call') calls.add(answered);
+      if (method === 'tools/call') calls.set(answered, { id, caller, abandon });
       return answered.finally(() => calls.delete(answered));
     },
     close: async () => {
       // The handler would cut these calls off without a result.
-      await Promise.allSettled(calls);
+      await Promise.allSettled(calls.keys());
       await handler.close();
     },
   };

@@ -59,8 +59,10 @@ const takeTask = tool(
       .default(0)
       .describe('How long to wait for a task. 0 checks once and does not wait.'),
   },
-  async ({ queue, lease_seconds, timeout_seconds: wait }, { notes, signal }) => {
+  async ({ queue, lease_seconds, timeout_seconds: wait }, { notes, signal: cancelled, abandoned }) => {
     const lease = Math.ceil(lease_seconds) || DEFAULT_LEASE_S;
+    // An abandoned take would hold the next task for a whole lease, and use one of its attempts.
+    const signal = wait > 0 && abandoned ? AbortSignal.any([cancelled, abandoned]) : cancelled;
     const taken = await notes.queue(queue).takeUnrenewed({ wait, lease, signal });
     if (taken === undefined) return `null — no task in this queue after ${wait} s`;
     const { content, leaseId, fence, seconds } = taken;

@@ -45,10 +45,13 @@ export interface NotesAccess {
   readonly refusalOf?: (isReadOnly: boolean) => string | undefined;
   /** Aborts when the node starts to shut down. Reads and takes then fail with its reason, while writes finish. */
   readonly stopping?: AbortSignal;
+  /** See `ToolContext`. Only for a server that handles a single request. */
+  readonly abandoned?: AbortSignal | undefined;
 }
 
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
-export function createMcpServer({ notes, complete, isEncrypted = false, refusalOf, stopping }: NotesAccess): Server {
+export function createMcpServer(access: NotesAccess): Server {
+  const { notes, complete, isEncrypted = false, refusalOf, stopping, abandoned } = access;
   const server = new Server(
     { name: 'repram', version: VERSION },
     {
@@ -87,8 +90,9 @@ export function createMcpServer({ notes, complete, isEncrypted = false, refusalO
       stopping?.throwIfAborted();
       const refusal = refusalOf?.(tool.isReadOnly);
       if (refusal !== undefined) throw new Error(refusal);
+      const signal = AbortSignal.any([mcpReq.signal, read.signal]);
       // `connect` always returns a `Client`. The tools need a few of its methods that aren't public.
-      const context = { notes: (await notes) as Client, signal: AbortSignal.any([mcpReq.signal, read.signal]) };
+      const context = { notes: (await notes) as Client, signal, abandoned };
       if (tool.isReadOnly) await complete;
       return resultOf(await tool.run(params.arguments ?? {}, context));
     } catch (error) {

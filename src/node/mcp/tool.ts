@@ -8,6 +8,8 @@ export interface ToolContext {
   readonly notes: Client;
   /** Aborts when the caller cancels the call. */
   readonly signal: AbortSignal;
+  /** Aborts when the caller has probably stopped listening. It may be wrong, so most tools ignore it. */
+  readonly abandoned?: AbortSignal | undefined;
 }
 
 /** Objects are returned as JSON, and strings unchanged. */
