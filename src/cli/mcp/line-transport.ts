@@ -6,7 +6,7 @@ import {
   type RequestId,
   type Transport,
 } from '@modelcontextprotocol/server';
-import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../../node/mcp/message-limits.js';
+import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../../node/http/mcp-limits.js';
 import { withoutEmptyFields } from '../../node/mcp/placeholders.js';
 import type { CliIo } from '../io.js';
 
