@@ -248,3 +248,19 @@ test.each([
   expect(await site.put(asked, 'key')).toBe(code);
   expect((await site.status(asked)).state).toBe(code === 201 ? 'degraded' : 'no quorum');
 });
+
+test.each(['a restart', 'the command'])('%s restores health if a node dies before the first list', async (way) => {
+  const site = new OperatedSite();
+  const start = (machine: number) => site.start(`n${machine}`, machine, { seeds: [1, 2, 3] });
+  const [first, ...others] = [1, 2, 3].map(start);
+  const hasMet = ({ core }: SimNode) => {
+    const member = core.gossip.members.get(first.id);
+    return member?.verified && !member.extension.seeking;
+  };
+  expect(await site.world.runUntil(() => others.every(hasMet), 5000)).toBe(true);
+  await site.kill([first]);
+  expect((await site.status(others[0])).text).toMatch(/^not ready: .*n1 is down.*restart it, or remove it with/);
+  if (way === 'a restart') start(1);
+  else await site.follow(others[0]);
+  await site.expectHealthy(15);
+});

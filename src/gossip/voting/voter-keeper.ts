@@ -185,6 +185,12 @@ export class VoterKeeper {
     return this.#capable.length > 0 && !isLate;
   }
 
+  /** Ids of the dead members that may know a list, if this node knows none. It can't start a list without them. */
+  get awaited(): readonly string[] {
+    if (this.list !== undefined || this.#peers.voters.isUnlisted) return [];
+    return this.#likelyVoters.filter(({ verified, state }) => verified && state === 'dead').map(({ id }) => id);
+  }
+
   get report(): VotersReport {
     const { list, mayVote } = this.#voters;
     if (list === undefined || !this.areThere) return { list: '', seats: 0, running: [], canVote: false };
@@ -548,14 +554,9 @@ export class VoterKeeper {
    * other member could know more.
    */
   async #lookForFirst(): Promise<boolean> {
-    const { self, members, voters } = this.#peers;
-    const mayVote = (member: Member): boolean =>
-      member.enclave === self.enclave && supports(member, 'replicaRequests') && !member.extension.seeking;
     const mayKnowMore = (member: Member): boolean =>
       member.verified ? member.state !== 'alive' : isLive(member) && member.strikes === 0;
-    // The longest-running nodes become voters, so a list would have some of these.
-    const likelyVoters = oldestOf([...members.all()].filter(mayVote), MAX_VOTERS);
-    const isComplete = this.#voters.isSettled && !likelyVoters.some(mayKnowMore);
+    const isComplete = this.#voters.isSettled && !this.#likelyVoters.some(mayKnowMore);
     const oldest = oldestOf(this.#capable, ASKED);
     const outcomes = await this.#askAt(oldest);
     const hasAsked = isComplete && outcomes.every(isAnswer);
@@ -570,8 +571,16 @@ export class VoterKeeper {
     const isSure = hasAsked && !oldest.some(isStillAsking);
     if (!isSure) return false;
     this.#unlistedMs ??= this.#ports.clock.monotonicMs();
-    voters.foundNone();
+    this.#peers.voters.foundNone();
     return true;
+  }
+
+  /** The longest-running nodes become voters, so a list would have some of these members. */
+  get #likelyVoters(): readonly Member[] {
+    const { self, members } = this.#peers;
+    const mayVote = (member: Member): boolean =>
+      member.enclave === self.enclave && supports(member, 'replicaRequests') && !member.extension.seeking;
+    return oldestOf([...members.all()].filter(mayVote), MAX_VOTERS);
   }
 
   /** Asks up to ten members for their list, including suspects. Returns whether all of them answered. */

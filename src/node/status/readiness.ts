@@ -1,4 +1,5 @@
 import { formatHostPort } from '../../gossip/basics/address.js';
+import { listed } from '../../gossip/basics/text.js';
 import { sightingText } from '../../gossip/belonging/sightings.js';
 import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { BRANCHES } from '../../gossip/wire/key-space.js';
@@ -134,11 +135,21 @@ function dataCheck({ gossip: { repair, voters }, tree: { role, transient } }: Da
     const detail = `${repair.unheld} ${values} ${verb} not fit in storage: give the node more memory or raise --max-storage-mb`;
     return { name: 'data', ok: false, detail };
   }
-  if (ok && !isAttached && voters.isJoining) return { name: 'data', ok: false, detail: `${line}; becoming a voter` };
+  if (ok && !isAttached && voters.isJoining)
+    return { name: 'data', ok: false, detail: joiningLine(line, voters.awaited) };
   if (ok || (isAttached && transient.status.parent !== undefined)) return { name: 'data', ok, detail: line };
   if (catchUp.kind === 'comparing') return { name: 'data', ok, detail: `${line}; ${leftLine(catchUp)}` };
   const detail = isAttached ? 'looking for a node to attach to' : 'looking for the cluster that this node belongs to';
   return { name: 'data', ok, detail };
+}
+
+function joiningLine(repair: string, awaited: readonly string[]): string {
+  if (awaited.length === 0) return `${repair}; becoming a voter`;
+  const [are, them] = awaited.length === 1 ? ['is', 'it'] : ['are', 'them'];
+  return (
+    `${listed(awaited)} ${are} down, and may know a voter list that this node lacks: ` +
+    `restart ${them}, or remove ${them} with "repram-node nodes rm --dead"`
+  );
 }
 
 function leftLine({ members, givesUpMs }: CatchUpState & { readonly kind: 'comparing' }): string {
