@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
+import { HEAP_FLAGS } from './test/sim/cli/heap.js';
 import { noSkips } from './test/support/no-skips.js';
 
 /**
@@ -8,7 +9,7 @@ import { noSkips } from './test/support/no-skips.js';
  */
 const NATIVE_IMPORTS = {
   experimental: { viteModuleRunner: false, nodeLoader: false },
-  execArgv: ['--import', new URL('test/support/register-typescript.mjs', import.meta.url).href],
+  execArgv: [...HEAP_FLAGS, '--import', new URL('test/support/register-typescript.mjs', import.meta.url).href],
 };
 
 /** CPU-bound tests use every core (by default Vitest leaves one idle) and share loaded modules between files. */

@@ -1,6 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
+import { HEAP_FLAGS } from './heap.js';
 import type { Played } from './outcome.js';
 import { type Job, lateOutcome, lostOutcome, type RunResult } from './outcome.js';
 
@@ -14,9 +15,6 @@ export function endWithParent(): void {
 }
 
 const WORKER = fileURLToPath(new URL('worker.js', import.meta.url));
-
-/** Simulations create many short-lived objects. A larger young generation saves about 7 % of the CPU time. */
-const HEAP_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=32'];
 
 /** Number of characters kept from the end of a worker's stderr, for the crash report. */
 const LAST_WORDS = 4000;
