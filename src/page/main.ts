@@ -74,7 +74,8 @@ function draw(overview: Overview): void {
     uptime_ms: uptimeMs,
   } = overview;
   setText(byId('self'), id);
-  const place = [role, `enclave ${enclave}`, name === null ? `${network} network` : `cluster ${name}`];
+  const kind = role === 'transient' ? 'attached node' : 'member';
+  const place = [kind, `enclave ${enclave}`, name === null ? `${network} network` : `cluster ${name}`];
   if (clusterId !== null) place.push(`cluster id ${clusterId}`);
   const facts = [...place, `version ${version}`, `up ${duration(uptimeMs)}`];
   // No-break spaces keep each fact on one line.
