@@ -14,7 +14,10 @@ export const MAX_CALLS = 10_000;
 
 type Check<T> = (value: unknown) => value is T;
 type Shape = Readonly<Record<string, Check<unknown>>>;
-type Fields<S> = { readonly [Name in keyof S]: S[Name] extends Check<infer T> ? T : never };
+type Checked<S> = { readonly [Name in keyof S]: S[Name] extends Check<infer T> ? T : never };
+type Fields<S, All = Checked<S>> = Partial<All> & {
+  readonly [Name in keyof All as undefined extends All[Name] ? never : Name]: All[Name];
+};
 type OneOf<Shapes> = { [Kind in keyof Shapes]: { readonly kind: Kind } & Fields<Shapes[Kind]> }[keyof Shapes];
 
 function fits(shape: Shape | undefined, value: unknown): boolean {
@@ -102,7 +105,7 @@ const OUTCOMES = {
   /** The node has no task, but another node may. */
   unsure: { why: isText },
   // The rest mean the same as in `ChangeOutcome`.
-  undecided: { why: isText },
+  undecided: { why: isText, blockedMs: optional(isNatural) },
   unknown: {},
   full: {},
   overloaded: {},

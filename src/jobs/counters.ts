@@ -39,7 +39,8 @@ function planOf(present: Entry | undefined, steps: readonly Increment[]): NewVal
   const counts = countsOf(present, steps) ?? [];
   const first = steps[counts.findIndex(({ refusal }) => refusal === undefined)];
   if (first === undefined) return 'keep';
-  return { bytes: Buffer.from(String(counts.at(-1)?.value)), ttlSeconds: present ? KEEP_TTL : first.ttlSeconds };
+  const bytes = Buffer.from(String(counts.at(-1)?.value));
+  return { bytes, ttlSeconds: present ? KEEP_TTL : first.ttlSeconds, holdSeconds: 0 };
 }
 
 /** Decides a batch of increments with one conditional write. Runs on the coordinator. */

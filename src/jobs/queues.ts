@@ -114,7 +114,7 @@ export class Queues {
       const outcome = await this.#change({ queue: call.queue, id: task.id }, step, true);
       if (queue.tasks.get(task.id) === task) this.#correct(call.queue, task, outcome);
       if (outcome.kind === 'changed') return { kind: 'leased', entry: outcome.entry };
-      if (outcome.kind !== 'kept' && !('blockedMs' in outcome)) return outcome;
+      if (outcome.kind !== 'kept' && !('isOneKey' in outcome)) return outcome;
     }
     return { kind: 'undecided', why: 'the coordinator is still catching up with this queue' };
   }
@@ -126,8 +126,8 @@ export class Queues {
       const entry = outcome.kind === 'changed' ? outcome.entry : outcome.present;
       return entry ? this.#index.stored(entry) : this.#index.removed(keyOfTask({ queue, id }), 'deleted');
     }
-    if (!('blockedMs' in outcome)) return this.#index.set(queue, id, task);
-    const dueMs = this.#clock.nowMs() + Math.min(outcome.blockedMs, BLOCKED_MS);
+    if (!('isOneKey' in outcome)) return this.#index.set(queue, id, task);
+    const dueMs = this.#clock.nowMs() + Math.min(outcome.blockedMs ?? 0, BLOCKED_MS);
     this.#index.set(queue, id, { ...task, leaseId: '', dueMs, order: LAST_PLACE });
   }
 

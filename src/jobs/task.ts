@@ -73,10 +73,12 @@ export function encodeTask(task: Task, nowMs: number): NewValue {
   const leftMs = Math.max(0, task.expiresAtMs - nowMs);
   const waitMs = Math.max(0, task.dueMs - nowMs);
   const fields = [order.ms, order.logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId, leaseId];
+  const leaseMs = leaseId === '' ? 0 : waitMs;
   // Subtract the millisecond that the decider adds to every TTL. Otherwise an hour could grow to 3,601 seconds.
-  const ttlSeconds = Math.max(1, Math.ceil((Math.max(leftMs, leaseId === '' ? 0 : waitMs) - 1) / 1000));
+  const ttlSeconds = Math.max(1, Math.ceil((Math.max(leftMs, leaseMs) - 1) / 1000));
+  const holdSeconds = Math.ceil(Math.max(0, leaseMs - 1) / 1000);
   const head = `task1 ${fields.join(' ')}`.padEnd(HEAD_BYTES);
-  return { bytes: Buffer.concat([Buffer.from(`${head}\n`), data]), ttlSeconds };
+  return { bytes: Buffer.concat([Buffer.from(`${head}\n`), data]), ttlSeconds, holdSeconds };
 }
 
 /** Returns `undefined` if there is no value, or if a client of an earlier release has written something else. */

@@ -108,6 +108,8 @@ export interface Blocked {
 export const BEGIN_ADVICE =
   'if nobody holds a claim from before, "repram-node begin" ends the wait; otherwise it may grant a lock twice';
 
+export const LOSS_TEXT = 'values and tasks may be lost, counters may start again, and finished tasks may run again';
+
 /** Says what is blocked, for how long and why. */
 export function blockedText({ seconds, keys }: Blocked): string {
   if (keys === undefined) return `claims, conditional writes and deletes are blocked for ${waitText(seconds)}`;

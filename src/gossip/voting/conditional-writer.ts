@@ -50,9 +50,9 @@ export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenc
   readonly isLikelyKept?: boolean;
 }
 
-/** `blockedMs` is set if the voters wait for old claims on this key, but vote on other keys. */
+/** `blockedMs` is set if the voters wait for old claims. `isOneKey` means that they vote on other keys. */
 export type UpdateFailure =
-  | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number }
+  | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number; readonly isOneKey?: true }
   | { readonly kind: 'unknown' | 'full' };
 
 type Decision = Extract<ProposalResult, { readonly kind: 'changed' | 'kept' }>;
@@ -259,7 +259,8 @@ export class ConditionalWriter {
 
   #noVoters(): UpdateFailure {
     const { blocked } = this.#voters;
-    return undecided(blocked ? `${blockedText(blocked)}; ${BEGIN_ADVICE}` : 'there are no voters yet');
+    if (blocked === undefined) return undecided('there are no voters yet');
+    return { kind: 'undecided', why: `${blockedText(blocked)}; ${BEGIN_ADVICE}`, blockedMs: blocked.seconds * 1000 };
   }
 
   /**
@@ -307,10 +308,7 @@ export class ConditionalWriter {
       case 'undecided':
         return undecided('no majority of the voters is answering');
       case 'waiting':
-        return {
-          ...undecided(this.#waitingText(key, verdict)),
-          ...(verdict.isOneKey && { blockedMs: verdict.waitMs }),
-        };
+        return this.#blocked(key, verdict);
       case 'too-long':
         return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
@@ -320,12 +318,14 @@ export class ConditionalWriter {
     }
   }
 
-  #waitingText(key: string, { waitMs, isOneKey }: Extract<ProposalResult, { readonly kind: 'waiting' }>): string {
+  #blocked(key: string, { waitMs, isOneKey }: Extract<ProposalResult, { readonly kind: 'waiting' }>): UpdateFailure {
     // While all keys are blocked, the other voters report only that wait.
     const ownMs = this.#voters.waitMsOf(key);
-    const seconds = Math.ceil(Math.max(waitMs, ownMs) / 1000);
+    const blockedMs = Math.max(waitMs, ownMs);
+    const seconds = Math.ceil(blockedMs / 1000);
     const isAll = !isOneKey && ownMs <= this.#voters.waitMs;
-    return `${isAll ? blockedText({ seconds }) : `this key is blocked for ${waitText(seconds)}`}; ${BEGIN_ADVICE}`;
+    const what = isAll ? blockedText({ seconds }) : `this key is blocked for ${waitText(seconds)}`;
+    return { kind: 'undecided', why: `${what}; ${BEGIN_ADVICE}`, blockedMs, ...(isOneKey && { isOneKey }) };
   }
 
   #holds({ ifMatch, ifNoneMatch }: Condition, present: Present): boolean {

@@ -3,7 +3,7 @@ import type { Peers } from '../peers/peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
 import { compareEras, follows, isIn, isLater, keptUnder, type Voter, type VoterList } from '../wire/voter-list.js';
-import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash } from './blocks.js';
+import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash, LOSS_TEXT } from './blocks.js';
 import type { ClaimsMemory } from './claims-memory.js';
 import { type Known, Learning, type LearningParts, type Term } from './learning.js';
 import type { Lessons } from './lessons.js';
@@ -23,6 +23,8 @@ export const TWO_LISTS_WARNING = 'two groups of nodes had separate voter lists; 
 export class Knowledge {
   /** Called with the longest TTL of the claims that came from a rival list. */
   onRivalClaims: ((seconds: number) => void) | undefined;
+  /** Local time at which this voter last went on without the memory of most previous voters. */
+  lostAtMs: number | undefined;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #lessons: Lessons;
@@ -67,7 +69,14 @@ export class Knowledge {
     this.#peers = peers;
     this.#lessons = lessons;
     this.#memory = memory;
-    this.#parts = { clock: ports.clock, peers, lessons, hasExited, onProgress: () => this.#progressed() };
+    this.#parts = {
+      clock: ports.clock,
+      peers,
+      lessons,
+      hasExited,
+      onProgress: () => this.#progressed(),
+      onLoss: () => this.#lost(),
+    };
   }
 
   get isLearning(): boolean {
@@ -297,6 +306,11 @@ export class Knowledge {
 
   #leftUntil(monotonicMs: number): number {
     return Math.max(0, Math.ceil(monotonicMs - this.#ports.clock.monotonicMs()));
+  }
+
+  #lost(): void {
+    this.lostAtMs = this.#ports.clock.nowMs();
+    this.#ports.log.warn(`most voters restarted or were unreachable at once; ${LOSS_TEXT}`);
   }
 
   #progressed(): void {

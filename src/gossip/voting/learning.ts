@@ -59,6 +59,8 @@ export interface LearningParts {
   hasExited(voter: Voter): boolean;
   /** Called when the term has changed. */
   onProgress(): void;
+  /** Called when this voter goes on although it may have missed values. */
+  onLoss(): void;
 }
 
 /**
@@ -233,6 +235,7 @@ export class Learning {
     await this.#parts.lessons.valuesFromAll(this.#term.list, this.#signal);
     if (this.#signal.aborted) return;
     this.#term.hasValues = true;
+    if (this.#teachers.length > 0) this.#parts.onLoss();
     this.#judge();
   }
 

@@ -209,6 +209,11 @@ export class VoterKeeper {
     return this.#voters.blocked;
   }
 
+  /** See `Knowledge.lostAtMs`. */
+  get lostAtMs(): number | undefined {
+    return this.#voters.knowledge.lostAtMs;
+  }
+
   /** Call this last in a shutdown. Never rejects. */
   saveForRestart(): Promise<void> {
     return this.#voters.saveForRestart();

@@ -19,6 +19,11 @@ export const KEEP_TTL = 'keep';
 export interface NewValue {
   readonly bytes: Uint8Array;
   readonly ttlSeconds: number | typeof KEEP_TTL;
+  /**
+   * How long somebody may hold the key through this value. If the voters lose the value, they block the key that long.
+   * The default is the whole TTL, as for a claim. It is 0 for mere data, such as a counter.
+   */
+  readonly holdSeconds?: number | undefined;
 }
 
 /** A conditional write, or a conditional delete if `value` is absent. */
@@ -41,7 +46,8 @@ export interface PresentValue extends Pick<Entry, 'createdMs' | 'ttlSeconds' | '
  * - `deleted`: a majority accepted the delete. `entry` is the deletion.
  * - `absent`: there was nothing to delete.
  * - `unmet`: the condition failed. `present` describes the current value, if any.
- * - `undecided`: no majority of the voters is available. Nothing has changed.
+ * - `undecided`: no majority of the voters is available, or they block the key for another `blockedMs`. Nothing has
+ *   changed.
  * - `unknown`: the voters were asked to accept the write, but no majority answered. It may have taken effect, or still
  *   might.
  * - `full`: there is no room for the value. Nothing has changed.
@@ -50,6 +56,6 @@ export interface PresentValue extends Pick<Entry, 'createdMs' | 'ttlSeconds' | '
 export type ChangeOutcome =
   | { readonly kind: 'written'; readonly entry: Entry; readonly isNew: boolean }
   | { readonly kind: 'unmet'; readonly present?: PresentValue | undefined }
-  | { readonly kind: 'undecided'; readonly why: string }
+  | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number | undefined }
   | { readonly kind: 'deleted'; readonly entry: Entry }
   | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' };

@@ -86,6 +86,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       entries: 'entry' in outcome ? [entryFields(outcome.entry)] : undefined,
       new: outcome.kind === 'written' ? outcome.isNew : undefined,
       why: outcome.kind === 'undecided' ? outcome.why : undefined,
+      wait: outcome.kind === 'undecided' ? outcome.blockedMs : undefined,
       present: outcome.kind === 'unmet' && outcome.present ? { ...outcome.present } : undefined,
     }),
     readReply: (fields) => ({
@@ -230,7 +231,8 @@ function readWait(fields: FieldReader): number | undefined {
 function readOutcome(kind: unknown, fields: FieldReader): ChangeOutcome | undefined {
   const plain = PLAIN_OUTCOMES.find((each) => each === kind);
   if (plain !== undefined) return { kind: plain };
-  if (kind === 'undecided') return { kind, why: fields.parsed('why', readText) ?? '' };
+  if (kind === 'undecided')
+    return { kind, why: fields.parsed('why', readText) ?? '', ...present({ blockedMs: readWait(fields) }) };
   if (kind === 'unmet') return { kind, present: fields.optional('present', readPresent) };
   const [entry] = fields.certain('entries', listOf(1, readEntry)) ?? [];
   if (entry === undefined) return undefined;
