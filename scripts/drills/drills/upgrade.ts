@@ -12,7 +12,7 @@ const CURRENT: Release = { name: 'this build', program: CLI };
 
 export const upgrade: Drill = {
   name: 'upgrade',
-  title: 'An upgrade from an earlier release and back, while clients hold locks and write values',
+  title: 'An upgrade from an earlier release and back, while clients use locks, values, queues and counters',
   isolated: false,
   async run(options, progress, print) {
     if (options.former === undefined) throw new UsageError('the upgrade drill needs --former PATH');
@@ -28,7 +28,7 @@ export const upgrade: Drill = {
     let failedSteps = 0;
     try {
       await changes.start(former);
-      await changes.roll([CURRENT, former]);
+      await changes.roll([CURRENT, former], print);
       await changes.restartAll(CURRENT, up);
       await changes.restartAll(former, down);
     } catch (error) {

@@ -10,6 +10,7 @@ import { Recorder } from '../history/recorder.js';
 import { type DrillNode, msUntil } from '../nodes.js';
 import type { DrillOptions, Progress } from '../options.js';
 import { UpgradeClients } from './clients.js';
+import { UpgradeJobs } from './jobs.js';
 
 export interface Release {
   readonly name: string;
@@ -42,6 +43,7 @@ export class ReleaseChanges {
   readonly #grantsMs: number[] = [];
   readonly #fullStopsMs: number[] = [];
   readonly #clusterIds = new Set<string>();
+  #jobFigures: readonly Figure[] = [];
   #labels = 0;
 
   constructor(stage: ChangeFixtures, { environment, patient }: DrillOptions, choices: Choices, progress: Progress) {
@@ -57,6 +59,7 @@ export class ReleaseChanges {
       figureOf('values lost, on the worst node', '', this.#lost, NONE),
       figureOf('until a lock is granted', 'ms', this.#grantsMs),
       figureOf(`the same after ${this.#isPatient ? 'a full stop' : 'begin'}`, 'ms', this.#fullStopsMs),
+      ...this.#jobFigures,
     ];
   }
 
@@ -69,7 +72,7 @@ export class ReleaseChanges {
   }
 
   /** Restarts one node at a time on each release in turn. Every node is stopped in one round and killed in the next. */
-  async roll(releases: readonly Release[]): Promise<void> {
+  async roll(releases: readonly Release[], print: Progress): Promise<void> {
     const clients = await this.#newClients();
     const offset = this.#choices.between(0, 1);
     const rounds = async (): Promise<void> => {
@@ -81,7 +84,8 @@ export class ReleaseChanges {
         await this.#countLost([...clients.written]);
       }
     };
-    await clients.contesting(() => clients.writing(rounds));
+    const jobs = new UpgradeJobs(this.#cluster.nodes.map(({ url }) => url));
+    this.#jobFigures = await jobs.during(() => clients.contesting(() => clients.writing(rounds)), print);
   }
 
   /** Ends all nodes while locks are held, and starts them on another release. Values don't survive that. */
