@@ -33,6 +33,8 @@ export interface Problems {
   readonly unwritable?: boolean;
   /** Set while the node waits for old claims to expire before it votes. */
   readonly blocked?: Blocked | undefined;
+  /** Set for a while after the node went on without the memory of most previous voters, `age` seconds ago. */
+  readonly loss?: { readonly age: number };
 }
 
 /** What the assessment needs to know about one node. */

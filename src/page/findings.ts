@@ -7,7 +7,18 @@ import { count, duration, names } from './format.js';
 const NEARLY_FULL = 0.9;
 
 /** Ids of the advice articles in page.html. */
-export type Topic = 'down' | 'lost' | 'slow' | 'alone' | 'adrift' | 'removed' | 'full' | 'blocked' | 'silent' | 'other';
+export type Topic =
+  | 'down'
+  | 'lost'
+  | 'slow'
+  | 'alone'
+  | 'adrift'
+  | 'removed'
+  | 'full'
+  | 'blocked'
+  | 'loss'
+  | 'silent'
+  | 'other';
 
 /** One statement about the cluster's health, written for a reader who doesn't know the system. */
 export interface HealthFinding {
@@ -41,7 +52,16 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
     ...writes(recent),
     ...storage(overview),
   ];
-  return [...all.sort((a, b) => URGENCY[a.tone] - URGENCY[b.tone]), ...zoneFindings(overview)];
+  return [
+    ...all.sort((a, b) => URGENCY[a.tone] - URGENCY[b.tone]),
+    ...lossFindings(overview),
+    ...zoneFindings(overview),
+  ];
+}
+
+/** The loss is in the past, so it never replaces the headline. */
+function lossFindings({ loss }: Overview): readonly HealthFinding[] {
+  return loss ? [{ tone: 'warn', text: 'Possible data loss: ', time: `${loss.detail}.`, advice: 'loss' }] : [];
 }
 
 /** This is only advice, so it comes last and never replaces the headline. */

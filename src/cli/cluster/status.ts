@@ -55,6 +55,7 @@ function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage'
 function readableRows({
   status,
   assessment,
+  loss,
   members,
   quorum,
   voters,
@@ -65,6 +66,7 @@ function readableRows({
 }: NodeStatus): StatusRow[] {
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
+  if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);
   if (voters !== undefined) rows.push(['voters', votersText(voters)]);

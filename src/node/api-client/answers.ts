@@ -71,6 +71,9 @@ export const topology = openObject({
   blocked: object({ seconds: whole, keys: whole.optional() })
     .optional()
     .describe('Present while the node waits for old claims to expire. Without `keys`, every key is blocked.'),
+  loss: object({ age: whole })
+    .optional()
+    .describe('Present for an hour after this voter went on without the memory of most voters, `age` seconds ago.'),
   /** Attached nodes omit this field. */
   voters: object({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
     .optional()

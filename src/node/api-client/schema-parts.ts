@@ -47,6 +47,11 @@ export const voters = object({
   may_fail: whole.describe('How many more voters may fail at once without losing the majority.'),
 });
 
+export const loss = object({
+  age: whole.describe('Seconds since the voters went on.'),
+  detail: z.string(),
+});
+
 export const zones = object({
   survives: z
     .boolean()
@@ -68,6 +73,7 @@ export const zones = object({
 /** What the schemas in `STATUS_FIELDS` are built from. Add to it if a new field needs something else from zod. */
 export const parts = {
   voters,
+  loss,
   zones,
   text: z.string(),
   flag: z.boolean(),

@@ -22,7 +22,7 @@ import {
 import { rateLimitFor } from '../http/request-admission.js';
 import type { RequestTarget } from '../http/request-target.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
-import { type ClusterView, viewOf } from '../status/cluster-view.js';
+import { askOthers, type ClusterView, viewOf } from '../status/cluster-view.js';
 import { problemsOf, readinessOf } from '../status/readiness.js';
 import { parentJson, statusOf, storageOf } from '../status/status-fields.js';
 import { Survey } from '../status/survey.js';
@@ -62,7 +62,7 @@ export function controlRoutes(
   const survey = new Survey(clock, askNode);
   // The view waits for the other nodes, so it is only made on request. Health checks need a prompt answer.
   const surveyed = async (): Promise<ClusterView> => {
-    survey.ask(gossip.members.live());
+    askOthers(core, survey);
     await survey.answered();
     return viewOf(core, problemsOf(core), survey);
   };

@@ -48,13 +48,14 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
   };
 }
 
-function problemsIn({ waiting, stalled, full, unwritable, blocked }: Topology): Problems {
+function problemsIn({ waiting, stalled, full, unwritable, blocked, loss }: Topology): Problems {
   return {
     ...(waiting !== undefined && { waiting }),
     ...(stalled !== undefined && { stalled }),
     ...(full && { full }),
     ...(unwritable && { unwritable }),
     ...(blocked && { blocked }),
+    ...(loss && { loss }),
   };
 }
 

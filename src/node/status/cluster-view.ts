@@ -2,6 +2,7 @@ import type { Member } from '../../gossip/peers/member.js';
 import { type Assessment, assess, type NodeFacts, standingOf, withVoters } from '../../operations/assessment.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import type { Core } from '../core.js';
+import { type Loss, latestLoss } from './loss.js';
 import type { Survey } from './survey.js';
 
 /** The cluster as this node sees it, completed by what the other nodes last reported. */
@@ -11,6 +12,15 @@ export interface ClusterView {
   /** This node, followed by `members`. */
   readonly facts: readonly NodeFacts[];
   readonly assessment: Assessment;
+  readonly loss: Loss | undefined;
+}
+
+/** Polls the live members. On a transient, those are its possible parents. */
+export function askOthers({ gossip, tree }: Core, survey: Survey): void {
+  if (tree.role === 'substrate') return survey.ask(gossip.members.live());
+  survey.ask(
+    tree.transient.members.map(({ id, address, httpPort }) => ({ id, address: { host: address, port: httpPort } })),
+  );
 }
 
 /** @param answer this node's own problems */
@@ -20,7 +30,11 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
   if (tree.role === 'transient') {
     const { parent, isParentCutOff } = tree.transient.status;
     const attachment = { parent: parent?.id, isCutOff: isParentCutOff };
-    return { members: [], facts: [own], assessment: assess([own], gossip.replication, attachment) };
+    const loss = latestLoss([
+      own,
+      ...tree.transient.members.map(({ id, enclave }) => ({ enclave, answer: survey.answerOf(id) })),
+    ]);
+    return { members: [], facts: [own], assessment: assess([own], gossip.replication, attachment), loss };
   }
   const answers = gossip.members.live().map(({ id }) => survey.answerOf(id));
   const members = [...gossip.members.all(), ...lostMembers(gossip, self, answers)].sort(byId);
@@ -37,7 +51,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
     };
   });
   const facts = withVoters([own, ...others], gossip);
-  return { members, facts, assessment: assess(facts, gossip.replication) };
+  return { members, facts, assessment: assess(facts, gossip.replication), loss: latestLoss(facts) };
 }
 
 export function byId(a: { readonly id: string }, b: { readonly id: string }): number {

@@ -10,7 +10,7 @@ import type { Core } from '../core.js';
 import { statsJson } from '../routes/job-answers.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { VERSION } from '../version.js';
-import { byId, viewOf } from './cluster-view.js';
+import { askOthers, byId, viewOf } from './cluster-view.js';
 import type { Overview, OverviewNode } from './overview-json.js';
 import { problemsOf, readinessOf } from './readiness.js';
 import { storageOf, votersOf } from './status-fields.js';
@@ -44,8 +44,8 @@ export class ClusterOverview {
   current(): Overview {
     const { config, self, core } = this.#parts;
     const { role, transient } = core.tree;
-    if (role === 'substrate') this.#survey.ask(core.gossip.members.live());
-    const { members, facts, assessment } = viewOf(core, problemsOf(core), this.#survey);
+    askOthers(core, this.#survey);
+    const { members, facts, assessment, loss } = viewOf(core, problemsOf(core), this.#survey);
     const others = role === 'substrate' ? members.map((member) => this.#memberNode(member)) : this.#candidates();
     return {
       node_id: self.id,
@@ -65,6 +65,7 @@ export class ClusterOverview {
       alone: core.belonging.alone?.detail ?? null,
       unready: readinessOf(core).failed,
       assessment,
+      loss,
       enclaves: role === 'substrate' ? enclavesOf(facts, config.replication) : [],
       voters: votersOf(facts),
       zones: zoneReport(facts),
@@ -134,9 +135,6 @@ export class ClusterOverview {
    */
   #candidates(): readonly OverviewNode[] {
     const candidates = [...this.#parts.core.tree.transient.members].sort(byId);
-    this.#survey.ask(
-      candidates.map(({ id, address, httpPort }) => ({ id, address: { host: address, port: httpPort } })),
-    );
     return candidates.map((candidate) => this.#candidateNode(candidate));
   }
 

@@ -5,6 +5,7 @@ import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair
 import { BRANCHES } from '../../gossip/wire/key-space.js';
 import type { Problems } from '../../operations/assessment.js';
 import type { DataPlane } from '../data-plane.js';
+import { ownLoss } from './loss.js';
 
 /** One condition for readiness. */
 export interface ReadinessCheck {
@@ -182,5 +183,6 @@ export function problemsOf(core: DataPlane): Problems {
     ...(core.store.isFull && { full: true }),
     ...(core.gossip.voters.cannotSave && { unwritable: true }),
     ...(blocked && { blocked }),
+    ...ownLoss(core),
   };
 }

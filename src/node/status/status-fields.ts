@@ -7,6 +7,7 @@ import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Infer, parts } from '../api-client/schema-parts.js';
 import type { Core } from '../core.js';
 import { type ClusterView, viewOf } from './cluster-view.js';
+import { latestLoss, ownLoss } from './loss.js';
 import { waitingOf } from './readiness.js';
 
 /** What the fields of `GET /v1/status` are computed from. */
@@ -57,6 +58,12 @@ export const STATUS_FIELDS = {
           ),
       }),
     value: ({ view }) => view?.assessment,
+  }),
+  loss: field({
+    description:
+      'Present for an hour after most voters lost their memory. Never affects `assessment`. Without `verbose`, only the voters that noticed the loss send it.',
+    schema: ({ loss }) => loss,
+    value: ({ core, view }) => (view ? view.loss : latestLoss([{ enclave: core.self.enclave, answer: ownLoss(core) }])),
   }),
   uptime: field({
     schema: ({ text }) => text,

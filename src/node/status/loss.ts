@@ -1,0 +1,32 @@
+import { LOSS_TEXT } from '../../gossip/voting/blocks.js';
+import type { Problems } from '../../operations/assessment.js';
+import type { Infer, loss } from '../api-client/schema-parts.js';
+import type { DataPlane } from '../data-plane.js';
+
+/** How long a voter reports that it went on without the memory of most previous voters. */
+const REPORTED_SECONDS = 3600;
+
+export type Loss = Infer<typeof loss>;
+
+interface Reporter {
+  readonly enclave: string;
+  readonly answer?: Pick<Problems, 'loss'> | undefined;
+}
+
+export function ownLoss({ gossip, clock }: Pick<DataPlane, 'gossip' | 'clock'>): Pick<Problems, 'loss'> {
+  const { lostAtMs } = gossip.voters;
+  if (lostAtMs === undefined) return {};
+  const age = Math.max(0, Math.floor((clock.nowMs() - lostAtMs) / 1000));
+  return age < REPORTED_SECONDS ? { loss: { age } } : {};
+}
+
+/** Describes the latest loss that any of the nodes reports. */
+export function latestLoss(nodes: readonly Reporter[]): Loss | undefined {
+  const reports = nodes.flatMap(({ enclave, answer }) => (answer?.loss ? { enclave, age: answer.loss.age } : []));
+  const [latest] = reports.sort((a, b) => a.age - b.age);
+  if (latest === undefined) return undefined;
+  const { enclave, age } = latest;
+  const where = nodes.some((node) => node.enclave !== enclave) ? ` of enclave ${enclave}` : '';
+  const time = age < 120 ? `${age} s` : `${Math.floor(age / 60)} min`;
+  return { age, detail: `${time} ago, most voters${where} had restarted or were unreachable at once; ${LOSS_TEXT}` };
+}
