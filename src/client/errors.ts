@@ -199,6 +199,24 @@ export function isPassing(error: unknown): boolean {
   return !error.isFromNode || error.status >= 500 || [405, 408, 429].includes(error.status);
 }
 
+/** How often to ask again during a block, because it can end early. */
+export const BLOCK_POLL_MS = 1000;
+
+/** Whether the voters wait for old claims to expire. Only the text tells this from other answers with 503. */
+export function isBlock(error: unknown): error is Busy {
+  return error instanceof Busy && error.isFromNode && error.message.includes(' blocked for ');
+}
+
+/** Whether the error is a block that lasts until `endMs`, on the `performance.now()` clock. */
+export function blocksUntil(error: unknown, endMs: number): boolean {
+  return isBlock(error) && performance.now() + error.retryAfterMs >= endMs;
+}
+
+/** Whether the error is a block that a caller with this deadline can wait out. */
+export function canWaitOut(error: unknown, endMs: number): boolean {
+  return isBlock(error) && !blocksUntil(error, endMs);
+}
+
 /** Statuses that guarantee the node changed nothing, so it is safe to try another node. */
 const UNCHANGED: readonly number[] = [501, 503, 507];
 

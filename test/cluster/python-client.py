@@ -406,6 +406,45 @@ class Values(unittest.TestCase):
             connect(url, timeout=1.45).create("a", "x")
         self.assertEqual(methods.count("PUT"), 1)
 
+    def test_fails_at_once_if_a_block_outlasts_the_call(self):
+        paths = []
+
+        def respond(method, path):
+            if method == "GET" or "/release" in path:
+                return 200, {}, "{}"
+            paths.append(path)
+            return 503, {"Retry-After": "3600"}, "this key is blocked for 60 min"
+
+        with served(stand_in(respond)) as url:
+            client = connect(url)
+            for call in (
+                lambda: client.create("a", "x"),
+                lambda: client.claim("a", wait="10m"),
+                lambda: client.increment("a"),
+                lambda: client.queue("q").add("x"),
+                lambda: client.queue("q").take(wait="10m"),
+            ):
+                with self.assertRaises(repram.Busy) as caught:
+                    call()
+                self.assertEqual(caught.exception.retry_after, 3600)
+        self.assertEqual(len(paths), 5)
+
+    def test_asks_again_soon_if_it_can_wait_out_a_block(self):
+        answers = [(400, {}, "asked again"), (503, {"Retry-After": "3600"}, "this key is blocked for 60 min")] * 3
+
+        def respond(method, path):
+            if "/health" in path or "/release" in path:
+                return 200, {}, "{}"
+            return (404, {}, "") if method == "GET" else answers.pop()
+
+        with served(stand_in(respond)) as url:
+            for call in (
+                lambda: connect(url, timeout="2h").create("a", "x"),
+                lambda: connect(url).claim("a"),
+                lambda: connect(url).queue("q").take(wait="2h"),
+            ):
+                self.assertRaisesRegex(repram.Refused, "asked again", call)
+
     def test_reports_a_server_that_is_not_a_node(self):
         class Page(Silent):
             def do_GET(self):

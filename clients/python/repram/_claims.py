@@ -13,7 +13,7 @@ from typing import Optional, Tuple, Union
 from ._arguments import Duration, body_of, end_after, lifetime, path_of
 from ._calls import AGAIN, Calls
 from ._clock import now
-from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, is_passing
+from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, blocks_for, can_wait_out, is_passing
 from ._io import Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
 from ._renewal import Handle
@@ -131,7 +131,12 @@ async def acquire(calls: Calls, lease: ClaimLease, ttl: Duration, wait: Optional
     """After any exception, the caller must abandon the lease."""
     end, seconds = end_after("wait", wait), lifetime(ttl) or 0
     # Try right away, so the call fails fast if no node is reachable. Later failures are retried.
-    turn = await _take(calls, lease, seconds)
+    try:
+        turn = await _take(calls, lease, seconds)
+    except ClientError as error:
+        if not can_wait_out(error, end - now()):
+            raise
+        turn = None
     if isinstance(turn, Claim):
         return turn
     # Of this client's callers that want the claim, only the first asks the nodes.
@@ -168,7 +173,7 @@ async def _await_turn(
                 spread = min(2 * spread, _MAX_SPREAD)
                 turn = await _take(calls, lease, ttl)
         except ClientError as error:
-            if not is_passing(error) or now() >= end:
+            if not is_passing(error) or now() >= end or blocks_for(error, end - now()):
                 raise
             await calls.open.pause(min(2 * random.random() * PAUSE, end - now()))
     return turn

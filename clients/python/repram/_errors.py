@@ -101,6 +101,21 @@ def is_passing(error: BaseException) -> bool:
     return isinstance(error, (NotReachable, OutcomeUnknown))
 
 
+def is_block(error: BaseException) -> bool:
+    """Whether the voters wait for old claims to expire. Only the text tells this from other answers with 503."""
+    return isinstance(error, Busy) and error.is_from_node and " blocked for " in error.words
+
+
+def blocks_for(error: BaseException, seconds: float) -> bool:
+    """Whether the error is a block that lasts at least this long."""
+    return isinstance(error, Busy) and is_block(error) and error.retry_after >= seconds
+
+
+def can_wait_out(error: BaseException, seconds: float) -> bool:
+    """Whether the error is a block that ends within this time."""
+    return is_block(error) and not blocks_for(error, seconds)
+
+
 def may_have_happened(error: ClientError) -> bool:
     """Whether the node may have applied the request despite this error."""
     if isinstance(error, Refused):

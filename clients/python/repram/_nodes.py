@@ -23,6 +23,7 @@ from ._errors import (
     Outdated,
     Refused,
     TimeUp,
+    can_wait_out,
     is_passing,
     may_have_happened,
 )
@@ -40,6 +41,9 @@ _ODD_CHARACTER = re.compile(r"[%?#;\\\x00-\x1f\x7f]")
 # may just be busy.
 _HANGS = 1
 LAST_HANGS = 10
+
+# Seconds between attempts during a block, which can end early.
+_BLOCK_POLL = 1
 
 # Maximum number of redirects to follow. A node's replacement may itself have been replaced.
 _MAX_MOVES = 3
@@ -190,7 +194,8 @@ class Nodes:
                 if not (isinstance(faults.get(url), Busy) and isinstance(error.__cause__, TimeUp)):
                     faults[url] = error
                 if isinstance(error, Busy):
-                    heapq.heappush(queue, (call.clock.now() + error.retry_after, place, url))
+                    delay = _BLOCK_POLL if can_wait_out(error, end - call.clock.now()) else error.retry_after
+                    heapq.heappush(queue, (call.clock.now() + delay, place, url))
             # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately
             # would be retried forever.
             end += min(call.waits, call.clock.now() - asked)

@@ -10,7 +10,7 @@ from typing import Any, List, Optional
 from ._arguments import Duration, lifetime, milliseconds, seconds_of, utf8, whole_number
 from ._calls import AGAIN, Calls
 from ._clock import now
-from ._errors import BadUsage, ClientError, Ended, OutcomeUnknown, TooLarge, is_passing
+from ._errors import BadUsage, ClientError, Ended, OutcomeUnknown, TooLarge, blocks_for, is_passing
 from ._io import Limits
 from ._listing import with_query
 from ._request import Answer, Call
@@ -70,7 +70,8 @@ class QueueCalls:
                 limits.check()
                 raise OutcomeUnknown(f"{doubt}: no node responded in time") from None
             except ClientError as error:
-                may_repeat = is_passing(error) and call.clock.now() + 2 * AGAIN < end
+                left = end - call.clock.now()
+                may_repeat = is_passing(error) and left > 2 * AGAIN and not blocks_for(error, left)
                 if call.is_in_doubt and not may_repeat:
                     raise OutcomeUnknown(f"{doubt}: {error}") from error
                 if not call.is_in_doubt and not (may_repeat and now() < insists_until):

@@ -11,7 +11,7 @@ from typing import Any, Callable, Optional, TypeVar
 from ._arguments import Duration, end_after, lifetime, milliseconds
 from ._calls import AGAIN
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_passing
+from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, can_wait_out, is_block, is_passing
 from ._io import Asyncio, Limits, in_thread, run_blocking
 from ._lease import Lease
 from ._queue_calls import QueueCalls
@@ -91,7 +91,9 @@ class TaskLease(Lease):
                 # A node that restarts ends the wait with 503, and then refuses connections for a while.
                 has_reached_node |= call.is_in_doubt or (call.sent_to != "" and now() >= began + PAUSE)
                 failing_since = min(failing_since, now(), began + seconds)
-                if not (is_passing(error) and has_reached_node) or now() >= max(end, failing_since + nodes.timeout):
+                has_time = now() < max(end, failing_since + nodes.timeout)
+                may_retry = is_passing(error) and has_reached_node and has_time
+                if not (can_wait_out(error, end - now()) if is_block(error) else may_retry):
                     raise
                 await limits.pause(min(max(AGAIN, now() - failing_since), PAUSE))
                 continue

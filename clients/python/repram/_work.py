@@ -13,7 +13,7 @@ from typing import Any, Callable, List, Optional, Protocol, Type
 
 from ._arguments import Duration, lifetime, seconds_of, whole_number
 from ._clock import now
-from ._errors import BadUsage, ClientError, Ended, is_passing
+from ._errors import BadUsage, ClientError, Ended, is_block, is_passing
 from ._io import POLL, Asyncio, in_thread, run_blocking
 from ._queue_calls import QueueCalls
 from ._task_lease import TaskLease
@@ -25,6 +25,9 @@ _MAX_CONCURRENCY = 1000
 
 # The longest average pause between takes that fail, in seconds.
 _MAX_PAUSE = 8
+
+# A block can last for hours, so a worker reports it only once in this many seconds.
+_BLOCK_REPORT = 30
 
 _NEEDS_ASYNCIO = "work cannot await an async function on a blocking client; use connect_async"
 
@@ -111,7 +114,7 @@ class Work:
                 raise outcome
 
     async def _worker(self, kind: Type[TakenTask]) -> None:
-        pause = PAUSE
+        pause, quiet_until = PAUSE, now()
         try:
             while True:
                 try:
@@ -119,9 +122,11 @@ class Work:
                 except ClientError as error:
                     if not is_passing(error):
                         raise
-                    await self._await(self._on_error(error, None))
+                    if not is_block(error) or now() >= quiet_until:
+                        quiet_until = now() + _BLOCK_REPORT
+                        await self._await(self._on_error(error, None))
                     await self._limits.pause(pause * random.uniform(0.5, 1.5))
-                    pause = min(2 * pause, _MAX_PAUSE)
+                    pause = PAUSE if is_block(error) else min(2 * pause, _MAX_PAUSE)
                     continue
                 pause = PAUSE
                 if task is not None:

@@ -2,7 +2,7 @@ import { dataPath } from '../arguments.js';
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
 import type { ClientAnswer } from '../entry.js';
-import { isPassing } from '../errors.js';
+import { blocksUntil, canWaitOut, isPassing } from '../errors.js';
 import { onAbort, pause, TimeUp, within } from '../time.js';
 import type { KeyInfo } from '../types.js';
 
@@ -75,7 +75,10 @@ export class Turns {
     if (canShareWork()) this.#last.set(key, last);
     try {
       // Try right away, so the call fails fast if no node is reachable. Later failures are retried.
-      const first = await attempt();
+      const first = await attempt().catch((error: unknown): Turn<T> => {
+        if (canWaitOut(error, patience.endMs)) return {};
+        throw error;
+      });
       if (first.taken !== undefined) return first.taken;
       await ended(before, patience);
       return await awaitTurn(this.#nodes, key, attempt, first, patience);
@@ -128,7 +131,7 @@ async function awaitTurn<T>(
       }
       tryMs = timeToTry(turn.holder, spreadMs);
     } catch (error) {
-      if (signal?.aborted || !isPassing(error)) throw error;
+      if (signal?.aborted || !isPassing(error) || blocksUntil(error, endMs)) throw error;
       fault = error;
       await pause(Math.min(2 * Math.random() * ROUND_MS, endMs - performance.now()), signal);
     }

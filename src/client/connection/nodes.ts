@@ -1,7 +1,9 @@
 import { type ClientAnswer, factsIn } from '../entry.js';
 import {
   BadUsage,
+  BLOCK_POLL_MS,
   Busy,
+  canWaitOut,
   isFromNode,
   isInterruption,
   isPassing,
@@ -220,7 +222,7 @@ export class Nodes {
       if (!isPassing(outcome)) throw outcome;
       const former = faults.get(url);
       faults.set(url, moreTelling(former, outcome));
-      askAgain(queue, url, outcome, former === undefined);
+      askAgain(queue, url, outcome, former === undefined, endMs);
     }
     throw failure([...faults.values()], timeoutMs);
   }
@@ -424,9 +426,10 @@ function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAn
 type Queue = { readonly url: string; readonly atMs: number }[];
 
 /** Requeues a failed node if a later attempt may succeed. */
-function askAgain(queue: Queue, url: string, fault: Error, isFirst: boolean): void {
+function askAgain(queue: Queue, url: string, fault: Error, isFirst: boolean, endMs: number): void {
   const nowMs = performance.now();
-  if (fault instanceof Busy) queue.push({ url, atMs: nowMs + fault.retryAfterMs });
+  if (fault instanceof Busy)
+    queue.push({ url, atMs: nowMs + (canWaitOut(fault, endMs) ? BLOCK_POLL_MS : fault.retryAfterMs) });
   // Retry once after a timeout: the node may have stalled only briefly, and all the others may be down.
   if (fault.cause instanceof TimeUp && queue.length > 0 && isFirst) queue.push({ url, atMs: nowMs });
   queue.sort((a, b) => a.atMs - b.atMs);

@@ -152,7 +152,11 @@ export class TaskQueue implements Queue {
 
   async work(fn: (task: Task) => unknown, options: WorkOptions = {}): Promise<void> {
     this.#checkCall('work', options, ['concurrency', 'signal', 'lease', 'retryDelay', 'onError']);
-    const terms = { ...this.#termsOf({ lease: options.lease }), waitMs: Number.POSITIVE_INFINITY };
+    const terms = {
+      ...this.#termsOf({ lease: options.lease }),
+      waitMs: Number.POSITIVE_INFINITY,
+      failsIfBlocked: true,
+    };
     const next = (signal: AbortSignal) => this.#context.calls.finish(this.#hold({ ...terms, signal }));
     return new Work(this.#context, this.name, next, fn, options).run(options.signal);
   }

@@ -4,7 +4,7 @@ import type { Closers } from '../closing.js';
 import type { JobCall, NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
-import { isPassing, OutcomeUnknown } from '../errors.js';
+import { blocksUntil, isPassing, OutcomeUnknown } from '../errors.js';
 import { randomHex } from '../secrets.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
@@ -85,7 +85,7 @@ async function repeat(nodes: Nodes, request: NodeRequest, doubt: OutcomeUnknown)
     } catch (error) {
       request.signal?.throwIfAborted();
       // A rejection of this attempt says nothing about the first.
-      if (!isPassing(error)) break;
+      if (!isPassing(error) || blocksUntil(error, endMs)) break;
     }
     await pause(AGAIN_MS, request.signal);
   }

@@ -1,6 +1,6 @@
 import { AGAIN_MS } from '../calls/conditional.js';
 import { Lease } from '../calls/lease.js';
-import { Busy, OutcomeUnknown } from '../errors.js';
+import { BLOCK_POLL_MS, Busy, canWaitOut, OutcomeUnknown } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { pause, within } from '../time.js';
 import type { TaskContent } from '../types.js';
@@ -43,6 +43,8 @@ export interface TakeTerms {
   readonly waitMs: number;
   readonly leaseSeconds: number | undefined;
   readonly signal: AbortSignal;
+  /** For `work`, which reports a block and then takes again. */
+  readonly failsIfBlocked?: boolean;
 }
 
 /** One call of `take`. All its requests have the same lease id, so repeating one never takes a second task. */
@@ -95,7 +97,7 @@ export class Take {
 
   async #poll(): Promise<Taken | undefined> {
     for (;;) {
-      const task = await this.#ask();
+      const task = await this.#askAfterBlock();
       if (task !== null) {
         const taken = await this.#accept(task);
         if (taken !== undefined) return taken;
@@ -103,6 +105,17 @@ export class Take {
         if (this.#leftMs === 0) return undefined;
         await pause(Math.min(this.#leftMs, AGAIN_MS - this.#lease.age()), this.#terms.signal);
       }
+    }
+  }
+
+  async #askAfterBlock(): Promise<TakenJson | null> {
+    for (;;) {
+      try {
+        return await this.#ask();
+      } catch (error) {
+        if (this.#terms.failsIfBlocked || !canWaitOut(error, this.#endMs)) throw error;
+      }
+      await pause(BLOCK_POLL_MS, this.#terms.signal);
     }
   }
 

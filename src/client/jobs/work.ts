@@ -1,5 +1,5 @@
 import { delayText, wholeNumber } from '../arguments.js';
-import { BadUsage, ClaimLost, isPassing, TooOld } from '../errors.js';
+import { BadUsage, ClaimLost, isBlock, isPassing, TooOld } from '../errors.js';
 import { onAbort, pause } from '../time.js';
 import type { Task, WorkOptions } from '../types.js';
 import type { QueueContext } from './requests.js';
@@ -10,6 +10,8 @@ const MAX_RETRY_DELAY_S = 60;
 
 /** The pause after a take has failed on every node. */
 const REST_MS = 1000;
+/** A block can last for hours, so it is reported only this often. */
+const BLOCK_REPORT_MS = 30_000;
 
 /** Waits for a task without a time limit. */
 type NextTask = (signal: AbortSignal) => Promise<HeldTask | undefined>;
@@ -68,7 +70,7 @@ export class Work {
     const { signal } = this.#stop;
     if (signal.aborted) return;
     if (!isPassing(error) || error instanceof TooOld) throw error;
-    if (performance.now() - this.#reportedMs >= REST_MS) {
+    if (performance.now() - this.#reportedMs >= (isBlock(error) ? BLOCK_REPORT_MS : REST_MS)) {
       this.#reportedMs = performance.now();
       await this.#onError(error);
     }

@@ -12,6 +12,8 @@ export interface ChangeAnswer {
   readonly decided?: Entry | undefined;
   /** The current value, if the condition failed. */
   readonly present?: PresentValue | undefined;
+  /** For a 503, in seconds. The default is 1. */
+  readonly retryAfter?: number;
   /** The cause of a 500. */
   readonly error?: unknown;
 }
@@ -36,13 +38,22 @@ export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAns
     case 'unmet':
       return { status: 412, text: Buffer.from(unmetText(outcome.present)), present: outcome.present };
     case 'undecided':
-      return { status: 503, text: Buffer.from(`Nothing was changed: ${outcome.why}`) };
+      return {
+        status: 503,
+        text: Buffer.from(`Nothing was changed: ${outcome.why}`),
+        retryAfter: retryAfterOf(outcome),
+      };
     case 'unknown':
       return { status: 504, text: Buffer.from(UNKNOWN) };
     case 'full':
     case 'overloaded':
       return WRITE_ANSWERS[outcome.kind];
   }
+}
+
+/** Returns the seconds until a block ends. Any other cause may pass at any moment. */
+export function retryAfterOf({ blockedMs = 0 }: { readonly blockedMs?: number | undefined }): number {
+  return Math.max(1, Math.ceil(blockedMs / 1000));
 }
 
 const UNKNOWN = 'Outcome unknown: read the key with ?consistency=quorum to see whether the change was applied';

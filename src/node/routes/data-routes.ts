@@ -34,7 +34,6 @@ import {
   logFailure,
   markCutOff,
   type RawHeaders,
-  RETRY,
   redirect,
   reply,
   replyMethodNotAllowed,
@@ -129,12 +128,12 @@ export class DataRoutes {
   }
 
   /** Builds the response to a change. */
-  replyTo({ status, text, decided, present }: ChangeAnswer, written: Entry | undefined): HttpReply {
+  replyTo({ status, text, decided, present, retryAfter = 1 }: ChangeAnswer, written: Entry | undefined): HttpReply {
     const headers = [...TEXT];
     if (written !== undefined) headers.push(...this.#headersOf(written, entityTag(written)));
     if (decided !== undefined) headers.push(FENCE_HEADER, String(decided.version.ms));
     if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
-    if (status === 503) headers.push(...RETRY);
+    if (status === 503) headers.push('Retry-After', String(retryAfter));
     return { status, headers, body: text };
   }
 

@@ -2,6 +2,7 @@ import type { Entry } from '../../gossip/basics/entry.js';
 import type { JobOutcome, ListedTask, QueueStats } from '../../jobs/calls.js';
 import { decodeTask, nameOfTask, type Task } from '../../jobs/task.js';
 import type { QueueStatsJson, SetAsideTaskJson, TakenTaskJson } from '../api-client/job-answers.js';
+import { retryAfterOf } from '../http/conditions.js';
 import { valueJson } from './inline-values.js';
 
 /** The answer to a call on a counter or a queue, for HTTP and sessions alike. */
@@ -29,8 +30,9 @@ export function failure(
     case 'unmet':
       return refusal(409, 'Nothing was changed: the lease has ended, so another worker may get the task');
     case 'declined':
-    case 'undecided':
       return refusal(503, `Nothing was changed: ${outcome.why}`);
+    case 'undecided':
+      return { ...refusal(503, `Nothing was changed: ${outcome.why}`), retryAfter: retryAfterOf(outcome) };
     case 'overloaded':
       return refusal(503, 'Nothing was changed: too many calls are waiting for the voters');
     case 'full':

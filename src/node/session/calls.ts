@@ -299,10 +299,10 @@ function changeIn(body: Buffer, { takesValue }: ChangeCall): Parsed<SessionChang
 
 function changeAnswer(
   id: number,
-  { status, text, decided, present }: ChangeAnswer,
+  { status, text, decided, present, retryAfter = 1 }: ChangeAnswer,
   entry: Entry | undefined,
 ): CallAnswer {
-  if (status >= 300) return { ...refuse({ id }, status, text, status === 503 ? 1 : 0), present };
+  if (status >= 300) return { ...refuse({ id }, status, text, status === 503 ? retryAfter : 0), present };
   return decided === undefined
     ? { id, status, entry }
     : { id, status, entry, body: Buffer.from(String(decided.version.ms)) };
