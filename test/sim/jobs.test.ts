@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decodeTask, nameOfTask } from '../../src/jobs/task.js';
+import { decodeTask, keyOfTask, nameOfTask } from '../../src/jobs/task.js';
 import { SimDisk } from './world/node.js';
 import { Site } from './world/site.js';
 
@@ -207,4 +207,34 @@ test('tasks whose votes were lost with a majority do not hold up newer tasks', a
   await site.run(30);
   expect(await run(adding('new'), voters[2])).toMatchObject({ kind: 'added' });
   expect([(await take(voters[2]))?.id, (await take(voters[2]))?.id]).toContain('new');
+});
+
+test("an attached node's old copy brings no task back, and is dropped", async () => {
+  const { site, nodes, run, take, restart } = await cluster(1);
+  const child = site.start('child', 2, { seeds: [1], config: { inbound: 'false' } });
+  for (const id of ['finished', 'lost']) await run(adding(id));
+  await site.put(nodes[0], 'plain');
+  await site.run(3);
+  const copy = child.core.store.get(keyOfTask({ queue, id: 'finished' }));
+  const entries = [{ ...copy, bytes: Buffer.from(copy.bytes) }];
+  site.cut([2]);
+  await site.run(30);
+  await run({ kind: 'done', ...(await take()) });
+  await site.stop(nodes[0]);
+  const parent = restart(nodes[0]);
+  site.heal();
+  await site.run(20);
+  expect(site.holders('plain')).toBe('child n1');
+  expect([...child.core.jobs.index.names]).toEqual([]);
+  expect(child.metrics.value('repram_queue_tasks_expired_total')).toBe(0);
+  expect(child.core.store.inventory.root()).toEqual(parent.core.store.inventory.root());
+
+  // A child of an earlier release sends its copy.
+  const request = { op: 'give', from: 'child', enclave: child.self.enclave, entries };
+  expect(parent.core.gossip.replica.receiveOfAttached(request).answer).toMatchObject({ taken: 1, stored: 0 });
+  expect(await run(taking(), child)).toMatchObject({ kind: 'empty' });
+
+  const { result } = child.core.jobs.takes.begin(taking());
+  await run(adding('new', { delayMs: 25_000 }), parent);
+  expect(taskIn((await site.result(result)).outcome)).toMatchObject({ id: 'new' });
 });

@@ -59,6 +59,8 @@ export interface Store {
    * Makes `lastVersion` remember the key until `untilMs`, because another replica may have an older version until then.
    */
   keepVersion(key: string, untilMs: number): void;
+  /** Drops the key and its version. Unlike a deletion, this isn't replicated, and any version may be stored next. */
+  forget(key: string): void;
   /** Returns the key's expired version, if it is still remembered and nothing newer is stored. */
   expired(key: string): ExpiredVersion | undefined;
   /**

@@ -1,5 +1,6 @@
 import type { Entry } from '../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../basics/limits.js';
+import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions } from '../basics/version.js';
 import { isGone, type Member, mayBeProcessOf } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
@@ -141,7 +142,17 @@ export class ReplicaHandler {
       this.#counters.repram_replica_questions_refused_total.inc();
       return { kind: 'foreign' };
     }
-    return this.#answer(this.#replyTo(request));
+    return this.#answer(request.op === 'give' ? this.#giveOfAttached(request) : this.#replyTo(request));
+  }
+
+  /**
+   * Ignores an attached node's copies of tasks, which may have been finished while it was away. They count as taken,
+   * or the sender would take this node for full and hold back its other values.
+   */
+  #giveOfAttached({ op, entries, expired = [] }: QuestionOf<'give'>): ReplicaReply<'give'> {
+    const values = entries.filter(({ key }) => !isReservedKey(key));
+    const reply = this.#give({ op, entries: values, expired: expired.filter(({ key }) => !isReservedKey(key)) });
+    return { ...reply, taken: reply.taken + entries.length - values.length };
   }
 
   #answer(reply: ReplicaReply): ReplicaReceipt {

@@ -102,7 +102,7 @@ export class ExpiredVersions {
 
   /** Remembers the version of an expired entry. `key` must not share memory with a longer string: see `ownedText`. */
   add(key: string, { version, expiresAtMs }: Pick<Entry, 'version' | 'expiresAtMs'>): void {
-    this.#delete(key);
+    this.delete(key);
     this.#versions.set(key, { version, expiresAtMs });
     this.#textBytes += textBytes(key) + textBytes(version.origin);
     this.#forget();
@@ -118,13 +118,13 @@ export class ExpiredVersions {
     for (const [key, expired] of this.#versions) {
       const fits = this.#versions.size <= MAX_EXPIRED_VERSIONS && this.#textBytes <= MAX_EXPIRED_TEXT_BYTES;
       if (fits && !this.#isOver(expired)) return;
-      this.#delete(key);
+      this.delete(key);
       if (this.#clock.nowMs() < expired.expiresAtMs + EXPIRED_MEMORY_MS)
         this.#counters.repram_expired_versions_forgotten_total.inc();
     }
   }
 
-  #delete(key: string): void {
+  delete(key: string): void {
     const expired = this.#versions.get(key);
     if (expired === undefined) return;
     this.#versions.delete(key);

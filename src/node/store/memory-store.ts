@@ -181,6 +181,12 @@ export class MemoryStore implements Store {
     }
   }
 
+  forget(key: string): void {
+    const slot = this.#slots.find(key);
+    if (slot !== undefined) this.#remove(slot, 'deleted');
+    this.#expiredVersions.delete(key);
+  }
+
   get(key: string): Entry | undefined {
     const slot = this.#slots.find(key);
     return slot === undefined || this.#hasNoValue(slot, this.#clock.nowMs())
@@ -339,14 +345,14 @@ export class MemoryStore implements Store {
     return needsMarker && !getsMarker ? 'full' : 'expired';
   }
 
-  #remove(slot: number): void {
+  #remove(slot: number, why: 'expired' | 'deleted' = 'expired'): void {
     const key = this.#slots.keyOf(slot);
     const isValue = this.#slots.isValue(slot);
     this.#onRelease?.(this.#slots.peekAt(slot, key));
     this.#keys.delete(key, slot);
     this.#unlink(slot, key);
     this.#slots.remove(slot);
-    if (isValue) for (const observer of this.#observersOf(key)) observer.removed(key, 'expired');
+    if (isValue) for (const observer of this.#observersOf(key)) observer.removed(key, why);
   }
 
   /** Adds an entry to the indexes that refer to it by slot. */

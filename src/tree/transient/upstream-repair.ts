@@ -70,6 +70,7 @@ export class UpstreamRepair {
         instance: parent.info.id,
         ask: (question, _bytes, tellWhy) => this.#ask(parent, question, tellWhy),
         isUploading: () => parent.isUploading,
+        isParent: true,
       },
     );
     if (parent !== undefined) this.#antiEntropy.start();

@@ -1,5 +1,6 @@
 import type { Entry } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import { isReservedKey } from '../../basics/reserved-keys.js';
 import { compareVersions, type Version } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -57,6 +58,8 @@ export interface SessionOptions {
   readonly only?: OneWay | undefined;
   /** While this returns true, no entries are sent, because they may already be queued for the peer as writes. */
   readonly isUploading?: (() => boolean) | undefined;
+  /** Set if the peer is this node's parent. Tasks only travel down, so this node drops those that it would send. */
+  readonly isParent?: boolean | undefined;
 }
 
 /** The result of comparing individual keys. */
@@ -100,6 +103,8 @@ export class AntiEntropySession {
   readonly #options: SessionOptions;
   readonly #selection: Selection;
   readonly #deadlineMs: number;
+  /** In cluster time. */
+  readonly #startedMs: number;
   /** Branches that may still differ. `undefined` until the peer has sent its digests. */
   #branches: readonly number[] | undefined;
   #moved = 0;
@@ -128,6 +133,7 @@ export class AntiEntropySession {
     this.#options = options;
     this.#selection = new Selection(ports.clock, local.store, options);
     this.#deadlineMs = ports.clock.monotonicMs() + MAX_SESSION_MS;
+    this.#startedMs = ports.clock.clusterMs();
   }
 
   /** Number of branches that may still differ. */
@@ -283,7 +289,8 @@ export class AntiEntropySession {
 
   /** Notifies the peer of newer versions that it never received and that have already expired here. */
   async #tell(expired: readonly ExpiredKey[]): Promise<boolean> {
-    for (const batch of batches(expired, ({ key }) => entryCost(key, 0))) {
+    const told = expired.filter(({ key }) => !this.#withhold(key));
+    for (const batch of batches(told, ({ key }) => entryCost(key, 0))) {
       if ((await this.#ask({ op: 'give', entries: [], expired: batch })) === undefined) return false;
       this.#stuck += batch.length;
     }
@@ -326,7 +333,17 @@ export class AntiEntropySession {
     return result;
   }
 
-  async #give(keys: readonly string[]): Promise<boolean> {
+  /** Returns true for a task that must not go to the parent, and drops this node's copy. */
+  #withhold(key: string): boolean {
+    if (!this.#options.isParent || !isReservedKey(key)) return false;
+    const { ms = 0 } = this.#store.lastVersion(key) ?? {};
+    // The parent may have got a recent version after it answered.
+    if (ms < this.#startedMs - SETTLING_MS) this.#store.forget(key);
+    return true;
+  }
+
+  async #give(newer: readonly string[]): Promise<boolean> {
+    const keys = newer.filter((key) => !this.#withhold(key));
     const held = (key: string): readonly Entry[] => [this.#store.entryOrMarker(key) ?? []].flat();
     let left = keys.length;
     for (const batch of batches(keys, (key) => costOf(held(key)))) {

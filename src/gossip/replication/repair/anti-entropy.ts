@@ -40,6 +40,8 @@ export interface Partner {
   readonly ask: AskReplica;
   /** See `SessionOptions.isUploading`. */
   readonly isUploading?: () => boolean;
+  /** See `SessionOptions.isParent`. */
+  readonly isParent?: boolean;
   /**
    * Set while this node may have missed very recent writes. The session then also transfers writes that may still be in
    * flight, and the next session starts after `periodMs`.
@@ -256,8 +258,8 @@ export class AntiEntropy {
     this.#wasDrawn = again === undefined;
     const partner = this.#partners.choose(phase, again);
     if (partner === undefined) return this.compareWithin(phase === 'catching-up' ? LOOK_MS : this.#periodMs());
-    const { ask, rush, isUploading } = partner;
-    const options = { signal, isUploading, ...(rush && { settlingMs: 0, only: rush.only }) };
+    const { ask, rush, isUploading, isParent } = partner;
+    const options = { signal, isUploading, isParent, ...(rush && { settlingMs: 0, only: rush.only }) };
     const session = new AntiEntropySession(this.#ports, this.#local, ask, options);
     this.#session = session;
     const outcome = await session.run();
