@@ -102,7 +102,7 @@ const OUTCOMES = {
   aside: { tasks: listOf(LISTED), cursor: optional(isCursor) },
   /** The node can't coordinate now. Nothing has changed, and another node may be asked. */
   declined: { why: isText },
-  /** The node has no task, but another node may. */
+  /** The node may lack tasks that another node has. */
   unsure: { why: isText },
   // The rest mean the same as in `ChangeOutcome`.
   undecided: { why: isText, blockedMs: optional(isNatural) },

@@ -5,14 +5,18 @@ import type { Self } from '../gossip/peers/self.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Store } from '../gossip/ports/store.js';
 import { within } from '../gossip/ports/timers.js';
+import type { HeldKey } from '../gossip/wire/requests.js';
 import { Batches } from './batches.js';
 import type { JobCall, JobOutcome } from './calls.js';
 import { Counters } from './counters.js';
 import { Queues } from './queues.js';
+import { HEAD_BYTES } from './task.js';
 import type { TaskIndex } from './task-index.js';
 
 /** How long a new coordinator may look for tasks that it has missed, before it hands out those that it has. */
 const TAKEOVER_MS = 1000;
+/** A node that may lack tasks waits this long before it compares with the other voters again. */
+const RECHECK_MS = 2000;
 
 /** The calls that rely on the index being complete. */
 const READS_INDEX: ReadonlySet<JobCall['kind']> = new Set(['take', 'release', 'stats', 'aside']);
@@ -42,6 +46,9 @@ export class Coordinator {
   readonly #queues: Queues;
   /** The last takeover, and the situation in which it started. */
   #takeover: { readonly situation: string; readonly finished: Promise<void> } | undefined;
+  /** The running comparison, which all calls share. */
+  #check: Promise<boolean> | undefined;
+  #nextCheckMs = 0;
 
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store },
@@ -80,6 +87,9 @@ export class Coordinator {
     }
     if (call.kind === 'increment') return this.#increments.add(call);
     if (READS_INDEX.has(call.kind)) await this.#takeOver();
+    if ((call.kind === 'stats' || call.kind === 'aside') && !(await this.#hasAllTasks())) return PARTIAL;
+    // Only a comparison finds out that the missing tasks are gone.
+    if (this.#index.lacksTasks) void this.#hasAllTasks();
     const outcome = await this.#queues.run(call);
     return outcome.kind === 'empty' && this.#index.isPartial ? PARTIAL : outcome;
   }
@@ -96,18 +106,43 @@ export class Coordinator {
    * or it has been suspected. A task that it has missed would otherwise be overtaken by later ones.
    */
   #takeOver(): Promise<void> {
-    const { candidates } = this;
-    const place = candidates.findIndex(({ member }) => member === undefined);
+    const place = this.candidates.findIndex(({ member }) => member === undefined);
     const situation = `${this.#gossip.voterTable.list?.number} ${place} ${this.#self.incarnation}`;
-    if (this.#takeover?.situation !== situation) this.#takeover = { situation, finished: this.#catchUp(candidates) };
+    if (this.#takeover?.situation !== situation) this.#takeover = { situation, finished: this.#catchUp() };
     return this.#takeover.finished;
   }
 
-  async #catchUp(candidates: readonly Candidate[]): Promise<void> {
-    const { conditional, repair } = this.#gossip;
-    const late = new AbortController();
-    const copies = candidates.map(({ member, instance }) => member && repair.takeFrom(member, instance, late.signal));
-    await within(this.#clock, Promise.all([conditional.finishVotes(isReservedKey), ...copies]), TAKEOVER_MS);
-    late.abort();
+  async #catchUp(): Promise<void> {
+    const votes = this.#gossip.conditional.finishVotes(isReservedKey);
+    await within(this.#clock, Promise.all([votes, this.#compare('copy-all')]), TAKEOVER_MS);
+  }
+
+  /** Whether this node has every task. A full node often does: it may be alone, or the others may be just as full. */
+  async #hasAllTasks(): Promise<boolean> {
+    if (!this.#index.isPartial) return true;
+    if (this.#clock.monotonicMs() < this.#nextCheckMs) return false;
+    this.#check ??= this.#compare('stop-if-lacking').finally(() => {
+      this.#check = undefined;
+    });
+    return this.#check;
+  }
+
+  /** Copies from the other running voters. Returns whether this node is now known to have all their tasks. */
+  async #compare(mode: 'copy-all' | 'stop-if-lacking'): Promise<boolean> {
+    const stop = new AbortController();
+    let lacksTasks = false;
+    const onUnheld = ({ key, bytes }: HeldKey): void => {
+      lacksTasks ||= isReservedKey(key) && bytes > HEAD_BYTES;
+      if (lacksTasks && mode === 'stop-if-lacking') stop.abort();
+    };
+    const copies = this.candidates.map(
+      ({ member, instance }) => !member || this.#gossip.repair.takeFrom(member, instance, stop.signal, onUnheld),
+    );
+    const isFinished = (await within(this.#clock, Promise.all(copies), TAKEOVER_MS))?.every(Boolean) ?? false;
+    stop.abort();
+    if (isFinished || lacksTasks) this.#index.lacksTasks = lacksTasks;
+    const hasAll = isFinished && !lacksTasks;
+    this.#nextCheckMs = hasAll ? 0 : this.#clock.monotonicMs() + RECHECK_MS;
+    return hasAll;
   }
 }

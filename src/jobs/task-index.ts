@@ -113,6 +113,8 @@ export class QueueIndex {
 export class TaskIndex implements StoreObserver {
   /** Called when a task of the queue has changed. The store's write may still be in progress. */
   onChange: ((queue: string) => void) | undefined;
+  /** Whether another voter had a task that this node couldn't store, when they last compared. */
+  lacksTasks = false;
   readonly #clock: Clock;
   readonly #store: IndexedStore;
   /** The queues that have tasks. Bounded by the storage cap. */
@@ -130,7 +132,7 @@ export class TaskIndex implements StoreObserver {
 
   /** Whether other nodes may have tasks that this node lacks. */
   get isPartial(): boolean {
-    return this.#store.isFull || this.#clock.nowMs() < this.#cutUntilMs;
+    return this.lacksTasks || this.#store.isFull || this.#clock.nowMs() < this.#cutUntilMs;
   }
 
   get names(): Iterable<string> {

@@ -59,7 +59,7 @@ export function nameOfTask(key: string): TaskName | undefined {
 /** A later release may append fields. */
 const HEAD = /^task1(?: \d{1,16}){7} [\w-]{1,64} [\w-]{0,64}(?: |$)/;
 /** The line is padded to its greatest length, so that a take needs no room on a full node. */
-const HEAD_BYTES = 216;
+export const HEAD_BYTES = 216;
 const MAX_HEAD_BYTES = 512;
 const LINE_FEED = 10;
 

@@ -238,3 +238,41 @@ test("an attached node's old copy brings no task back, and is dropped", async ()
   await run(adding('new', { delayMs: 25_000 }), parent);
   expect(taskIn((await site.result(result)).outcome)).toMatchObject({ id: 'new' });
 });
+
+describe('stats and the list of set-aside tasks', () => {
+  const small = { maxStorageBytes: 200_000 };
+  const brief = { maxTtlSeconds: 20, minTtlSeconds: 1 };
+
+  test.each([small, brief])('are complete although a voter has %j, also after its restart', async (config) => {
+    const { site, world, nodes, run, take, restart } = await cluster(3, (machine) => (machine === 1 ? config : {}));
+    for (let index = 0; index < 30; index++) await run(adding(`t${index}`, { data: Buffer.alloc(8000) }));
+    await run(adding('failed', { queue: 'other', data: Buffer.alloc(30_000), maxAttempts: 1 }));
+    await run({ ...taking(1), queue: 'other' });
+    await site.run(25);
+    for (const node of nodes) {
+      expect(await run({ kind: 'stats', queue }, node)).toMatchObject({ waiting: 30 });
+      expect(await run({ kind: 'aside', queue: 'other' }, node)).toMatchObject({ tasks: [{ id: 'failed' }] });
+    }
+    world.kill(nodes[0]);
+    const restarted = restart(nodes[0]);
+    await site.run(10);
+    // The restarted node comes first once the others have restarted too.
+    for (const node of config === brief ? nodes.slice(1) : []) {
+      world.kill(node);
+      restart(node);
+      await site.run(10);
+    }
+    expect(await run({ kind: 'stats', queue }, restarted)).toMatchObject({ waiting: 30 });
+    expect(await take(restarted)).toBeDefined();
+  });
+
+  test.each([1, 3])('work on %i equally full nodes', async (size) => {
+    const { site, nodes, run } = await cluster(size, () => small);
+    let waiting = 0;
+    while ((await run(adding(`t${waiting}`, { data: Buffer.alloc(8000) }))).kind === 'added') waiting++;
+    for (const node of nodes) await site.result(node.put('more', Buffer.alloc(30_000), 60));
+    expect(nodes.every(({ core }) => core.store.isFull)).toBe(true);
+    expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting });
+    expect(await run({ kind: 'aside', queue })).toMatchObject({ tasks: [] });
+  });
+});

@@ -60,6 +60,8 @@ export interface SessionOptions {
   readonly isUploading?: (() => boolean) | undefined;
   /** Set if the peer is this node's parent. Tasks only travel down, so this node drops those that it would send. */
   readonly isParent?: boolean | undefined;
+  /** Called for each of the peer's entries that this node can't store, because it is full or has a lower maximum TTL. */
+  readonly onUnheld?: ((item: HeldKey) => void) | undefined;
 }
 
 /** The result of comparing individual keys. */
@@ -213,10 +215,15 @@ export class AntiEntropySession {
     this.#selection.there = answer;
     const diff = diffLeaves(branches, answer.leaves, inventory.leaves(branches));
     const lacking = this.#options.only === 'give' ? [] : diff.lacking;
-    if (lacking.length > 0 && !(await this.#pull(lacking))) return false;
+    if (lacking.length > 0 && !(await this.#copy(lacking))) return false;
     for (const leaves of this.#inPortions(diff.differing)) if (!(await this.#exchange(leaves))) return false;
     const surplus = diff.surplus.flatMap((leaf) => inventory.entries(leaf));
     return this.#give(surplus.filter((entry) => this.#selection.gives(entry)).map(keyOf));
+  }
+
+  /** A pull is faster, but doesn't name the entries that it leaves out. */
+  #copy(leaves: readonly number[]): Promise<boolean> {
+    return this.#options.onUnheld ? this.#exchange(leaves) : this.#pull(leaves);
   }
 
   /** Copies whole leaves that are empty on this node. Large values are fetched by key afterwards. */
@@ -314,6 +321,7 @@ export class AntiEntropySession {
     const answer = await this.#receiving(this.#ask({ op: 'fetch', keys: batch.map(keyOf) }, expected));
     if (answer !== undefined) await this.#receive(answer.entries);
     for (const end of ends) end();
+    for (const item of batch) if (this.#unheld > 0 && this.#selection.isNewer(item)) this.#options.onUnheld?.(item);
     return answer !== undefined;
   }
 
@@ -408,24 +416,34 @@ class Selection {
   readonly #settlingMs: number;
   readonly #only: OneWay | undefined;
   readonly #isUploading: SessionOptions['isUploading'];
+  readonly #onUnheld: SessionOptions['onUnheld'];
 
-  constructor(clock: ClusterClock, store: Store, { settlingMs = SETTLING_MS, only, isUploading }: SessionOptions) {
+  constructor(
+    clock: ClusterClock,
+    store: Store,
+    { settlingMs = SETTLING_MS, only, isUploading, onUnheld }: SessionOptions,
+  ) {
     this.#clock = clock;
     this.#store = store;
     this.#settlingMs = settlingMs;
     this.#only = only;
     this.#isUploading = isUploading;
+    this.#onUnheld = onUnheld;
   }
 
   /** Whether to fetch this key from the peer. */
-  wants({ key, version, bytes, gone }: HeldKey): boolean {
+  wants(item: HeldKey): boolean {
+    const { key, version, bytes, gone } = item;
     if (this.#only === 'give') return false;
     const held = this.#store.entryOrMarker(key);
+    if (gone && compareVersions(version, held?.version ?? version) >= 0) this.#onUnheld?.(item);
     if (gone && held === undefined) return false;
     if (!this.isNewer({ key, version }) || !this.isSettled(version)) return false;
     const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
-    if (!fits) this.unheld++;
-    return fits;
+    if (fits) return true;
+    this.unheld++;
+    this.#onUnheld?.(item);
+    return false;
   }
 
   /** Whether the peer's version is newer than any that this node knows. */

@@ -27,7 +27,12 @@ import {
   type RepairPhase,
   type RepairStatus,
 } from './anti-entropy.js';
-import { AntiEntropySession, type AskReplica, type SessionOutcome } from './anti-entropy-session.js';
+import {
+  AntiEntropySession,
+  type AskReplica,
+  type SessionOptions,
+  type SessionOutcome,
+} from './anti-entropy-session.js';
 import type { Arrivals } from './arrivals.js';
 import { HandOver, RemovalHandOver } from './hand-over.js';
 import type { LocalReplica } from './local-replica.js';
@@ -159,12 +164,22 @@ export class Repair {
    * Copies every value that a member's process has and this node lacks, even the most recent. Returns whether the
    * comparison finished. Never rejects.
    */
-  async takeFrom(member: Member, instance: string, signal: AbortSignal): Promise<boolean> {
+  async takeFrom(
+    member: Member,
+    instance: string,
+    signal: AbortSignal,
+    onUnheld?: SessionOptions['onUnheld'],
+  ): Promise<boolean> {
     const ask: AskReplica = async (question, bytes) => {
       const answer = await this.#client.askForRepair(member, question, bytes);
       return answer?.instance === instance ? answer : undefined;
     };
-    const session = new AntiEntropySession(this.#ports, this.#local, ask, { signal, settlingMs: 0, only: 'take' });
+    const session = new AntiEntropySession(this.#ports, this.#local, ask, {
+      signal,
+      settlingMs: 0,
+      only: 'take',
+      onUnheld,
+    });
     return (await session.run()) !== 'failed';
   }
 
