@@ -1,7 +1,9 @@
+import type { Entry } from '../gossip/basics/entry.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Store } from '../gossip/ports/store.js';
 import type { ConditionalWriter, Update, UpdateOutcome } from '../gossip/voting/conditional-writer.js';
 import { type CallOf, type JobOutcome, type ListedTask, MAX_TASK_BYTES, type QueueCall } from './calls.js';
+import { addsIn, markOf, receiptOf } from './receipts.js';
 import { decodeTask, encodeTask, keyOfTask, stateOf, type Task, type TaskName } from './task.js';
 import type { IndexedTask, TaskIndex } from './task-index.js';
 
@@ -16,8 +18,8 @@ const TAKE_MS = 1000;
 
 const UNMET: JobOutcome = { kind: 'unmet' };
 
-/** Returns a task's next state, `nothing` to remove it, or `keep`. */
-type Step = (task: Task, nowMs: number) => Task | 'nothing' | 'keep';
+/** Returns a task's next state, `done` to finish it, or `keep`. */
+type Step = (task: Task, nowMs: number) => Task | 'done' | 'keep';
 
 function isLeasedAs(leaseId: string, task: Task, nowMs: number): boolean {
   return task.leaseId === leaseId && stateOf(task, nowMs) === 'running';
@@ -55,7 +57,7 @@ export class Queues {
       case 'renew':
         return this.#asWorker(call, (task, nowMs) => this.#leased(task, call, nowMs));
       case 'done':
-        return this.#asWorker(call, () => 'nothing');
+        return this.#asWorker(call, () => 'done');
       case 'retry':
         return this.#asWorker(call, (task, nowMs) => ({ ...task, leaseId: '', dueMs: nowMs + call.delayMs }));
       case 'release':
@@ -73,19 +75,20 @@ export class Queues {
     const { id, requestId, data, ttlSeconds, delayMs, maxAttempts } = call;
     const key = keyOfTask(call);
     const order = this.#clock.version('');
+    const isRepeated = (present: Entry | undefined): boolean =>
+      present !== undefined && addsIn(present).includes(markOf(requestId));
     const plan: Update['plan'] = (present, wasUsed) => {
       // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
-      if (id === requestId && wasUsed) return 'keep';
+      if (id === requestId ? wasUsed : isRepeated(present)) return 'keep';
       const [former, addedMs] = [decodeTask(present), this.#clock.nowMs()];
       if (former !== undefined && stateOf(former, addedMs) !== 'expired') return 'keep';
       const [expiresAtMs, dueMs] = [addedMs + ttlSeconds * 1000, addedMs + delayMs];
       const task = { order, attempts: 0, maxAttempts, addedMs, expiresAtMs, dueMs, requestId, leaseId: '', data };
-      return encodeTask(task, addedMs);
+      return encodeTask({ ...task, earlierAdds: addsIn(present) }, addedMs);
     };
-    const isLikelyKept = this.#store.get(key) !== undefined;
+    const isLikelyKept = decodeTask(this.#store.get(key)) !== undefined;
     const outcome = await this.#writer.update(key, { plan, ttlSeconds, isUnfenced: true, isLikelyKept });
-    if (outcome.kind === 'kept')
-      return { kind: 'added', isNew: [id, decodeTask(outcome.present)?.requestId].includes(requestId) };
+    if (outcome.kind === 'kept') return { kind: 'added', isNew: id === requestId || isRepeated(outcome.present) };
     return outcome.kind === 'changed' ? { kind: 'added', isNew: true } : outcome;
   }
 
@@ -158,8 +161,10 @@ export class Queues {
   #change(name: TaskName, step: Step, isFenced = false): Promise<UpdateOutcome> {
     const plan: Update['plan'] = (present) => {
       const [task, nowMs] = [decodeTask(present), this.#clock.nowMs()];
-      const next = task === undefined ? 'keep' : step(task, nowMs);
-      return typeof next === 'string' ? next : encodeTask(next, nowMs);
+      if (task === undefined) return 'keep';
+      const next = step(task, nowMs);
+      if (next === 'done') return name.id === task.requestId ? 'nothing' : receiptOf(task, nowMs);
+      return next === 'keep' ? next : encodeTask(next, nowMs);
     };
     return this.#writer.update(keyOfTask(name), { plan, isUnfenced: !isFenced });
   }

@@ -18,12 +18,14 @@ export interface Task {
   readonly dueMs: number;
   /** Identifies the call that added the task. */
   readonly requestId: string;
+  /** The marks of the calls that added earlier tasks with this id. See `receipts.ts`. */
+  readonly earlierAdds: readonly string[];
   /** Identifies the last lease. Empty if the task hasn't been taken, or was given back. */
   readonly leaseId: string;
   readonly data: Uint8Array;
 }
 
-export type TaskFacts = Omit<Task, 'data' | 'requestId'>;
+export type TaskFacts = Omit<Task, 'data' | 'requestId' | 'earlierAdds'>;
 
 export type TaskState = 'waiting' | 'running' | 'delayed' | 'aside' | 'expired';
 
@@ -74,24 +76,34 @@ export function encodeTask(task: Task, nowMs: number): NewValue {
   const waitMs = Math.max(0, task.dueMs - nowMs);
   const fields = [order.ms, order.logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId, leaseId];
   const leaseMs = leaseId === '' ? 0 : waitMs;
-  // Subtract the millisecond that the decider adds to every TTL. Otherwise an hour could grow to 3,601 seconds.
-  const ttlSeconds = Math.max(1, Math.ceil((Math.max(leftMs, leaseMs) - 1) / 1000));
+  const ttlSeconds = ttlOf(task, nowMs);
   const holdSeconds = Math.ceil(Math.max(0, leaseMs - 1) / 1000);
-  const head = `task1 ${fields.join(' ')}`.padEnd(HEAD_BYTES);
+  const earlier = ` ${task.earlierAdds.join()}`.trimEnd();
+  const head = `task1 ${fields.join(' ')}${earlier}`.padEnd(HEAD_BYTES + earlier.length);
   return { bytes: Buffer.concat([Buffer.from(`${head}\n`), data]), ttlSeconds, holdSeconds };
 }
 
-/** Returns `undefined` if there is no value, or if a client of an earlier release has written something else. */
+/** Returns the seconds until both the task's TTL and its lease have ended. */
+export function ttlOf({ expiresAtMs, leaseId, dueMs }: Task, nowMs: number): number {
+  const leftMs = Math.max(expiresAtMs, leaseId === '' ? 0 : dueMs) - nowMs;
+  // Subtract the millisecond that the decider adds to every TTL. Otherwise an hour could grow to 3,601 seconds.
+  return Math.max(1, Math.ceil((leftMs - 1) / 1000));
+}
+
+/** Returns a value's first line, or an empty string if that is too long. */
+export function headOf({ bytes }: Entry): string {
+  const start = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.byteLength, MAX_HEAD_BYTES));
+  return start.toString('latin1', 0, Math.max(0, start.indexOf(LINE_FEED)));
+}
+
+/** Returns `undefined` for no value, a receipt, or anything that a client of an earlier release has written. */
 export function decodeTask(entry: Entry | undefined): Task | undefined {
   if (entry === undefined) return undefined;
   const { bytes, createdMs } = entry;
-  const start = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.byteLength, MAX_HEAD_BYTES));
-  const head = start.toString('latin1', 0, Math.max(0, start.indexOf(LINE_FEED)));
+  const head = headOf(entry);
   if (!HEAD.test(head)) return undefined;
-  const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = ''] = head.split(
-    ' ',
-    10,
-  );
+  const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = '', earlier] =
+    head.split(' ', 11);
   return {
     order: { ms: Number(ms), logical: Number(logical) },
     attempts: Number(attempts),
@@ -100,6 +112,7 @@ export function decodeTask(entry: Entry | undefined): Task | undefined {
     expiresAtMs: createdMs + Number(leftMs),
     dueMs: waitMs === '0' ? 0 : createdMs + Number(waitMs),
     requestId,
+    earlierAdds: earlier ? earlier.split(',') : [],
     leaseId,
     data: bytes.subarray(head.length + 1),
   };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decodeTask, keyOfTask, nameOfTask } from '../../src/jobs/task.js';
+import { decodeTask, HEAD_BYTES, keyOfTask, nameOfTask } from '../../src/jobs/task.js';
 import { SimDisk } from './world/node.js';
 import { Site } from './world/site.js';
 
@@ -129,6 +129,34 @@ test('a repeated add or take has no second effect', async () => {
   await run({ kind: 'done', ...task });
   expect(await run(add)).toMatchObject({ isNew: true });
   expect([(await take()).id, await take()]).toEqual(['other', undefined]);
+});
+
+test('a late add brings back none of the last 16 tasks with its id, and a new add works at once', async () => {
+  const { nodes, run, take } = await cluster(3);
+  const adds = times(17, () => adding('a'));
+  for (const add of adds) {
+    expect(await run(add)).toMatchObject({ isNew: true });
+    expect(await run(adding('a'))).toMatchObject({ isNew: false });
+    expect(await run(adds[0])).toMatchObject({ isNew: add !== adds[16] });
+    const task = await take();
+    expect(Buffer.from(task.data).toString()).toBe('a');
+    expect(await run({ kind: 'done', ...task })).toMatchObject({ kind: 'ok' });
+  }
+  for (const add of adds.slice(1)) expect(await run(add, nodes[1])).toMatchObject({ isNew: true });
+  expect(await take()).toBeUndefined();
+  expect(nodes[0].core.store.get(keyOfTask(adds[0])).bytes.length).toBeLessThan(HEAD_BYTES);
+});
+
+test("a worker's late calls change neither a finished task nor the next task with its id", async () => {
+  const { run, take } = await cluster(3);
+  await run(adding('a'));
+  const task = await take();
+  await run({ kind: 'done', ...task });
+  for (const next of [() => run(adding('a')), take, take]) {
+    for (const kind of ['renew', 'retry', 'release', 'restore', 'done'])
+      expect(await run({ kind, ...task, leaseSeconds: 10, delayMs: 0 })).toMatchObject({ kind: 'unmet' });
+    await next();
+  }
 });
 
 test('a running task outlives its TTL, a waiting one is counted as expired, and nothing is left', async () => {
