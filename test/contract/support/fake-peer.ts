@@ -27,6 +27,8 @@ export class FakePeer {
       req.on('data', (chunk: Buffer) => chunks.push(chunk));
       req.on('end', () => {
         if (req.url === '/v1/replica') return this.#replica(Buffer.concat(chunks), res);
+        // A node may also try to open a WebSocket here.
+        if (req.method !== 'POST') return void res.writeHead(404).end();
         res.end('{"success":true}');
         this.received.push(JSON.parse(Buffer.concat(chunks).toString()) as GossipBody);
         this.#onMessage();
