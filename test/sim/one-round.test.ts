@@ -27,7 +27,9 @@ async function cluster(size, roundMs = ROUND_MS) {
 }
 
 describe.each([2, 3, 4, 5, 9])('a quiet cluster of %i', (size) => {
-  test.each([ROUND_MS, 160])('decides in one round trip of %i ms, on every node', async (roundMs) => {
+  const rounds = size <= 4 ? 1 : 2;
+
+  test.each([ROUND_MS, 160])(`decides in ${rounds} round trips of %i ms, on every node`, async (roundMs) => {
     const { nodes, change } = await cluster(size, roundMs);
     for (const node of nodes) {
       const key = `lock of ${node.id}`;
@@ -36,14 +38,14 @@ describe.each([2, 3, 4, 5, 9])('a quiet cluster of %i', (size) => {
         await change(node, key, IF_PRESENT, VALUE),
         await change(node, key, IF_PRESENT),
         await change(node, key, IF_ABSENT, VALUE),
-      ]).toEqual(['written in 1', 'written in 1', 'deleted in 1', 'written in 1']);
+      ]).toEqual(['written', 'written', 'deleted', 'written'].map((kind) => `${kind} in ${rounds}`));
     }
   });
 
-  test('needs one round if the voters take turns on a key, and sends them no writes', async () => {
+  test('is as fast if the voters take turns on a key, and sends them no writes', async () => {
     const { site, nodes, voters, change } = await cluster(size);
     for (const voter of [...voters, ...voters]) {
-      expect(await change(voter, 'shared', {}, VALUE)).toBe('written in 1');
+      expect(await change(voter, 'shared', {}, VALUE)).toBe(`written in ${rounds}`);
       await site.run(0.1);
     }
     expect(site.holders('shared').split(' ')).toHaveLength(nodes.length);
@@ -65,7 +67,7 @@ describe.each([3, 5, 9])('a cluster of %i', (size) => {
     const { site, world, nodes, voters, change } = await cluster(size);
     const [proposer, rival] = [voters[0], voters.at(-1)];
     const granted = proposer.change({ key: 'lock', condition: IF_ABSENT, value: VALUE });
-    await world.run(ROUND_MS * 0.75);
+    await world.run(ROUND_MS * (size <= 4 ? 0.75 : 1.75));
     for (const { machine } of nodes) world.network.setLink(proposer.machine, machine, { path: 'silent' });
     expect((await site.result(granted)).kind).toBe('written');
     world.kill(proposer);

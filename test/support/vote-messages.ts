@@ -38,9 +38,16 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
   const optional = <T>(values: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> => fc.option(values, { nil: undefined });
   const bytes = fc.uint8Array({ maxLength: 100 });
   const decided: fc.Arbitrary<Decided> = fc
-    .tuple(versions, fc.array(versions, { maxLength: 8 }), fc.nat(), moments, moments, optional(bytes))
-    .map(([version, former, ttlSeconds, expiresAtMs, untilMs, value]) => {
-      return { version, former, ttlSeconds, expiresAtMs, untilMs, ...(value && { bytes: value }) };
+    .tuple(
+      versions,
+      fc.array(versions, { maxLength: 32, size: 'max' }),
+      fc.nat(),
+      moments,
+      moments,
+      someOf({ bytes, holdSeconds: fc.nat() }),
+    )
+    .map(([version, former, ttlSeconds, expiresAtMs, untilMs, parts]) => {
+      return { version, former, ttlSeconds, expiresAtMs, untilMs, ...parts };
     });
   const steps: fc.Arbitrary<VoteStep> = fc
     .tuple(
@@ -53,23 +60,21 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     .map(([kind, key, ballot, of, flags]) => {
       return { kind, key, ballot, ...(of && { decided: of }), ...flags };
     });
-  const needed = fc.nat(7);
+  const stored = decided.map(({ holdSeconds: _, ...rest }) => ({ ...rest, former: [] }));
   const offerSteps = fc.record({
     kind: fc.constant('offer' as const),
     key: keys,
     ballot: versions,
     decided,
-    needed,
+    needsOthers: fc.constant(false),
     replacesValue: fc.boolean(),
   });
-  const offer = { ballot: versions, decided, needed, takers: fc.array(instances, { maxLength: 7 }) };
   const results: fc.Arbitrary<StepResult> = fc.oneof(
     fc.constantFrom({ kind: 'accepted' } as const, { kind: 'full' } as const, { kind: 'unsaved' } as const),
-    fc.constantFrom({ kind: 'taken' } as const, { kind: 'declined' } as const),
-    fc.array(fc.record(offer), { maxLength: 2 }).map((offers) => ({ kind: 'told', offers }) as const),
+    fc.constant({ kind: 'declined' } as const),
     fc.nat().map((waitMs) => ({ kind: 'waiting', waitMs }) as const),
     versions.map((promised) => ({ kind: 'refused', promised }) as const),
-    fc.tuple(optional(versions), optional(decided), optional(decided)).map(([accepted, of, held]) => {
+    fc.tuple(optional(versions), optional(decided), optional(stored)).map(([accepted, of, held]) => {
       return {
         kind: 'told',
         ...(accepted && { accepted }),
@@ -101,7 +106,7 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     fc.constantFrom('absent', 'unknown', 'full', 'overloaded').map((kind) => ({ kind }) as ChangeOutcome),
     fc.tuple(entries, fc.boolean()).map(([entry, isNew]) => ({ kind: 'written', entry, isNew }) as const),
     entries.map((entry) => ({ kind: 'deleted', entry }) as const),
-    fc.constant({ kind: 'undecided', why: 'nobody answers' } as const),
+    someOf({ blockedMs: fc.nat() }).map((parts) => ({ kind: 'undecided', why: 'nobody answers', ...parts }) as const),
     optional(
       fc.record({ tag: fc.constant('"a-b"'), createdMs: moments, ttlSeconds: fc.nat(), expiresAtMs: moments }),
     ).map((present) => ({ kind: 'unmet', present }) as const),
@@ -146,11 +151,10 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
           versions,
           fc.nat(),
           fc.boolean(),
-          someOf({ lacksValues: flag, scope: fc.constantFrom('all', 'share', 'votes'), ...wait }),
-          someOf({ offers: fc.array(fc.record({ key: keys, ...offer }), { maxLength: 2 }) }),
+          someOf({ lacksValues: flag, isIntact: flag, scope: fc.constantFrom('all', 'share', 'votes'), ...wait }),
         )
-        .map(([of, floor, next, isLast, parts, open]) => {
-          return { op: 'learn', page: { records: of, floor, next, isLast, ...open }, ...parts } as const;
+        .map(([of, floor, next, isLast, parts]) => {
+          return { op: 'learn', page: { records: of, floor, next, isLast }, ...parts } as const;
         }),
     ),
   };

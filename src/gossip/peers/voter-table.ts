@@ -2,6 +2,7 @@ import { formatHostPort } from '../basics/address.js';
 import { holdsForMajority, type Majority } from '../basics/majority.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Log } from '../ports/ports.js';
+import { type Feature, hasFeature, PROTOCOL } from '../wire/protocol.js';
 import { isIn, isNamed, type Voter, type VoterList, type Witness } from '../wire/voter-list.js';
 import { countsForQuorum, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
@@ -18,7 +19,8 @@ interface Counts {
   /** By enclave. Bounded by the number of enclaves that callers ask about. */
   readonly majorities: Map<string, Majority>;
   hasVoters?: boolean;
-  knowsOffers?: boolean;
+  /** The lowest protocol version among the running members that can propose values. */
+  protocol?: number;
 }
 
 /**
@@ -88,13 +90,14 @@ export class VoterTable {
     return this.#counted.isMixed;
   }
 
-  /** Whether every running member that can propose values also knows offers. */
-  get knowsOffers(): boolean {
+  /** Whether every running member that can propose values has the feature. */
+  allSupport(feature: Feature): boolean {
     const counts = this.#counted;
-    counts.knowsOffers ??= this.#members
+    counts.protocol ??= this.#members
       .enclavePeers()
-      .every((member) => supports(member, 'offers') || !supports(member, 'replicaRequests'));
-    return counts.knowsOffers;
+      .filter((member) => supports(member, 'replicaRequests'))
+      .reduce((lowest, { protocol }) => Math.min(lowest, protocol), PROTOCOL);
+    return hasFeature(counts.protocol, feature);
   }
 
   /** Whether the list says who counts in this enclave. */

@@ -5,7 +5,7 @@ import type { ClusterClock } from '../ports/cluster-clock.js';
 import { within } from '../ports/timers.js';
 import type { ReplicaReply, ReplicaRequest } from '../wire/requests.js';
 import { compareLists } from '../wire/voter-list.js';
-import { entryOf, type StepResult, VOTE_TIMEOUT_MS, type VoteStep } from '../wire/votes.js';
+import { entryOf, holdLeftMs, type StepResult, VOTE_TIMEOUT_MS, type VoteStep } from '../wire/votes.js';
 import type { ClaimsMemory } from './claims-memory.js';
 import type { Knowledge } from './knowledge.js';
 import type { Registers } from './registers.js';
@@ -51,14 +51,9 @@ export class Acceptor {
     return results instanceof Promise ? results.then((saved) => saved?.[0]) : results?.[0];
   }
 
-  /** Whether this voter is allowed to take the offer. `Registers` still has to check it against the key's state. */
-  mayTake(step: VoteStep): boolean {
-    return this.#standing.mayVote && this.#objectionTo(step) === undefined;
-  }
-
   /** Calls `Registers.vouch`, and starts saving the value's expiry so that the disk write overlaps the round trip. */
   vouch(step: VoteStep): boolean {
-    if (!this.#registers.vouch(step)) return false;
+    if (!this.#standing.mayVote || this.#objectionTo(step) !== undefined || !this.#registers.vouch(step)) return false;
     this.#memory.covers([step]);
     return true;
   }
@@ -95,12 +90,9 @@ export class Acceptor {
       return { op: 'vote', ...(waitMs > 0 && { waitMs }) };
     }
     const proposer = this.#peers.members.get(from);
-    if (proposer !== undefined && supports(proposer, 'offers')) return { op: 'vote', results };
-    // Earlier releases can't parse offers, so send no results. The proposer retries, and offers settle within seconds.
-    if (results.some((result) => result.kind === 'told' && result.offers !== undefined)) return { op: 'vote' };
+    if (proposer !== undefined && supports(proposer, 'blockedKeys')) return { op: 'vote', results };
     const waits = results.flatMap((result) => (result.kind === 'waiting' ? [result.waitMs] : []));
-    if (waits.length === 0 || (proposer !== undefined && supports(proposer, 'blockedKeys')))
-      return { op: 'vote', results };
+    if (waits.length === 0) return { op: 'vote', results };
     return { op: 'vote', ...(waits.length === results.length && { waitMs: Math.min(...waits) }) };
   }
 
@@ -158,8 +150,10 @@ export class Acceptor {
     if (!ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
     // An offer needs only half of the list, which may include no other voter that knows the earlier decisions. So this
     // voter must know them all.
-    if (kind === 'offer' && (!knowledge.knowsAll || this.#registers.isContested(key))) return { kind: 'declined' };
-    return this.#memory.isFailing && kind !== 'accept' && decided !== undefined ? { kind: 'unsaved' } : undefined;
+    if (kind === 'offer' && (!knowledge.knowsAll || step.needsOthers || this.#registers.isContested(key)))
+      return { kind: 'declined' };
+    const isUnsaved = this.#memory.isFailing && kind !== 'accept' && holdLeftMs(decided, this.#clock.nowMs()) > 0;
+    return isUnsaved ? { kind: 'unsaved' } : undefined;
   }
 
   /** Removes keys from the journal if their long-lived value was replaced, or was announced but never accepted. */
@@ -168,7 +162,7 @@ export class Acceptor {
       if (kind !== 'accept' && decided === undefined) continue;
       const register = this.#registers.get(key);
       if (register === undefined) this.#memory.release({ key });
-      else if (kind !== 'prepare' && register.offers === undefined) this.#memory.release(register);
+      else if (kind !== 'prepare') this.#memory.release(register);
     }
   }
 }

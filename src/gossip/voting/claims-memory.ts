@@ -1,9 +1,8 @@
-import { isDeletion } from '../basics/version.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Clock, Log, Timer } from '../ports/ports.js';
 import { Ticker } from '../ports/timers.js';
 import { electorsOf, FIRST_LONGEST_S, isIn, type ListName, type Voter, type VoterList } from '../wire/voter-list.js';
-import type { Ballot, Decided, Scope } from '../wire/votes.js';
+import { type Ballot, type Decided, holdLeftMs, type Scope } from '../wire/votes.js';
 import { Blocks, type KeyHash } from './blocks.js';
 import { type JournalWrite, SavedKeys } from './saved-keys.js';
 
@@ -46,6 +45,8 @@ export interface ClaimsRecord {
   readonly instances?: readonly string[] | undefined;
   readonly promised?: Promised | undefined;
   readonly scopes?: Scopes | undefined;
+  /** The instances of the voters that had exited or were stopping when this node stopped. */
+  readonly gone?: readonly string[] | undefined;
   /**
    * Set if the journal names the keys that matter after `allMs`. The journal has its own clock, which never jumps and
    * reads `endMs` when `leftMs` runs out. `serial` is the number of the journal's last finished write.
@@ -173,6 +174,7 @@ export class ClaimsMemory {
   #instances: readonly string[];
   #promised: Promised | undefined;
   #scopes: Scopes = {};
+  #gone: ClaimsRecord['gone'];
   /** Counts the changes to the list and the promise. `#savedChanges` of them are on disk. */
   #changes = 0;
   #savedChanges = 0;
@@ -214,14 +216,15 @@ export class ClaimsMemory {
   }
 
   /** Takes over the previous process's list and promise, and returns them. Call it only if the cluster is the same. */
-  restore(): Pick<ClaimsRecord, 'list' | 'promised' | 'instances'> {
-    const { list, promised, instances = [] } = this.#file?.former ?? {};
+  restore(): Pick<ClaimsRecord, 'list' | 'promised' | 'instances' | 'gone'> {
+    const { list, promised, instances = [], gone } = this.#file?.former ?? {};
     this.#list = list;
     this.#isRestored = list !== undefined;
     this.#promised = promised;
     this.#instances = [...this.#instances, ...instances];
     this.#scopes = this.formerScopes;
-    return { list, promised, instances };
+    this.#gone = gone;
+    return { list, promised, instances, gone };
   }
 
   /** Whether the voter is this process, or an earlier process whose promises this one has taken over. */
@@ -316,12 +319,13 @@ export class ClaimsMemory {
    * Before a shutdown, narrows the record to the values in `rows`, which must be all of this node's votes. After the
    * restart, every other key is free at once. Never rejects.
    */
-  async keepOnly(rows: Iterable<Row>): Promise<void> {
+  async keepOnly(rows: Iterable<Row>, gone?: ClaimsRecord['gone']): Promise<void> {
     if (this.#file === undefined || this.#list === undefined) return;
+    this.#gone = gone;
     const keys = new Map<number, number>();
     const nowMs = this.#clock.monotonicMs();
     for (const { key, decided } of rows) {
-      const leftMs = this.#lifeOf(decided);
+      const leftMs = holdLeftMs(decided, this.#clock.nowMs());
       if (leftMs <= 0) continue;
       const hash = this.#hashOf(key);
       keys.set(hash, Math.max(keys.get(hash) ?? nowMs, nowMs + leftMs + ROUNDING_MS));
@@ -347,7 +351,7 @@ export class ClaimsMemory {
 
   /**
    * Whether the disk has a record that outlasts the values in `rows`. Starts saving one if it doesn't, or soon won't.
-   * Deletions and expired values need no record, because nobody holds them.
+   * A value counts only while somebody may hold it, so counters and waiting tasks need no record.
    *
    * The record expires by the wall clock, so a forward clock jump shortens it. So does a jump of cluster time, because
    * the record must be ahead of every fencing number.
@@ -362,7 +366,7 @@ export class ClaimsMemory {
     );
     let [hasValues, isCovered] = [false, true];
     for (const { key, decided } of rows) {
-      const leftMs = this.#lifeOf(decided);
+      const leftMs = holdLeftMs(decided, this.#clock.nowMs());
       if (leftMs <= 0) continue;
       const [untilMs, isLong] = [nowMs + leftMs, leftMs > SHORT_MS];
       const checks = [
@@ -385,15 +389,11 @@ export class ClaimsMemory {
 
   /** Takes the key out of the journal, unless this node's last vote on it is still a long-lived value. */
   release({ key, decided }: Row): void {
-    if (this.#keys.isEmpty || this.#lifeOf(decided) > SHORT_MS) return;
+    if (this.#keys.isEmpty || holdLeftMs(decided, this.#clock.nowMs()) > SHORT_MS) return;
     // A long-lived value may now be close to expiry. Keep its journal entry until the time for all keys covers it.
     if (!this.covers([{ key, decided }])) return;
     this.#keys.release(this.#hashOf(key));
     this.#writeIfDue();
-  }
-
-  #lifeOf(decided: Decided | undefined): number {
-    return decided === undefined || isDeletion(decided.version) ? 0 : decided.expiresAtMs - this.#clock.nowMs();
   }
 
   get #isRecordDue(): boolean {
@@ -482,6 +482,7 @@ export class ClaimsMemory {
         instances,
         promised,
         scopes,
+        gone: this.#gone,
         journal,
       };
     };

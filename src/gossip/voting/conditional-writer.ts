@@ -17,7 +17,7 @@ import {
   type NewValue,
   type PresentValue,
 } from '../wire/conditional-change.js';
-import { type Decided, isLive } from '../wire/votes.js';
+import { isLive } from '../wire/votes.js';
 import { BEGIN_ADVICE, blockedText, waitText } from './blocks.js';
 import {
   CONCLUDE,
@@ -28,6 +28,7 @@ import {
   type ProposalResult,
   RECALL,
 } from './decider.js';
+import type { KeyState } from './key-state.js';
 import type { Registers } from './registers.js';
 import type { VoterKeeper } from './voter-keeper.js';
 import type { Voters } from './voters.js';
@@ -35,6 +36,7 @@ import type { Voters } from './voters.js';
 /** Maximum number of concurrent conditional writes. */
 export const MAX_PENDING_CHANGES = 10_000;
 
+const LOST = "the nodes have dropped this key's value, but it may still be held; delete it, or wait until it expires";
 const UNSAVED = 'too few voters can write to their data directories; see their logs';
 
 export interface ConditionalOptions {
@@ -44,7 +46,7 @@ export interface ConditionalOptions {
   readonly tagOf: (entry: Entry) => string;
 }
 
-/** A change that depends on the key's current value. Its plan may run several times. */
+/** A change that depends on the key's current value. Its plan may run several times. A new key has no holder. */
 export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced'> {
   /** Set if the plan will probably keep the value. A read is then tried before a vote. */
   readonly isLikelyKept?: boolean;
@@ -166,7 +168,7 @@ export class ConditionalWriter {
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
   async update(key: string, { plan, ttlSeconds, isUnfenced = false, isLikelyKept }: Update): Promise<UpdateOutcome> {
     if (this.#voters.list === undefined || !this.#keeper.areThere) return this.#noVoters();
-    const proposal: Proposal = { plan, ttlSeconds, isUnfenced, readsValue: true };
+    const proposal: Proposal = { plan, ttlSeconds, holdSeconds: 0, isUnfenced, readsValue: true };
     const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
     const verdict = await this.#vote(key, proposal, kept);
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
@@ -203,7 +205,7 @@ export class ConditionalWriter {
   /** @param isPlain true if the key's newest state is known to be a plain write, which the replicas can supply too */
   async #recallByVote(key: string, isPlain: boolean): Promise<Recalled | 'undecided' | undefined> {
     const verdict = await this.#inTurn(key, RECALL);
-    if (verdict.kind === 'waiting' && (isPlain || !verdict.isMinority)) return undefined;
+    if (verdict.kind === 'lost' || (verdict.kind === 'waiting' && (isPlain || !verdict.isMinority))) return undefined;
     return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';
   }
 
@@ -309,6 +311,8 @@ export class ConditionalWriter {
         return undecided('no majority of the voters is answering');
       case 'waiting':
         return this.#blocked(key, verdict);
+      case 'lost':
+        return { kind: 'undecided', why: LOST, blockedMs: verdict.waitMs, isOneKey: true };
       case 'too-long':
         return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
@@ -341,13 +345,7 @@ export class ConditionalWriter {
 }
 
 /** Whether the voters decided the key's newest state. Only they delete, and they don't keep a register for that. */
-function isDecision({
-  decided,
-  newest,
-}: {
-  readonly decided: Decided | undefined;
-  readonly newest: Decided | undefined;
-}): boolean {
+function isDecision({ decided, newest }: Omit<KeyState, 'isAgreed'>): boolean {
   return newest !== undefined && (decided === newest || isDeletion(newest.version));
 }
 

@@ -19,14 +19,15 @@ import {
   type Ballot,
   type Decided,
   entryOf,
-  INHERITED_MARK,
+  holdLeftMs,
   isLive,
   MAX_FORMER,
-  mergedOffers,
+  MIN_FORMER,
   NO_CHANGE_SUFFIX,
   type Told,
   type VoteStep,
 } from '../wire/votes.js';
+import { formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
 import type { PollOutcome, Polls } from './polls.js';
 import { REMEMBERED_MS, type Registers } from './registers.js';
 import type { VoterLink } from './voter-links.js';
@@ -58,6 +59,7 @@ export interface Proposal {
   readonly isUnfenced?: boolean;
   /** The TTL of the value that `plan` is expected to choose. */
   readonly ttlSeconds?: number | undefined;
+  readonly holdSeconds?: number | undefined;
   /**
    * Whether to announce the existing decision to all nodes, because its proposer may have died before announcing it.
    */
@@ -88,7 +90,8 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `full`: the voters have no room. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
- * - `too-long`: the value would expire in `seconds`, which the voter list doesn't allow. Nothing has changed.
+ * - `lost`: no voter has the value's bytes, but it may be held for `waitMs` longer. Nothing has changed.
+ * - `too-long`: the value would be held for `seconds`, which the voter list doesn't allow. Nothing has changed.
  */
 export type ProposalResult =
   | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
@@ -99,21 +102,9 @@ export type ProposalResult =
       readonly lineage: readonly Version[];
     }
   | Extract<PollOutcome, { readonly kind: 'waiting' }>
+  | { readonly kind: 'lost'; readonly waitMs: number }
   | { readonly kind: 'too-long'; readonly seconds: number }
   | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
-
-/** The voters' replies, combined. */
-interface Knowledge {
-  /** The most recently accepted proposal. It may or may not have reached a majority. */
-  readonly decided: Decided | undefined;
-  /**
-   * Whether `decided` is known to be final: every responding voter has accepted it, or one of them reports that a
-   * majority has.
-   */
-  readonly isAgreed: boolean;
-  /** The key's newest state: `decided`, or a later plain write. */
-  readonly newest: Decided | undefined;
-}
 
 /** The step that decided a value, and the voters that have that value. */
 export interface WonVote {
@@ -134,7 +125,7 @@ interface DeciderPorts extends Pick<Ports, 'rng'> {
  * asks a majority to accept the result. Unfinished proposals from other nodes are completed or aborted first. `Polls`
  * carries the messages, and `Registers` is the acceptor on each voter.
  *
- * This node usually knows the key's state already. It then first offers the change, which takes only one round.
+ * A voter usually knows the key's state already. On a short list it first offers the change, which takes one round.
  */
 export class Decider {
   readonly #ports: DeciderPorts;
@@ -191,7 +182,7 @@ export class Decider {
 
   /**
    * Settles a proposal with a `look`, if its plan leaves the current value unchanged. Otherwise returns `undefined`.
-   * Unlike a `prepare`, a `look` doesn't reserve the key, so the losers of a race don't delay each other or the winner.
+   * Unlike a `prepare`, a `look` outranks no ballot, so the losers of a race don't delay each other or the winner.
    */
   async keepWithoutVote(key: string, proposal: Proposal): Promise<ProposalResult | undefined> {
     if (needsVote(proposal)) return undefined;
@@ -209,12 +200,12 @@ export class Decider {
    *
    * @param isRead true for a quorum read, which must also work while voters wait for old claims to expire
    */
-  async look(key: string, isRead = false): Promise<Omit<Knowledge, 'isAgreed'> | undefined> {
+  async look(key: string, isRead = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
     const { clock } = this.#ports;
     const askedMs = clock.nowMs();
     const outcome = await this.#polls.ask({ kind: 'look', key, ballot: LOWEST }, isRead);
     if (outcome.kind !== 'majority') return undefined;
-    const { decided, isAgreed, newest } = knowledgeOf(outcome.told);
+    const { decided, isAgreed, newest } = stateOf(outcome.told);
     if (expiresBetween(newest, askedMs, clock.nowMs())) return undefined;
     const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, clock.nowMs());
     return newest !== decided || (isAgreed && !hasEnded) ? { decided, newest } : undefined;
@@ -249,6 +240,8 @@ class ProposalState {
   /** The next ballot must be higher than this. */
   #above: ClockReading | undefined;
   #mayOffer = true;
+  /** How many versions a new value records. Voters take offers only while nobody competes, so an offer needs few. */
+  #history = MIN_FORMER;
   #needsValue = false;
   #isFull = false;
   /** The value that expired during an earlier attempt. */
@@ -270,12 +263,10 @@ class ProposalState {
   /** Offers the change, if this is the first attempt and this node knows the key's last decision. */
   offer(): Promise<ProposalResult | Again> | undefined {
     const { registers } = this.#ports;
-    if (!this.#mayOffer) return undefined;
+    if (!this.#mayOffer || !this.#polls.takesOffers) return undefined;
     this.#mayOffer = false;
-    const { decided: last, held, isDecided, offers } = registers.look(this.#key);
-    // The store lacks a decision's history, which only the voters are sure to get.
-    const isKnown = last ? isDecided : held === undefined || (this.#polls.isVoter && !isShareable(held.version));
-    if (!isKnown || offers !== undefined) return undefined;
+    const { decided: last, held, isDecided } = registers.look(this.#key);
+    if (last ? !isDecided : held && isShareable(held.version)) return undefined;
     const newest = last ?? held;
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal);
     // After a jump of cluster time, a stored copy may look older than it is. A register's copy never does.
@@ -295,7 +286,7 @@ class ProposalState {
     const ballot = clock.version(this.#self.instance, compareReadings(least, now) > 0 ? least : now);
     const { key, decided, keepsExpiry } = this.#acceptStep(ballot, newest, plan);
     const replacesValue = present !== undefined;
-    const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue, needed: undefined } as const;
+    const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue } as const;
     if (isShareable(ballot) || this.#isTooLong(step) || (step.decided.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES)
       return undefined;
     return this.#polls.offer(step)?.then((outcome) => {
@@ -306,7 +297,7 @@ class ProposalState {
   }
 
   async run(): Promise<ProposalResult | Again> {
-    this.#mayOffer = false;
+    [this.#mayOffer, this.#history] = [false, MAX_FORMER];
     const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
     const ballot = this.#ports.clock.version(origin, this.#above);
     const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
@@ -316,16 +307,43 @@ class ProposalState {
     if (promises.kind !== 'majority') return promises.kind;
     // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';
-    return this.#propose(ballot, knowledgeOf(promises.told), askedMs);
+    const state = stateOf(promises.told);
+    const lost = this.#lostIn(state, promises.told);
+    return lost ? this.#proposeWithout(lost, ballot, askedMs) : this.#propose(ballot, state, askedMs);
+  }
+
+  /**
+   * Returns the last decision if the voters have lost its bytes, as they do when `--max-ttl` is lowered. The poll has
+   * asked all of them. If some are silent, a majority must have had the value, and not merely have missed it.
+   */
+  #lostIn(state: KeyState, told: readonly Told[]): Decided | undefined {
+    const [{ clock, registers }, { decided, newest }] = [this.#ports, state];
+    if (!this.#needsValue || !decided || decided !== newest || !lacksBytes(state, clock.nowMs())) return undefined;
+    const isSure =
+      told.length === this.#polls.list?.voters.length ||
+      told.every((each) => isSame(decided.version, each.decided?.version));
+    return isSure && !this.#proposal.isConcluding && !this.isOpen && !registers.withValue(this.#key, decided).bytes
+      ? decided
+      : undefined;
+  }
+
+  /** A lost value counts as expired, unless somebody may hold it. */
+  async #proposeWithout(lost: Decided, ballot: Ballot, askedMs: number): Promise<ProposalResult | Again> {
+    const waitMs = holdLeftMs(lost, this.#ports.clock.nowMs());
+    const decided = waitMs > 0 ? lost : { ...lost, expiresAtMs: askedMs };
+    // The stored copies of a value may simply expire a little before its votes.
+    if (waitMs > REMEMBERED_MS && (this.#proposal.readsValue || this.#proposal.isToBeTold))
+      return { kind: 'lost', waitMs };
+    return this.#propose(ballot, { decided, isAgreed: false, newest: decided }, askedMs);
   }
 
   /** @param askedMs when the voters were asked for their promises */
-  async #propose(ballot: Ballot, knowledge: Knowledge, askedMs: number): Promise<ProposalResult | Again> {
-    const { decided, newest } = knowledge;
+  async #propose(ballot: Ballot, state: KeyState, askedMs: number): Promise<ProposalResult | Again> {
+    const { decided, newest } = state;
     const earlier = this.#fateOfEarlier(decided);
     if (earlier === 'unknown') return { kind: 'unknown' };
     if (earlier !== undefined)
-      return (await this.#finish(ballot, this.#restated(ballot, knowledge))) ?? changed(this.#key, earlier);
+      return (await this.#finish(ballot, this.#restated(ballot, state))) ?? changed(this.#key, earlier);
     const nowMs = this.#ports.clock.nowMs();
     if (expiresBetween(newest, askedMs, nowMs) && !isSame(newest.version, this.#expired)) {
       this.#expired = newest.version;
@@ -334,7 +352,7 @@ class ProposalState {
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal, nowMs);
     if (present === 'no-bytes') return this.#askForValue();
     const plan = this.#isFull ? 'keep' : this.#proposal.plan(present, newest !== undefined);
-    if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, knowledge, present);
+    if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, state, present);
     return this.#change(ballot, newest, present, plan);
   }
 
@@ -345,7 +363,7 @@ class ProposalState {
   async lookForOwn(): Promise<ProposalResult | undefined> {
     const outcome = await this.#polls.ask({ kind: 'look', key: this.#key, ballot: LOWEST });
     if (outcome.kind !== 'majority') return undefined;
-    const { decided, isAgreed } = knowledgeOf(outcome.told);
+    const { decided, isAgreed } = stateOf(outcome.told);
     if (decided === undefined || !isAgreed) return undefined;
     const earlier = this.#fateOfEarlier(decided);
     if (typeof earlier === 'object') return changed(this.#key, earlier);
@@ -360,10 +378,11 @@ class ProposalState {
    */
   #prepareStep(ballot: Ballot): VoteStep {
     const step = { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue } as const;
-    const { ttlSeconds } = this.#proposal;
+    const { ttlSeconds, holdSeconds } = this.#proposal;
     if (ttlSeconds === undefined || this.isOpen) return step;
     const expiresAtMs = this.#ports.clock.nowMs() + ttlSeconds * 1000;
-    return { ...step, decided: { version: ballot, former: [], ttlSeconds, expiresAtMs, untilMs: expiresAtMs } };
+    const decided = { version: ballot, former: [], ttlSeconds, holdSeconds, expiresAtMs, untilMs: expiresAtMs };
+    return { ...step, decided };
   }
 
   /**
@@ -380,7 +399,7 @@ class ProposalState {
     const own = this.#asked.find((each) => [version, ...former].some((known) => isSame(known, each.decided.version)));
     // If the version history is too short to include the first attempt, there is no way to tell whether that attempt
     // succeeded.
-    const oldest = former.length === MAX_FORMER ? former.at(-1) : undefined;
+    const oldest = former.length >= MIN_FORMER ? former.at(-1) : undefined;
     const isBeyond = oldest !== undefined && compareVersions(oldest, first.decided.version) > 0;
     return own ?? (isBeyond || isForgotten ? 'unknown' : undefined);
   }
@@ -389,8 +408,8 @@ class ProposalState {
    * Makes sure that the current state is decided before reporting it, so that a later read can't return something
    * older.
    */
-  async #keep(ballot: Ballot, knowledge: Knowledge, present: Present): Promise<ProposalResult | Again> {
-    const { decided, isAgreed, newest } = knowledge;
+  async #keep(ballot: Ballot, state: KeyState, present: Present): Promise<ProposalResult | Again> {
+    const { decided, isAgreed, newest } = state;
     const { isToBeTold, isConcluding } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
     if (isToBeTold && !isWhole) return this.#askForValue();
@@ -404,7 +423,7 @@ class ProposalState {
       ? { kind: 'full' }
       : { kind: 'kept', present, version, lineage: lineageOf(decided) };
     if (isCertain && !this.isOpen && !needsVote(this.#proposal)) return verdict;
-    if (gone === undefined) return (await this.#finish(ballot, this.#restated(ballot, knowledge))) ?? verdict;
+    if (gone === undefined) return (await this.#finish(ballot, this.#restated(ballot, state))) ?? verdict;
     // This deletion isn't announced, because watchers would take the expiry for a delete.
     const votes = await this.#accept(ballot, gone);
     return votes.kind === 'majority' ? verdict : votes.kind;
@@ -414,7 +433,7 @@ class ProposalState {
    * Returns what to accept in order to confirm the last decision. A write confirms a deletion with a new one. The store
    * then records that lower ballots have lost, so the voters can forget the key.
    */
-  #restated(ballot: Ballot, { decided, newest }: Knowledge): Decided | undefined {
+  #restated(ballot: Ballot, { decided, newest }: KeyState): Decided | undefined {
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
     return isDeleted && !needsVote(this.#proposal) ? this.#deletion(ballot, decided) : decided;
   }
@@ -464,7 +483,9 @@ class ProposalState {
     const step = this.#acceptStep(ballot, newest, plan);
     const { decided, keepsExpiry } = step;
     if (this.#isTooLong(step))
-      return this.isOpen ? { kind: 'unknown' } : { kind: 'too-long', seconds: decided.ttlSeconds };
+      return this.isOpen
+        ? { kind: 'unknown' }
+        : { kind: 'too-long', seconds: decided.holdSeconds ?? decided.ttlSeconds };
     this.#asked.push({ decided, former: present });
     const votes = await this.#accept(ballot, decided, keepsExpiry);
     if (votes.kind === 'majority') return this.#win(step, present, votes.holders);
@@ -487,7 +508,7 @@ class ProposalState {
   /** Checks a TTL that depends on the current value. The caller checks any other TTL before it proposes. */
   #isTooLong({ decided, keepsExpiry }: WonVote['step']): boolean {
     const isDerived = keepsExpiry === true || (this.#proposal.readsValue === true && !isDeletion(decided.version));
-    return isDerived && decided.ttlSeconds > (this.#polls.list?.longestSeconds ?? 0);
+    return isDerived && (decided.holdSeconds ?? decided.ttlSeconds) > (this.#polls.list?.longestSeconds ?? 0);
   }
 
   #win(step: WonVote['step'], former: Present, holders: readonly VoterLink[] = []): ProposalResult {
@@ -495,7 +516,8 @@ class ProposalState {
     return changed(this.#key, { decided: step.decided, former });
   }
 
-  #value({ ms, logical }: Ballot, newest: Decided | undefined, { bytes, ttlSeconds: ttl }: NewValue): Decided {
+  #value({ ms, logical }: Ballot, newest: Decided | undefined, value: NewValue): Decided {
+    const { bytes, ttlSeconds: ttl } = value;
     const nowMs = this.#ports.clock.nowMs();
     const kept = ttl === KEEP_TTL ? newest : undefined;
     // A kept TTL counts from now, because watchers and older nodes take a value's age from it.
@@ -505,7 +527,8 @@ class ProposalState {
     const expiresAtMs = kept?.expiresAtMs ?? nowMs + 1 + ttlSeconds * 1000;
     const version = { ms, logical, origin: this.#self.id };
     const untilMs = Math.max(expiresAtMs, newest?.untilMs ?? 0);
-    return { version, former: formerOf(newest), ttlSeconds, expiresAtMs, untilMs, bytes };
+    const holdSeconds = this.#polls.knowsHolds ? value.holdSeconds : undefined;
+    return { version, former: formerOf(newest, this.#history), ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes };
   }
 
   /** Builds a deletion. It expires only after the deleted value has expired on every replica. */
@@ -515,7 +538,7 @@ class ProposalState {
     const untilMs = nowMs + ttlSeconds * 1000;
     return {
       version: { ms, logical, origin: DELETED + origin },
-      former: formerOf(newest),
+      former: formerOf(newest, this.#history),
       ttlSeconds,
       expiresAtMs: untilMs,
       untilMs,
@@ -558,62 +581,4 @@ function expiresBetween(newest: Decided | undefined, askedMs: number, nowMs: num
 
 function changed(key: string, { decided, former }: AcceptRequest): ProposalResult {
   return { kind: 'changed', entry: entryOf(key, decided), former };
-}
-
-function lineageOf(decided: Decided | undefined): readonly Version[] {
-  return decided === undefined ? [] : [decided.version, ...decided.former];
-}
-
-function formerOf(newest: Decided | undefined): readonly Version[] {
-  return lineageOf(newest).slice(0, MAX_FORMER);
-}
-
-function isSame(a: Version, b: Version | undefined): boolean {
-  return b !== undefined && compareVersions(a, b) === 0;
-}
-
-/** Returns the offers that have enough takers, as if one more voter had accepted each of them. */
-function countingOffers(replies: readonly Told[]): readonly Told[] {
-  return mergedOffers(replies.flatMap(({ offers = [] }) => offers))
-    .filter(({ takers, needed }) => takers.length >= needed)
-    .map(({ ballot, decided }) => ({ kind: 'told', accepted: ballot, decided }));
-}
-
-function knowledgeOf(replies: readonly Told[]): Knowledge {
-  const told = [...replies, ...countingOffers(replies)];
-  const [first] = told;
-  let last = first;
-  let newest: Decided | undefined;
-  for (const each of told) {
-    if (
-      each.accepted !== undefined &&
-      (last?.accepted === undefined || compareVersions(each.accepted, last.accepted) > 0)
-    )
-      last = each;
-  }
-  const accepted = last?.accepted;
-  const isAgreed =
-    !accepted?.origin.includes(INHERITED_MARK) &&
-    told.every((each) => (accepted === undefined ? each.accepted === undefined : isSame(accepted, each.accepted)));
-  const same = told.filter(
-    (each) => each.decided !== undefined && isSame(each.decided.version, last?.decided?.version),
-  );
-  const isDecided = same.some((each) => each.isDecided);
-  // Voters may compute slightly different expiry times for the same decision. Each is at or after the true expiry, so
-  // use the earliest.
-  const decided = same.map((each) => each.decided).reduce(soonest, undefined);
-  newest = decided;
-  for (const { held } of told) {
-    const isNewer = held !== undefined && (newest === undefined || compareVersions(held.version, newest.version) > 0);
-    if (isNewer) newest = { ...held, former: formerOf(decided) };
-  }
-  return { decided, isAgreed: isAgreed || isDecided, newest };
-}
-
-/** Returns the decision that expires first, with the value if either one has it. */
-function soonest(a: Decided | undefined, b: Decided | undefined): Decided | undefined {
-  if (a === undefined || b === undefined) return a ?? b;
-  const bytes = a.bytes ?? b.bytes;
-  const first = a.expiresAtMs <= b.expiresAtMs ? a : b;
-  return { ...first, untilMs: Math.max(a.untilMs, b.untilMs), ...(bytes && { bytes }) };
 }

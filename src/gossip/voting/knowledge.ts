@@ -5,6 +5,7 @@ import { GIVE_UP_MS } from '../replication/repair/anti-entropy.js';
 import { compareEras, follows, isIn, isLater, keptUnder, type Voter, type VoterList } from '../wire/voter-list.js';
 import { BEGIN_ADVICE, type Blocked, Blocks, blockedText, type KeyHash, LOSS_TEXT } from './blocks.js';
 import type { ClaimsMemory } from './claims-memory.js';
+import { Gaps } from './gaps.js';
 import { type Known, Learning, type LearningParts, type Term } from './learning.js';
 import type { Lessons } from './lessons.js';
 
@@ -97,6 +98,12 @@ export class Knowledge {
   /** Whether this voter itself has learned the decisions and values of all earlier lists. */
   get knowsAll(): boolean {
     return this.#current?.scope === 'all' && this.#current.hasValues;
+  }
+
+  /** Whether this voter has filled a gap that other voters have inherited. They learn from it under the next list. */
+  get hasLateVotes(): boolean {
+    const gaps = this.#current?.gaps;
+    return gaps?.isPassedOn === true && gaps.isFilled && !this.isLearning;
   }
 
   /** Time until the block on all keys ends. It is 0 while this voter is still copying the values. */
@@ -205,7 +212,17 @@ export class Knowledge {
       hasValues: kept === 'all',
       isLearning: isVoter || !hasShare,
       keepsVoting: kept !== 'nothing',
+      gaps: isNext && isVoter && before === this.#current ? this.#gapsAfter(before) : undefined,
     };
+  }
+
+  #gapsAfter({ list, gaps, scope, blocks, isLearning }: Term): Gaps | undefined {
+    const isKept = gaps?.isAwaited(this.#parts.hasExited) && (scope !== 'all' || this.#leftUntil(blocks.endMs) > 0);
+    if (gaps && isKept) gaps.isPassedOn ||= !isLearning;
+    const next = isKept ? gaps : scope === 'all' ? new Gaps(blocks) : undefined;
+    next?.add(list.voters);
+    next?.heard(this.#peers.self.instance);
+    return next;
   }
 
   /**

@@ -6,6 +6,7 @@ import { ceilingMs } from '../ports/timers.js';
 import { isIn, type Voter, type VoterList } from '../wire/voter-list.js';
 import type { Scope } from '../wire/votes.js';
 import { Blocks } from './blocks.js';
+import type { Gaps } from './gaps.js';
 import type { Lessons } from './lessons.js';
 
 /** Delay between requests to one previous voter. */
@@ -39,6 +40,8 @@ export interface Term extends Known {
   isLearning: boolean;
   /** Whether this node knows enough to vote while it is learning. */
   readonly keepsVoting: boolean;
+  /** Set if this process has been on every list since it last knew the whole past. */
+  readonly gaps?: Gaps | undefined;
 }
 
 /** A voter of the previous list, and what this node has learned from it so far. */
@@ -46,10 +49,12 @@ interface Teacher extends Omit<Known, 'hasValues'> {
   readonly voter: Voter;
   /** Whether the voter's own process has answered. Any other answer comes from a data directory. */
   isSameProcess: boolean;
+  /** Whether it has passed on all its votes, so that `blocks` concern only the time before its list. */
+  isIntact?: boolean;
   /** `unknown` until the voter, or the node in its place, has answered. */
   values: 'unknown' | 'none' | 'offered' | 'copied';
   /** Monotonic time at which this node stops waiting for the voter. Set only if the last attempt failed. */
-  giveUpMs: number | undefined;
+  giveUpMs?: number | undefined;
 }
 
 export interface LearningParts {
@@ -106,25 +111,28 @@ export class Learning {
     this.#signal = signal;
     this.#needed = overlapOf(former.length);
     this.#teachers = former.map((voter) => {
-      const teacher: Teacher = {
-        voter,
-        blocks: term.guess,
-        isSameProcess: false,
-        values: 'unknown',
-        giveUpMs: undefined,
-      };
+      const teacher = unasked(voter, term);
       if (parts.peers.voters.nodeOf(voter, former) !== 'self') return teacher;
       const { blocks = term.guess, scope, hasValues } = own ?? {};
       const isSameProcess = voter.instance === self.instance;
-      return { ...teacher, blocks, scope, isSameProcess, values: hasValues ? 'copied' : 'none' };
+      return {
+        ...teacher,
+        blocks,
+        scope,
+        isSameProcess,
+        isIntact: isSameProcess,
+        values: hasValues ? 'copied' : 'none',
+      };
     });
   }
 
   /** Updates the term until there is nothing left to learn. Never rejects. */
   async run(): Promise<void> {
-    const { clock } = this.#parts;
+    const [{ clock, hasExited }, { gaps, list }] = [this.#parts, this.#term];
+    const earlier = gaps?.missing.filter((voter) => !isIn(list.former, voter) && !hasExited(voter)) ?? [];
     this.#judge();
-    for (const teacher of this.#teachers) void this.#learnFrom(teacher);
+    for (const teacher of [...this.#teachers, ...earlier.map((voter) => unasked(voter, this.#term))])
+      void this.#learnFrom(teacher);
     while (this.#term.isLearning && !this.#signal.aborted) {
       await clock.sleep(AGAIN.baseMs, this.#signal);
       this.#judge();
@@ -152,6 +160,9 @@ export class Learning {
   /** Returns false if a request failed. */
   async #ask(teacher: Teacher, member: Member): Promise<boolean> {
     const { clock, lessons } = this.#parts;
+    // This node may be voting by now, so it must not hear of a decision before it has the value.
+    const isLate = teacher.values === 'unknown' && this.#isVoter && !this.#term.isLearning;
+    if (isLate) await lessons.values(member, teacher.voter.instance, this.#signal);
     const isOpen = teacher.values === 'unknown' || teacher.blocks.allMs > clock.monotonicMs();
     if (isOpen && !(await this.#askForDecisions(teacher, member))) return false;
     if (teacher.values !== 'offered' || !this.#lacksValues || !lessons.mayCopyValues) return true;
@@ -167,7 +178,9 @@ export class Learning {
     const { blocks = teacher.blocks } = lesson;
     const isNews = teacher.values === 'unknown' || blocks.allMs < teacher.blocks.allMs - SHORTER_MS;
     const isSameProcess = lesson.instance === teacher.voter.instance;
-    if (isNews) Object.assign(teacher, { blocks, scope: lesson.scope, isSameProcess });
+    const isIntact = isSameProcess && lesson.isIntact === true;
+    if (isNews) Object.assign(teacher, { blocks, scope: lesson.scope, isSameProcess, isIntact });
+    if (isIntact && !this.#signal.aborted) this.#term.gaps?.heard(lesson.instance);
     this.#hasNews ||= isNews;
     const hasValues = lesson.hasValues && isSameProcess;
     if (teacher.values !== 'copied') teacher.values = hasValues ? 'offered' : 'none';
@@ -215,19 +228,23 @@ export class Learning {
    * Stores the learned blocks in the term. If they are no better than the worst case, only a voter that needs them to
    * start voting does so. Other nodes keep their more precise blocks, to teach the next list.
    */
-  #adopt(blocks: Blocks): void {
+  #adopt(taught: Blocks): void {
     const term = this.#term;
+    const blocks = term.gaps?.isFilled ? taught.and(term.gaps.blocks) : taught;
     this.#hasNews = false;
     if (blocks.allMs >= term.guess.allMs && (term.keepsVoting || !this.#isVoter)) return;
     term.blocks = blocks.or(this.#formerVotes);
     term.scope = 'all';
   }
 
-  /** True if too few previous voters still have their values, and no other can answer. */
+  /**
+   * True if too few previous voters still have their values, and no other can answer. If half of them are merely
+   * unreachable, they have every value. A tie-breaker lets the others elect a list without them.
+   */
   get #areValuesLost(): boolean {
     const hasNone = ({ values, voter }: Teacher): boolean => values === 'none' || this.#parts.hasExited(voter);
     const open = this.#teachers.filter((teacher) => teacher.values !== 'copied' && !hasNone(teacher));
-    return this.#teachers.length - open.length >= this.#needed && !open.some((teacher) => this.#mayAnswer(teacher));
+    return (open.length === 0 || open.length < this.#needed) && !open.some((teacher) => this.#mayAnswer(teacher));
   }
 
   async #askAll(): Promise<void> {
@@ -251,6 +268,10 @@ export class Learning {
   }
 }
 
+function unasked(voter: Voter, { guess }: Term): Teacher {
+  return { voter, blocks: guess, isSameProcess: false, values: 'unknown' };
+}
+
 /**
  * Returns the keys that may have a decision that no teacher could pass on. A key is free once both periods are covered:
  *
@@ -262,7 +283,7 @@ function blocksFrom(teachers: readonly Teacher[], guess: Blocks): Blocks {
   const ofHalf = (blocksOf: (teacher: Teacher) => Blocks): Blocks => Blocks.untilFreeIn(needed, teachers.map(blocksOf));
   let earlier = ofHalf(({ scope, blocks }) => (scope === 'votes' ? guess : blocks));
   for (const { scope, blocks } of teachers) if (scope === 'all') earlier = earlier.and(blocks);
-  let unknown = ofHalf(({ blocks }) => blocks).or(earlier);
+  let unknown = ofHalf(({ blocks, isIntact }) => (isIntact ? Blocks.NONE : blocks)).or(earlier);
   // With too few surviving processes, the result depends on data directories, which may be outdated copies. So keep a
   // key blocked as long as any teacher blocks it.
   if (teachers.filter(({ isSameProcess }) => isSameProcess).length < needed) {

@@ -25,6 +25,7 @@ export interface Lesson {
   /** The keys whose decisions the member couldn't pass on. `undefined` if it passed on nothing. */
   readonly blocks: Blocks | undefined;
   readonly scope?: Scope | undefined;
+  readonly isIntact?: boolean | undefined;
   /** Whether it has the values that were written under its list. */
   readonly hasValues: boolean;
   /** Number of decisions that were copied. */
@@ -52,6 +53,8 @@ export class Lessons {
   readonly #positions = new Map<string, number>();
   /** The monotonic times of each process's latest run of failures, keyed by instance. Holds only recent runs. */
   readonly #failures = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
+  /** Cluster time at which this node adopted its list. The ballots of earlier lists are no higher. */
+  #listedMs = Number.POSITIVE_INFINITY;
 
   constructor(
     ports: GossipPorts,
@@ -67,7 +70,7 @@ export class Lessons {
     this.#registers = registers;
     this.#memory = memory;
     this.#repair = repair;
-    peers.voters.changes.subscribe(() => this.#prune());
+    peers.voters.changes.subscribe(() => this.#listChanged());
   }
 
   /**
@@ -116,16 +119,18 @@ export class Lessons {
       const position = this.#positions.get(instance);
       const answer = await this.#ask(member, { ...question, ...(position !== undefined && { position }) });
       if (answer === undefined) return undefined;
-      const { page, waitMs = 0, lacksValues, scope } = answer;
+      const { page, waitMs = 0, lacksValues, scope, isIntact } = answer;
       if (page === undefined) return { instance, blocks: undefined, hasValues: false, records };
-      this.#registers.learn(page.records, page.floor, page.offers);
+      // An offer under an earlier list may have been decided. The member settles it within seconds, so ask again.
+      if (page.offers?.some(({ ms }) => ms <= this.#listedMs)) return undefined;
+      this.#registers.learn(page.records, page.floor);
       // Save the expiry times here too. The voters that saved them may all be replaced before the values expire.
-      this.#memory.covers([...page.records, ...(page.offers ?? [])]);
+      this.#memory.covers(page.records);
       this.#positions.set(instance, page.next);
       records += page.records.length;
       if (!page.isLast) continue;
       const blocks = waitMs > 0 ? Blocks.of(clock.monotonicMs() + waitMs) : Blocks.NONE;
-      return { instance, blocks, scope, hasValues: !lacksValues, records };
+      return { instance, blocks, scope, isIntact, hasValues: !lacksValues, records };
     }
   }
 
@@ -179,7 +184,8 @@ export class Lessons {
     for (const [instance, { lastMs }] of this.#failures) if (lastMs < oldestMs) this.#failures.delete(instance);
   }
 
-  #prune(): void {
+  #listChanged(): void {
+    this.#listedMs = this.#ports.clock.version('').ms;
     const { voters = [], former = [] } = this.#peers.voters.list ?? {};
     for (const instance of this.#positions.keys()) {
       if (!isIn([...voters, ...former], { instance })) this.#positions.delete(instance);

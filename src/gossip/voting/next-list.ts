@@ -20,6 +20,8 @@ export interface Roll {
   readonly zoneOf: ZoneOf;
   /** The voters that an operator or the healer has given up on. */
   readonly writtenOff: readonly Voter[];
+  /** The members that have stopped or died. An earlier list may have dropped them. */
+  readonly departed: readonly Voter[];
   /** Whether the enclave has older nodes or 0.1 nodes. */
   readonly isMixed: boolean;
 }
@@ -45,7 +47,7 @@ export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
   const isSame = voters.length === list.voters.length && voters.every((voter) => isIn(list.voters, voter));
   if (isSame) return away.length === 0 ? swapped(voters, roll) : undefined;
   if (able.length < majorityOf(voters.length)) return undefined;
-  const [departed] = without(electorsOf(list), [...voters, ...writtenOff]);
+  const [departed] = without([...electorsOf(list), ...roll.departed], [...voters, ...writtenOff]);
   return { voters, tieBreaker: voters.length % 2 === 0 ? departed : undefined };
 }
 

@@ -1,24 +1,22 @@
-import { majorityOf, overlapOf } from '../basics/majority.js';
+import { majorityOf } from '../basics/majority.js';
 import { compareVersions } from '../basics/version.js';
 import { isAvailableFor } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import { type Deadline, Deadlines } from '../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
-import type { VoterList } from '../wire/voter-list.js';
+import { electorsOf, isIn, type VoterList } from '../wire/voter-list.js';
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../wire/votes.js';
 import { withBytes } from '../wire/votes.js';
-import { OfferPoll } from './offer-poll.js';
+import { lacksBytes, stateOf } from './key-state.js';
 import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
 
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
-/** After a voter answers an offer late, this node skips offers that need all voters for this long. */
-const TWO_ROUNDS_MS = 5000;
 
 /**
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
- * - `refused`: a voter has promised a higher ballot, or has reserved the key for another proposer.
+ * - `refused`: a voter has promised a higher ballot.
  * - `full`: the voters have no room for the value.
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
@@ -32,96 +30,88 @@ export type PollOutcome =
   | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
   | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
 
-/**
- * - `void`: the offer can never be decided.
- * - `contested`: another proposal got in its way, but it may still be decided.
- */
-export type OfferOutcome = PollOutcome | { readonly kind: 'void' | 'contested' };
+/** `void` means that the offer can never be decided. After any other failure, it still may be. */
+export type OfferOutcome = PollOutcome | { readonly kind: 'void' };
 
-/**
- * Counts the votes for one step. For each voter that fails or refuses, it asks another.
- *
- * All nodes ask the same voter first, called the lead. If proposers race for a key, the lead promises to one of them
- * and refuses the others. They stop at once, without voting themselves, so enough voters stay free for the winner. This
- * only saves time: any majority can decide, with or without the lead.
- */
+interface PollRules {
+  /** The number of votes that the step needs. */
+  readonly needed: number;
+  /** How many of the first voters have accepted the step's value already. */
+  readonly accepted?: number;
+  /** See `Polls.ask`. */
+  readonly countsWaiting?: boolean;
+  /** If this returns true for the replies of a majority, the poll asks the other voters too. */
+  readonly wantsMore?: ((told: readonly Told[]) => boolean) | undefined;
+}
+
+/** Counts the votes for one step. For each voter that fails, it asks another. */
 class Poll implements Asking {
   readonly step: VoteStep;
-  /** All voters, in the order in which they are asked. The first is the lead. */
+  /** The voters that have accepted the step's value. */
+  readonly holders: VoterLink[];
+  /** The voters, in the order in which they are asked. */
   readonly #links: readonly VoterLink[];
-  #asked = 0;
+  #asked: number;
   /** The voters that were asked and haven't answered. */
   readonly #pending: VoterLink[] = [];
-  readonly #needed: number;
+  readonly #rules: PollRules;
   readonly #told: Told[] = [];
-  #taken = 0;
-  #holders: readonly VoterLink[] | undefined;
+  #declined = 0;
   #promised: Ballot | undefined;
   #isFull = false;
   /** Number of voters that haven't answered `unsaved`. */
   #able: number;
-  /** Set during a `prepare`, until the lead answers or `LATE_MS` has passed. */
-  #waitsForLead: boolean;
   #waitMs = 0;
   #keyWaitMs = 0;
   /** Number of voters that are waiting. */
   #waiting = 0;
-  readonly #countsWaiting: boolean;
   #isLate = false;
   #settle: ((outcome: PollOutcome) => void) | undefined;
 
-  constructor(
-    step: VoteStep,
-    links: readonly VoterLink[],
-    countsWaiting: boolean,
-    settle: (outcome: PollOutcome) => void,
-  ) {
-    this.#countsWaiting = countsWaiting;
+  constructor(step: VoteStep, links: readonly VoterLink[], rules: PollRules, settle: (outcome: PollOutcome) => void) {
     this.step = step;
     this.#links = links;
-    this.#needed = majorityOf(links.length);
+    this.#rules = rules;
+    this.#asked = rules.accepted ?? 0;
+    this.holders = links.slice(0, this.#asked);
     this.#able = links.length;
-    this.#waitsForLead = step.kind === 'prepare';
     this.#settle = settle;
-  }
-
-  /** Counts the first voters as having accepted the step's value already. */
-  skip(count: number): void {
-    this.#holders = this.#links.slice(0, count);
-    this.#asked = count;
-    this.#taken = count;
   }
 
   get isOver(): boolean {
     return this.#settle === undefined;
   }
 
+  get haveAllDeclined(): boolean {
+    return this.#declined === this.#asked;
+  }
+
+  get #votes(): number {
+    return this.#told.length + this.holders.length;
+  }
+
   /** Ends the poll if its outcome is certain. Otherwise asks as many more voters as it needs. */
   advance(): void {
+    const { needed, wantsMore } = this.#rules;
     const open = this.#links.length - this.#asked + this.#pending.length;
-    if (this.#taken >= this.#needed)
-      this.#end({ kind: 'majority', told: this.#told, ...(this.#holders && { holders: this.#holders }) });
-    else if (this.#taken + open < this.#needed) this.#end(this.#failure);
-    while (!this.isOver && this.#wantsNextVoter()) {
-      const link = this.#links[this.#asked++] as VoterLink;
+    const isShort = this.#votes >= needed && wantsMore?.(this.#told) === true;
+    this.#isLate ||= isShort;
+    if (this.#votes >= needed && !(isShort && open > 0))
+      this.#end({ kind: 'majority', told: this.#told, holders: this.holders });
+    else if (this.#votes + open < needed) this.#end(this.#failure);
+    while (!this.isOver && (this.#isLate || this.#votes + this.#pending.length < needed)) {
+      const link = this.#links[this.#asked];
+      if (link === undefined) return;
+      this.#asked++;
       this.#pending.push(link);
       link.ask(this);
     }
-  }
-
-  #wantsNextVoter(): boolean {
-    const next = this.#links[this.#asked];
-    if (next === undefined) return false;
-    // This node's own vote needs no round trip, so it can wait for the lead at no cost.
-    if (this.#waitsForLead) return this.#asked === 0 || (this.#asked < this.#needed && !next.isSelf);
-    return this.#isLate || this.#taken + this.#pending.length < this.#needed;
   }
 
   /** Called when `LATE_MS` has passed without a result. */
   late(): void {
     for (const link of this.#pending) link.markSilent();
     this.#isLate = true;
-    this.#waitsForLead = false;
     this.advance();
   }
 
@@ -131,17 +121,21 @@ class Poll implements Asking {
     this.#pending.splice(this.#pending.indexOf(link), 1);
     if (result?.kind === 'waiting' || (result === undefined && link.waitMs > 0)) this.#addWaiting(link, result?.waitMs);
     if (result !== undefined) this.#count(link, result);
-    if (this.#waitsForLead && link === this.#links[0]) {
-      this.#waitsForLead = false;
-      if (result?.kind === 'refused') this.#end(this.#failure);
-    }
-    this.advance();
+    if (result !== undefined && this.#hasLost(result)) this.#end(this.#failure);
+    else this.advance();
+  }
+
+  /** Whether another proposal is ahead. Asking more voters would only delay it, and leave this one's outcome open. */
+  #hasLost(result: StepResult): boolean {
+    const { kind, ballot } = this.step;
+    if (kind === 'offer') return result.kind !== 'accepted';
+    return kind === 'prepare' && result.kind === 'refused' && compareVersions(result.promised, ballot) > 0;
   }
 
   #count(link: VoterLink, result: StepResult): void {
-    if (result.kind === 'told' || result.kind === 'accepted') this.#taken++;
     if (result.kind === 'told') this.#told.push(result);
-    if (result.kind === 'accepted') this.#holders = [...(this.#holders ?? []), link];
+    if (result.kind === 'accepted') this.holders.push(link);
+    if (result.kind === 'declined') this.#declined++;
     if (result.kind === 'full') this.#isFull = true;
     if (result.kind === 'unsaved') this.#able--;
     if (result.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
@@ -152,20 +146,18 @@ class Poll implements Asking {
     this.#waiting++;
     if (keyWaitMs === undefined) this.#waitMs = Math.max(this.#waitMs, link.waitMs);
     else this.#keyWaitMs = Math.max(this.#keyWaitMs, keyWaitMs);
-    if (!this.#countsWaiting) return;
-    this.#taken++;
-    this.#told.push({ kind: 'told' });
+    if (this.#rules.countsWaiting) this.#told.push({ kind: 'told' });
   }
 
   get #failure(): PollOutcome {
-    if (this.#able < this.#needed) return { kind: 'unsaved' };
+    if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined) return { kind: 'refused', promised: this.#promised };
     if (this.#waiting === 0) return { kind: this.#isFull ? 'full' : 'silent' };
     return {
       kind: 'waiting',
       waitMs: Math.max(this.#waitMs, this.#keyWaitMs),
       ...(this.#keyWaitMs > this.#waitMs && { isOneKey: true }),
-      ...(this.#links.length - this.#waiting >= this.#needed && { isMinority: true }),
+      ...(this.#links.length - this.#waiting >= this.#rules.needed && { isMinority: true }),
     };
   }
 
@@ -189,9 +181,7 @@ export class Polls {
   readonly #peers: Peers;
   readonly #voters: VotersView;
   /** Running polls, which ask more voters after `LATE_MS`. Bounded by the number of decisions in progress. */
-  readonly #late: Deadlines<Poll | OfferPoll>;
-  /** Monotonic time until which offers that need all voters are skipped. */
-  #twoRoundsMs = Number.NEGATIVE_INFINITY;
+  readonly #late: Deadlines<Poll>;
   /** One link for each voter in `#list`. */
   #links: readonly VoterLink[] = [];
   #list: VoterList | undefined;
@@ -216,37 +206,45 @@ export class Polls {
   ask(step: VoteStep, countsWaiting = false): Promise<PollOutcome> {
     const { list, mayUseList } = this.#voters;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
-    return this.#poll(step, askingOrder(this.#linksOf(list)), countsWaiting);
+    const wantsMore = step.withValue ? this.#lacksBytes : undefined;
+    const rules = { needed: majorityOf(list.voters.length), countsWaiting, wantsMore };
+    return new Promise((resolve) => this.#poll(step, askingOrder(this.#linksOf(list)), rules, resolve));
   }
 
-  /** Whether this node is on the list. */
-  get isVoter(): boolean {
-    return this.list !== undefined && this.#linksOf(this.list).some(({ isSelf }) => isSelf);
+  readonly #lacksBytes = (told: readonly Told[]): boolean => lacksBytes(stateOf(told), this.#clock.nowMs());
+
+  /** A voter of an earlier release treats every value as a claim, so it needs a TTL limit that allows them all. */
+  get knowsHolds(): boolean {
+    return this.#peers.voters.allSupport('holds');
   }
 
   /**
-   * Tries to decide an `offer` step in one round. Returns `undefined`, and sends nothing, if that isn't possible now.
-   *
-   * An offer counts once half of the list has taken it. If this voter and one other are enough for that, the others
-   * accept it at once, and this voter's accept completes the majority. Otherwise it is decided if all voters take it.
+   * Whether this voter and one other are half of the list. A sole voter sends no messages, so it has no round to save.
+   * Two of four voters could elect the next list with a tie-breaker, without seeing an offer between the other two.
    */
-  offer(offer: VoteStep): Promise<OfferOutcome> | undefined {
-    const { list, mayUseList, acceptor } = this.#voters;
-    const { isVoter } = this;
-    if (list === undefined || !mayUseList || !takesOffers(list, isVoter) || !this.#peers.voters.knowsOffers)
-      return undefined;
+  get takesOffers(): boolean {
+    const { list, mayUseList } = this.#voters;
+    if (list === undefined || !mayUseList || !this.#peers.voters.allSupport('offers')) return false;
+    return list.voters.length > 1 && electorsOf(list).length <= 4 && isIn(list.voters, this.#peers.self);
+  }
+
+  /**
+   * Tries to decide an `offer` step in one round: the others accept it first, and this voter completes the majority.
+   * Returns `undefined`, and sends nothing, if that isn't possible now.
+   */
+  offer(step: VoteStep): Promise<OfferOutcome> | undefined {
+    const { list, acceptor } = this.#voters;
+    if (list === undefined || !this.takesOffers) return undefined;
     const links = askingOrder(this.#linksOf(list));
-    const others = links.filter((link) => this.#isAvailable(link));
-    if (isVoter && !acceptor.mayTake(offer)) return undefined;
-    const half = overlapOf(links.length);
-    if (isVoter && half <= 2) {
-      const count = majorityOf(links.length) - 1;
-      if (others.length < count || !acceptor.vouch(offer)) return undefined;
-      return this.#offer({ ...offer, needed: 1 }, links, others.slice(0, count), others.slice(count));
-    }
-    const areAllThere =
-      others.length + Number(isVoter) === links.length && this.#clock.monotonicMs() >= this.#twoRoundsMs;
-    return areAllThere ? this.#offer({ ...offer, needed: half }, links, links, []) : undefined;
+    const [others, needed] = [links.filter((link) => this.#isAvailable(link)), majorityOf(links.length)];
+    if (others.length < needed - 1 || !acceptor.vouch(step)) return undefined;
+    return new Promise((resolve) => {
+      this.#poll(step, others, { needed: needed - 1 }, (outcome, { holders, haveAllDeclined }) => {
+        if (holders.length === 0) return resolve(haveAllDeclined ? { kind: 'void' } : outcome);
+        const order = [...new Set([...holders, ...links])];
+        this.#poll({ ...step, kind: 'accept' }, order, { needed, accepted: holders.length }, resolve);
+      });
+    });
   }
 
   /**
@@ -281,44 +279,19 @@ export class Polls {
     return member?.extension?.instance === voter.instance && isAvailableFor(member, 'offers');
   }
 
-  #offer(
+  #poll(
     step: VoteStep,
     links: readonly VoterLink[],
-    first: readonly VoterLink[],
-    spare: readonly VoterLink[],
-  ): Promise<OfferOutcome> {
-    return new Promise((resolve) => {
-      const poll: OfferPoll = new OfferPoll(step, spare, () => {
-        this.#late.delete(deadline);
-        if (poll.isOver) resolve(this.#afterOffer(poll, links));
-        else deadline = this.#late.add(poll);
-      });
-      let deadline = this.#late.add(poll);
-      poll.ask(first);
+    rules: PollRules,
+    settle: (outcome: PollOutcome, poll: Poll) => void,
+  ): void {
+    const poll: Poll = new Poll(step, links, rules, (outcome) => {
+      if (deadline !== undefined) this.#late.delete(deadline);
+      settle(outcome, poll);
     });
-  }
-
-  #afterOffer(poll: OfferPoll, links: readonly VoterLink[]): OfferOutcome | Promise<PollOutcome> {
-    const { step, takers } = poll;
-    if (takers.length === links.length) return { kind: 'majority', told: [], holders: takers };
-    if (poll.pending.length > 0 && !poll.isContested) this.#twoRoundsMs = this.#clock.monotonicMs() + TWO_ROUNDS_MS;
-    if (!poll.counts) return { kind: poll.isVoid ? 'void' : 'contested' };
-    const order = new Set([...takers, ...links.filter(({ isSelf }) => isSelf), ...askingOrder(links)]);
-    return this.#poll({ ...step, kind: 'accept' }, [...order], false, step.needed === 1 ? takers.length : 0);
-  }
-
-  /** @param accepted how many of the first `links` have accepted the step's value already */
-  #poll(step: VoteStep, links: readonly VoterLink[], countsWaiting: boolean, accepted = 0): Promise<PollOutcome> {
-    return new Promise((resolve) => {
-      const poll = new Poll(step, links, countsWaiting, (outcome) => {
-        if (deadline !== undefined) this.#late.delete(deadline);
-        resolve(outcome);
-      });
-      let deadline: Deadline<Poll | OfferPoll> | undefined;
-      if (accepted > 0) poll.skip(accepted);
-      poll.advance();
-      if (!poll.isOver) deadline = this.#late.add(poll);
-    });
+    let deadline: Deadline<Poll> | undefined;
+    poll.advance();
+    if (!poll.isOver) deadline = this.#late.add(poll);
   }
 
   #linksOf(list: VoterList): readonly VoterLink[] {
@@ -336,23 +309,7 @@ export class Polls {
 
 const NO_BYTES = new Uint8Array(0);
 
-/**
- * Whether offers can be used under this list. A sole voter sends no messages, so it has no round to save.
- *
- * A tie-breaker makes offers unsafe: with it, half of the voters can elect the next list without seeing an offer that
- * the other half has taken. The exception is an offer between the only two voters, because both see it.
- */
-function takesOffers({ voters, tieBreaker }: VoterList, isVoter: boolean): boolean {
-  return voters.length > 1 && (tieBreaker === undefined || (voters.length === 2 && isVoter));
-}
-
-/**
- * Returns the voters in list order, with two exceptions. Silent voters go last. And unless this node is the lead, it
- * takes the last place of the first majority, because its own vote needs no round trip.
- */
+/** Returns the voters in list order. But this node goes first, because it needs no round trip, and silent ones last. */
 function askingOrder(links: readonly VoterLink[]): readonly VoterLink[] {
-  const order = links.toSorted((a, b) => Number(a.isSilent) - Number(b.isSilent));
-  const own = order.findIndex(({ isSelf }) => isSelf);
-  if (own > 0) order.splice(majorityOf(order.length) - 1, 0, ...order.splice(own, 1));
-  return order;
+  return links.toSorted((a, b) => Number(b.isSelf) - Number(a.isSelf) || Number(a.isSilent) - Number(b.isSilent));
 }

@@ -1,5 +1,6 @@
 import { Node, Yallist } from 'yallist';
 import { type Entry, endOf } from '../basics/entry.js';
+import { MAX_VALUE_BYTES } from '../basics/limits.js';
 import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../basics/version.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { Metrics, Timer } from '../ports/ports.js';
@@ -12,11 +13,8 @@ import {
   type Decided,
   INHERITED_MARK,
   isLive,
-  type KeyOffer,
-  MAX_FORMER,
-  mergedOffers,
+  MIN_FORMER,
   NO_CHANGE_SUFFIX,
-  type Offer,
   type RegisterRecord,
   type StepResult,
   type Told,
@@ -44,10 +42,8 @@ const SHARED_MS = 1000;
 /** Limits on the records and value bytes in one reply to a new voter. */
 const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
 
-/** After a `prepare`, other proposers are refused for this long, so that the first one can finish. */
-const COURTESY_MS = 25;
 /**
- * After refusing a `prepare`, a voter declines offers for that key for this long. Otherwise one-round offers could
+ * After refusing a proposer, a voter declines offers for that key for this long. Otherwise one-round offers could
  * starve a proposer that needs two rounds.
  */
 const CONTESTED_MS = 250;
@@ -68,13 +64,9 @@ interface Register {
   /** The value of `#lists` when this voter accepted the value. 0 if it copied the value from another voter. */
   acceptedUnder: number;
   decided: Decided | undefined;
-  /** The offers above `accepted`. This voter takes one at a time, but may learn more. Never empty. */
-  offers: readonly Offer[] | undefined;
-  /** Set from a `prepare` until the next value. */
-  isReserved: boolean;
-  /** Monotonic time of the last refused `prepare`. */
+  /** Monotonic time of the last refused `prepare` or `accept`. */
   contestedMs: number | undefined;
-  /** The highest TTL limit under which this register has accepted a value. */
+  /** The longest TTL that a proposal may have had when this register accepted a value. */
   longestSeconds: number;
   /** Monotonic time of the last step. */
   steppedMs: number;
@@ -95,7 +87,7 @@ interface Register {
  * A live value keeps its register, because the store's copy may expire early if a clock has jumped.
  */
 export class Registers {
-  /** Called if a key's accepted or offered value doesn't reach the store, for example because its proposer died. */
+  /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
   onUnshared: ((key: string, valueBytes: number) => void) | undefined;
   onForgotten: ((key: string) => void) | undefined;
   readonly #clock: ClusterClock;
@@ -112,6 +104,7 @@ export class Registers {
   #serials = 1;
   /** Counts the voter lists. */
   #lists = 1;
+  /** The list's TTL limit, or the longest TTL of a value under this list. Only held values obey the limit. */
   #longestSeconds = FIRST_LONGEST_S;
   /** The highest offer that this voter has taken from each proposer under this list. Bounded by `MAX_OFFERERS`. */
   readonly #taken = new Map<string, Ballot>();
@@ -141,29 +134,18 @@ export class Registers {
     );
   }
 
-  get(key: string): (RegisterRecord & Pick<Told, 'offers'>) | undefined {
+  get(key: string): RegisterRecord | undefined {
     return this.#registers.get(key)?.value;
   }
 
-  /** Yields the accepted and offered values that haven't been replaced by a later write or delete in the store. */
+  /** Yields the accepted values that haven't been replaced by a later write or delete in the store. */
   *current(): Generator<RegisterRecord, void, undefined> {
-    for (const register of this.#changes) {
-      if (!this.isReplaced(register)) yield register;
-      for (const { decided } of register.offers ?? []) yield { key: register.key, decided };
-    }
+    for (const register of this.#changes) if (!this.isReplaced(register)) yield register;
   }
 
-  /** Returns the local time at which the last open offer expires, or 0. */
-  get offersEndMs(): number {
-    const offers = this.#unshared.flatMap(({ key, offers: open = [] }) =>
-      open.filter(({ decided }) => !this.#isShared({ key, decided })),
-    );
-    return offers.reduce((endMs, { decided }) => Math.max(endMs, decided.untilMs), 0);
-  }
-
-  /** Returns the keys whose accepted or offered value hasn't reached the store. */
+  /** Returns the keys whose accepted value hasn't reached the store. */
   unsharedKeys(): readonly string[] {
-    return this.#unshared.filter((each) => each.offers !== undefined || !this.#isShared(each)).map(({ key }) => key);
+    return this.#unshared.filter((each) => this.#isOpen(each)).map(({ key }) => key);
   }
 
   isReplaced({ key, decided }: RegisterRecord): boolean {
@@ -192,13 +174,13 @@ export class Registers {
     const promised = register?.promised ?? this.#floor;
     const order = compareVersions(ballot, promised);
     if (kind === 'offer' && order <= 0) return this.#mayHaveTaken(ballot) ? { kind: 'refused', promised } : DECLINED;
-    if (order < 0 || (kind !== 'accept' && this.#isAwaited(register, ballot))) return this.#refuse(step, register);
+    if (order < 0) return this.#refuse(register);
     if (kind === 'accept') return this.#accept(step, node);
     return kind === 'offer' ? this.#consider(step, node, mayTakeOffer) : this.#prepare(step, register);
   }
 
-  #refuse({ kind }: VoteStep, register: Register | undefined): StepResult {
-    if (kind === 'prepare' && register !== undefined) register.contestedMs = this.#clock.monotonicMs();
+  #refuse(register: Register | undefined): StepResult {
+    if (register !== undefined) register.contestedMs = this.#clock.monotonicMs();
     return { kind: 'refused', promised: register?.promised ?? this.#floor };
   }
 
@@ -223,12 +205,16 @@ export class Registers {
     const register = this.#registers.get(key)?.value;
     if (register?.decided?.bytes === undefined || compareVersions(register.decided.version, version) !== 0)
       return result;
-    if (!this.#isShared(register)) {
-      this.#store.countBeside(-this.#bytes);
-      store();
-      this.#store.countBeside(this.#bytes);
-    }
+    if (!this.#isShared(register)) this.#uncounted(store);
     if (this.#isShared(register)) this.#dropValue(register);
+    return result;
+  }
+
+  /** Runs `work` while the registers don't count towards the storage cap. */
+  #uncounted<T>(work: () => T): T {
+    this.#store.countBeside(-this.#bytes);
+    const result = work();
+    this.#store.countBeside(this.#bytes);
     return result;
   }
 
@@ -243,9 +229,9 @@ export class Registers {
    */
   vouch(step: VoteStep): boolean {
     const node = this.#registers.get(step.key);
-    const isFree = node === undefined ? this.#hasRoomFor(step, true) : !this.#isAwaited(node.value, step.ballot);
+    const hasRoom = node !== undefined || this.#hasRoomFor(step, true);
     const isHigher = compareVersions(step.ballot, node?.value.promised ?? this.#floor) > 0;
-    if (!isFree || !isHigher || !this.#fits(step, node?.value)) return false;
+    if (!hasRoom || !isHigher || !this.#fits(step, node?.value)) return false;
     this.#promise((node ?? this.#add(step.key, step.ballot)).value, step);
     return true;
   }
@@ -257,11 +243,12 @@ export class Registers {
   commit(step: VoteStep): Decided | undefined {
     const { key, ballot, decided } = step;
     const register = this.#registers.get(key)?.value;
-    const offered = register?.offers?.find((offer) => isSame(offer.decided, decided))?.decided;
-    const own = isSame(register?.decided, decided) ? register?.decided : offered;
+    const own = isSame(register?.decided, decided) ? register?.decided : undefined;
     const whole = own ?? (decided?.bytes && withOwnExpiry(step, register?.decided));
     if (decided === undefined || whole === undefined) return undefined;
-    if (register !== undefined || this.#hasRoomFor(step, false)) this.#copy({ key, accepted: ballot, decided: whole });
+    // A majority has the value already, so a full voter needn't keep it.
+    const record = { key, accepted: ballot, decided: this.#canStore(key, whole) ? whole : withoutValue(whole) };
+    if (register !== undefined || this.#hasRoomFor(step, false)) this.#copy(record);
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }
@@ -286,23 +273,21 @@ export class Registers {
     // The learner would keep a finished key until its own next sweep.
     if (from === 0) this.#forget();
     const records: RegisterRecord[] = [];
-    const offers: KeyOffer[] = [];
     const resumed = this.#pageEnds.get(from);
     this.#pageEnds.delete(from);
     let node = resumed?.value.serial === from && resumed.list === this.#changes ? resumed : this.#changes.head;
     let [last, bytes] = [node, 0];
     for (; node !== undefined && records.length < PAGE.records && bytes < PAGE.bytes; node = node.next) {
-      const { key, serial, accepted, decided, offers: open = [] } = node.value;
-      if (serial <= from || (accepted === undefined && open.length === 0)) continue;
-      offers.push(...open.map((offer) => ({ key, ...offer })));
+      const { key, serial, accepted, decided } = node.value;
+      if (serial <= from || accepted === undefined) continue;
       records.push({ key, accepted, decided });
-      bytes += key.length + sizeOf(decided) + offerBytesOf(node.value);
+      bytes += key.length + sizeOf(decided) + (decided?.former.length ?? 0) * VERSION_BYTES;
       last = node;
     }
     const next = records.length > 0 && last !== undefined ? last.value.serial : from;
     if (this.#pageEnds.size >= MAX_LEARNERS) this.#pageEnds.clear();
     if (node !== undefined && last !== undefined) this.#pageEnds.set(next, last);
-    return { records, ...(offers.length > 0 && { offers }), next, isLast: node === undefined, floor: this.#floor };
+    return { records, next, isLast: node === undefined, floor: this.#floor };
   }
 
   listChanged(longestSeconds: number): void {
@@ -312,13 +297,9 @@ export class Registers {
   }
 
   /** Merges records from another voter. */
-  learn(records: readonly RegisterRecord[], floor: Ballot, offers: readonly KeyOffer[] = []): void {
+  learn(records: readonly RegisterRecord[], floor: Ballot): void {
     if (compareVersions(floor, this.#floor) > 0) this.#floor = floor;
     for (const record of records) this.#copy(record);
-    for (const { key, ...offer } of offers) {
-      const node = this.#registers.get(key) ?? this.#add(key, this.#floor);
-      if (compareVersions(offer.ballot, node.value.accepted ?? LOWEST) > 0) this.#addOffer(node, offer);
-    }
   }
 
   #copy({ key, accepted, decided }: RegisterRecord): void {
@@ -339,15 +320,6 @@ export class Registers {
     this.#sharing = undefined;
   }
 
-  /**
-   * Whether another proposer has just prepared this key and is about to send its `accept`. That proposer is allowed to
-   * finish, so that competing proposers don't block each other forever.
-   */
-  #isAwaited(register: Register | undefined, { origin }: Ballot): boolean {
-    if (!register?.isReserved) return false;
-    return register.promised.origin !== origin && this.#clock.monotonicMs() - register.steppedMs < COURTESY_MS;
-  }
-
   #prepare(step: VoteStep, known: Register | undefined): StepResult {
     if (known === undefined && !this.#hasRoomFor(step, step.decided !== undefined)) return { kind: 'full' };
     const register = known ?? this.#add(step.key, step.ballot).value;
@@ -355,9 +327,8 @@ export class Registers {
     return this.#tell(step, register);
   }
 
-  #promise(register: Register, { kind, ballot }: VoteStep): void {
+  #promise(register: Register, { ballot }: VoteStep): void {
     register.promised = ballot;
-    register.isReserved = kind === 'prepare';
     register.steppedMs = this.#clock.monotonicMs();
     if (!ballot.origin.endsWith(NO_CHANGE_SUFFIX)) this.#raise(register, ballot);
   }
@@ -366,35 +337,28 @@ export class Registers {
    * Takes or declines an offer. Promises its ballot either way, so that a duplicate of a declined offer is never taken.
    */
   #consider(step: VoteStep, known: Node<Register> | undefined, mayTake: boolean): StepResult {
-    const { key, ballot, needed = 0 } = step;
+    const { key, ballot } = step;
     if (known === undefined && !this.#hasRoomFor(step, true)) {
       this.#floor = ballot;
       return DECLINED;
     }
     const node = known ?? this.#add(key, ballot);
     this.#promise(node.value, step);
-    const decided = withOwnExpiry(step, node.value.decided);
-    if (!mayTake || decided === undefined || !this.#fits(step, node.value)) return DECLINED;
+    if (!mayTake || !this.#fits(step, node.value)) return DECLINED;
     if (!this.#mayHaveTaken(ballot)) this.#taken.set(ballot.origin, ballot);
-    if (needed <= 1) return this.#accept(step, node);
-    this.#addOffer(node, { ballot, decided, needed, takers: [this.#instance] });
-    return { kind: 'taken' };
+    return this.#accept(step, node);
   }
 
   /** Whether the proposer would have made the same offer after hearing what this voter knows. */
   #fits({ key, decided, replacesValue }: VoteStep, register: Register | undefined): boolean {
-    if (decided === undefined || register?.offers !== undefined || !this.#canStore(key, decided)) return false;
+    if (decided === undefined || !this.#canStore(key, decided)) return false;
     const own = register?.decided;
     if (own !== undefined && !continuesHistory(decided, own)) return false;
-    const newest = this.#tell({ key }, register).held ?? own;
+    const { held } = this.#tell({ key }, register);
+    const newest = own === undefined || (held && compareVersions(held.version, own.version) > 0) ? held : own;
     if (newest === undefined) return true;
     const order = compareVersions(newest.version, decided.former[0] ?? LOWEST);
     return order < 0 || (order === 0 && isLive(newest, this.#clock.nowMs()) === replacesValue);
-  }
-
-  #addOffer(node: Node<Register>, offer: Offer): void {
-    node.value.offers = mergedOffers([...(node.value.offers ?? []), offer]);
-    this.#changed(node, offer.ballot, offer.decided);
   }
 
   #raise(register: Register, version: Version): void {
@@ -406,9 +370,10 @@ export class Registers {
   #accept(step: VoteStep, known: Node<Register> | undefined): StepResult {
     const { key, ballot } = step;
     const decided = withOwnExpiry(step, known?.value.decided);
-    const fits = this.#canStore(key, decided) || isSame(known?.value.decided, decided);
-    if (!fits || (known === undefined && !this.#hasRoomFor(step, false))) return { kind: 'full' };
-    this.#set(known ?? this.#add(key, ballot), ballot, decided);
+    const own = isSame(known?.value.decided, decided) ? known?.value.decided : undefined;
+    if (!(own || this.#canStore(key, decided)) || !(known || this.#hasRoomFor(step, false))) return { kind: 'full' };
+    // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
+    this.#set(known ?? this.#add(key, ballot), ballot, own && decided ? withBytes(decided, own.bytes) : decided);
     return { kind: 'accepted' };
   }
 
@@ -425,7 +390,7 @@ export class Registers {
   }
 
   /** Updates what the register counts towards the storage cap. */
-  #count(register: Register, bytes = bytesOf(register.key, register.decided) + offerBytesOf(register)): void {
+  #count(register: Register, bytes = bytesOf(register.key, register.decided)): void {
     this.#store.countBeside(bytes - register.bytes);
     this.#bytes += bytes - register.bytes;
     register.bytes = bytes;
@@ -440,8 +405,6 @@ export class Registers {
       accepted: undefined,
       acceptedUnder: 0,
       decided: undefined,
-      offers: undefined,
-      isReserved: false,
       contestedMs: undefined,
       longestSeconds: 0,
       steppedMs: this.#clock.monotonicMs(),
@@ -458,21 +421,12 @@ export class Registers {
 
   #set(node: Node<Register>, ballot: Ballot, decided: Decided | undefined): void {
     const register = node.value;
-    const offers = register.offers?.filter((offer) => compareVersions(offer.ballot, ballot) > 0);
-    register.offers = offers?.length ? offers : undefined;
+    this.#longestSeconds = Math.max(this.#longestSeconds, decided?.holdSeconds === undefined ? 0 : decided.ttlSeconds);
     register.accepted = ballot;
     register.acceptedUnder = this.#lists;
     register.longestSeconds = Math.max(register.longestSeconds, this.#longestSeconds);
     register.decided = decided;
-    this.#changed(node, ballot, decided);
-  }
-
-  #changed(node: Node<Register>, ballot: Ballot, decided: Decided | undefined): void {
-    const register = node.value;
-    if (compareVersions(ballot, register.promised) >= 0) {
-      register.promised = ballot;
-      register.isReserved = false;
-    }
+    if (compareVersions(ballot, register.promised) > 0) register.promised = ballot;
     this.#count(register);
     if (decided !== undefined) this.#raise(register, decided.version);
     register.serial = this.#serials++;
@@ -503,26 +457,30 @@ export class Registers {
     return !decided || (known !== undefined && compareVersions(known, decided.version) >= 0);
   }
 
+  /** Whether the accepted value may be in no store. A value loses its bytes only after it has reached one. */
+  #isOpen(register: Register): boolean {
+    const { decided } = register;
+    if (decided === undefined || decided.untilMs <= this.#clock.nowMs()) return false;
+    return (decided.bytes !== undefined || isDeletion(decided.version)) && !this.#isShared(register);
+  }
+
+  /** Reports the stored value even if the accepted one is newer, because that proposal may have been aborted. */
   #tell({ key, withValue }: Pick<VoteStep, 'key' | 'withValue'>, register: Register | undefined): Told {
-    const decided = register?.decided;
+    const own = register?.decided;
     const known = this.#store.lastVersion(key);
-    const order = known && decided ? compareVersions(known, decided.version) : 1;
-    const held = known && order > 0 ? this.#heldAs(known, key, withValue) : undefined;
+    const order = known && own ? compareVersions(known, own.version) : 1;
+    const decided = own && (withValue ? this.withValue(key, own) : withoutValue(own));
+    const held = known && order !== 0 ? this.#heldAs(known, key, withValue) : undefined;
     // Only decided values reach the store, so a matching version proves that this one was decided.
     const isDecided = order === 0;
     const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
-    return {
+    return withinLimit({
       kind: 'told',
       ...(accepted && { accepted }),
-      ...(decided && { decided: withValue ? this.withValue(key, decided) : withoutValue(decided) }),
+      ...(decided && { decided }),
       ...(held && { held }),
       ...(isDecided && { isDecided }),
-      ...(register?.offers && {
-        offers: register.offers.map((offer) =>
-          withValue ? offer : { ...offer, decided: withoutValue(offer.decided) },
-        ),
-      }),
-    };
+    });
   }
 
   /**
@@ -535,7 +493,7 @@ export class Registers {
     return { ...accepted, origin: `${accepted.origin}${INHERITED_MARK}${this.#instance}` };
   }
 
-  /** Describes a plain write in the store that has replaced the decided value. */
+  /** Describes the store's entry, which may be a plain write. */
   #heldAs(version: Version, key: string, withValue: boolean | undefined): Decided {
     const entry = this.#store.entry(key);
     if (entry === undefined) {
@@ -559,17 +517,16 @@ export class Registers {
 
   /**
    * Checks that accepted values have reached the store. Drops the register's copy of each value that has, and reports
-   * the overdue ones.
+   * the overdue ones that the store has room for.
    */
   readonly #share = (): void => {
     this.#sharing = undefined;
     const monotonicMs = this.#clock.monotonicMs();
-    const unshared = this.#unshared;
+    const [unshared, capacity] = [this.#unshared, this.#uncounted(() => this.#store.capacity)];
     this.#unshared = [];
     for (const register of unshared) {
-      const { key, decided, offers, unsharedMs = monotonicMs } = register;
-      const isOver = (decided?.untilMs ?? 0) <= this.#clock.nowMs();
-      if (offers === undefined && (isOver || this.#isShared(register))) {
+      const { key, decided, unsharedMs = monotonicMs } = register;
+      if (!this.#isOpen(register)) {
         register.unsharedMs = undefined;
         this.#dropValue(register);
         continue;
@@ -577,18 +534,20 @@ export class Registers {
       this.#unshared.push(register);
       if (monotonicMs - unsharedMs < SHARED_MS) continue;
       register.unsharedMs = monotonicMs;
-      this.onUnshared?.(key, sizeOf(decided));
+      const size = sizeOf(decided);
+      if (size < capacity || size <= (this.#store.get(key)?.bytes.byteLength ?? -1)) this.onUnshared?.(key, size);
     }
     if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
   };
 
   /**
-   * Whether the store's entry makes the register redundant. That requires a deletion at least as new as the accepted
-   * ballot, because it outranks every proposal that the register would have outranked.
+   * Whether the store's entry makes the register redundant. That requires a deletion, or the marker of expired data. It
+   * must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
    */
-  #isSettled({ key, accepted, untilMs, offers }: Register): boolean {
+  #isSettled({ key, accepted, decided, untilMs }: Register, endedMs: number): boolean {
     const version = this.#store.lastVersion(key);
-    if (offers !== undefined || accepted === undefined || version === undefined || !isDeletion(version)) return false;
+    const hasExpired = decided?.holdSeconds === 0 && decided.expiresAtMs <= endedMs;
+    if (accepted === undefined || version === undefined || !(isDeletion(version) || hasExpired)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
     return entry !== undefined && endOf(entry) + TRANSIT_MS >= untilMs;
   }
@@ -615,9 +574,9 @@ export class Registers {
     for (const [key, node] of this.#registers) {
       const register = node.value;
       const { untilMs, steppedMs, promised } = register;
-      if (steppedMs > idleMs || (untilMs > endedMs && !this.#isSettled(register)) || this.#mayAbort(register)) continue;
+      if (steppedMs > idleMs || (untilMs > endedMs && !this.#isSettled(register, endedMs)) || this.#mayAbort(register))
+        continue;
       if (compareVersions(promised, this.#floor) > 0) this.#floor = promised;
-      register.offers = undefined;
       this.#registers.delete(key);
       this.#changes.removeNode(node);
       this.#count(register, 0);
@@ -638,8 +597,12 @@ function bytesOf(key: string, decided: Decided | undefined): number {
   return bytes + (sizeOf(decided) > LARGE_VALUE_BYTES ? 0 : sizeOf(decided));
 }
 
-function offerBytesOf({ offers }: Register): number {
-  return offers?.reduce((sum, { decided }) => sum + bytesOf('', decided), 0) ?? 0;
+/** If a reply has no room for both values, it carries the newer one. */
+function withinLimit(told: Told): Told {
+  const { decided, held } = told;
+  if (!decided || !held || sizeOf(decided) + sizeOf(held) <= MAX_VALUE_BYTES) return told;
+  const isReplaced = compareVersions(held.version, decided.version) > 0;
+  return isReplaced ? { ...told, decided: withoutValue(decided) } : { ...told, held: withoutValue(held) };
 }
 
 /**
@@ -647,7 +610,7 @@ function offerBytesOf({ offers }: Register): number {
  * search that history to find out whether their writes won.
  */
 function continuesHistory({ former }: Decided, own: Decided): boolean {
-  const oldest = former[MAX_FORMER - 1] ?? LOWEST;
+  const oldest = former[MIN_FORMER - 1] ?? LOWEST;
   const isKept = (version: Version): boolean =>
     compareVersions(version, oldest) < 0 || former.some((each) => compareVersions(each, version) === 0);
   return isKept(own.version) && own.former.every(isKept);

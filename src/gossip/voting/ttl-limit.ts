@@ -1,7 +1,7 @@
 import type { VoterTable } from '../peers/voter-table.js';
 import type { Clock } from '../ports/ports.js';
 import { FIRST_LONGEST_S, longestFor } from '../wire/voter-list.js';
-import { isLive, type RegisterRecord, type VoteStep } from '../wire/votes.js';
+import { holdLeftMs, type RegisterRecord, type VoteStep } from '../wire/votes.js';
 import type { Knowledge } from './knowledge.js';
 import type { Registers } from './registers.js';
 
@@ -9,7 +9,7 @@ import type { Registers } from './registers.js';
 export const UNUSED_MS = 15_000;
 
 /**
- * Enforces the list's TTL limit, `longestSeconds`: no confirmed conditional value has a longer TTL. If most voters lose
+ * Enforces the list's TTL limit, `longestSeconds`: no confirmed claim or lease lasts longer. If most voters lose
  * their memory, all keys are blocked for that long. So the limit is lowered when no value needs it.
  *
  * Before it is lowered, a majority promises to accept no longer TTL under the current list. A voter that still sees a
@@ -93,7 +93,8 @@ export class TtlLimit {
 
   /** Returns 0 if every list allows the value, or if nobody can hold it anymore. */
   #ttlOf(row: RegisterRecord | undefined): number {
-    if (row?.decided === undefined || row.decided.ttlSeconds <= FIRST_LONGEST_S) return 0;
-    return isLive(row.decided, this.#clock.nowMs()) && !this.#registers.isReplaced(row) ? row.decided.ttlSeconds : 0;
+    const seconds = row?.decided?.holdSeconds ?? row?.decided?.ttlSeconds ?? 0;
+    if (row === undefined || seconds <= FIRST_LONGEST_S) return 0;
+    return holdLeftMs(row.decided, this.#clock.nowMs()) > 0 && !this.#registers.isReplaced(row) ? seconds : 0;
   }
 }

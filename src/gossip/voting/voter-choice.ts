@@ -82,6 +82,7 @@ export class VoterChoice {
       away: those('away'),
       joining,
       writtenOff: this.writtenOff(list),
+      departed: this.#departed,
       isMixed: table.isMixed,
     };
     const isLeaving = (id: string): boolean =>
@@ -157,6 +158,13 @@ export class VoterChoice {
     const isElsewhere = this.#peers.members.get(voter.id) !== undefined;
     const isForgotten = this.#clock.monotonicMs() - this.#startedMs > DEAD_MEMORY_MS;
     return isElsewhere || isForgotten || this.writtenOff(list).includes(voter);
+  }
+
+  get #departed(): readonly Voter[] {
+    const { self, members } = this.#peers;
+    return [...members.all()]
+      .filter((member) => member.enclave === self.enclave && (member.state === 'left' || member.state === 'dead'))
+      .flatMap((member) => (supports(member, 'lists') ? [voterOf(member, member.extension)] : []));
   }
 
   #idAt(voter: Voter, voters: readonly Voter[]): string | undefined {

@@ -444,15 +444,13 @@ export class VoterKeeper {
 
   async #changeInTurn(list: VoterList, rank: number): Promise<number | undefined> {
     const { clock } = this.#ports;
-    const { ttlLimit, succession } = this.#voters;
+    const { ttlLimit, succession, knowledge } = this.#voters;
     const { seating, isLater } = await this.#choice.wanted(list);
     if (this.list !== list) return AGAIN_MS;
     const mayLower =
-      rank === 0 &&
-      list.longestSeconds > FIRST_LONGEST_S &&
-      this.#capable.every((member) => supports(member, 'lowerLimits'));
+      rank === 0 && list.longestSeconds > FIRST_LONGEST_S && this.#peers.voters.allSupport('lowerLimits');
     const longestSeconds = ttlLimit.wanted(mayLower);
-    const isUnfinished = succession.isClosed || ttlLimit.isPromised;
+    const isUnfinished = succession.isClosed || ttlLimit.isPromised || knowledge.hasLateVotes;
     if (seating === undefined && longestSeconds === list.longestSeconds && !isUnfinished) {
       this.#turnMs = undefined;
       if (isLater) return AGAIN_MS;

@@ -24,7 +24,7 @@ import {
 } from '../wire/voter-list.js';
 import { VOTE_TIMEOUT_MS } from '../wire/votes.js';
 import { Acceptor } from './acceptor.js';
-import { type Blocked, Blocks, type KeyHash } from './blocks.js';
+import type { Blocked, KeyHash } from './blocks.js';
 import type { ClaimsMemory, FormerVoter } from './claims-memory.js';
 import { Knowledge, TWO_LISTS_WARNING } from './knowledge.js';
 import type { Known } from './learning.js';
@@ -78,6 +78,8 @@ export class Voters implements VotersView, ElectorView {
   #seatedMs = Number.NEGATIVE_INFINITY;
   /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
   readonly #gone = new Set<string>();
+  /** The instances of the current voters that are stopping. */
+  readonly #stopping = new Set<string>();
   /**
    * Monotonic time until which each voter is waiting for old claims to expire, by instance. Holds only current voters.
    */
@@ -279,7 +281,7 @@ export class Voters implements VotersView, ElectorView {
 
   /** Saves exactly which keys may still be held, so that the others are free at once after a restart. Never rejects. */
   saveForRestart(): Promise<void> {
-    return this.#memory.keepOnly(this.#registers.current());
+    return this.#memory.keepOnly(this.#registers.current(), [...this.gone, ...this.#stopping]);
   }
 
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
@@ -315,6 +317,7 @@ export class Voters implements VotersView, ElectorView {
     this.#registers.listChanged(list.longestSeconds);
     this.ttlLimit.listChanged();
     this.#waits.clear();
+    this.#stopping.clear();
     for (const instance of this.#gone) {
       if (!isIn([...list.voters, ...list.former], { instance })) this.#gone.delete(instance);
     }
@@ -329,16 +332,13 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /** Processes another node's announcement, or its reply to one. */
-  heardFrom({
-    list,
-    gone,
-    waitMs = 0,
-    instance = '',
-  }: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string }): void {
+  heardFrom(news: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string; readonly isLeaving?: true }): void {
+    const { list, gone, waitMs = 0, instance = '', isLeaving } = news;
     if (list !== undefined) this.heard(list);
     this.#heardGone(gone);
-    if (isIn(this.list?.voters ?? [], { instance }))
-      this.#waits.set(instance, this.#ports.clock.monotonicMs() + waitMs);
+    if (!isIn(this.list?.voters ?? [], { instance })) return;
+    this.#waits.set(instance, this.#ports.clock.monotonicMs() + waitMs);
+    if (isLeaving) this.#stopping.add(instance);
   }
 
   /** Whether a voter is waiting for old claims to expire. */
@@ -410,28 +410,20 @@ export class Voters implements VotersView, ElectorView {
       ? { blocks: knowledge.rivalBlocks, hasValues: true }
       : knowledge.lessonFor(list, this.#supports(from, 'scopes'));
     if (lesson === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
-    const { scope, hasValues } = lesson;
-    const knowsOffers = this.#supports(from, 'offers');
-    const blocks = knowsOffers ? lesson.blocks : lesson.blocks.or(this.#offerBlocks);
+    const { blocks, scope, hasValues } = lesson;
     const reply = { op: 'learn', ...(scope && { scope }) } as const;
     const nowMs = this.#ports.clock.monotonicMs();
     if (fromHash !== undefined) return { ...reply, ...pageOfBlocks(blocks, fromHash, nowMs) };
     const waitMs = Math.ceil(blocks.endMs - nowMs);
     // An earlier release would take the page and ignore the wait.
     if (waitMs > 0 && !this.#supports(from, 'lists')) return { op: 'learn' };
-    const page = this.#registers.page(position);
     return {
       ...reply,
-      page: knowsOffers ? page : { ...page, offers: undefined },
+      page: this.#registers.page(position),
+      ...(knowledge.rivalBlocks.endMs <= nowMs && { isIntact: true }),
       ...(waitMs > 0 && { waitMs }),
       ...(!hasValues && { lacksValues: true }),
     };
-  }
-
-  /** A learner that can't read offers must wait until they are settled. It keeps asking meanwhile. */
-  get #offerBlocks(): Blocks {
-    const { clock } = this.#ports;
-    return Blocks.of(clock.monotonicMs() + this.#registers.offersEndMs - clock.nowMs());
   }
 
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
@@ -477,11 +469,12 @@ export class Voters implements VotersView, ElectorView {
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
   #restore(): void {
     if (this.list !== undefined || !this.#belonging.isSameAsBefore) return;
-    const { list, promised, instances = [] } = this.#memory.restore();
+    const { list, promised, instances = [], gone = [] } = this.#memory.restore();
     this.#peers.voters.descendFrom(instances);
     this.succession.restore(promised);
     if (list === undefined) return;
     this.#peers.voters.set(list);
+    this.#heardGone(gone);
     this.knowledge.restore(list);
   }
 

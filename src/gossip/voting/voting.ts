@@ -72,8 +72,6 @@ export class Voting {
     this.registers.onUnshared = (key, valueBytes) => {
       // A new voter learns decisions before it copies their values, so missing values are normal while it learns.
       if (this.voters.isLearning) return;
-      // A recall clears this node's open offers only if this node can vote in it.
-      if (this.registers.get(key)?.offers !== undefined && !this.voters.mayVote) return;
       const bytes = RECALL_BYTES + valueBytes;
       if (recalls.take(bytes, valueBytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
     };

@@ -221,6 +221,8 @@ interface Replies {
     /** Decisions that are missing from the pages expire within this time. With `blocked`, those of all other keys. */
     readonly waitMs?: number;
     readonly lacksValues?: true;
+    /** Set if the records hold all that this process has voted for or merged from a rival list. */
+    readonly isIntact?: true;
     /** Absent if the responder only guesses `waitMs`, or runs release 0.2. The answer then counts as a `share`. */
     readonly scope?: Scope;
   };

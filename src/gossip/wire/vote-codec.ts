@@ -21,16 +21,18 @@ import {
   versionFields,
 } from './replica-fields.js';
 import {
+  addMore,
   decodeBlockedKeys,
   decodeOffers,
   decodeRecords,
   decodeResults,
   decodeSteps,
   encodeBlockedKeys,
-  encodeOffers,
+  encodeMore,
   encodeRecords,
   encodeResults,
   encodeSteps,
+  type VoteRow,
 } from './vote-rows.js';
 import type { Era, ListName, VoterList } from './voter-list.js';
 import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } from './voter-list-codec.js';
@@ -42,10 +44,16 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     question: ({ steps, era, number }) => {
       // This isn't part of the rows, because earlier releases would reject them.
       const keeps = steps.flatMap(({ keepsExpiry }, at) => (keepsExpiry ? [at] : []));
-      return { era: eraRow(era), number, data: encodeSteps(steps), keeps: keeps.length > 0 ? keeps : undefined };
+      return {
+        era: eraRow(era),
+        number,
+        data: encodeSteps(steps),
+        more: encodeMore(steps),
+        keeps: keeps.length > 0 ? keeps : undefined,
+      };
     },
     readQuestion: (fields) => {
-      const steps = fields.certain('data', rowsOf(decodeSteps)) ?? [];
+      const steps = readRows(fields, decodeSteps);
       const keeps = new Set(fields.parsed('keeps', listOf(MAX_REPLICA_ITEMS, upTo(MAX_REPLICA_ITEMS))));
       const marked = (step: VoteStep, at: number): VoteStep => (keeps.has(at) ? { ...step, keepsExpiry: true } : step);
       const { era, number } = readListName(fields);
@@ -53,13 +61,14 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     },
     reply: ({ results, list, waitMs }) => ({
       data: results && encodeResults(results),
+      more: results && encodeMore(results),
       list: list && voterListFields(list),
       wait: waitMs,
     }),
     readReply: (fields) => ({
       op: 'vote',
       ...present({
-        results: fields.parsed('data', rowsOf(decodeResults)),
+        results: fields.has('data') ? readRows(fields, decodeResults) : undefined,
         waitMs: readWait(fields),
         list: fields.parsed('list', readVoterList),
       }),
@@ -181,13 +190,14 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       }),
       ...(fields.flag('merge') && { isMerge: true }),
     }),
-    reply: ({ page, waitMs, lacksValues, blocked, scope }) => ({
+    reply: ({ page, waitMs, lacksValues, blocked, scope, isIntact }) => ({
       scope,
+      intact: isIntact,
       blocked: blocked && encodeBlockedKeys(blocked),
       wait: waitMs,
       behind: lacksValues,
       data: page && encodeRecords(page.records),
-      offers: page?.offers && encodeOffers(page.offers),
+      more: page && encodeMore(page.records),
       floor: versionFields(page?.floor),
       next: page?.next,
       last: page?.isLast,
@@ -200,10 +210,11 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
           scope: fields.parsed('scope', readScope),
           blocked: fields.parsed('blocked', rowsOf(decodeBlockedKeys)),
         }),
+        ...(fields.flag('intact') && ({ isIntact: true } as const)),
         ...(fields.flag('behind') && ({ lacksValues: true } as const)),
       } as const;
       if (!fields.has('data')) return reply;
-      const records = fields.certain('data', rowsOf(decodeRecords)) ?? [];
+      const records = readRows(fields, decodeRecords);
       const floor = fields.certain('floor', readBallot) ?? NO_BALLOT;
       const next = fields.count('next', Number.MAX_SAFE_INTEGER);
       const offers = fields.parsed('offers', rowsOf(decodeOffers));
@@ -254,6 +265,15 @@ function rowsOf<Rows>(decode: (bytes: Uint8Array) => Rows | undefined): (value: 
   return (value) => (value instanceof Uint8Array ? decode(value) : undefined);
 }
 
+function readRows<Row extends VoteRow>(
+  fields: FieldReader,
+  decode: (bytes: Uint8Array) => readonly Row[] | undefined,
+): readonly Row[] {
+  const rows = fields.certain('data', rowsOf(decode)) ?? [];
+  const complete = rowsOf((bytes) => addMore(rows, bytes));
+  return fields.parsed('more', complete) ?? rows;
+}
+
 const NO_BALLOT: Ballot = { ms: 0, logical: 0, origin: '' };
 const NO_ERA: Era = { losses: 0, sinceMs: 0, by: '' };
 const NO_LIST: VoterList = { era: NO_ERA, number: 0, voters: [], former: [], longestSeconds: 0 };
@@ -284,19 +304,12 @@ export function decidedByOwnTime<Message extends object>(message: Message, byMs:
   return {
     ...message,
     ...(steps && { steps: steps.map(withMoved) }),
-    ...(page && {
-      page: { ...page, records: page.records.map(withMoved), ...present({ offers: page.offers?.map(withMoved) }) },
-    }),
+    ...(page && { page: { ...page, records: page.records.map(withMoved) } }),
     ...(outcome && { outcome: movedOutcome(outcome, byMs) }),
     ...(results && {
       results: results.map((result) => {
         if (result.kind !== 'told') return result;
-        const { held, offers } = result;
-        return {
-          ...withMoved(result),
-          ...(held && { held: moved(held) }),
-          ...(offers && { offers: offers.map(withMoved) }),
-        };
+        return { ...withMoved(result), ...(result.held && { held: moved(result.held) }) };
       }),
     }),
   };

@@ -11,8 +11,8 @@ import { MAX_LOGICAL, type Version } from '../basics/version.js';
 import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
 import { isKey } from './fields.js';
 import { MAX_LISTED_VOTERS } from './voter-list-codec.js';
-import type { BlockedKey, KeyOffer, Offer, Told } from './votes.js';
-import { type Decided, MAX_FORMER, type RegisterRecord, type StepResult, type VoteStep } from './votes.js';
+import type { Ballot, BlockedKey, Told } from './votes.js';
+import { type Decided, MAX_FORMER, MIN_FORMER, type RegisterRecord, type StepResult, type VoteStep } from './votes.js';
 
 /**
  * The encoding of per-key voting data. A message can contain thousands of rows, so they are packed into one byte string
@@ -24,8 +24,11 @@ import { type Decided, MAX_FORMER, type RegisterRecord, type StepResult, type Vo
  *     offer = ballot, decided, needed, [taker, …]
  *     record = key, [ballot], [decided]
  *     decided = version, [former version, …], ttl, expires, until, [value]
+ *     more = [hold], [former version beyond the eighth, …]
  *     blocked key = hash, milliseconds
  *     ballot, version = ms, logical, origin
+ *
+ * Only release 0.3 sends `offer` rows, or a `needed` above 1.
  */
 const KINDS: readonly VoteStep['kind'][] = ['look', 'prepare', 'accept', 'offer', 'commit'];
 const RESULTS: readonly StepResult['kind'][] = [
@@ -35,7 +38,8 @@ const RESULTS: readonly StepResult['kind'][] = [
   'full',
   'unsaved',
   'waiting',
-  'taken',
+  // Code 6 answers only offers that this release never sends.
+  'declined',
   'declined',
 ];
 const HAS_OFFERS = 2;
@@ -49,14 +53,14 @@ export function encodeSteps(steps: readonly VoteStep[]): Uint8Array {
   const size = steps.reduce((sum, { key, ballot, decided }) => sum + sizeOf(key, [ballot], [decided]), HEAD_BYTES);
   const out = new CborOutput(size);
   out.list(steps.length);
-  for (const { kind, key, ballot, withValue, decided, needed = 0, replacesValue } of steps) {
+  for (const { kind, key, ballot, withValue, decided, replacesValue } of steps) {
     out.count(KINDS.indexOf(kind));
     out.text(key);
     writeVersion(out, ballot);
     out.count(withValue ? 1 : 0);
     writeOptional(out, decided, writeDecided);
     if (kind !== 'offer') continue;
-    out.count(needed);
+    out.count(1);
     out.count(replacesValue ? 1 : 0);
   }
   return out.take();
@@ -75,7 +79,7 @@ export function decodeSteps(bytes: Uint8Array): readonly VoteStep[] | undefined 
         key,
         ballot,
         decided,
-        needed: input.count(MAX_LISTED_VOTERS),
+        needsOthers: input.count(MAX_LISTED_VOTERS) > 1,
         replacesValue: input.count(1) === 1,
       };
     return { kind, key, ballot, ...(decided && { decided }), ...(withValue && { withValue }) };
@@ -84,14 +88,13 @@ export function decodeSteps(bytes: Uint8Array): readonly VoteStep[] | undefined 
 
 export function encodeResults(results: readonly StepResult[]): Uint8Array {
   const size = results.reduce((sum, result) => {
-    if (result.kind === 'told')
-      return sum + sizeOf('', [result.accepted], [result.decided, result.held]) + sizeOfOffers(result.offers);
+    if (result.kind === 'told') return sum + sizeOf('', [result.accepted], [result.decided, result.held]);
     return sum + sizeOf('', result.kind === 'refused' ? [result.promised] : [], []);
   }, HEAD_BYTES);
   const out = new CborOutput(size);
   out.list(results.length);
   for (const result of results) {
-    out.count(RESULTS.indexOf(result.kind));
+    out.count(RESULTS.lastIndexOf(result.kind));
     if (result.kind === 'refused') writeVersion(out, result.promised);
     if (result.kind === 'waiting') out.count(result.waitMs);
     if (result.kind === 'told') writeTold(out, result);
@@ -99,14 +102,11 @@ export function encodeResults(results: readonly StepResult[]): Uint8Array {
   return out.take();
 }
 
-function writeTold(out: CborOutput, { accepted, decided, held, isDecided, offers }: Told): void {
+function writeTold(out: CborOutput, { accepted, decided, held, isDecided }: Told): void {
   writeOptional(out, accepted, writeVersion);
   writeOptional(out, decided, writeDecided);
   writeOptional(out, held, writeDecided);
-  out.count((isDecided ? 1 : 0) | (offers ? HAS_OFFERS : 0));
-  if (offers === undefined) return;
-  out.list(offers.length);
-  for (const offer of offers) writeOffer(out, offer);
+  out.count(isDecided ? 1 : 0);
 }
 
 export function decodeResults(bytes: Uint8Array): readonly StepResult[] | undefined {
@@ -119,6 +119,8 @@ export function decodeResults(bytes: Uint8Array): readonly StepResult[] | undefi
     const decided = readOptional(input, readDecided);
     const held = readOptional(input, readDecided);
     const flags = input.count(1 | HAS_OFFERS);
+    // A stored offer may have been decided, so this answer is no vote. The voter settles its offers within seconds.
+    if (flags >= HAS_OFFERS && readList(input, MAX_REPLICA_ITEMS, readOffer).length > 0) return { kind: 'declined' };
     const isDecided = (flags & 1) === 1;
     return {
       kind,
@@ -126,7 +128,6 @@ export function decodeResults(bytes: Uint8Array): readonly StepResult[] | undefi
       ...(decided && { decided }),
       ...(held && { held }),
       ...(isDecided && { isDecided }),
-      ...(flags >= HAS_OFFERS && { offers: readList(input, MAX_REPLICA_ITEMS, readOffer) }),
     };
   });
 }
@@ -155,41 +156,53 @@ export function decodeRecords(bytes: Uint8Array): readonly RegisterRecord[] | un
   });
 }
 
-export function encodeOffers(offers: readonly KeyOffer[]): Uint8Array {
-  const out = new CborOutput(
-    offers.reduce((sum, { key }) => sum + sizeOf(key, [], []), HEAD_BYTES + sizeOfOffers(offers)),
-  );
-  out.list(offers.length);
-  for (const offer of offers) {
-    out.text(offer.key);
-    writeOffer(out, offer);
+/** Returns only the offers' ballots. */
+export function decodeOffers(bytes: Uint8Array): readonly Ballot[] | undefined {
+  return rowsIn(bytes, (input) => {
+    readKey(input);
+    return readOffer(input);
+  });
+}
+
+function readOffer(input: CborInput): Ballot {
+  const ballot = readVersion(input);
+  readDecided(input);
+  input.count(MAX_LISTED_VOTERS);
+  readList(input, MAX_LISTED_VOTERS, (from) => from.text(MAX_ID_BYTES));
+  return ballot;
+}
+
+export type VoteRow = VoteStep | StepResult | RegisterRecord;
+
+function decidedIn(row: VoteRow | undefined): Decided | undefined {
+  return row !== undefined && 'decided' in row ? row.decided : undefined;
+}
+
+/** Encodes the parts of each row's decision that earlier releases would reject. Returns `undefined` if there are none. */
+export function encodeMore(rows: readonly VoteRow[]): Uint8Array | undefined {
+  const all = rows.map(decidedIn);
+  if (!all.some((each) => each && (each.holdSeconds !== undefined || each.former.length > MIN_FORMER)))
+    return undefined;
+  const older = all.map((each) => each?.former.slice(MIN_FORMER) ?? []);
+  const out = new CborOutput(older.reduce((sum, versions) => sum + sizeOf('', versions, []), HEAD_BYTES));
+  out.list(all.length);
+  for (const [at, versions] of older.entries()) {
+    writeOptional(out, all[at]?.holdSeconds, (to, seconds) => to.count(seconds));
+    writeVersions(out, versions);
   }
   return out.take();
 }
 
-export function decodeOffers(bytes: Uint8Array): readonly KeyOffer[] | undefined {
-  return rowsIn(bytes, (input) => ({ key: readKey(input), ...readOffer(input) }));
-}
-
-function sizeOfOffers(offers: readonly Offer[] = []): number {
-  return offers.reduce((sum, { ballot, decided, takers }) => sum + sizeOf(takers.join(), [ballot], [decided]), 0);
-}
-
-function writeOffer(out: CborOutput, { ballot, decided, needed, takers }: Offer): void {
-  writeVersion(out, ballot);
-  writeDecided(out, decided);
-  out.count(needed);
-  out.list(takers.length);
-  for (const taker of takers) out.text(taker);
-}
-
-function readOffer(input: CborInput): Offer {
-  return {
-    ballot: readVersion(input),
-    decided: readDecided(input),
-    needed: input.count(MAX_LISTED_VOTERS),
-    takers: readList(input, MAX_LISTED_VOTERS, (from) => from.text(MAX_ID_BYTES)),
-  };
+/** Adds the output of `encodeMore` to rows that were just decoded. Returns `undefined` if it doesn't fit them. */
+export function addMore<Row extends VoteRow>(rows: readonly Row[], bytes: Uint8Array): readonly Row[] | undefined {
+  let at = 0;
+  const more = rowsIn(bytes, (input) => {
+    const decided = decidedIn(rows[at++]);
+    const holdSeconds = readOptional(input, (from) => from.count(MAX_WIRE_TTL_S));
+    const older = readList(input, MAX_FORMER - MIN_FORMER, readVersion);
+    return decided && Object.assign(decided, { holdSeconds, former: decided.former.concat(older) });
+  });
+  return more?.length === rows.length ? rows : undefined;
 }
 
 export function encodeBlockedKeys(keys: readonly BlockedKey[]): Uint8Array {
@@ -255,6 +268,11 @@ function writeVersion(out: CborOutput, { ms, logical, origin }: Version): void {
   out.text(origin);
 }
 
+function writeVersions(out: CborOutput, versions: readonly Version[]): void {
+  out.list(versions.length);
+  for (const each of versions) writeVersion(out, each);
+}
+
 function readVersion(input: CborInput): Version {
   return { ms: input.count(MAX_TIMESTAMP_MS), logical: input.count(MAX_LOGICAL), origin: input.text(MAX_ID_BYTES) };
 }
@@ -268,8 +286,7 @@ function readKey(input: CborInput): string {
 function writeDecided(out: CborOutput, decided: Decided): void {
   const { version, former, ttlSeconds, expiresAtMs, untilMs, bytes } = decided;
   writeVersion(out, version);
-  out.list(former.length);
-  for (const each of former) writeVersion(out, each);
+  writeVersions(out, former.slice(0, MIN_FORMER));
   out.count(ttlSeconds);
   out.count(expiresAtMs);
   out.count(untilMs);
@@ -278,7 +295,7 @@ function writeDecided(out: CborOutput, decided: Decided): void {
 
 function readDecided(input: CborInput): Decided {
   const version = readVersion(input);
-  const former = readList(input, MAX_FORMER, readVersion);
+  const former = readList(input, MIN_FORMER, readVersion);
   const ttlSeconds = input.count(MAX_WIRE_TTL_S);
   const expiresAtMs = input.count(MAX_EXPIRY_MS);
   const untilMs = input.count(MAX_EXPIRY_MS);

@@ -1,5 +1,5 @@
 import type { Entry } from '../basics/entry.js';
-import { compareVersions, isDeletion, type Version } from '../basics/version.js';
+import { isDeletion, type Version } from '../basics/version.js';
 
 /** Identifies and orders an attempt to decide a key. It consists of a cluster time and the proposer's instance. */
 export type Ballot = Version;
@@ -13,18 +13,21 @@ export const NO_CHANGE_SUFFIX = '=';
 /** In a reported ballot's origin, marks a vote that the voter has copied, or has cast under an earlier list. */
 export const INHERITED_MARK = '+';
 
-/** Number of previous versions that a decision records. */
-export const MAX_FORMER = 8;
+/** A decision records at least this many previous versions, if the key has them. Earlier releases record no more. */
+export const MIN_FORMER = 8;
+export const MAX_FORMER = 32;
 
 /** A decision for a key: a value or a deletion. Times are in this node's local time. */
 export interface Decided {
   readonly version: Version;
   /**
    * Up to `MAX_FORMER` previous versions, newest first. They let a proposer find out that its own write was decided,
-   * even if other writes have followed.
+   * even if other writes have followed. A list of `MIN_FORMER` or more may have been cut off.
    */
   readonly former: readonly Version[];
   readonly ttlSeconds: number;
+  /** See `NewValue`. Earlier releases drop it, so that the value counts as held for its whole TTL. */
+  readonly holdSeconds?: number | undefined;
   readonly expiresAtMs: number;
   /** The latest time at which any replica may still have a value for the key. */
   readonly untilMs: number;
@@ -39,7 +42,7 @@ export interface Decided {
  * - `prepare`: do the same, and promise to reject lower ballots. If the proposer may write a value, `decided` announces
  *   its expiry, so that the voter can save that first.
  * - `accept`: accept `decided`, or an empty state if `decided` is absent.
- * - `offer`: promise like `prepare`, and take `decided` if it builds on the newest state that the voter knows.
+ * - `offer`: promise like `prepare`, and accept `decided` if it builds on the newest state that the voter knows.
  * - `commit`: store `decided`, which is final. Its value and history are left out if the voter has them.
  *
  * With `withValue`, the reply includes the value's bytes.
@@ -55,38 +58,16 @@ export interface VoteStep {
    * because each message would add its transit time.
    */
   readonly keepsExpiry?: true | undefined;
-  /** For an offer, how many more voters must take it before it counts. If that is only one, the voter accepts it. */
-  readonly needed?: number | undefined;
+  /** Marks an offer of release 0.3 that the receiver must store but not accept. This release declines it. */
+  readonly needsOthers?: boolean | undefined;
   /** For an offer, whether the state that it replaces is a live value. */
   readonly replacesValue?: boolean | undefined;
 }
 
-/** An offer that a voter has taken or learned. It counts as an accepted proposal once it has `needed` takers. */
-export interface Offer {
-  readonly ballot: Ballot;
-  readonly decided: Decided;
-  readonly needed: number;
-  /** The instances that are known to have taken it. */
-  readonly takers: readonly string[];
-}
-
-/** Combines the reports on the same offers. */
-export function mergedOffers(offers: readonly Offer[]): readonly Offer[] {
-  const merged: Offer[] = [];
-  for (const offer of offers) {
-    const at = merged.findIndex(({ ballot }) => compareVersions(ballot, offer.ballot) === 0);
-    const known = merged[at];
-    if (known === undefined) merged.push(offer);
-    else merged[at] = { ...known, takers: [...new Set([...known.takers, ...offer.takers])] };
-  }
-  return merged;
-}
-
 /**
- * - `told`: the voter's last accepted value. `held` is the value in its store, if that is newer.
+ * - `told`: the voter's last accepted value. `held` is the value in its store, if that is another one.
  * - `accepted`: the voter accepted the value.
- * - `taken`: the voter took the offer, which needs more takers.
- * - `declined`: the voter hasn't taken the offer and never will, or lacks the value of a commit.
+ * - `declined`: the voter hasn't accepted the offer and never will, or lacks the value of a commit.
  * - `refused`: the voter has promised a higher ballot.
  * - `full`: the voter has no room for the value, or for the key's register.
  * - `unsaved`: the voter can't write to its data directory. This only answers a `prepare` that announces a value.
@@ -101,12 +82,10 @@ export type StepResult =
       readonly held?: Decided | undefined;
       /** Set if the voter knows that a majority has accepted `decided`. */
       readonly isDecided?: boolean | undefined;
-      /** The open offers above `accepted`. */
-      readonly offers?: readonly Offer[] | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'waiting'; readonly waitMs: number }
-  | { readonly kind: 'accepted' | 'taken' | 'declined' | 'full' | 'unsaved' };
+  | { readonly kind: 'accepted' | 'declined' | 'full' | 'unsaved' };
 
 export type Told = Extract<StepResult, { readonly kind: 'told' }>;
 
@@ -122,11 +101,18 @@ export function isLive({ version, expiresAtMs }: Pick<Decided, 'version' | 'expi
   return !isDeletion(version) && nowMs < expiresAtMs;
 }
 
+/** Returns how much longer somebody may hold the key through this decision. 0 or less means that nobody can. */
+export function holdLeftMs(decided: Decided | undefined, nowMs: number): number {
+  if (decided === undefined || decided.holdSeconds === 0 || isDeletion(decided.version)) return 0;
+  const { ttlSeconds, holdSeconds = ttlSeconds, expiresAtMs } = decided;
+  return expiresAtMs - (ttlSeconds - holdSeconds) * 1000 - nowMs;
+}
+
 /** Returns the decision with this value, or without any. A spread would give each result its own hidden class. */
 export function withBytes(decided: Decided, bytes: Uint8Array | undefined): Decided {
   if (decided.bytes === bytes) return decided;
-  const { version, former, ttlSeconds, expiresAtMs, untilMs } = decided;
-  return { version, former, ttlSeconds, expiresAtMs, untilMs, bytes };
+  const { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs } = decided;
+  return { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes };
 }
 
 const EMPTY = new Uint8Array(0);
@@ -153,13 +139,11 @@ export function readScope(value: unknown): Scope | undefined {
   return SCOPES.find((scope) => scope === value);
 }
 
-export type KeyOffer = Offer & { readonly key: string };
-
 /** One page of a voter's state, as sent to a new voter. */
 export interface RegisterPage {
   readonly records: readonly RegisterRecord[];
-  /** The open offers for the keys in the page's range. */
-  readonly offers?: readonly KeyOffer[] | undefined;
+  /** The ballots of the offers that a voter of release 0.3 has stored for these keys. */
+  readonly offers?: readonly Ballot[] | undefined;
   readonly floor: Ballot;
   readonly next: number;
   readonly isLast: boolean;

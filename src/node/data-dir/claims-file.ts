@@ -19,7 +19,7 @@ const MAX_INSTANCES = 64;
  * them when they write the file.
  */
 export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: Clocks): string {
-  const { leftMs, voters, clusterMs, list, instances, promised, scopes, journal } = record;
+  const { leftMs, voters, clusterMs, list, instances, promised, scopes, gone, journal } = record;
   const json = {
     ...{ format: FORMAT, at, until: at + Math.round(leftMs), up, voters },
     time: clusterMs,
@@ -27,6 +27,7 @@ export function claimsFileText(record: ClaimsRecord, { wallMs: at, upMs: up }: C
     // Release 0.2 would take these votes for a share of the past. Without `instances`, it treats them as lost.
     [scopes?.current === 'votes' ? 'learners' : 'instances']: instances,
     scopes,
+    gone,
     journal: journal && { all: journal.allMs, until: journal.endMs, serial: journal.serial },
     promised: promised && {
       era: eraRow(promised.after.era),
@@ -49,14 +50,14 @@ export function readClaimsFile(text: string, now: Clocks): ClaimsRecord | undefi
   // Records written by earlier releases have no `up` field.
   const upMs = isCount(up, MAX_TIMESTAMP_MS) ? up : Number.POSITIVE_INFINITY;
   const promised = readPromised(rest['promised']);
-  const instances = listOf(MAX_INSTANCES, (item) => (isName(item) ? item : undefined))(
-    rest['instances'] ?? rest['learners'],
-  );
+  const readInstances = listOf(MAX_INSTANCES, (item) => (isName(item) ? item : undefined));
+  const instances = readInstances(rest['instances'] ?? rest['learners']);
   return {
     leftMs: leftSince(until - at, { wallMs: at, upMs }, now),
     voters,
     clusterMs: isCount(rest['time'], MAX_TIMESTAMP_MS) ? rest['time'] : undefined,
     list: readVoterList(rest['list']),
+    gone: readInstances(rest['gone']),
     // If the promise is damaged, the node must not claim to remember it.
     instances: promised === undefined && rest['promised'] !== undefined ? undefined : instances,
     promised,

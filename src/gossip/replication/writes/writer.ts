@@ -14,7 +14,7 @@ import { Deadlines, within } from '../../ports/timers.js';
 import type { Lineage, Uplink } from '../../ports/uplink.js';
 import type { PutMessage } from '../../wire/message.js';
 import { bothRemarks, type Remark } from '../../wire/remarks.js';
-import { MAX_FORMER, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
+import { MIN_FORMER, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { LARGE_VALUE_BYTES } from '../repair/arrivals.js';
 import type { Repair } from '../repair/repair.js';
 import type { OutgoingWrite } from './outgoing-write.js';
@@ -377,5 +377,5 @@ async function fateOf(clock: ClusterClock, entry: Entry, remark: Remark, lineage
   const later = lineage.filter((each) => compareVersions(each, version) > 0);
   if (later[0] === undefined) return wasBehind ? 'lost' : 'stands';
   clock.follow(later[0]);
-  return later.length > MAX_FORMER ? 'unknown' : 'lost';
+  return later.length === lineage.length && later.length > MIN_FORMER ? 'unknown' : 'lost';
 }

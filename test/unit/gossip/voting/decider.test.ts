@@ -24,7 +24,7 @@ function deciding(answer) {
     steps.push(step);
     return (await answer(step, steps)) ?? majority();
   };
-  const ports = { clock, rng: new SeededRng(1), registers: { look: () => ({}) } };
+  const ports = { clock, rng: new SeededRng(1), registers: { look: () => ({}), withValue: (_, decided) => decided } };
   const decider = new Decider(
     ports,
     { id: 'a', instance: 'a' },

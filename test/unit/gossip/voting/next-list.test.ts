@@ -11,11 +11,12 @@ function seatingOf(text) {
   return { voters: named(voters), tieBreaker: named(tieBreaker)[0] };
 }
 
-function next(text, { out = '', away = '', joining = '', removed = '' }) {
+function next(text, { out = '', away = '', joining = '', removed = '', departed = '' }) {
   const list = seatingOf(text);
   const staying = list.voters.filter(({ id }) => !(out + away + removed).includes(id));
   const roll = { staying, away: named(away), joining: named(joining), writtenOff: named(removed), isMixed: false };
-  const { voters, tieBreaker } = nextSeating(list, { ...roll, steady: [], zoneOf: () => undefined }) ?? list;
+  const { voters, tieBreaker } =
+    nextSeating(list, { ...roll, departed: named(departed), steady: [], zoneOf: () => undefined }) ?? list;
   return voters.map(({ id }) => id).join('') + (tieBreaker ? `+${tieBreaker.id}` : '');
 }
 
@@ -26,6 +27,7 @@ test.each([
   ['ab+c', { joining: 'c' }, 'abc'],
   ['ab+c', { away: 'b' }, 'ab+c'],
   ['ab+c', { away: 'b', joining: 'c' }, 'ac+b'],
+  ['a', { joining: 'c', departed: 'b' }, 'ac+b'],
   ['abcde', { out: 'e' }, 'abcd+e'],
   ['abcd+e', { out: 'd' }, 'abc'],
   ['abcde', { away: 'de' }, 'abcde'],
@@ -53,7 +55,7 @@ test.each([
 const zoneOf = ({ id }) => id[0];
 const inZones = (zones) => [...zones].map((zone, at) => voterNamed(zone + at));
 const seatsIn = (voters, zone) => voters.filter((voter) => zoneOf(voter) === zone).length;
-const QUIET = { away: [], writtenOff: [], isMixed: false, zoneOf };
+const QUIET = { away: [], departed: [], writtenOff: [], isMixed: false, zoneOf };
 
 test('a free seat goes to the emptiest zone, but a running voter gives way only to a steady node', () => {
   const nodes = inZones('aaaabbbabc');

@@ -66,9 +66,9 @@ test.each([
   ['b', ['a: k']],
   ['c', ['a: k']],
   ['non-voter', ['a: k', 'b: k']],
-])('node %s asks only as many voters as a majority needs, starting with the lead', async (self, asked) => {
+])('node %s asks only as many voters as a majority needs, in the order of the list', async (self, asked) => {
   const { time, poll, requests } = polling({}, self);
-  expect((await poll()).outcome).toEqual({ kind: 'majority', told: [TOLD, TOLD] });
+  expect((await poll()).outcome).toEqual({ kind: 'majority', told: [TOLD, TOLD], holders: [] });
   await time.run(1000);
   expect(requests).toEqual(asked);
 });
@@ -91,7 +91,7 @@ test('an unreachable voter is reported, and asked last for five seconds', async 
   expect(requests).toEqual(['b: first', 'c: first', 'c: second', 'b: third', 'c: third']);
 });
 
-test('a slow lead delays one poll, and is then asked last for five seconds', async () => {
+test('a slow voter delays one poll, and is then asked last for five seconds', async () => {
   const { time, poll, requests } = polling({ a: stalled }, 'c');
   await poll('first');
   await time.run(50);
@@ -101,26 +101,23 @@ test('a slow lead delays one poll, and is then asked last for five seconds', asy
 
 const refuses = (ms) => says({ kind: 'refused', promised: ballot(ms) });
 
-const FIVE = ['a', 'b', 'c', 'd', 'e'];
-
-test.each([
-  ['three', undefined],
-  ['five', FIVE],
-])('if the lead of %s voters refuses a prepare, no further voter promises', async (_, ids) => {
-  const { view, poll, requests } = polling({ a: refuses(9) }, 'c', ids);
-  expect([(await poll()).outcome, requests, view.votes]).toEqual([
-    { kind: 'refused', promised: ballot(9) },
-    ['a: k'],
-    0,
-  ]);
+test('a prepare ends at the first higher promise', async () => {
+  const { poll, requests } = polling({ a: refuses(9) }, 'c');
+  expect([(await poll()).outcome, requests]).toEqual([{ kind: 'refused', promised: ballot(9) }, ['a: k']]);
 });
 
-test('the proposer that the lead chose gets past a voter that chose another', async () => {
-  const { poll, requests } = polling({ b: refuses(9) }, 'c', FIVE);
-  expect([(await poll()).outcome.kind, requests]).toEqual(['majority', ['a: k', 'b: k', 'd: k']]);
+test('a prepare that needs the value asks further voters until one has it', async () => {
+  const decided = { version: ballot(1), former: [], expiresAtMs: Number.POSITIVE_INFINITY };
+  const knows = (parts) => says({ kind: 'told', accepted: ballot(1), decided: { ...decided, ...parts } });
+  const { time, polls } = polling({ b: knows({}), c: knows({ bytes: new Uint8Array(1) }) });
+  const outcomes = [false, true].map((withValue) =>
+    polls.ask({ kind: 'prepare', key: 'k', ballot: ballot(2), withValue }),
+  );
+  await time.run(10);
+  expect((await Promise.all(outcomes)).map(({ told }) => told.length)).toEqual([2, 3]);
 });
 
-test('a lead that refuses an accept is outvoted', async () => {
+test('a voter that refuses an accept is outvoted', async () => {
   const { time, polls } = polling({ a: refuses(9) }, 'c');
   const outcome = polls.ask({ kind: 'accept', key: 'k', ballot: ballot(1) });
   await time.run(10);
@@ -131,21 +128,12 @@ test.each([
   ['stalled', stalled],
   ['unreachable', unreachable],
   ['full', says({ kind: 'full' })],
-])('a prepare succeeds within 60 ms if the lead is %s', async (_, a) => {
+  ['waiting for a higher TTL limit', refuses(1)],
+])('a prepare succeeds within 60 ms if the first voter is %s', async (_, a) => {
   const { time, poll } = polling({ a }, 'c');
   const state = await poll();
   await time.run(50);
   expect(state.outcome.kind).toBe('majority');
-});
-
-test('a node that waited for the lead does not vote under a newer list', async () => {
-  const replies = { b: unreachable };
-  const { view, poll } = polling(replies, 'c');
-  replies.a = (steps) => {
-    view.list = { ...view.list, number: 2 };
-    return says(TOLD)(steps);
-  };
-  expect([(await poll()).outcome, view.votes]).toEqual([{ kind: 'silent' }, 0]);
 });
 
 test.each([
@@ -186,7 +174,7 @@ test('a read counts a waiting voter as one that knows nothing about the key', as
 
 test('a poll succeeds without a voter that is waiting for old claims to expire', async () => {
   const { poll } = polling({ b: () => ({ waitMs: 9000 }) });
-  expect((await poll()).outcome).toEqual({ kind: 'majority', told: [TOLD, TOLD] });
+  expect((await poll()).outcome).toEqual({ kind: 'majority', told: [TOLD, TOLD], holders: [] });
 });
 
 test('a different list in a reply is passed on', async () => {

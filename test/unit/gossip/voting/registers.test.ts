@@ -150,15 +150,17 @@ test('a promise refuses lower ballots for that key only', () => {
   expect([accept('k', ballot(5)).kind, accept('other', ballot(4)).kind]).toEqual(['accepted', 'accepted']);
 });
 
-test('another proposer must wait 25 ms after a prepare, unless the accept arrives first', () => {
-  const { time, prepare, accept } = voter();
-  prepare('slow', ballot(1));
-  prepare('quick', ballot(1));
-  accept('quick', ballot(1));
-  time.advance(24);
-  expect([prepare('slow', ballot(2, 'b')).kind, prepare('quick', ballot(2, 'b')).kind]).toEqual(['refused', 'told']);
-  time.advance(1);
-  expect(prepare('slow', ballot(2, 'b')).kind).toBe('told');
+test.each([
+  ['both values', 1000, 1000],
+  ['the newer value if both are too large', 6_000_000, undefined],
+])('a voter reports a plain write below its accepted value, with %s', (_, size, sent) => {
+  const { clock, store, registers } = voterWithStore(100_000_000);
+  const untilMs = clock.nowMs() + 60_000;
+  const value = { former: [], ttlSeconds: 60, expiresAtMs: untilMs, untilMs, bytes: new Uint8Array(size) };
+  registers.take({ kind: 'accept', key: 'k', ballot: ballot(2), decided: { ...value, version: ballot(2) } });
+  store.put(entryOf('k', { ...value, version: ballot(1) }));
+  const { held, decided } = registers.take({ kind: 'prepare', key: 'k', ballot: ballot(3), withValue: true });
+  expect([held.version, held.bytes?.length, decided.bytes.length]).toEqual([ballot(1), sent, size]);
 });
 
 test('a value that does not fit in the store is rejected and leaves no trace', () => {
@@ -226,21 +228,11 @@ test('an outranked offer is declined only if this voter has never taken it', () 
   const { registers, prepare } = voter();
   const offer = (origin) => {
     const decided = { version: ballot(1, origin), former: [], ttlSeconds: 1, expiresAtMs: 0, untilMs: 0 };
-    return registers.take({ kind: 'offer', key: 'k', ballot: decided.version, decided, needed: 3 }).kind;
+    return registers.take({ kind: 'offer', key: 'k', ballot: decided.version, decided }).kind;
   };
-  expect([offer('a'), offer('a')]).toEqual(['taken', 'refused']);
+  expect([offer('a'), offer('a')]).toEqual(['accepted', 'refused']);
   prepare('k', ballot(2));
   expect([offer('a'), offer('b')]).toEqual(['refused', 'declined']);
-});
-
-test('an offer is recalled even after its value has expired', async () => {
-  const { registers, time } = voterWithStore(1_000_000);
-  const recalled = [];
-  registers.onUnshared = (key) => recalled.push(key);
-  const decided = { version: ballot(1), former: [], ttlSeconds: 1, expiresAtMs: 0, untilMs: 0 };
-  registers.take({ kind: 'offer', key: 'k', ballot: ballot(1), decided, needed: 3 });
-  await time.run(1500);
-  expect(recalled).toEqual(['k']);
 });
 
 test('learning an old decision does not shorten the memory of a fresh promise', () => {
