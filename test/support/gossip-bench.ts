@@ -14,7 +14,7 @@ import { ScriptedTransport } from './scripted-transport.js';
 import { VirtualClock } from './virtual-clock.js';
 
 /** The same defaults as in a real node. */
-const GOSSIP_DEFAULTS: GossipOptions = {
+export const GOSSIP_DEFAULTS: GossipOptions = {
   replication: 3,
   writeTimeoutMs: 5000,
   ttl: { minSeconds: 300, maxSeconds: 86_400 },
