@@ -18,7 +18,7 @@ function register(
   const bounds = {
     ...{ N: (OLD | NEW).toString(2).length, OLD, NEW },
     CRASHES: Number(extras.includes('crash')),
-    OFFERS: extras.includes('offers') ? 2 : 0,
+    OFFERS: Number(extras.includes('offers')),
     PLAIN: Number(extras.includes('plain write')),
   };
   return { title: [lists.replace(' ', ' to '), ...extras].join(', '), model: 'register', bounds, defects };
@@ -38,7 +38,7 @@ export const QUICK: readonly Search[] = [
     'a-promise-is-broken',
     'a-write-counts-before-it-is-accepted',
     'voters-let-conditions-overtake-plain-writes',
-    'a-majority-of-takers-decides',
+    'offers-ignore-plain-writes',
   ),
   register('abc ab', ['crash', 'offers'], 'a-restart-of-all-ends-every-claim'),
   register('abc abd', [], 'new-voters-vote-without-having-learnt'),
@@ -47,12 +47,12 @@ export const QUICK: readonly Search[] = [
 export const LARGE: readonly Search[] = [
   succession(3, 3),
   succession(4, 5),
-  register('abcd', ['crash', 'offers'], 'restarted-voters-keep-their-seat', 'open-offers-are-ignored'),
-  register('abcd', ['offers', 'plain write'], 'one-taker-makes-an-offer-count', 'offers-ignore-plain-writes'),
-  register('abcde', ['offers']),
+  register('abcd', ['crash', 'offers'], 'restarted-voters-keep-their-seat'),
+  register('abcd', ['offers', 'plain write']),
+  register('abcde', ['offers'], 'five-voters-take-offers'),
   register('abc a', ['offers', 'plain write'], 'shrunken-lists-keep-voting', 'teachers-keep-the-old-list'),
   register('abc ab', ['crash', 'offers'], 'copied-votes-count-as-agreement'),
   register('abc abc', ['crash', 'offers']),
-  register('abc abd', ['crash', 'offers'], 'offers-are-not-learned', 'ballots-lag-behind-the-list'),
+  register('abc abd', ['crash', 'offers'], 'ballots-lag-behind-the-list'),
   register('abcd abc', ['offers']),
 ];

@@ -10,7 +10,7 @@
  *   OLD      the first list
  *   NEW      the second list, or 0 if the list never changes
  *   CRASHES  how many nodes may crash and restart, with or without their data directory
- *   OFFERS   the highest kind of proposal to try
+ *   OFFERS   1 if a voter may also offer its value, which takes one round
  *   PLAIN    1 if a client also makes a plain write, whose version is below both ballots
  */
 
@@ -24,7 +24,6 @@
 /* The kinds of proposal. */
 #define TWO_ROUNDS 0
 #define VOUCHED 1
-#define UNANIMOUS 2
 
 /* A proposer's phases. */
 #define IDLE 0
@@ -35,7 +34,6 @@ typedef Register {
   byte promised;
   byte accepted;
   bit isInherited;
-  byte takers[3]; /* for each proposer's open offer, the nodes that are known to have taken it */
   byte teachers   /* the old voters that this node has learned the key from */
 }
 
@@ -46,7 +44,6 @@ typedef Proposer {
   byte base;      /* the value that it replaces */
   bit sawPlain;
   byte replies;
-  byte takers;    /* who is known to have taken the other proposer's offer */
   byte accepts;
   byte voucher
 }
@@ -65,7 +62,7 @@ byte reported;    /* the values that a client was told about */
 byte hasPlain;
 byte plainAcks;
 
-hidden byte group, theirs, at, best, first, second, isAgreed, isOpen, ok;
+hidden byte group, theirs, at, best, isAgreed, isOpen, ok;
 
 #define LIST(n) HAS(adopted, n)
 #define STAYING (OLD & NEW & ~restarted)
@@ -77,11 +74,6 @@ hidden byte group, theirs, at, best, first, second, isAgreed, isOpen, ok;
 #define HAS_LEARNED(n) (!LIST(n) || SIZE(node[n].teachers) >= HALF(0))
 #define VOTES(n, under) \
   (LIST(n) == under && HAS(VOTERS(under) & ~unseated, n) && (HAS_LEARNED(n) || KEEPS_VOTING(n)))
-#ifdef one_taker_makes_an_offer_count
-#define COUNTS(p, takers) (takers != 0)
-#else
-#define COUNTS(p, takers) (SIZE(takers) >= HALF(proposer[p].list))
-#endif
 #define HISTORY(value) (BIT(value) | BIT(proposer[value].base))
 #define IS_PLAIN_CONFIRMED (SIZE(plainAcks) >= MAJORITY(0))
 #define P proposer[p]
@@ -90,32 +82,25 @@ hidden byte group, theirs, at, best, first, second, isAgreed, isOpen, ok;
 inline store(n, value, inherited) {
   R.accepted = value;
   R.isInherited = inherited;
-  R.promised = (R.promised > value -> R.promised : value);
-  R.takers[1] = 0;
-  R.takers[value] = 0
+  R.promised = (R.promised > value -> R.promised : value)
 }
 
 /* Combines the registers of `group`, as a proposer combines replies. */
 inline combine() {
   theirs = (group & adopted) != 0;
-  best = 0; first = 0; second = 0; isAgreed = 1;
+  best = 0; isAgreed = 1;
   isOpen = SIZE(group) == MAJORITY(theirs);
   for (at : 0 .. N - 1) {
     if
     :: isOpen && HAS(group, at) ->
       isOpen = VOTES(at, theirs);
       best = best | BIT(node[at].accepted);
-      first = first | node[at].takers[1];
-      second = second | node[at].takers[2];
 #ifndef copied_votes_count_as_agreement
       isAgreed = isAgreed && !node[at].isInherited
 #endif
     :: else
     fi
   }
-#ifndef open_offers_are_ignored
-  best = best | (COUNTS(1, first) -> 3 : 0) | (COUNTS(2, second) -> 5 : 0);
-#endif
   isAgreed = isAgreed && SIZE(best) == 1;
   best = (HAS(best, 2) -> 2 : HAS(best, 1))
 }
@@ -147,22 +132,12 @@ inline check() {
 #else
 #define KNOWS_NO_PLAIN(n) (P.base || P.sawPlain || !HAS(hasPlain, n))
 #endif
-#define FITS(n) (R.promised < p && R.accepted <= P.base && !R.takers[3 - p] && KNOWS_NO_PLAIN(n) && HAS_LEARNED(n))
+#define FITS(n) (R.promised < p && R.accepted <= P.base && KNOWS_NO_PLAIN(n) && HAS_LEARNED(n))
 
 inline begin(p, how, under) {
   P.phase = PREPARING;
   P.kind = how;
   P.list = under
-}
-
-/* An offer replaces the empty key, or a value that is known to be decided. */
-inline offer(p, how, under) {
-  begin(p, how, under);
-  if
-  :: skip
-  :: p == 2 && HAS(reported, 1) -> P.base = 1
-  :: hasPlain -> P.sawPlain = 1
-  fi
 }
 
 inline promise(p, n, isHeard) {
@@ -173,7 +148,6 @@ inline promise(p, n, isHeard) {
 #ifndef voters_that_have_forgotten_vote
     P.base = (R.accepted > P.base -> R.accepted : P.base);
 #endif
-    P.takers = P.takers | R.takers[3 - p];
     P.sawPlain = P.sawPlain || HAS(hasPlain, n)
   :: else
   fi
@@ -194,16 +168,7 @@ inline take(p, n) {
   ok = FITS(n);
   R.promised = p;
   if
-  :: ok && P.kind == VOUCHED && n != P.voucher -> P.phase = ACCEPTING; accept(p, n)
-  :: ok && P.kind == UNANIMOUS ->
-    R.takers[p] = BIT(n);
-    P.replies = P.replies | BIT(n);
-    P.phase = (COUNTS(p, P.replies) -> ACCEPTING : PREPARING);
-#ifdef a_majority_of_takers_decides
-    reported = reported | (SIZE(P.replies) >= MAJORITY(P.list) -> HISTORY(p) & 6 : 0)
-#else
-    reported = reported | (P.replies == VOTERS(P.list) -> HISTORY(p) & 6 : 0)
-#endif
+  :: ok && n != P.voucher -> P.phase = ACCEPTING; accept(p, n)
   :: else
   fi
 }
@@ -220,17 +185,21 @@ inline take(p, n) {
 #define MAY_USE(under) (!under || isChanged && p > changeTime)
 #endif
 
+/* The proposer and one other voter must overlap every majority. */
+#ifdef five_voters_take_offers
+#define MAY_OFFER(under) true
+#else
+#define MAY_OFFER(under) (HALF(under) <= 2)
+#endif
+
 proctype Propose(byte p) {
 end:
   do
   :: d_step { P.phase == IDLE -> begin(p, TWO_ROUNDS, 0) }
   :: d_step { P.phase == IDLE && MAY_USE(1) -> begin(p, TWO_ROUNDS, 1) }
-  :: atomic { P.phase == IDLE && OFFERS >= UNANIMOUS -> offer(p, UNANIMOUS, 0) }
-  :: atomic { P.phase == IDLE && OFFERS >= UNANIMOUS && MAY_USE(1) -> offer(p, UNANIMOUS, 1) }
   :: d_step {
       P.kind == TWO_ROUNDS && P.phase == PREPARING && SIZE(P.replies) >= MAJORITY(P.list) ->
-      P.base = (COUNTS(3 - p, P.takers) -> 3 - p : P.base);
-      P.phase = ACCEPTING; P.replies = 0; P.takers = 0
+      P.phase = ACCEPTING; P.replies = 0
     }
   od
 }
@@ -242,12 +211,12 @@ end:
   do
   :: d_step { IS_ASKED && P.kind == TWO_ROUNDS && R.promised < p -> promise(p, n, false) }
   :: d_step { IS_ASKED && P.kind == TWO_ROUNDS && R.promised <= p && !HAS(P.replies, n) -> promise(p, n, true) }
-  :: d_step { IS_ASKED && P.kind != TWO_ROUNDS && R.promised < p -> take(p, n); check() }
+  :: d_step { IS_ASKED && P.kind == VOUCHED && R.promised < p -> take(p, n); check() }
   :: d_step { IS_ASKED && P.phase == ACCEPTING && MAY_ACCEPT && !HAS(P.accepts, n) -> accept(p, n); check() }
   /* The proposer runs on this voter, and vouches that its own register fits. */
   :: d_step {
-      P.phase == IDLE && OFFERS >= VOUCHED && MAY_USE(LIST(n)) && VOTES(n, LIST(n)) && HALF(LIST(n)) <= 2 &&
-      HAS_LEARNED(n) && R.promised < p && !R.takers[3 - p] && (!R.accepted || HAS(reported, R.accepted)) ->
+      P.phase == IDLE && OFFERS && MAY_USE(LIST(n)) && VOTES(n, LIST(n)) && MAY_OFFER(LIST(n)) &&
+      HAS_LEARNED(n) && R.promised < p && (!R.accepted || HAS(reported, R.accepted)) ->
       begin(p, VOUCHED, LIST(n));
       P.voucher = n; P.base = R.accepted; P.sawPlain = HAS(hasPlain, n);
       R.promised = p
@@ -276,12 +245,6 @@ end:
       :: node[t].accepted > R.accepted -> best = node[t].accepted; store(n, best, 1)
       :: else
       fi;
-#ifndef offers_are_not_learned
-      for (at : 1 .. 2) {
-        R.takers[at] = (at > R.accepted -> R.takers[at] | node[t].takers[at] : 0);
-        R.promised = (R.takers[at] && at > R.promised -> at : R.promised)
-      }
-#endif
 #endif
       hasPlain = hasPlain | (HAS(hasPlain, t) << n);
       R.teachers = R.teachers | BIT(t) & ~blocked;
@@ -294,10 +257,10 @@ end:
 /* Without its data directory, a node blocks the key in any case. That is like a teacher that never answers. */
 inline crash(n) {
 #ifndef a_restart_of_all_ends_every_claim
-  blocked = blocked | (R.accepted || R.takers[1] || R.takers[2] -> BIT(n) : 0);
+  blocked = blocked | (R.accepted -> BIT(n) : 0);
 #endif
   /* Until the list changes, the promise stands for cluster time, which a restart doesn't turn back. */
-  R.accepted = 0; R.isInherited = 0; R.takers[1] = 0; R.takers[2] = 0; R.teachers = 0;
+  R.accepted = 0; R.isInherited = 0; R.teachers = 0;
   hasPlain = hasPlain & ~BIT(n);
   restarted = restarted | BIT(n);
 #ifndef restarted_voters_keep_their_seat
