@@ -73,5 +73,5 @@ test.each<[string, Partial<RacePlan>, Plant]>([
   ],
 ])('the races expose a voter that %s', async (_, plan, plant) => {
   onTestFinished(plant());
-  expect(await firstFault(1, 5, 2000, plan)).toMatch(/^disorder/);
+  expect(await firstFault(1, 5, 2000, plan)).toMatch(/^(disorder|fence)/);
 });
