@@ -36,7 +36,6 @@ import type { Voters } from './voters.js';
 /** Maximum number of concurrent conditional writes. */
 export const MAX_PENDING_CHANGES = 10_000;
 
-const LOST = "the nodes have dropped this key's value, but it may still be held; delete it, or wait until it expires";
 const UNSAVED = 'too few voters can write to their data directories; see their logs';
 
 export interface ConditionalOptions {
@@ -312,7 +311,7 @@ export class ConditionalWriter {
       case 'waiting':
         return this.#blocked(key, verdict);
       case 'lost':
-        return { kind: 'undecided', why: LOST, blockedMs: verdict.waitMs, isOneKey: true };
+        return { kind: 'undecided', why: lostText(verdict.waitMs), blockedMs: verdict.waitMs, isOneKey: true };
       case 'too-long':
         return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
@@ -322,11 +321,13 @@ export class ConditionalWriter {
     }
   }
 
-  #blocked(key: string, { waitMs, isOneKey }: Extract<ProposalResult, { readonly kind: 'waiting' }>): UpdateFailure {
+  #blocked(key: string, verdict: Extract<ProposalResult, { readonly kind: 'waiting' }>): UpdateFailure {
+    const { waitMs, isOneKey, isMinority } = verdict;
     // While all keys are blocked, the other voters report only that wait.
     const ownMs = this.#voters.waitMsOf(key);
-    const blockedMs = Math.max(waitMs, ownMs);
-    const seconds = Math.ceil(blockedMs / 1000);
+    const seconds = Math.ceil(Math.max(waitMs, ownMs) / 1000);
+    // If only a minority waits, the next attempt may reach the others.
+    const blockedMs = (isMinority ? 1 : seconds) * 1000;
     const isAll = !isOneKey && ownMs <= this.#voters.waitMs;
     const what = isAll ? blockedText({ seconds }) : `this key is blocked for ${waitText(seconds)}`;
     return { kind: 'undecided', why: `${what}; ${BEGIN_ADVICE}`, blockedMs, ...(isOneKey && { isOneKey }) };
@@ -364,6 +365,10 @@ function failsAfter(earlier: ProposalResult, { plan, readsValue }: Proposal): bo
 function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number): boolean {
   if (needsVote(earlier.proposal) || needsVote(proposal)) return false;
   return earlier.verdict.kind === 'kept' && arrival <= earlier.lastArrivalAtStart;
+}
+
+function lostText(waitMs: number): string {
+  return `this key is blocked for ${Math.ceil(waitMs / 1000)} s, or until it is deleted: its value is gone, but may still be held`;
 }
 
 function undecided(why: string): UpdateFailure {

@@ -66,6 +66,8 @@ export interface Proposal {
   readonly isToBeTold?: true;
   /** The proposal only completes or aborts other proposals, and never creates a new version. */
   readonly isConcluding?: true;
+  /** Whether to give up when the list changes. */
+  readonly endsWithList?: true;
 }
 
 /** A proposal that completes or aborts all earlier proposals, so that none of them can be decided later. */
@@ -151,15 +153,17 @@ export class Decider {
   async decide(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
     const attempt = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
     const deadlineMs = this.#ports.clock.monotonicMs() + this.#timeoutMs;
+    const { list } = this.#polls;
     let mayHaveLost = isLikelyKept;
-    for (let attempts = 0; ; attempts++) {
+    for (let attempts = 0; !proposal.endsWithList || this.#polls.list === list; attempts++) {
       const shortcut = mayHaveLost ? this.#afterLoss(key, proposal, attempt) : attempt.offer();
       const verdict = (shortcut && (await shortcut)) ?? (await attempt.run());
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
       mayHaveLost = verdict === 'refused';
-      if (this.#ports.clock.monotonicMs() >= deadlineMs) return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
+      if (this.#ports.clock.monotonicMs() >= deadlineMs) break;
       if (verdict !== 'at-once') await this.#pause(attempt, attempts, mayHaveLost);
     }
+    return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
   }
 
   #pause({ valueBytes, isOpen }: ProposalState, attempts: number, isRefused: boolean): Promise<void> {

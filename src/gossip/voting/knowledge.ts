@@ -100,6 +100,11 @@ export class Knowledge {
     return this.#current?.scope === 'all' && this.#current.hasValues;
   }
 
+  /** See `Term.awaited`. */
+  get awaited(): readonly string[] {
+    return this.#current?.awaited ?? [];
+  }
+
   /** Whether this voter has filled a gap that other voters have inherited. They learn from it under the next list. */
   get hasLateVotes(): boolean {
     const gaps = this.#current?.gaps;

@@ -40,6 +40,8 @@ export interface Term extends Known {
   isLearning: boolean;
   /** Whether this node knows enough to vote while it is learning. */
   readonly keepsVoting: boolean;
+  /** Ids of the unreachable previous voters whose values this node is waiting for. */
+  awaited?: readonly string[];
   /** Set if this process has been on every list since it last knew the whole past. */
   readonly gaps?: Gaps | undefined;
 }
@@ -161,12 +163,13 @@ export class Learning {
   async #ask(teacher: Teacher, member: Member): Promise<boolean> {
     const { clock, lessons } = this.#parts;
     // This node may be voting by now, so it must not hear of a decision before it has the value.
-    const isLate = teacher.values === 'unknown' && this.#isVoter && !this.#term.isLearning;
-    if (isLate) await lessons.values(member, teacher.voter.instance, this.#signal);
+    const { instance } = teacher.voter;
+    const isLate = teacher.values === 'unknown' && !this.#term.isLearning && member.extension?.instance === instance;
+    if (isLate && !(await lessons.values(member, instance, this.#signal))) return false;
     const isOpen = teacher.values === 'unknown' || teacher.blocks.allMs > clock.monotonicMs();
     if (isOpen && !(await this.#askForDecisions(teacher, member))) return false;
     if (teacher.values !== 'offered' || !this.#lacksValues || !lessons.mayCopyValues) return true;
-    if (!(await lessons.values(member, teacher.voter.instance, this.#signal))) return false;
+    if (!(await lessons.values(member, instance, this.#signal))) return false;
     teacher.values = 'copied';
     return true;
   }
@@ -203,10 +206,22 @@ export class Learning {
       this.#parts.onProgress();
   }
 
+  /**
+   * Gives up on the values that no running voter can supply. But if half of the previous voters are merely unreachable,
+   * they have every value, so this node waits for them. A tie-breaker lets the others elect a list without them.
+   */
   #judgeValues(): void {
+    const [term, { lessons, hasExited }] = [this.#term, this.#parts];
     const copied = this.#teachers.filter(({ values }) => values === 'copied').length;
-    if (copied > 0 && copied >= this.#needed) this.#term.hasValues = true;
-    else if (!this.#isAskingAll && this.#parts.lessons.mayCopyValues && this.#areValuesLost) void this.#askAll();
+    const open = this.#teachers.filter(
+      ({ values, voter }) => values !== 'copied' && values !== 'none' && !hasExited(voter),
+    );
+    term.awaited = [];
+    term.hasValues = copied > 0 && copied >= this.#needed;
+    if (term.hasValues || this.#isAskingAll || !lessons.mayCopyValues || open.some((each) => this.#mayAnswer(each)))
+      return;
+    if (open.length === 0 || open.length < this.#needed) void this.#askAll();
+    else term.awaited = open.map(({ voter }) => voter.id);
   }
 
   /** Updates the term's blocks from the answers so far. Returns true if there is no need to wait for more answers. */
@@ -235,16 +250,6 @@ export class Learning {
     if (blocks.allMs >= term.guess.allMs && (term.keepsVoting || !this.#isVoter)) return;
     term.blocks = blocks.or(this.#formerVotes);
     term.scope = 'all';
-  }
-
-  /**
-   * True if too few previous voters still have their values, and no other can answer. If half of them are merely
-   * unreachable, they have every value. A tie-breaker lets the others elect a list without them.
-   */
-  get #areValuesLost(): boolean {
-    const hasNone = ({ values, voter }: Teacher): boolean => values === 'none' || this.#parts.hasExited(voter);
-    const open = this.#teachers.filter((teacher) => teacher.values !== 'copied' && !hasNone(teacher));
-    return (open.length === 0 || open.length < this.#needed) && !open.some((teacher) => this.#mayAnswer(teacher));
   }
 
   async #askAll(): Promise<void> {

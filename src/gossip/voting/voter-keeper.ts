@@ -185,9 +185,9 @@ export class VoterKeeper {
     return this.#capable.length > 0 && !isLate;
   }
 
-  /** Ids of the dead members that may know a list, if this node knows none. It can't start a list without them. */
+  /** Ids of the absent nodes that this node needs. They have the values, or may know a list if this node knows none. */
   get awaited(): readonly string[] {
-    if (this.list !== undefined || this.#peers.voters.isUnlisted) return [];
+    if (this.list !== undefined || this.#peers.voters.isUnlisted) return this.#voters.knowledge.awaited;
     return this.#likelyVoters.filter(({ verified, state }) => verified && state === 'dead').map(({ id }) => id);
   }
 
@@ -305,7 +305,7 @@ export class VoterKeeper {
   }
 
   /**
-   * Starts a new era at the operator's request, if the list has no majority or is waiting for old claims to expire. The
+   * Starts a new era at the operator's request, if the list has no majority or waits for old claims or voters. The
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
@@ -314,7 +314,7 @@ export class VoterKeeper {
     const isStuck =
       list === undefined
         ? savedWaitMs > 0 || !hasFormerVoters || (isSettled && !voters.isUnlisted && members.dead().length > 0)
-        : isAnyWaiting || !voters.hasVoters || isLost;
+        : isAnyWaiting || !voters.hasVoters || isLost || this.awaited.length > 0;
     if (!isStuck || this.#isStopped) return false;
     this.#voters.forgetFormer();
     const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };

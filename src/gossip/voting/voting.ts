@@ -16,6 +16,7 @@ import { Voters } from './voters.js';
 
 /** The memory that a running recall takes besides its value. */
 const RECALL_BYTES = 8192;
+const OWN_RECALL = { ...RECALL, endsWithList: true } as const;
 
 export interface VotingOptions extends ConditionalOptions {
   readonly timeoutMs: number;
@@ -70,10 +71,11 @@ export class Voting {
     // A value that doesn't reach the store may have lost its proposer, so finish its vote with a recall. That resends
     // the value to every voter. If there is no memory for it now, the registers report the key again later.
     this.registers.onUnshared = (key, valueBytes) => {
-      // A new voter learns decisions before it copies their values, so missing values are normal while it learns.
+      // This voter may have the only copy. A recall without its vote would abort the value, so it first learns.
       if (this.voters.isLearning) return;
       const bytes = RECALL_BYTES + valueBytes;
-      if (recalls.take(bytes, valueBytes)) void this.decider.decide(key, RECALL).finally(() => recalls.release(bytes));
+      if (recalls.take(bytes, valueBytes))
+        void this.decider.decide(key, OWN_RECALL).finally(() => recalls.release(bytes));
     };
   }
 

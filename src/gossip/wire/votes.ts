@@ -104,8 +104,8 @@ export function isLive({ version, expiresAtMs }: Pick<Decided, 'version' | 'expi
 /** Returns how much longer somebody may hold the key through this decision. 0 or less means that nobody can. */
 export function holdLeftMs(decided: Decided | undefined, nowMs: number): number {
   if (decided === undefined || decided.holdSeconds === 0 || isDeletion(decided.version)) return 0;
-  const { ttlSeconds, holdSeconds = ttlSeconds, expiresAtMs } = decided;
-  return expiresAtMs - (ttlSeconds - holdSeconds) * 1000 - nowMs;
+  const { ttlSeconds, holdSeconds, expiresAtMs } = decided;
+  return expiresAtMs - nowMs - (holdSeconds === undefined ? 0 : (ttlSeconds - holdSeconds) * 1000);
 }
 
 /** Returns the decision with this value, or without any. A spread would give each result its own hidden class. */

@@ -1,0 +1,184 @@
+import { describe, expect, test } from 'vitest';
+import { readinessOf } from '../../src/node/status/readiness.js';
+import { SimDisk } from './world/node.js';
+import { isReady, Site } from './world/site.js';
+
+const queue = 'jobs';
+let ids = 0;
+const newId = () => String(++ids).padStart(16, '0');
+
+/** Nodes are named by their machines. Calls go to the first running node. */
+async function cluster(size, { hasDisks = true, configOf = () => ({}) } = {}) {
+  const site = new Site();
+  const { world } = site;
+  const machines = Array.from({ length: size }, (_, index) => index + 1);
+  const [nodes, disks] = [{}, {}];
+  const start = (machine, config = configOf(machine)) => {
+    if (hasDisks) disks[machine] ??= new SimDisk();
+    nodes[machine] = site.start(`n${machine}`, machine, { seeds: machines, disk: disks[machine], config });
+  };
+  const ready = async (list) =>
+    expect(await world.runUntil(() => list.every((at) => isReady(nodes[at])), 60_000)).toBe(true);
+  const crash = async (...list) => {
+    for (const machine of list) world.kill(nodes[machine]);
+    for (const machine of list) start(machine);
+    await ready(list);
+  };
+  const first = () => Object.values(nodes).find((node) => world.nodes.includes(node));
+  const run = (call) => site.result(first().core.jobs.run(call));
+  const count = async () => {
+    const { kind, counts } = await run({ kind: 'increment', key: 'hits', steps: [{ by: 1, ttlSeconds: 86_400 }] });
+    return counts?.[0].value ?? kind;
+  };
+  const task = { kind: 'add', queue, ttlSeconds: 3600, delayMs: 0, maxAttempts: 5 };
+  const add = async (id, size = 1) => (await run({ ...task, id, requestId: newId(), data: Buffer.alloc(size) })).kind;
+  const take = async (leaseSeconds) => (await run({ kind: 'take', queue, leaseId: newId(), leaseSeconds })).kind;
+  const claim = async (key, ttlSeconds = 3600) => {
+    const value = { bytes: Buffer.from(key), ttlSeconds };
+    return (await site.result(first().change({ key, condition: { ifNoneMatch: '*' }, value }))).kind;
+  };
+  const read = async (key) => (await site.result(first().readOnQuorum(key))).kind;
+  const votesIn = async (seconds) => {
+    let votes = 0;
+    world.observe({ asked: (_, { op }) => op === 'vote' && votes++ });
+    await site.run(seconds);
+    return votes;
+  };
+  for (const machine of machines) start(machine);
+  await site.run(6);
+  return { site, world, nodes, machines, start, ready, crash, count, add, take, claim, read, votesIn };
+}
+
+describe('counters and waiting tasks', () => {
+  test.each([
+    [1, 1, 1],
+    [1, 3, 2],
+    [2, 3, 2],
+    [3, 3, 1],
+    [5, 5, 1],
+  ])('work as soon as %i of %i nodes are ready after a graceful restart', async (stopped, size, next) => {
+    const { site, world, nodes, machines, start, ready, count, add, take } = await cluster(size);
+    expect([await count(), await add('a')]).toEqual([1, 'added']);
+    const restarted = machines.slice(0, stopped);
+    await site.result(Promise.all(restarted.map((machine) => world.leave(nodes[machine]))));
+    for (const machine of restarted) start(machine);
+    await ready(restarted);
+    expect([await count(), await add('a'), await take(10)]).toEqual([next, 'added', 'leased']);
+  });
+
+  test.each([
+    ['at once with', true, 0],
+    ['after a minute without', false, 61],
+  ])('go on from the surviving copy %s data directories', async (_, hasDisks, seconds) => {
+    const { site, crash, count, add, take, claim } = await cluster(3, { hasDisks });
+    expect([await count(), await add('a')]).toEqual([1, 'added']);
+    await site.run(1);
+    await crash(1, 2);
+    await site.run(seconds);
+    expect([await count(), await take(10), await claim('lock')]).toEqual([2, 'leased', 'written']);
+  });
+
+  test('go on from a vote that only a frozen node has', async () => {
+    const { site, world, nodes, crash, count } = await cluster(3);
+    world.network.setLink(nodes[1].machine, nodes[2].machine, { path: 'silent' });
+    const counted = nodes[1].core.gossip.conditional.update('hits', {
+      plan: () => ({ bytes: Buffer.from('7'), ttlSeconds: 3600, holdSeconds: 0 }),
+    });
+    void counted.then(() => world.network.setLink(nodes[1].machine, nodes[3].machine, { path: 'silent' }));
+    expect((await site.result(counted)).kind).toBe('changed');
+    world.stall(nodes[3], 20_000);
+    const restarted = crash(1);
+    for (const other of [2, 3]) world.network.setLink(nodes[1].machine, nodes[other].machine, undefined);
+    await restarted;
+    await site.run(30);
+    expect(await count()).toBe(8);
+  });
+});
+
+test('a lease blocks its task until the lease ends, and no other task', async () => {
+  const { site, crash, add, take } = await cluster(3);
+  expect([await add('leased'), await take(90), await add('waiting')]).toEqual(['added', 'leased', 'added']);
+  await crash(1, 2, 3);
+  await site.run(70);
+  expect([await add('leased'), await add('waiting')]).toEqual(['undecided', 'added']);
+  await site.run(31);
+  expect(await add('leased')).toBe('added');
+});
+
+describe.each([true, false])('a frozen voter ends the block when it returns (data directories: %s)', (hasDisks) => {
+  test.each(['crash', 'crash crash crash', 'join', 'join crash'])('after a crash and then: %s', async (steps) => {
+    const { site, world, nodes, start, ready, crash, claim } = await cluster(3, { hasDisks });
+    expect(await claim('lock')).toBe('written');
+    const thawMs = world.elapsedMs + 70_000;
+    world.stall(nodes[3], 70_000);
+    await crash(1);
+    for (const step of steps.split(' ')) {
+      if (step === 'join') start(4);
+      await (step === 'join' ? ready([4]) : crash(1));
+    }
+    expect(await claim('lock')).toBe('undecided');
+    await world.run(thawMs - world.elapsedMs + 15_000);
+    expect(
+      Object.values(nodes)
+        .filter(({ core }) => core.gossip.voters.blocked)
+        .map(({ id }) => id),
+    ).toEqual([]);
+    expect([await claim('lock'), await claim('other')]).toEqual(['unmet', 'written']);
+    const { list } = nodes[1].core.gossip.voters;
+    await site.run(10);
+    expect(nodes[1].core.gossip.voters.list).toBe(list);
+  });
+});
+
+test("a node that stopped during another node's stall still counts when it returns", async () => {
+  const { site, world, nodes, start, ready, claim } = await cluster(3);
+  world.stall(nodes[3], 8000);
+  await site.stop(nodes[2]);
+  await site.run(15);
+  world.kill(nodes[1]);
+  start(2);
+  await site.run(10);
+  await ready([2]);
+  expect(await claim('lock')).toBe('written');
+});
+
+test.each(['returns', 'is given up'])('reads wait until the only voter with the values %s', async (end) => {
+  const { site, world, nodes, start, read } = await cluster(3);
+  await site.stop(nodes[3]);
+  expect(await site.put(nodes[1], 'note')).toBe(201);
+  world.stall(nodes[2], 50_000);
+  world.kill(nodes[1]);
+  for (const machine of [1, 3]) start(machine);
+  await site.run(30);
+  expect(await read('note')).toBe('unreached');
+  expect(JSON.stringify(readinessOf(nodes[1].core))).toMatch(/n2.*repram-node begin/);
+  if (end === 'is given up') expect(nodes[1].core.gossip.voters.beginNow()).toBe(true);
+  await site.run(end === 'returns' ? 30 : 5);
+  expect(await read('note')).toBe(end === 'returns' ? 'found' : 'absent');
+});
+
+test('a full voter comes to rest near its cap', async () => {
+  const maxStorageBytes = 2 ** 20;
+  const configOf = (machine) => (machine === 3 ? { maxStorageBytes } : {});
+  const { site, nodes, add, take, claim, votesIn } = await cluster(3, { configOf });
+  for (let index = 0; index < 100; index++) expect(await add(`t${index}`, 40_000)).toBe('added');
+  expect(await claim('changes the list')).toBe('written');
+  for (let index = 0; index < 100; index++) expect(await take(50)).toBe('leased');
+  await site.run(5);
+  expect(await votesIn(10)).toBe(0);
+  expect(nodes[3].core.store.held.bytes / maxStorageBytes).toSatisfy((share) => share > 0.9 && share < 1.25);
+});
+
+test('after --max-ttl is lowered, a counter starts again and a claim stays taken', async () => {
+  const { site, nodes, machines, start, ready, count, claim, read, votesIn } = await cluster(3);
+  expect([await count(), await claim('lock')]).toEqual([1, 'written']);
+  await site.run(11);
+  for (const machine of machines) {
+    await site.stop(nodes[machine]);
+    start(machine, { ttl: { minSeconds: 1, maxSeconds: 10 } });
+    await ready([machine]);
+  }
+  await site.run(12);
+  expect(await votesIn(5)).toBe(0);
+  expect([await count(), await read('lock'), await claim('lock')]).toEqual([1, 'absent', 'unmet']);
+});
