@@ -175,7 +175,7 @@ test('after --max-ttl is lowered, a counter starts again and a claim stays taken
   await site.run(11);
   for (const machine of machines) {
     await site.stop(nodes[machine]);
-    start(machine, { ttl: { minSeconds: 1, maxSeconds: 10 } });
+    start(machine, { minTtlSeconds: 1, maxTtlSeconds: 10 });
     await ready([machine]);
   }
   await site.run(12);

@@ -2,6 +2,7 @@ import { formatHostPort } from '../../gossip/basics/address.js';
 import { listed } from '../../gossip/basics/text.js';
 import { sightingText } from '../../gossip/belonging/sightings.js';
 import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
+import type { VoterKeeper } from '../../gossip/voting/voter-keeper.js';
 import { BRANCHES } from '../../gossip/wire/key-space.js';
 import type { Problems } from '../../operations/assessment.js';
 import type { DataPlane } from '../data-plane.js';
@@ -136,17 +137,22 @@ function dataCheck({ gossip: { repair, voters }, tree: { role, transient } }: Da
     const detail = `${repair.unheld} ${values} ${verb} not fit in storage: give the node more memory or raise --max-storage-mb`;
     return { name: 'data', ok: false, detail };
   }
-  if (ok && !isAttached && voters.isJoining)
-    return { name: 'data', ok: false, detail: joiningLine(line, voters.awaited) };
+  if (ok && !isAttached && voters.isJoining) return { name: 'data', ok: false, detail: joiningLine(line, voters) };
   if (ok || (isAttached && transient.status.parent !== undefined)) return { name: 'data', ok, detail: line };
   if (catchUp.kind === 'comparing') return { name: 'data', ok, detail: `${line}; ${leftLine(catchUp)}` };
   const detail = isAttached ? 'looking for a node to attach to' : 'looking for the cluster that this node belongs to';
   return { name: 'data', ok, detail };
 }
 
-function joiningLine(repair: string, awaited: readonly string[]): string {
+function joiningLine(repair: string, { awaited, list }: Pick<VoterKeeper, 'awaited' | 'list'>): string {
   if (awaited.length === 0) return `${repair}; becoming a voter`;
   const [are, them] = awaited.length === 1 ? ['is', 'it'] : ['are', 'them'];
+  if (list !== undefined) {
+    return (
+      `${listed(awaited)} ${are} down, and may have values that no running node has: start ${them}, or run ` +
+      `"repram-node begin" to go on without ${them}. If somebody holds a claim from before, that may grant it twice`
+    );
+  }
   return (
     `${listed(awaited)} ${are} down, and may know a voter list that this node lacks: ` +
     `restart ${them}, or remove ${them} with "repram-node nodes rm --dead"`
