@@ -5,10 +5,14 @@ import { reached, SimCluster } from './cluster.js';
 import { Contention } from './contention.js';
 import { Movers } from './moves.js';
 import { between, chance, pick, wholeBetween } from './random.js';
+import { Rushes } from './rushes.js';
 import type { Scenario } from './scenario.js';
 
 const SECOND_MS = 1000;
 const MINUTE_MS = 60 * SECOND_MS;
+
+/** A rush of large values fills this store. */
+const SMALL_STORE = { maxStorageBytes: 250_000 } as const;
 
 const SIZES = [1, 2, 3, 4, 5, 8] as const;
 
@@ -55,7 +59,9 @@ const claimsMoves: Scenario = {
     const contention = new Contention(world, { nodes: () => movers.nodes, clients: 4, keys: 2 });
     contention.start();
     movers.go();
-    await world.run(between(rng, 20 * SECOND_MS, 90 * SECOND_MS));
+    const movingMs = between(rng, 20 * SECOND_MS, 90 * SECOND_MS);
+    new Rushes(world, () => movers.nodes, 0, 3).spreadOver(movingMs);
+    await world.run(movingMs);
     contention.stop();
     movers.stop();
     await recovers(world, oracle, () => movers.nodes, LONGEST_CLAIM_MS + SOON_MS);
@@ -75,6 +81,7 @@ const claimsQuiet: Scenario = {
     await world.run(10 * SECOND_MS);
     const contention = new Contention(world, { nodes: () => cluster.nodes, clients: 6, keys: 1 });
     contention.start();
+    new Rushes(world, () => cluster.nodes, 3, 8).spreadOver(20 * SECOND_MS);
     await world.run(20 * SECOND_MS);
     contention.stop();
     await world.run(10 * SECOND_MS);
@@ -93,19 +100,26 @@ const claimsHalves: Scenario = {
   play: async (world, oracle) => {
     const rng = world.fork('claims');
     const cluster = new SimCluster(world, { haveDisks: true });
-    cluster.add(wholeBetween(rng, 3, 8));
+    const stores = world.fork('stores');
+    const smallShare = pick(stores, [0, 0, 0.3, 1]) ?? 0;
+    for (let count = wholeBetween(rng, 3, 8); count > 0; count--)
+      cluster.add(1, 'default', chance(stores, smallShare) ? SMALL_STORE : {});
     await cluster.startAll();
     await cluster.allKnowAllWithin(15 * SECOND_MS);
     await world.run(5 * SECOND_MS);
     const contention = new Contention(world, { nodes: () => cluster.nodes, clients: 5, keys: 2 });
     contention.start();
+    const rushes = new Rushes(world, () => cluster.nodes, 1, 4);
+    rushes.spreadOver(MINUTE_MS);
     for (let parts = 0; parts < 3; parts++) {
       const machines = cluster.nodes.map(({ machine }) => machine);
       const away = machines.filter(() => chance(rng, 0.4));
       world.network.partition([machines.filter((machine) => !away.includes(machine)), away]);
+      rushes.tempt();
       await world.run(between(rng, SECOND_MS, 60 * SECOND_MS));
     }
     contention.stop();
+    rushes.stop();
     world.network.heal();
     await recovers(world, oracle, () => cluster.nodes, 15 * SECOND_MS);
   },

@@ -88,12 +88,12 @@ export class Contenders {
     });
   }
 
-  create(node: SimNode, key: string, ttlSeconds: number, onAnswer?: OnAnswer): void {
-    this.#write({ node, key, needs: 'nothing', condition: { ifNoneMatch: '*' }, onAnswer }, ttlSeconds);
+  create(node: SimNode, key: string, ttlSeconds: number, onAnswer?: OnAnswer, bytes = 0): void {
+    this.#write({ node, key, needs: 'nothing', condition: { ifNoneMatch: '*' }, onAnswer }, ttlSeconds, bytes);
   }
 
-  replace(node: SimNode, key: string, former: TaggedValue, ttlSeconds: number, onAnswer?: OnAnswer): void {
-    this.#write({ node, key, needs: former, condition: { ifMatch: former.tag }, onAnswer }, ttlSeconds);
+  replace(node: SimNode, key: string, former: TaggedValue, ttlSeconds: number, onAnswer?: OnAnswer, bytes = 0): void {
+    this.#write({ node, key, needs: former, condition: { ifMatch: former.tag }, onAnswer }, ttlSeconds, bytes);
   }
 
   /** @param former if omitted, the deletion is unconditional */
@@ -118,9 +118,9 @@ export class Contenders {
     });
   }
 
-  #write(call: ContenderCall, ttlSeconds: number): void {
-    const { value } = this.#world.clients.beginConditional(call.node, call.key, ttlSeconds);
-    this.#change(call, { value, ttlSeconds });
+  #write(call: ContenderCall, ttlSeconds: number, bytes: number): void {
+    const { value } = this.#world.clients.beginConditional(call.node, call.key, ttlSeconds, bytes);
+    this.#change(call, { value: unpadded(value), padded: value, ttlSeconds });
   }
 
   #begin({ node, key, needs }: Pick<ContenderCall, 'node' | 'key' | 'needs'>, write?: ValueToWrite): ChangeCall {
@@ -136,7 +136,7 @@ export class Contenders {
     const operation = this.#begin({ node, key, needs }, write);
     const what = write === undefined ? 'deletion' : `write of ${write.value} (TTL ${write.ttlSeconds} s)`;
     this.#world.note('put', `${key} ${what}, expecting ${typeof needs === 'string' ? needs : needs.value}`, node.id);
-    const value = write && { bytes: Buffer.from(write.value), ttlSeconds: write.ttlSeconds };
+    const value = write && { bytes: Buffer.from(write.padded ?? write.value), ttlSeconds: write.ttlSeconds };
     node.process.input(async () => {
       const outcome = await node.change({ key, condition, value });
       this.#world.note('put', `${key} ${what}: ${outcome?.kind ?? 'refused'}`, node.id);
@@ -172,6 +172,7 @@ interface ContenderCall {
 
 interface ValueToWrite {
   readonly value: string;
+  readonly padded?: string;
   readonly ttlSeconds: number;
 }
 

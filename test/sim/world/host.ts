@@ -102,8 +102,8 @@ export class SimClients {
   }
 
   /** Generates a unique value for a conditional write, without sending it. */
-  beginConditional(host: SimHost, key: string, ttlSeconds: number): WriteOperation {
-    return this.#begin(host, key, ttlSeconds, 0, true);
+  beginConditional(host: SimHost, key: string, ttlSeconds: number, bytes = 0): WriteOperation {
+    return this.#begin(host, key, ttlSeconds, bytes, true);
   }
 
   #begin(host: SimHost, key: string, ttlSeconds: number, bytes: number, isConditional: boolean): WriteOperation {

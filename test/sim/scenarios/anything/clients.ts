@@ -2,6 +2,7 @@ import type { Rng } from '../../../../src/gossip/ports/ports.js';
 import type { ContenderAnswer, TaggedValue } from '../../world/contenders.js';
 import type { SimNode } from '../../world/node.js';
 import { arrivalMs, between, chance, pick, wholeBetween } from '../random.js';
+import { Rushes } from '../rushes.js';
 import { type Fleet, nodesOf } from './fleet.js';
 import type { Plan } from './plan.js';
 import type { Sides } from './sides.js';
@@ -35,6 +36,7 @@ export class Clients {
   readonly #plan: Plan;
   readonly #sides: Sides;
   readonly #rng: Rng;
+  readonly #rushes: Rushes;
   readonly #keys: Key[] = [];
   readonly #busy: Key[] = [];
   #isRunning = false;
@@ -46,6 +48,7 @@ export class Clients {
     this.#plan = plan;
     this.#sides = sides;
     this.#rng = fleet.world.fork('clients');
+    this.#rushes = new Rushes(fleet.world, () => this.#nodesFor(0), 0, 2);
   }
 
   /** Stores the values and takes the locks that clients return to later. */
@@ -63,6 +66,7 @@ export class Clients {
 
   start(): void {
     this.#isRunning = true;
+    this.#rushes.spreadOver(this.#plan.stormMs);
     this.#schedule();
   }
 
@@ -72,12 +76,14 @@ export class Clients {
 
   stop(): void {
     this.#isRunning = false;
+    this.#rushes.stop();
   }
 
   burst(): void {
     const { world } = this.#fleet;
     if (!this.#isRunning || world.elapsedMs < this.#burstEndsMs) return;
     this.#burstEndsMs = world.elapsedMs + BURST.withinMs / 10;
+    this.#rushes.tempt();
     for (let count = 0; count < BURST.calls; count++)
       world.after(BURST.withinMs ** this.#rng.next(), () => this.#revisit());
   }
@@ -109,9 +115,13 @@ export class Clients {
   }
 
   #nodeFor({ home }: Key): SimNode | undefined {
+    return pick(this.#rng, this.#nodesFor(home));
+  }
+
+  #nodesFor(home: number | undefined): readonly SimNode[] {
     const { servers, world } = this.#fleet;
     const isOpen = home === undefined || world.elapsedMs > this.#sides.mergedMs;
-    return pick(this.#rng, nodesOf(servers.filter((server) => isOpen || server.home === home)));
+    return nodesOf(servers.filter((server) => isOpen || server.home === home));
   }
 
   #revisit(): void {

@@ -1,0 +1,133 @@
+import type { Rng } from '../../../src/gossip/ports/ports.js';
+import { LARGE_VALUE_BYTES } from '../../../src/gossip/replication/repair/arrivals.js';
+import type { ContenderAnswer, TaggedValue } from '../world/contenders.js';
+import type { SimNode } from '../world/node.js';
+import type { World } from '../world/world.js';
+import { between, chance, pick, wholeBetween } from './random.js';
+
+const TTL_SECONDS = 5;
+/** A rush starts no more races after this long. */
+const RUSH_MS = 500;
+
+type Kind = 'put' | 'create' | 'replace' | 'delete' | 'read';
+
+const RIVALS: readonly Kind[] = ['replace', 'replace', 'replace', 'replace', 'put', 'create', 'delete', 'read'];
+
+interface Load {
+  readonly clients: number;
+  /** Each client races for this many keys, one after another. */
+  readonly keys: number;
+  readonly bytes: number;
+}
+
+const LOADS: readonly Load[] = [
+  { clients: 2, keys: 24, bytes: 0 },
+  { clients: 4, keys: 12, bytes: 0 },
+  { clients: 8, keys: 6, bytes: 0 },
+  // These values fill the batches.
+  { clients: 12, keys: 2, bytes: 8000 },
+  { clients: 3, keys: 2, bytes: LARGE_VALUE_BYTES + 1 },
+];
+
+interface Rush extends Load {
+  readonly nodes: readonly SimNode[];
+  /** This node makes a call of this kind in every race. */
+  readonly busy: { readonly node: SimNode; readonly kind: Kind };
+  /** Racing calls start within this time of each other. */
+  readonly raceMs: number;
+  readonly endMs: number;
+}
+
+/**
+ * Short bursts in which clients call as fast as the nodes answer. A busy node batches and delays its messages, so
+ * replicas and voters get into states that slow clients never cause. Each race has its own key, which keeps the
+ * histories short enough to check.
+ */
+export class Rushes {
+  readonly #world: World;
+  readonly #rng: Rng;
+  readonly #nodes: () => readonly SimNode[];
+  /** The number of rushes that this run may still have. */
+  #left: number;
+  #keys = 0;
+
+  constructor(world: World, nodes: () => readonly SimNode[], least: number, most: number) {
+    this.#world = world;
+    this.#rng = world.fork('rushes');
+    this.#nodes = nodes;
+    this.#left = wholeBetween(this.#rng, least, most);
+  }
+
+  /** Starts the rushes at random times within this period. */
+  spreadOver(ms: number): void {
+    for (let count = 0; count < this.#left; count++)
+      this.#world.after(between(this.#rng, 0, ms - RUSH_MS), () => this.#begin());
+  }
+
+  /** Sometimes starts one of the rushes early, so that it meets a fault or a list change. */
+  tempt(): void {
+    if (chance(this.#rng, 0.15)) this.#world.after(0, () => this.#begin());
+  }
+
+  stop(): void {
+    this.#left = 0;
+  }
+
+  #begin(): void {
+    const rng = this.#rng;
+    const nodes = this.#nodes();
+    const [node, load] = [pick(rng, nodes), pick(rng, LOADS)];
+    if (this.#left === 0 || node === undefined || load === undefined) return;
+    this.#left--;
+    const busy = { node, kind: chance(rng, 0.75) ? 'put' : 'replace' } as const;
+    const rush = { ...load, nodes, busy, raceMs: pick(rng, [0, 1, 1, 4]) ?? 0, endMs: this.#world.elapsedMs + RUSH_MS };
+    this.#world.note('fault', `rush of ${busy.kind} calls: ${JSON.stringify(load)}`, node.id);
+    for (let count = 0; count < load.clients; count++) void this.#client(rush);
+  }
+
+  async #client(rush: Rush): Promise<void> {
+    for (let count = 0; count < rush.keys && this.#world.elapsedMs < rush.endMs; count++) await this.#race(rush);
+  }
+
+  /** Creates a key, lets two or three calls race for it, and then looks at the result. */
+  async #race(rush: Rush): Promise<void> {
+    const rng = this.#rng;
+    const key = `default/rush${this.#keys++}`;
+    const anyNode = (): SimNode => pick(rng, rush.nodes) ?? rush.busy.node;
+    // The node after a busy writer gets its writes at once, while others still lack them.
+    const next = rush.nodes[(rush.nodes.indexOf(rush.busy.node) + 1) % rush.nodes.length];
+    const creator = next && chance(rng, 0.7) ? next : anyNode();
+    const { present } = await this.#call(rush, key, 'create', creator);
+    if (present?.value === undefined) return;
+    const first = { value: present.value, tag: present.tag };
+    const call = (kind: Kind, node: SimNode): Promise<unknown> => this.#call(rush, key, kind, node, first);
+    const rivals = chance(rng, 0.25) ? [creator, anyNode()] : [creator];
+    await Promise.all([
+      call(rush.busy.kind, rush.busy.node),
+      ...rivals.map((node) => call(pick(rng, RIVALS) ?? 'read', node)),
+    ]);
+    if (chance(rng, 0.5)) await call('replace', creator);
+    await call('read', anyNode());
+  }
+
+  /** Never resolves if the node exits first. */
+  #call(
+    { bytes, raceMs }: Rush,
+    key: string,
+    kind: Kind,
+    node: SimNode,
+    known?: TaggedValue,
+  ): Promise<ContenderAnswer> {
+    const { contenders } = this.#world;
+    return new Promise((resolve) => {
+      this.#world.after(between(this.#rng, 0, raceMs), () => {
+        if (node.process.hasEnded) resolve({ outcome: 'undone' });
+        else if (kind === 'read') contenders.readOnQuorum(node, key, resolve);
+        else if (kind === 'put') contenders.put(node, key, TTL_SECONDS, resolve, bytes);
+        else if (kind === 'delete') contenders.delete(node, key, known, resolve);
+        else if (kind === 'replace' && known) contenders.replace(node, key, known, TTL_SECONDS, resolve, bytes);
+        else contenders.create(node, key, TTL_SECONDS, resolve, bytes);
+      });
+    });
+  }
+}
