@@ -13,6 +13,7 @@ const TOOLS = {
   'healing-demo': { project: 'tools', entry: 'scripts/healing-demo.js', needsProduct: true },
   'migration-demo': { project: 'tools', entry: 'scripts/migration-demo.js', needsProduct: true },
   sim: { project: 'sim', entry: 'test/sim/cli/main.js', needsProduct: false },
+  'sim-coverage': { project: 'sim', entry: 'test/sim/cli/coverage.js', needsProduct: false },
   'sim-measure': { project: 'sim', entry: 'test/sim/measure/main.js', needsProduct: false },
   'sim-mutants': { project: 'sim', entry: 'test/sim/mutations/main.js', needsProduct: false },
   model: { project: 'sim', entry: 'test/model/main.js', needsProduct: false },

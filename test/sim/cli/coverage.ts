@@ -1,0 +1,26 @@
+// The runs that `npm run sim:coverage` measures. They share this process, because a killed worker saves no coverage.
+import { parseFlags, parseWhole, runTool } from '../../../scripts/lib/usage.js';
+import { anything } from '../scenarios/anything/anything.js';
+import { CATALOGUE, CORPUS } from '../scenarios/catalogue.js';
+import { CLAIMS } from '../scenarios/claims.js';
+import { jobs } from '../scenarios/jobs/jobs.js';
+import { runScenario, type Scenario } from '../scenarios/scenario.js';
+
+async function main(args: readonly string[]): Promise<number> {
+  const { seeds = '12' } = parseFlags(args, { seeds: { type: 'string' } });
+  const lastSeed = parseWhole('seeds', seeds, { max: 100_000 });
+  const runs = [...CORPUS];
+  for (let seed = 2; seed <= lastSeed; seed++)
+    for (const { name } of [anything, ...CLAIMS, jobs]) runs.push({ scenario: name, seed });
+  let failed = 0;
+  for (const { scenario, seed } of runs) {
+    const { violation } = await runScenario(CATALOGUE.get(scenario) as Scenario, seed);
+    if (violation === undefined) continue;
+    failed++;
+    process.stdout.write(`${violation.invariant}: npm run sim -- --scenario ${scenario} --seed ${seed}\n`);
+  }
+  process.stdout.write(`${runs.length - failed} of ${runs.length} runs passed\n`);
+  return failed === 0 ? 0 : 1;
+}
+
+await runTool(main);
