@@ -7,10 +7,10 @@ import { jobs } from '../scenarios/jobs/jobs.js';
 import { runScenario, type Scenario } from '../scenarios/scenario.js';
 
 async function main(args: readonly string[]): Promise<number> {
-  const { seeds = '12' } = parseFlags(args, { seeds: { type: 'string' } });
+  const { seeds = '12', quick = false } = parseFlags(args, { seeds: { type: 'string' }, quick: { type: 'boolean' } });
   const lastSeed = parseWhole('seeds', seeds, { max: 100_000 });
-  const runs = [...CORPUS];
-  for (let seed = 2; seed <= lastSeed; seed++)
+  const runs = quick ? [] : [...CORPUS];
+  for (let seed = quick ? 1 : 2; seed <= lastSeed; seed++)
     for (const { name } of [anything, ...CLAIMS, jobs]) runs.push({ scenario: name, seed });
   let failed = 0;
   for (const { scenario, seed } of runs) {

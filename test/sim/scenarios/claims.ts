@@ -1,7 +1,7 @@
 import type { Oracle } from '../oracle/oracle.js';
 import type { SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
-import { reached, SimCluster } from './cluster.js';
+import { reached, running, SimCluster } from './cluster.js';
 import { Contention } from './contention.js';
 import { Movers } from './moves.js';
 import { between, chance, pick, wholeBetween } from './random.js';
@@ -81,7 +81,7 @@ const claimsQuiet: Scenario = {
     await world.run(10 * SECOND_MS);
     const contention = new Contention(world, { nodes: () => cluster.nodes, clients: 6, keys: 1 });
     contention.start();
-    new Rushes(world, () => cluster.nodes, 3, 8).spreadOver(20 * SECOND_MS);
+    new Rushes(world, () => cluster.nodes, 0, 4).spreadOver(20 * SECOND_MS);
     await world.run(20 * SECOND_MS);
     contention.stop();
     await world.run(10 * SECOND_MS);
@@ -125,4 +125,26 @@ const claimsHalves: Scenario = {
   },
 };
 
-export const CLAIMS: readonly Scenario[] = [claimsMoves, claimsQuiet, claimsHalves];
+/** On uneven links, some voters hear of a write long before others do. */
+const claimsBusy: Scenario = {
+  name: 'claims-busy',
+  summary: '3 to 7 healthy nodes on uneven links, where fast plain and conditional writes race; no write is lost',
+  play: async (world, oracle) => {
+    const rng = world.fork('claims');
+    const { nodes } = await running(new SimCluster(world), pick(rng, [3, 4, 5, 5, 5, 7]) ?? 5);
+    await world.run(5 * SECOND_MS);
+    new Rushes(world, () => nodes, 8, 8).spreadOver(8 * SECOND_MS);
+    for (let second = 0; second < 9; second++) {
+      for (const from of nodes) {
+        for (const to of nodes) {
+          const delay = { kind: 'uniform', minMs: 0.1, maxMs: pick(rng, [0.5, 2, 2, 10]) ?? 2 } as const;
+          world.network.setLink(from.machine, to.machine, { delay });
+        }
+      }
+      await world.run(SECOND_MS);
+    }
+    await oracle.atRest();
+  },
+};
+
+export const CLAIMS: readonly Scenario[] = [claimsMoves, claimsQuiet, claimsHalves, claimsBusy];

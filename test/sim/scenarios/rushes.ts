@@ -111,7 +111,7 @@ export class Rushes {
   }
 
   /** Never resolves if the node exits first. */
-  #call(
+  async #call(
     { bytes, raceMs }: Rush,
     key: string,
     kind: Kind,
@@ -119,15 +119,14 @@ export class Rushes {
     known?: TaggedValue,
   ): Promise<ContenderAnswer> {
     const { contenders } = this.#world;
+    await new Promise<void>((resolve) => this.#world.after(between(this.#rng, 0, raceMs), resolve));
+    if (node.process.hasEnded) return { outcome: 'undone' };
     return new Promise((resolve) => {
-      this.#world.after(between(this.#rng, 0, raceMs), () => {
-        if (node.process.hasEnded) resolve({ outcome: 'undone' });
-        else if (kind === 'read') contenders.readOnQuorum(node, key, resolve);
+        if (kind === 'read') contenders.readOnQuorum(node, key, resolve);
         else if (kind === 'put') contenders.put(node, key, TTL_SECONDS, resolve, bytes);
         else if (kind === 'delete') contenders.delete(node, key, known, resolve);
         else if (kind === 'replace' && known) contenders.replace(node, key, known, TTL_SECONDS, resolve, bytes);
         else contenders.create(node, key, TTL_SECONDS, resolve, bytes);
-      });
     });
   }
 }

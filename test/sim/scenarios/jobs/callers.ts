@@ -18,6 +18,8 @@ interface Answer {
 export class Callers {
   readonly world: World;
   readonly rng: Rng;
+  /** The time in which most voters were down or recovering. Only then may counters and tasks lose writes. */
+  readonly outage = { fromMs: Infinity, untilMs: Infinity };
   #ids = 0;
 
   constructor(world: World) {
@@ -33,12 +35,19 @@ export class Callers {
     return new Promise((resolve) => this.world.after(between(this.rng, minMs, maxMs), resolve));
   }
 
-  call(call: JobCall): Promise<Answer> {
-    const { world } = this;
-    const node = pick(
+  meetsOutage(fromMs: number, untilMs = this.world.elapsedMs): boolean {
+    return fromMs <= this.outage.untilMs && untilMs >= this.outage.fromMs;
+  }
+
+  anyNode(): SimNode | undefined {
+    return pick(
       this.rng,
-      world.nodes.filter(({ refusesClients }) => !refusesClients),
+      this.world.nodes.filter(({ refusesClients }) => !refusesClients),
     );
+  }
+
+  call(call: JobCall, node = this.anyNode()): Promise<Answer> {
+    const { world } = this;
     const sentMs = world.elapsedMs;
     return new Promise((resolve) => {
       world.after(TIMEOUT_MS, () => resolve({ outcome: UNKNOWN, startMs: sentMs }));

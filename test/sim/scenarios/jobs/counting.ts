@@ -1,6 +1,11 @@
+import type { SimNode } from '../../world/node.js';
 import type { Callers } from './callers.js';
 
 export const COUNTS_ONCE = 'each increment counts at most once, and within its limit';
+
+function newSeries(): { readonly numbers: Set<number>; highest: number } {
+  return { numbers: new Set(), highest: 0 };
+}
 
 /** Clients that raise one counter, and check the numbers that they get. */
 export class Counting {
@@ -8,8 +13,9 @@ export class Counting {
   readonly #callers: Callers;
   readonly #key: string;
   readonly #limit: number | undefined;
-  readonly #numbers = new Set<number>();
-  #highest = 0;
+  /** The numbers from before an outage, and those from after it. */
+  readonly #series = [newSeries(), newSeries()] as const;
+  #confirmed = 0;
   /** The calls that are running, or whose outcome is unknown. */
   #open = 0;
 
@@ -27,23 +33,29 @@ export class Counting {
   }
 
   /** Returns whether the call got a number or met the limit. */
-  async increment(): Promise<boolean> {
-    const before = this.#highest;
+  async increment(node?: SimNode): Promise<boolean> {
+    const sentMs = this.#callers.world.elapsedMs;
+    const series = this.#series[this.#callers.meetsOutage(0) ? 1 : 0];
+    const before = series.highest;
     const steps = [{ by: 1, limit: this.#limit, ttlSeconds: 3600 }];
     this.#open++;
-    const { outcome } = await this.#callers.call({ kind: 'increment', key: this.#key, steps });
+    const { outcome } = await this.#callers.call({ kind: 'increment', key: this.#key, steps }, node);
     if (outcome.kind !== 'unknown') this.#open--;
     const [count] = outcome.kind === 'counted' ? outcome.counts : [];
     if (count === undefined) return false;
     const { value, refusal } = count;
     if (refusal === undefined) {
-      this.#check(!this.#numbers.has(value), `${value} was returned twice`);
-      this.#check(value > before, `${value} came after ${before}`);
       this.#check(value <= (this.#limit ?? value), `${value} is above the limit`);
-      this.#numbers.add(value);
+      this.#confirmed++;
     } else this.#check(value === this.#limit, `a call was refused at ${value}`);
-    this.#highest = Math.max(this.#highest, value);
-    this.#check(value <= this.#numbers.size + this.#open, `${value} exceeds the confirmed and unknown calls`);
+    this.#check(value <= this.#confirmed + this.#open, `${value} exceeds the confirmed and unknown calls`);
+    if (this.#callers.meetsOutage(sentMs)) return true;
+    if (refusal === undefined) {
+      this.#check(!series.numbers.has(value), `${value} was returned twice`);
+      this.#check(value > before, `${value} came after ${before}`);
+      series.numbers.add(value);
+    }
+    series.highest = Math.max(series.highest, value);
     return true;
   }
 

@@ -1,12 +1,17 @@
 import type { Rng } from '../../../../src/gossip/ports/ports.js';
+import { MAX_TASK_BYTES } from '../../../../src/jobs/calls.js';
 import { reached, running, type Seat, SimCluster } from '../cluster.js';
 import { between, chance, pick } from '../random.js';
 import type { Scenario } from '../scenario.js';
 import { Callers } from './callers.js';
 import { Counting } from './counting.js';
+import { outage } from './outage.js';
 import { Working } from './working.js';
 
 const RECOVERY_MS = 90_000;
+
+/** One worker for each. The longest lease outlasts a restart. */
+const LEASES_SECONDS = [3, 3, 3, 3, 3, 15];
 
 type Fault = (cluster: SimCluster, victim: Seat, rng: Rng) => Promise<void>;
 
@@ -81,16 +86,27 @@ export const jobs: Scenario = {
     await cluster.startAll();
     await recovered(cluster);
     const callers = new Callers(world);
-    const counters = [new Counting(callers, 'counter/open'), new Counting(callers, 'counter/limited', 200)];
+    const counters = [new Counting(callers, 'counter/open'), new Counting(callers, 'counter/limited', 200)] as const;
     const working = new Working(callers);
     for (const counter of [...counters, ...counters, ...counters]) void counter.run();
-    for (let count = 0; count < 8; count++) void (count < 2 ? working.produce() : working.work());
+    for (let count = 0; count < 2; count++) void working.produce();
+    for (const seconds of LEASES_SECONDS) void working.work(seconds);
+    const load = world.fork('load');
     for (let faults = 0; faults < 4; faults++) {
       await world.run(between(rng, 500, 3000));
       const first = cluster.members[0]?.core.gossip.voters.list?.voters[0];
       const victim = chance(rng, 0.6) ? cluster.seats.find(({ id }) => id === first?.id) : pick(rng, cluster.seats);
+      if (chance(load, 0.3)) await rush(callers, counters, working, load);
       if (victim) await pick(rng, FAULTS)?.(cluster, victim, rng);
       await recovered(cluster);
+    }
+    const outages = world.fork('outage');
+    if (chance(outages, 0.5)) {
+      await world.run(between(outages, 500, 3000));
+      callers.outage.fromMs = world.elapsedMs;
+      await outage(cluster, callers, counters[0], outages);
+      callers.outage.untilMs = world.elapsedMs;
+      await world.run(5000);
     }
     working.isAdding = false;
     for (const counter of counters) counter.isRunning = false;
@@ -105,7 +121,19 @@ export const jobs: Scenario = {
   },
 };
 
+/** Sends one node more calls than it starts at once. Returns while some may still be running. */
+async function rush(callers: Callers, counters: readonly Counting[], working: Working, rng: Rng): Promise<void> {
+  const node = callers.anyNode();
+  const [tasks, bytes] = chance(rng, 0.3) ? [140, 0] : [12, MAX_TASK_BYTES];
+  callers.world.note('fault', `rush of increments and ${tasks} tasks`, node?.id);
+  for (let count = 0; count < tasks; count++) void working.add(bytes, node);
+  for (let count = 0; count < 100; count++)
+    callers.world.after(between(rng, 0, 20), () => void pick(rng, counters)?.increment(count % 2 ? node : undefined));
+  await callers.world.run(between(rng, 0, 30));
+}
+
 async function finish(callers: Callers, counters: readonly Counting[], working: Working): Promise<void> {
   for (const counter of counters) while (!(await counter.increment())) await callers.pause(500, 1000);
-  while ((await working.unfinished()).length > 0) await callers.pause(500, 1000);
+  await working.restore();
+  while (!(await working.isFinished())) await callers.pause(500, 1000);
 }

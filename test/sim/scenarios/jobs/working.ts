@@ -1,13 +1,13 @@
 import type { Entry } from '../../../../src/gossip/basics/entry.js';
 import type { JobCall } from '../../../../src/jobs/calls.js';
 import { decodeTask, nameOfTask } from '../../../../src/jobs/task.js';
+import type { SimNode } from '../../world/node.js';
 import { chance } from '../random.js';
 import type { Callers } from './callers.js';
 
 export const ONE_LEASE = 'a task has one lease at a time, and none after it is done';
 
 const queue = 'jobs';
-const leaseSeconds = 3;
 const maxAttempts = 3;
 
 /** The time in which a worker believed that it had a task. */
@@ -17,13 +17,16 @@ interface Lease {
   readonly fromMs: number;
   untilMs: number;
   isDone: boolean;
+  /** A release gives the attempt back. */
+  isReleased?: true;
 }
 
 /** Producers and workers of one queue. Some workers fail, stall or die. */
 export class Working {
   isAdding = true;
   readonly #callers: Callers;
-  readonly #confirmed = new Set<string>();
+  /** When each confirmed task was sent. */
+  readonly #confirmed = new Map<string, number>();
   /** The tasks that a `done` has removed, or may have. */
   readonly #finished = new Set<string>();
   readonly #leases = new Map<string, Lease[]>();
@@ -34,29 +37,54 @@ export class Working {
 
   async produce(): Promise<void> {
     while (this.isAdding) {
-      const id = this.#callers.newId();
-      const task = { id, requestId: id, data: Buffer.from(id), ttlSeconds: 3600, maxAttempts };
-      const delayMs = chance(this.#callers.rng, 0.2) ? 1500 : 0;
-      const { outcome } = await this.#settled({ kind: 'add', queue, ...task, delayMs });
-      if (outcome.kind === 'added') this.#confirmed.add(id);
+      await this.add(0);
       await this.#callers.pause(0, 800);
     }
   }
 
-  async work(): Promise<never> {
+  async add(bytes: number, node?: SimNode): Promise<void> {
+    const { rng, world } = this.#callers;
+    const [id, sentMs] = [this.#callers.newId(), world.elapsedMs];
+    const task = { id, requestId: id, data: Buffer.from(id.padEnd(bytes)), ttlSeconds: 3600, maxAttempts };
+    const { outcome } = await this.#settled(
+      { kind: 'add', queue, ...task, delayMs: chance(rng, 0.2) ? 1500 : 0 },
+      node,
+    );
+    if (outcome.kind === 'added') this.#confirmed.set(id, sentMs);
+  }
+
+  async work(leaseSeconds: number): Promise<never> {
     for (;;) {
       const leaseId = this.#callers.newId();
       const { outcome, startMs } = await this.#settled({ kind: 'take', queue, leaseId, leaseSeconds });
       if (outcome.entry === undefined) await this.#callers.pause(50, 200);
-      else await this.#handle(outcome.entry, leaseId, startMs);
+      else await this.#handle(outcome.entry, leaseId, leaseSeconds, startMs);
     }
   }
 
-  /** Returns the confirmed tasks that are neither done nor set aside. */
-  async unfinished(): Promise<readonly string[]> {
-    const { outcome } = await this.#callers.call({ kind: 'aside', queue, cursor: undefined });
-    const aside = outcome.kind === 'aside' ? outcome.tasks.map(({ id }) => id) : [];
-    return [...this.#confirmed].filter((id) => !this.#finished.has(id) && !aside.includes(id));
+  /** Whether the queue is empty, and every confirmed task is done, set aside or from before the end of an outage. */
+  async isFinished(): Promise<boolean> {
+    const { outcome } = await this.#callers.call({ kind: 'stats', queue });
+    if (outcome.kind !== 'stats' || outcome.waiting + outcome.running + outcome.delayed > 0) return false;
+    const aside = await this.#aside();
+    return [...this.#confirmed].every(
+      ([id, sentMs]) => this.#finished.has(id) || aside.includes(id) || this.#callers.meetsOutage(sentMs),
+    );
+  }
+
+  /** Gives the tasks that were set aside new attempts. */
+  async restore(): Promise<void> {
+    this.checkLeases();
+    for (const id of await this.#aside()) {
+      this.#leases.delete(id);
+      await this.#settled({ kind: 'restore', queue, id });
+    }
+  }
+
+  async #aside(cursor?: string): Promise<readonly string[]> {
+    const { outcome } = await this.#callers.call({ kind: 'aside', queue, cursor });
+    if (outcome.kind !== 'aside') return [];
+    return [...outcome.tasks.map(({ id }) => id), ...(outcome.cursor ? await this.#aside(outcome.cursor) : [])];
   }
 
   checkLeases(): void {
@@ -64,20 +92,22 @@ export class Working {
       const [first, ...later] = leases.toSorted((a, b) => a.fence - b.fence);
       let last = first as Lease;
       for (const next of later) {
-        const isNext = next.fence > last.fence && next.attempts > last.attempts && next.attempts <= maxAttempts;
-        if (!isNext || last.isDone || next.fromMs < last.untilMs) this.#violated(id, JSON.stringify([last, next]));
+        const isAfter = next.fence > last.fence && next.fromMs >= last.untilMs && next.attempts <= maxAttempts;
+        const isNext = !last.isDone && next.attempts >= last.attempts + (last.isReleased ? 0 : 1);
+        const mayRepeat = this.#callers.meetsOutage(last.fromMs, next.fromMs);
+        if (!isAfter || !(isNext || mayRepeat)) this.#violated(id, JSON.stringify([last, next]));
         last = next;
       }
     }
   }
 
-  async #handle(entry: Entry, leaseId: string, startMs: number): Promise<void> {
+  async #handle(entry: Entry, leaseId: string, leaseSeconds: number, startMs: number): Promise<void> {
     const { world, rng } = this.#callers;
     const { id = '' } = nameOfTask(entry.key) ?? {};
     const { attempts = 0, data = [] } = decodeTask(entry) ?? {};
-    if (Buffer.from(data).toString() !== id) this.#violated(id, 'its data has changed');
+    if (Buffer.from(data).toString().trimEnd() !== id) this.#violated(id, 'its data has changed');
     const untilMs = startMs + leaseSeconds * 1000;
-    const lease = { fence: entry.version.ms, attempts, fromMs: world.elapsedMs, untilMs, isDone: false };
+    const lease: Lease = { fence: entry.version.ms, attempts, fromMs: world.elapsedMs, untilMs, isDone: false };
     this.#leases.set(id, [...(this.#leases.get(id) ?? []), lease]);
     while (chance(rng, 0.2)) {
       await this.#callers.pause(0, 2000);
@@ -87,14 +117,18 @@ export class Working {
     if (chance(rng, 0.1)) return;
     await this.#callers.pause(0, chance(rng, 0.1) ? 6000 : 100);
     lease.untilMs = Math.min(lease.untilMs, world.elapsedMs);
+    if (chance(rng, 0.05)) {
+      lease.isReleased = true;
+      return void (await this.#settled({ kind: 'release', queue, leaseId }));
+    }
     if (chance(rng, 0.2)) return void (await this.#settled({ kind: 'retry', queue, id, leaseId, delayMs: 100 }));
     const { outcome } = await this.#callers.call({ kind: 'done', queue, id, leaseId });
     lease.isDone = outcome.kind === 'ok';
     if (lease.isDone || outcome.kind === 'unknown') this.#finished.add(id);
   }
 
-  async #settled(call: JobCall): ReturnType<Callers['call']> {
-    const answer = await this.#callers.call(call);
+  async #settled(call: JobCall, node?: SimNode): ReturnType<Callers['call']> {
+    const answer = await this.#callers.call(call, node);
     return answer.outcome.kind === 'unknown' ? this.#settled(call) : answer;
   }
 
