@@ -1,4 +1,5 @@
 // Deliberate bugs in counters and queues.
+import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import { Queues } from '../../../src/jobs/queues.js';
 import { Tickets } from '../../../src/jobs/tickets.js';
 import { COUNTS_ONCE } from '../scenarios/jobs/counting.js';
@@ -18,6 +19,20 @@ export const JOBS: readonly Mutation[] = [
     scenario: 'jobs',
     plant: method(Queues, 'run', (_, run, call) =>
       run(call.kind === 'take' ? { ...call, leaseSeconds: call.leaseSeconds - 1 } : call),
+    ),
+  },
+  {
+    name: 'a-restart-ends-every-lease',
+    caughtBy: ONE_LEASE,
+    scenario: 'lease-across-restart',
+    plant: method(ConditionalWriter, 'update', (_, update, key, sound) =>
+      update(key, {
+        ...sound,
+        plan: (...args) => {
+          const value = sound.plan(...args);
+          return typeof value === 'string' ? value : { ...value, holdSeconds: 0 };
+        },
+      }),
     ),
   },
 ];

@@ -1,4 +1,5 @@
 // Deliberate bugs in the voters, which decide conditional writes.
+import { compareVersions } from '../../../src/gossip/basics/version.js';
 import { Blocks } from '../../../src/gossip/voting/blocks.js';
 import { ClaimsMemory } from '../../../src/gossip/voting/claims-memory.js';
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
@@ -59,12 +60,15 @@ export const VOTERS: readonly Mutation[] = [
     }),
   },
   {
-    name: 'voters-hide-open-offers',
+    name: 'an-aborted-vote-hides-a-plain-write',
     caughtBy,
-    scenario: 'uncommitted-lock-5',
+    scenario: 'claims-busy',
+    seed: 2,
     plant: method(Registers, 'take', (_, take, ...args) => {
       const result = take(...args);
-      return result.kind === 'told' ? { ...result, offers: [] } : result;
+      if (result.kind !== 'told') return result;
+      const { held, ...rest } = result;
+      return held && rest.decided && compareVersions(held.version, rest.decided.version) < 0 ? rest : result;
     }),
   },
   {

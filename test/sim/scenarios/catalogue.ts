@@ -16,6 +16,7 @@ import { removedForADay } from './removals.js';
 import { rootLists } from './root-lists.js';
 import type { Scenario } from './scenario.js';
 import { GOODBYES, loneSurvivor, removedAlive, SUCCESSORS, TALK } from './traps/departures.js';
+import { leaseAcrossRestart } from './traps/leases.js';
 import { missedWrites, quorumReads, REPLICAS } from './traps/replicas.js';
 import { ACCUSATIONS, STRIKES } from './traps/suspicions.js';
 import { busyPeer, FULL_QUEUES, forwarding, fullOfWrites, idle, oneJoin } from './traps/traffic.js';
@@ -31,6 +32,7 @@ const TRAPS: readonly Scenario[] = [
   ...FALSE_ACKS,
   ...WRITERS,
   ...VOTES,
+  leaseAcrossRestart,
   ...REPLICAS,
   ...STRIKES,
   ...GOODBYES,

@@ -133,8 +133,8 @@ const claimsBusy: Scenario = {
     const rng = world.fork('claims');
     const { nodes } = await running(new SimCluster(world), pick(rng, [3, 4, 5, 5, 5, 7]) ?? 5);
     await world.run(5 * SECOND_MS);
-    new Rushes(world, () => nodes, 8, 8).spreadOver(8 * SECOND_MS);
-    for (let second = 0; second < 9; second++) {
+    new Rushes(world, () => nodes, 5, 5).spreadOver(5 * SECOND_MS);
+    for (let second = 0; second < 6; second++) {
       for (const from of nodes) {
         for (const to of nodes) {
           const delay = { kind: 'uniform', minMs: 0.1, maxMs: pick(rng, [0.5, 2, 2, 10]) ?? 2 } as const;
@@ -143,7 +143,8 @@ const claimsBusy: Scenario = {
       }
       await world.run(SECOND_MS);
     }
-    await oracle.atRest();
+    oracle.registers.rest();
+    await world.run(0);
   },
 };
 

@@ -24,9 +24,12 @@ const LOADS: readonly Load[] = [
   { clients: 2, keys: 24, bytes: 0 },
   { clients: 4, keys: 12, bytes: 0 },
   { clients: 8, keys: 6, bytes: 0 },
-  // These values fill the batches.
-  { clients: 12, keys: 2, bytes: 8000 },
-  { clients: 3, keys: 2, bytes: LARGE_VALUE_BYTES + 1 },
+];
+
+/** Values that fill a batch, and values that travel alone. They are costly to simulate. */
+const HEAVY_LOADS: readonly Load[] = [
+  { clients: 6, keys: 1, bytes: 20_000 },
+  { clients: 3, keys: 1, bytes: LARGE_VALUE_BYTES + 1 },
 ];
 
 interface Rush extends Load {
@@ -36,6 +39,17 @@ interface Rush extends Load {
   /** Racing calls start within this time of each other. */
   readonly raceMs: number;
   readonly endMs: number;
+}
+
+/**
+ * A busy writer sends a PUT first to the nodes after it, while proposers ask the first voters of the list. Returns the
+ * node for which these two majorities overlap least, so that most depends on a single voter.
+ */
+function farthestWriter(nodes: readonly SimNode[]): SimNode | undefined {
+  const { voters = [] } = nodes[0]?.core.gossip.voters.list ?? {};
+  const asked = voters.slice(0, voters.length >> 1).map(({ id }) => id);
+  const overlaps = nodes.map((_, at) => [...nodes, ...nodes].slice(at, at + asked.length + 1).filter(({ id }) => asked.includes(id)).length);
+  return nodes[overlaps.indexOf(Math.min(...overlaps))];
 }
 
 /**
@@ -76,7 +90,8 @@ export class Rushes {
   #begin(): void {
     const rng = this.#rng;
     const nodes = this.#nodes();
-    const [node, load] = [pick(rng, nodes), pick(rng, LOADS)];
+    const node = chance(rng, 0.5) ? farthestWriter(nodes) : pick(rng, nodes);
+    const load = pick(rng, chance(rng, 0.15) ? HEAVY_LOADS : LOADS);
     if (this.#left === 0 || node === undefined || load === undefined) return;
     this.#left--;
     const busy = { node, kind: chance(rng, 0.75) ? 'put' : 'replace' } as const;

@@ -96,7 +96,7 @@ export const jobs: Scenario = {
       await world.run(between(rng, 500, 3000));
       const first = cluster.members[0]?.core.gossip.voters.list?.voters[0];
       const victim = chance(rng, 0.6) ? cluster.seats.find(({ id }) => id === first?.id) : pick(rng, cluster.seats);
-      if (chance(load, 0.3)) await rush(callers, counters, working, load);
+      if (chance(load, 0.12)) await rush(callers, counters, working, load);
       if (victim) await pick(rng, FAULTS)?.(cluster, victim, rng);
       await recovered(cluster);
     }
@@ -124,7 +124,7 @@ export const jobs: Scenario = {
 /** Sends one node more calls than it starts at once. Returns while some may still be running. */
 async function rush(callers: Callers, counters: readonly Counting[], working: Working, rng: Rng): Promise<void> {
   const node = callers.anyNode();
-  const [tasks, bytes] = chance(rng, 0.3) ? [140, 0] : [12, MAX_TASK_BYTES];
+  const [tasks, bytes] = chance(rng, 0.5) ? [140, 0] : [10, MAX_TASK_BYTES];
   callers.world.note('fault', `rush of increments and ${tasks} tasks`, node?.id);
   for (let count = 0; count < tasks; count++) void working.add(bytes, node);
   for (let count = 0; count < 100; count++)

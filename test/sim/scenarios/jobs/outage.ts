@@ -20,8 +20,15 @@ export async function outage(cluster: SimCluster, callers: Callers, counter: Cou
   const victims = members.filter(({ id }) => !spared.includes(id));
   const how = pick(rng, ['leave', 'leave', 'kill', 'kill', 'cutPower'] as const) ?? 'kill';
   world.note('fault', `outage: ${how} ${victims.map(({ id }) => id).join(' ')}`);
+  if (how !== 'leave' && chance(rng, 0.5)) {
+    // The survivors miss the last writes, so they keep old counts and finished tasks.
+    const sides = [victims, cluster.nodes.filter((node) => !victims.includes(node))];
+    world.network.partition(sides.map((side) => side.map(({ machine }) => machine)));
+    await world.run(1000);
+  }
   for (const node of victims) world.after(between(rng, 0, 50), () => void world[how](node));
   await reached(world, 'the nodes exit', () => victims.every(({ process }) => process.hasEnded), READY_MS);
+  world.network.heal();
   await world.run(pick(rng, [0, 0, 8000]) ?? 0);
   for (const { machine } of victims) machine.hasPower = true;
   await cluster.startAll();
