@@ -11,7 +11,7 @@ const RUSH_MS = 500;
 
 type Kind = 'put' | 'create' | 'replace' | 'delete' | 'read';
 
-const RIVALS: readonly Kind[] = ['replace', 'replace', 'replace', 'replace', 'put', 'create', 'delete', 'read'];
+const RIVALS: readonly Kind[] = ['replace', 'replace', 'put', 'create', 'delete', 'read'];
 
 interface Load {
   readonly clients: number;
@@ -36,6 +36,8 @@ interface Rush extends Load {
   readonly nodes: readonly SimNode[];
   /** This node makes a call of this kind in every race. */
   readonly busy: { readonly node: SimNode; readonly kind: Kind };
+  /** In a duel, every PUT of the busy node races with a replace on the next node. */
+  readonly isDuel: boolean;
   /** Racing calls start within this time of each other. */
   readonly raceMs: number;
   readonly endMs: number;
@@ -48,7 +50,9 @@ interface Rush extends Load {
 function farthestWriter(nodes: readonly SimNode[]): SimNode | undefined {
   const { voters = [] } = nodes[0]?.core.gossip.voters.list ?? {};
   const asked = voters.slice(0, voters.length >> 1).map(({ id }) => id);
-  const overlaps = nodes.map((_, at) => [...nodes, ...nodes].slice(at, at + asked.length + 1).filter(({ id }) => asked.includes(id)).length);
+  const overlaps = nodes.map(
+    (_, at) => [...nodes, ...nodes].slice(at, at + asked.length + 1).filter(({ id }) => asked.includes(id)).length,
+  );
   return nodes[overlaps.indexOf(Math.min(...overlaps))];
 }
 
@@ -90,12 +94,20 @@ export class Rushes {
   #begin(): void {
     const rng = this.#rng;
     const nodes = this.#nodes();
-    const node = chance(rng, 0.5) ? farthestWriter(nodes) : pick(rng, nodes);
+    const isDuel = chance(rng, 0.5);
+    const node = isDuel ? farthestWriter(nodes) : pick(rng, nodes);
     const load = pick(rng, chance(rng, 0.15) ? HEAVY_LOADS : LOADS);
     if (this.#left === 0 || node === undefined || load === undefined) return;
     this.#left--;
-    const busy = { node, kind: chance(rng, 0.75) ? 'put' : 'replace' } as const;
-    const rush = { ...load, nodes, busy, raceMs: pick(rng, [0, 1, 1, 4]) ?? 0, endMs: this.#world.elapsedMs + RUSH_MS };
+    const busy = { node, kind: isDuel || chance(rng, 0.5) ? 'put' : 'replace' } as const;
+    const rush = {
+      ...load,
+      nodes,
+      busy,
+      isDuel,
+      raceMs: pick(rng, [0, 0, 1, 3]) ?? 0,
+      endMs: this.#world.elapsedMs + RUSH_MS,
+    };
     this.#world.note('fault', `rush of ${busy.kind} calls: ${JSON.stringify(load)}`, node.id);
     for (let count = 0; count < load.clients; count++) void this.#client(rush);
   }
@@ -111,7 +123,7 @@ export class Rushes {
     const anyNode = (): SimNode => pick(rng, rush.nodes) ?? rush.busy.node;
     // The node after a busy writer gets its writes at once, while others still lack them.
     const next = rush.nodes[(rush.nodes.indexOf(rush.busy.node) + 1) % rush.nodes.length];
-    const creator = next && chance(rng, 0.7) ? next : anyNode();
+    const creator = next && rush.isDuel ? next : anyNode();
     const { present } = await this.#call(rush, key, 'create', creator);
     if (present?.value === undefined) return;
     const first = { value: present.value, tag: present.tag };
@@ -119,7 +131,7 @@ export class Rushes {
     const rivals = chance(rng, 0.25) ? [creator, anyNode()] : [creator];
     await Promise.all([
       call(rush.busy.kind, rush.busy.node),
-      ...rivals.map((node) => call(pick(rng, RIVALS) ?? 'read', node)),
+      ...rivals.map((node) => call(rush.isDuel ? 'replace' : (pick(rng, RIVALS) ?? 'read'), node)),
     ]);
     if (chance(rng, 0.5)) await call('replace', creator);
     await call('read', anyNode());
@@ -137,11 +149,11 @@ export class Rushes {
     await new Promise<void>((resolve) => this.#world.after(between(this.#rng, 0, raceMs), resolve));
     if (node.process.hasEnded) return { outcome: 'undone' };
     return new Promise((resolve) => {
-        if (kind === 'read') contenders.readOnQuorum(node, key, resolve);
-        else if (kind === 'put') contenders.put(node, key, TTL_SECONDS, resolve, bytes);
-        else if (kind === 'delete') contenders.delete(node, key, known, resolve);
-        else if (kind === 'replace' && known) contenders.replace(node, key, known, TTL_SECONDS, resolve, bytes);
-        else contenders.create(node, key, TTL_SECONDS, resolve, bytes);
+      if (kind === 'read') contenders.readOnQuorum(node, key, resolve);
+      else if (kind === 'put') contenders.put(node, key, TTL_SECONDS, resolve, bytes);
+      else if (kind === 'delete') contenders.delete(node, key, known, resolve);
+      else if (kind === 'replace' && known) contenders.replace(node, key, known, TTL_SECONDS, resolve, bytes);
+      else contenders.create(node, key, TTL_SECONDS, resolve, bytes);
     });
   }
 }

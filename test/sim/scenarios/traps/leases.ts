@@ -32,7 +32,8 @@ export const leaseAcrossRestart: Scenario = {
     }
     const [firstMs = 0, secondMs] = leasedMs;
     if (secondMs === undefined) world.violated('a task is free after its lease', `${leasedMs.length} of 2 leases`);
-    else if (secondMs - firstMs < leaseSeconds * 1000) world.violated(ONE_LEASE, `leased at ${leasedMs.join(' and ')} ms`);
+    else if (secondMs - firstMs < leaseSeconds * 1000)
+      world.violated(ONE_LEASE, `leased at ${leasedMs.join(' and ')} ms`);
     await world.run(0);
   },
 };
