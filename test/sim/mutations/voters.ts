@@ -63,7 +63,7 @@ export const VOTERS: readonly Mutation[] = [
     name: 'an-aborted-vote-hides-a-plain-write',
     caughtBy,
     scenario: 'claims-busy',
-    seed: 2,
+    seed: 9,
     plant: method(Registers, 'take', (_, take, ...args) => {
       const result = take(...args);
       if (result.kind !== 'told') return result;
