@@ -6,8 +6,27 @@ import { CLAIMS } from '../scenarios/claims.js';
 import { jobs } from '../scenarios/jobs/jobs.js';
 import { runScenario, type Scenario } from '../scenarios/scenario.js';
 
+const HELP = `npm run sim:coverage [-- options]
+
+  --seeds N         Run seeds 1 to N of anything, claims-* and jobs (default: 12)
+  --quick           Omit the fixed seeds of sim:ci
+  -h, --help        Show this help
+`;
+
 async function main(args: readonly string[]): Promise<number> {
-  const { seeds = '12', quick = false } = parseFlags(args, { seeds: { type: 'string' }, quick: { type: 'boolean' } });
+  const {
+    seeds = '12',
+    quick = false,
+    help = false,
+  } = parseFlags(args, {
+    seeds: { type: 'string' },
+    quick: { type: 'boolean' },
+    help: { type: 'boolean', short: 'h' },
+  });
+  if (help) {
+    process.stdout.write(HELP);
+    return 0;
+  }
   const lastSeed = parseWhole('seeds', seeds, { max: 100_000 });
   const runs = quick ? [] : [...CORPUS];
   for (let seed = quick ? 1 : 2; seed <= lastSeed; seed++)
