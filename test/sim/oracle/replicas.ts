@@ -1,4 +1,5 @@
 import type { Entry } from '../../../src/gossip/basics/entry.js';
+import { isReservedKey } from '../../../src/gossip/basics/reserved-keys.js';
 import { compareVersions } from '../../support/history/version-order.js';
 import type { ReadOperation, WriteOperation } from '../world/host.js';
 import { textOf } from '../world/host.js';
@@ -174,7 +175,7 @@ export class StoredIsKept implements Invariant {
   }
 
   offered({ node, entry, outcome, before }: OfferedEntry): void {
-    if (before === undefined) return;
+    if (before === undefined || mayDrop(node, entry.key)) return;
     this.#touched.push({ node, key: entry.key, superseded: outcome === 'expired' ? before : undefined });
     if (
       outcome !== 'stored' ||
@@ -230,9 +231,15 @@ export class StoredIsKept implements Invariant {
     if (copy === undefined || node.process.hasEnded || !this.#ledger.isOwed(node, copy)) return;
     const held = node.core.store.get(copy.key);
     if (held !== undefined && compareVersions(held.version, copy.version) === 0) return;
+    if (held === undefined && mayDrop(node, copy.key)) return;
     const what = held === undefined ? 'nothing' : `version ${versionText(held.version)}`;
     this.#world.violated(INVARIANTS.retention, `${node.id} has ${what}${instead(node, copy)}`);
   }
+}
+
+/** An attached node drops its copy of a task if its parent lacks that version. It may then get an older one. */
+function mayDrop(node: SimNode, key: string): boolean {
+  return node.isTransient && isReservedKey(key);
 }
 
 function instead(node: SimNode, copy: Copy): string {
