@@ -7,6 +7,8 @@ import { decodeTask, headOf, type Task, ttlOf } from './task.js';
 
 /** Keeps a receipt smaller than any task, so that a full node can store it. */
 const MAX_ADDS = 16;
+/** A receipt costs a voter four times as much as a deletion, and only has to outlast a client's repeats. */
+const MAX_TTL_S = 300;
 const FNV = { offsetBasis: 0xcbf29ce484222325n, prime: 0x100000001b3n } as const;
 /** A later release may append fields, and data after the line. */
 const HEAD = /^done1 ([\w,-]+)(?: |$)/;
@@ -30,5 +32,6 @@ export function addsIn(entry: Entry | undefined): readonly string[] {
 }
 
 export function receiptOf(task: Task, nowMs: number): NewValue {
-  return { bytes: Buffer.from(`done1 ${addsOf(task).join()}\n`), ttlSeconds: ttlOf(task, nowMs), holdSeconds: 0 };
+  const ttlSeconds = Math.min(ttlOf(task, nowMs), MAX_TTL_S);
+  return { bytes: Buffer.from(`done1 ${addsOf(task).join()}\n`), ttlSeconds, holdSeconds: 0 };
 }

@@ -147,6 +147,19 @@ test('a late add brings back none of the last 16 tasks with its id, and a new ad
   expect(nodes[0].core.store.get(keyOfTask(adds[0])).bytes.length).toBeLessThan(HEAD_BYTES);
 });
 
+test("a finished task with its own id costs no more than a deletion after 5 minutes, and doesn't return", async () => {
+  const { site, nodes, run, take } = await cluster(3);
+  const add = adding('a');
+  const bytes = () => nodes.map(({ core }) => core.store.held.bytes);
+  await run(add);
+  await run({ kind: 'done', ...(await take()) });
+  await site.run(290);
+  expect(Math.min(...bytes())).toBeGreaterThan(1000);
+  await site.run(40);
+  expect(Math.max(...bytes())).toBeLessThanOrEqual(300);
+  expect(await take()).toBeUndefined();
+});
+
 test("a worker's late calls change neither a finished task nor the next task with its id", async () => {
   const { run, take } = await cluster(3);
   await run(adding('a'));
