@@ -22,9 +22,14 @@ const REPLY_MS = 250;
 
 const UNSUPPORTED: JobOutcome = { kind: 'declined', why: "another node doesn't support this call; upgrade all nodes" };
 
+/** The calls that do harm if they run after their client has moved on. The others only read, or need a lease. */
+const HARMFUL_IF_LATE: ReadonlySet<JobCall['kind']> = new Set(['add', 'take', 'restore', 'increment']);
+const THAWING: JobOutcome = { kind: 'declined', why: 'the node has just resumed after a pause; try again' };
+
 export interface JobsPorts extends Ports {
   readonly clock: ClusterClock;
   readonly store: Store & IndexedStore & { observeReserved(observer: StoreObserver): void };
+  readonly standstill?: { readonly isThawing: boolean };
 }
 
 /**
@@ -36,6 +41,7 @@ export class Jobs {
   /** Runs the takes that may wait. */
   readonly takes: Takes;
   readonly #clock: ClusterClock;
+  readonly #standstill: JobsPorts['standstill'];
   readonly #coordinator: Coordinator;
   readonly #forwarding: Forwarding;
   readonly #increments: Batches;
@@ -48,6 +54,7 @@ export class Jobs {
   constructor(ports: JobsPorts, self: Self, gossip: Gossip, writeTimeoutMs: number) {
     const timeoutMs = writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#clock = ports.clock;
+    this.#standstill = ports.standstill;
     this.index = new TaskIndex(ports);
     this.#coordinator = new Coordinator(ports, self, gossip, this.index);
     this.#forwarding = new Forwarding(ports, gossip, this.#coordinator, timeoutMs);
@@ -62,6 +69,7 @@ export class Jobs {
 
   /** Runs a call of a client or an attached node. Never rejects. */
   async run(call: JobCall): Promise<JobOutcome> {
+    if (HARMFUL_IF_LATE.has(call.kind) && this.#standstill?.isThawing) return THAWING;
     if (call.kind === 'increment') return this.#increments.add(call);
     if (call.kind === 'release') await this.takes.end(call.leaseId);
     const send = (): Promise<JobOutcome> => this.#forwarding.send(call);

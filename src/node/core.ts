@@ -38,7 +38,7 @@ export interface CorePorts extends OperationsPorts {
   /** If omitted, a seed's host name is dialled without resolving it first. */
   readonly resolveName?: ResolveName | undefined;
   /** Reports whether this process was paused a moment ago. */
-  readonly standstill?: { readonly isRecent: boolean };
+  readonly standstill?: { readonly isRecent: boolean; readonly isThawing: boolean };
 }
 
 /** The parts that make a node a member of a cluster, without its HTTP server. */

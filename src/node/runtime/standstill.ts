@@ -1,5 +1,6 @@
 import type { Clock, Log, Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
+import { Thaw } from './thaw.js';
 
 const BEAT_MS = 1000;
 const BUCKETS_S = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5] as const;
@@ -22,6 +23,7 @@ export class Standstill {
   readonly #log: Log;
   readonly #lag;
   readonly #ticker: Ticker;
+  readonly #thaw = new Thaw();
   #beatMs: number;
   /** Wall-clock time minus monotonic time. */
   #aheadMs: number;
@@ -43,10 +45,17 @@ export class Standstill {
   start(): void {
     this.#beatMs = this.#clock.monotonicMs();
     this.#ticker.start();
+    this.#thaw.start();
   }
 
   stop(): void {
     this.#ticker.stop();
+    this.#thaw.stop();
+  }
+
+  /** Whether a request that is read now may have waited so long that its client has moved on. */
+  get isThawing(): boolean {
+    return this.#thaw.isActive;
   }
 
   /**
