@@ -111,7 +111,11 @@ test('a new voter saves the expiry of the claims that it learns', async () => {
   const restarted = later.map(startOne);
   await world.run(15 * SECOND_MS);
   for (const node of restarted) {
-    expect(await claim(node)).toEqual({ kind: 'undecided', why: expect.stringContaining('before the restart') });
+    expect(await claim(node)).toEqual({
+      kind: 'undecided',
+      blockedMs: expect.toSatisfy((ms) => ms > 30_000),
+      why: expect.stringContaining('before the restart'),
+    });
   }
 });
 

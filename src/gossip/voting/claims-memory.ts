@@ -254,7 +254,7 @@ export class ClaimsMemory {
     return this.#formerBlocks;
   }
 
-  /** Time until everything that the previous process voted for has expired. */
+  /** Time until everything that the previous process voted for has expired. No first list may start before. */
   get leftMs(): number {
     return Math.max(0, this.#formerBlocks.endMs - this.#clock.monotonicMs());
   }

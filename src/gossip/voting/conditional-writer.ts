@@ -1,10 +1,9 @@
 import type { Entry } from '../basics/entry.js';
 import { textBytes } from '../basics/text.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
-import { type Budgets, budgetsOf } from '../ports/budgets.js';
-import type { ClusterClock } from '../ports/cluster-clock.js';
-import { countersBy, type Metrics } from '../ports/ports.js';
-import type { Store } from '../ports/store.js';
+import { budgetsOf } from '../ports/budgets.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import { countersBy } from '../ports/ports.js';
 import type { Uplink } from '../ports/uplink.js';
 import type { Recalled } from '../replication/quorum-reader.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
@@ -74,9 +73,9 @@ interface Turn {
  * the change to its parent instead.
  */
 export class ConditionalWriter {
-  readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
+  readonly #ports: Pick<GossipPorts, 'clock' | 'store'>;
   readonly #options: ConditionalOptions;
-  readonly #voters: Pick<Voters, 'list' | 'blocked' | 'waitMs' | 'waitMsOf'>;
+  readonly #voters: Pick<Voters, 'blocked' | 'waitMs' | 'waitMsOf'>;
   readonly #keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly #decider: Decider;
   readonly #outcomes;
@@ -93,14 +92,9 @@ export class ConditionalWriter {
   #uplink: Uplink | undefined;
 
   constructor(
-    ports: {
-      readonly clock: ClusterClock;
-      readonly store: Store;
-      readonly metrics: Metrics;
-      readonly budgets?: Budgets | undefined;
-    },
+    ports: Pick<GossipPorts, 'clock' | 'store' | 'metrics' | 'budgets'>,
     options: ConditionalOptions,
-    voters: Pick<Voters, 'list' | 'blocked' | 'waitMs' | 'waitMsOf'>,
+    voters: Pick<Voters, 'blocked' | 'waitMs' | 'waitMsOf'>,
     keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
     decider: Decider,
     registers: Pick<Registers, 'unsharedBytes' | 'unsharedKeys'>,
@@ -155,7 +149,7 @@ export class ConditionalWriter {
     }
     this.#pending++;
     try {
-      const outcome = await this.#make(change);
+      const outcome = await (this.#uplink ? this.#askUplink(this.#uplink, change) : this.#decide(change));
       this.#outcomes[outcome.kind].inc();
       return outcome;
     } finally {
@@ -166,10 +160,12 @@ export class ConditionalWriter {
 
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
   async update(key: string, { plan, ttlSeconds, isUnfenced = false, isLikelyKept }: Update): Promise<UpdateOutcome> {
-    if (this.#voters.list === undefined || !this.#keeper.areThere) return this.#noVoters();
-    const proposal: Proposal = { plan, ttlSeconds, holdSeconds: 0, isUnfenced, readsValue: true };
-    const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
-    const verdict = await this.#vote(key, proposal, kept);
+    if (!this.#keeper.areThere) return this.#noVoters();
+    const verdict = await this.#vote(
+      key,
+      { plan, ttlSeconds, holdSeconds: 0, isUnfenced, readsValue: true },
+      isLikelyKept,
+    );
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
   }
 
@@ -229,10 +225,6 @@ export class ConditionalWriter {
     return concluded;
   }
 
-  #make(change: ConditionalChange): Promise<ChangeOutcome> {
-    return this.#uplink === undefined ? this.#decide(change) : this.#askUplink(this.#uplink, change);
-  }
-
   async #askUplink(uplink: Uplink, change: ConditionalChange): Promise<ChangeOutcome> {
     const outcome = await uplink.change(change);
     if ('entry' in outcome) this.#ports.store.put(outcome.entry);
@@ -240,8 +232,7 @@ export class ConditionalWriter {
   }
 
   async #decide({ key, condition, value }: ConditionalChange): Promise<ChangeOutcome> {
-    const { list } = this.#voters;
-    if (list === undefined || !this.#keeper.areThere) return this.#noVoters();
+    if (!this.#keeper.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
     const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? undefined : value?.ttlSeconds;
@@ -252,10 +243,8 @@ export class ConditionalWriter {
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
     };
-    const isLonger = ttlSeconds !== undefined && ttlSeconds > list.longestSeconds;
-    const kept = !seemsMet && (held || isLonger) ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
-    const first = kept ?? (isLonger ? ({ kind: 'too-long', seconds: ttlSeconds } as const) : undefined);
-    return this.#outcomeOf(key, await this.#vote(key, proposal, first), value === undefined && isEmpty(condition));
+    const verdict = await this.#vote(key, proposal, !seemsMet && held !== undefined);
+    return this.#outcomeOf(key, verdict, value === undefined && isEmpty(condition));
   }
 
   #noVoters(): UpdateFailure {
@@ -264,13 +253,10 @@ export class ConditionalWriter {
     return { kind: 'undecided', why: `${blockedText(blocked)}; ${BEGIN_ADVICE}`, blockedMs: blocked.seconds * 1000 };
   }
 
-  /**
-   * Runs the proposal, and raises the list's TTL limit if the value needs that.
-   *
-   * @param first the first verdict, if it is already known
-   */
-  async #vote(key: string, proposal: Proposal, first: ProposalResult | undefined): Promise<ProposalResult> {
-    let verdict = first ?? (await this.#inTurn(key, proposal));
+  /** Runs the proposal, and raises the list's TTL limit if the value needs that. */
+  async #vote(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
+    const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
+    let verdict = kept ?? (await this.#inTurn(key, proposal));
     while (verdict.kind === 'too-long' && (await this.#keeper.allow(verdict.seconds)))
       verdict = await this.#inTurn(key, proposal);
     return verdict;

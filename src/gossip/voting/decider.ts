@@ -154,14 +154,13 @@ export class Decider {
     const attempt = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
     const deadlineMs = this.#ports.clock.monotonicMs() + this.#timeoutMs;
     const { list } = this.#polls;
-    let mayHaveLost = isLikelyKept;
+    let shortcut = isLikelyKept ? this.keepWithoutVote(key, proposal) : attempt.offer();
     for (let attempts = 0; !proposal.endsWithList || this.#polls.list === list; attempts++) {
-      const shortcut = mayHaveLost ? this.#afterLoss(key, proposal, attempt) : attempt.offer();
       const verdict = (shortcut && (await shortcut)) ?? (await attempt.run());
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
-      mayHaveLost = verdict === 'refused';
       if (this.#ports.clock.monotonicMs() >= deadlineMs) break;
-      if (verdict !== 'at-once') await this.#pause(attempt, attempts, mayHaveLost);
+      if (verdict !== 'at-once') await this.#pause(attempt, attempts, verdict === 'refused');
+      shortcut = verdict === 'refused' ? this.#afterLoss(key, proposal, attempt) : undefined;
     }
     return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
   }
@@ -243,7 +242,6 @@ class ProposalState {
   #asked: AcceptRequest[] = [];
   /** The next ballot must be higher than this. */
   #above: ClockReading | undefined;
-  #mayOffer = true;
   /** How many versions a new value records. Voters take offers only while nobody competes, so an offer needs few. */
   #history = MIN_FORMER;
   #needsValue = false;
@@ -264,11 +262,10 @@ class ProposalState {
     return this.#asked.length > 0;
   }
 
-  /** Offers the change, if this is the first attempt and this node knows the key's last decision. */
+  /** Offers the change, if this node knows the key's last decision. */
   offer(): Promise<ProposalResult | Again> | undefined {
     const { registers } = this.#ports;
-    if (!this.#mayOffer || !this.#polls.takesOffers) return undefined;
-    this.#mayOffer = false;
+    if (!this.#polls.takesOffers) return undefined;
     const { decided: last, held, isDecided } = registers.look(this.#key);
     if (last ? !isDecided : held && isShareable(held.version)) return undefined;
     const newest = last ?? held;
@@ -301,7 +298,7 @@ class ProposalState {
   }
 
   async run(): Promise<ProposalResult | Again> {
-    [this.#mayOffer, this.#history] = [false, MAX_FORMER];
+    this.#history = MAX_FORMER;
     const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
     const ballot = this.#ports.clock.version(origin, this.#above);
     const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
@@ -457,10 +454,7 @@ class ProposalState {
     const own = this.#asked.find((each) => isSame(each.decided.version, decided?.version));
     const whole = own?.decided ?? decided;
     const needsValue = whole !== undefined && whole.bytes === undefined && isLive(whole, this.#ports.clock.nowMs());
-    if (needsValue && !this.#needsValue) {
-      this.#needsValue = true;
-      return 'at-once';
-    }
+    if (needsValue && !this.#needsValue) return this.#askForValue();
     const votes = await this.#accept(ballot, whole);
     if (votes.kind !== 'majority') return votes.kind;
     if (whole !== undefined && own === undefined && (whole.bytes !== undefined || isDeletion(whole.version)))
@@ -474,16 +468,12 @@ class ProposalState {
     present: Present,
     plan: Exclude<ProposedValue, 'keep'>,
   ): Promise<ProposalResult | Again> {
-    if (compareReadings(ballot, this.#leastAfter(newest)) < 0) {
-      this.#above = this.#leastAfter(newest);
-      return 'at-once';
-    }
     // Some versions need the value's bytes to form a unique entity tag. Skip them, because voters don't return the
     // bytes.
-    if (isShareable(ballot)) {
-      this.#above = ballot;
-      return 'at-once';
-    }
+    const least = this.#leastAfter(newest);
+    const isLow = compareReadings(ballot, least) < 0;
+    this.#above = isLow ? least : ballot;
+    if (isLow || isShareable(ballot)) return 'at-once';
     const step = this.#acceptStep(ballot, newest, plan);
     const { decided, keepsExpiry } = step;
     if (this.#isTooLong(step))
@@ -509,10 +499,8 @@ class ProposalState {
     return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry };
   }
 
-  /** Checks a TTL that depends on the current value. The caller checks any other TTL before it proposes. */
-  #isTooLong({ decided, keepsExpiry }: WonVote['step']): boolean {
-    const isDerived = keepsExpiry === true || (this.#proposal.readsValue === true && !isDeletion(decided.version));
-    return isDerived && (decided.holdSeconds ?? decided.ttlSeconds) > (this.#polls.list?.longestSeconds ?? 0);
+  #isTooLong({ decided: { version, ttlSeconds, holdSeconds = ttlSeconds } }: WonVote['step']): boolean {
+    return !isDeletion(version) && holdSeconds > (this.#polls.list?.longestSeconds ?? holdSeconds);
   }
 
   #win(step: WonVote['step'], former: Present, holders: readonly VoterLink[] = []): ProposalResult {

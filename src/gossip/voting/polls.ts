@@ -86,6 +86,10 @@ class Poll implements Asking {
     return this.#declined === this.#asked;
   }
 
+  get #isMinorityWaiting(): boolean {
+    return this.#waiting > 0 && this.#links.length - this.#waiting >= this.#rules.needed;
+  }
+
   get #votes(): number {
     return this.#told.length + this.holders.length;
   }
@@ -98,7 +102,8 @@ class Poll implements Asking {
     this.#isLate ||= isShort;
     if (this.#votes >= needed && !(isShort && open > 0))
       this.#end({ kind: 'majority', told: this.#told, holders: this.holders });
-    else if (this.#votes + open < needed) this.#end(this.#failure);
+    // Even a lost poll finds out whether most voters are waiting, so that the caller can say how long that will last.
+    else if (this.#votes + open < needed && !(this.#isMinorityWaiting && open > 0)) this.#end(this.#failure);
     while (!this.isOver && (this.#isLate || this.#votes + this.#pending.length < needed)) {
       const link = this.#links[this.#asked];
       if (link === undefined) return;
@@ -157,7 +162,7 @@ class Poll implements Asking {
       kind: 'waiting',
       waitMs: Math.max(this.#waitMs, this.#keyWaitMs),
       ...(this.#keyWaitMs > this.#waitMs && { isOneKey: true }),
-      ...(this.#links.length - this.#waiting >= this.#rules.needed && { isMinority: true }),
+      ...(this.#isMinorityWaiting && { isMinority: true }),
     };
   }
 

@@ -221,7 +221,7 @@ export class VoterKeeper {
 
   /** True while this node can't save its votes. */
   get cannotSave(): boolean {
-    return this.#voters.cannotSave;
+    return this.#voters.memory.isFailing;
   }
 
   /**
@@ -287,7 +287,7 @@ export class VoterKeeper {
   async leave(signal: AbortSignal, spareMs: number = TOGETHER_MS): Promise<void> {
     const { clock, rng } = this.#ports;
     // Only a data directory remembers the list, and so which nodes a restart needs.
-    const aloneMs = clock.monotonicMs() + (this.#voters.hasDataDir ? Math.min(spareMs, TOGETHER_MS) : 0);
+    const aloneMs = clock.monotonicMs() + (this.#voters.memory.hasFile ? Math.min(spareMs, TOGETHER_MS) : 0);
     const isLate = (): boolean => clock.monotonicMs() >= aloneMs + LEAVE_MS;
     const pause = (): Promise<void> => clock.sleep(SETTLED_MS * (1 + 2 * rng.next()), signal);
     this.#voters.isLeaving = true;
@@ -301,7 +301,7 @@ export class VoterKeeper {
       }
       await pause();
     }
-    await this.#voters.saved();
+    await this.#voters.memory.flush();
   }
 
   /**
@@ -309,14 +309,14 @@ export class VoterKeeper {
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
    */
   beginNow(): boolean {
-    const { list, savedWaitMs, hasFormerVoters, isLost, isAnyWaiting, isSettled } = this.#voters;
+    const { list, memory, hasFormerVoters, isLost, isAnyWaiting, isSettled } = this.#voters;
     const { voters, members, self } = this.#peers;
     const isStuck =
       list === undefined
-        ? savedWaitMs > 0 || !hasFormerVoters || (isSettled && !voters.isUnlisted && members.dead().length > 0)
+        ? memory.leftMs > 0 || !hasFormerVoters || (isSettled && !voters.isUnlisted && members.dead().length > 0)
         : isAnyWaiting || !voters.hasVoters || isLost || this.awaited.length > 0;
     if (!isStuck || this.#isStopped) return false;
-    this.#voters.forgetFormer();
+    memory.forget();
     const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
     const longestSeconds = list?.longestSeconds ?? FIRST_LONGEST_S;
     this.#decided({ era, number: 1, voters: this.#choice.first(list?.voters), former: [], longestSeconds });
@@ -337,7 +337,7 @@ export class VoterKeeper {
    * @param isLate true once the wait for a replacement has timed out
    */
   async #hasHandedOn(isEarly: boolean, isLate: boolean): Promise<boolean> {
-    const { list, isLearning, cannotSave, succession } = this.#voters;
+    const { list, isLearning, succession } = this.#voters;
     const { voters: table } = this.#peers;
     // The first list may be decided at any moment, with this node on it.
     if (list === undefined) return isLate || !succession.isElectingFirst;
@@ -350,7 +350,7 @@ export class VoterKeeper {
       if (seating === undefined) return isLate || !(isLater || isLearning);
       if (isEarly && !keepsMajorities(list, seating)) return false;
       await this.#change(list, seating, true);
-      return this.list === list && (isLate || (cannotSave && list.voters.length <= 2));
+      return this.list === list && (isLate || (this.cannotSave && list.voters.length <= 2));
     });
   }
 
@@ -492,7 +492,7 @@ export class VoterKeeper {
 
   /** Time until this node may create the first list, or until it should check again. */
   get #firstWaitMs(): number {
-    const { savedWaitMs, hasFormerVoters, isNew } = this.#voters;
+    const [{ hasFormerVoters }, { leftMs: savedWaitMs, isNew }] = [this.#voters, this.#voters.memory];
     if (savedWaitMs > 0 && !this.#hasWarned) {
       this.#hasWarned = true;
       const seconds = Math.ceil(savedWaitMs / 1000);

@@ -64,11 +64,11 @@ export class Voters implements VotersView, ElectorView {
   readonly ttlLimit: TtlLimit;
   readonly succession: Succession;
   readonly knowledge: Knowledge;
+  readonly memory: ClaimsMemory;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #registers: Registers;
-  readonly #memory: ClaimsMemory;
   readonly #belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>;
   readonly #repair: Pick<Repair, 'hasCaughtUp' | 'unheld'>;
   /** This node's address, in the format of `Voter.address`. */
@@ -105,7 +105,7 @@ export class Voters implements VotersView, ElectorView {
     this.#peers = peers;
     this.#client = client;
     this.#registers = registers;
-    this.#memory = memory;
+    this.memory = memory;
     this.#address = formatHostPort(peers.self.address);
     this.succession = new Succession(ports, peers, client, memory, this);
     const lessons = new Lessons(ports, peers, client, registers, memory, repair);
@@ -169,8 +169,8 @@ export class Voters implements VotersView, ElectorView {
 
   /** Set while this node waits for old claims to expire. */
   get blocked(): Blocked | undefined {
-    const { list, savedWaitMs } = this;
-    if (list === undefined) return savedWaitMs > 0 ? { seconds: Math.ceil(savedWaitMs / 1000) } : undefined;
+    const [{ list }, { leftMs }] = [this, this.memory];
+    if (list === undefined) return leftMs > 0 ? { seconds: Math.ceil(leftMs / 1000) } : undefined;
     // Earlier releases decide when this wait ends, and they don't say how much of it is left.
     return this.#peers.voters.isMixed && this.isLost ? { seconds: list.longestSeconds } : this.knowledge.blocked;
   }
@@ -190,7 +190,7 @@ export class Voters implements VotersView, ElectorView {
   }
 
   get mayBegin(): boolean {
-    return this.#peers.voters.isUnlisted && this.savedWaitMs === 0 && this.hasFormerVoters;
+    return this.#peers.voters.isUnlisted && this.memory.leftMs === 0 && this.hasFormerVoters;
   }
 
   /** Whether so many voters' processes have exited that the others aren't a majority. */
@@ -232,33 +232,12 @@ export class Voters implements VotersView, ElectorView {
   }
 
   /**
-   * Time until this node may create a first list. It must first wait for the writes it voted for before its restart to
-   * expire.
-   */
-  get savedWaitMs(): number {
-    return this.#memory.leftMs;
-  }
-
-  /** True only if this node has certainly never voted before. */
-  get isNew(): boolean {
-    return this.#memory.isNew;
-  }
-
-  get hasDataDir(): boolean {
-    return this.#memory.hasFile;
-  }
-
-  get cannotSave(): boolean {
-    return this.#memory.isFailing;
-  }
-
-  /**
    * Whether this node can see a majority of the voters that it knew before it restarted. If so, the missing voters are
    * too few to decide anything on their own.
    */
   get hasFormerVoters(): boolean {
     const { self, members } = this.#peers;
-    const former = this.#memory.formerVoters;
+    const former = this.memory.formerVoters;
     const met = members.live().filter(({ verified }) => verified);
     const isHere = (voter: FormerVoter): boolean =>
       voter.id === self.id ||
@@ -269,19 +248,9 @@ export class Voters implements VotersView, ElectorView {
     return former.length === 0 || holdsForMajority(former, isHere);
   }
 
-  /** Called when an operator declares that no claims are still held and no other voters are running. */
-  forgetFormer(): void {
-    this.#memory.forget();
-  }
-
-  /** Resolves when the data directory is up to date, or can't be written. */
-  saved(): Promise<void> {
-    return this.#memory.flush();
-  }
-
   /** Saves exactly which keys may still be held, so that the others are free at once after a restart. Never rejects. */
   saveForRestart(): Promise<void> {
-    return this.#memory.keepOnly(this.#registers.current(), [...this.gone, ...this.#stopping]);
+    return this.memory.keepOnly(this.#registers.current(), [...this.gone, ...this.#stopping]);
   }
 
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
@@ -292,7 +261,7 @@ export class Voters implements VotersView, ElectorView {
   /** Adopts a decided list, if it supersedes the current one. */
   heard(list: VoterList): void {
     // The saved list may be later. It applies as soon as this node knows that it is in the same cluster as before.
-    if (this.#memory.hasFormerList && this.#peers.identity.id === '') return;
+    if (this.memory.hasFormerList && this.#peers.identity.id === '') return;
     this.#restore();
     const before = this.list;
     if (before !== undefined && !this.#supersedes(list, before)) return;
@@ -301,10 +270,11 @@ export class Voters implements VotersView, ElectorView {
     // If the era was started to replace this node's list, its voters already wait as long as they have to.
     const isReplacement = isOtherEra && list.era.losses > before.era.losses && haveNodeInCommon(list, before);
     const isBegun = isReplacement && list.former.length === 0;
-    if (isBegun) this.#memory.forget();
+    if (isBegun) this.memory.forget();
     this.knowledge.follow(list, isOtherEra && !isReplacement);
     if (!isOtherEra) return;
-    if (this.#works(before) && !isBegun && this.#registers.size > 0) this.#ports.log.warn(TWO_LISTS_WARNING);
+    if (!isBegun && this.#strengthOf(before, true) === 2 && this.#registers.size > 0)
+      this.#ports.log.warn(TWO_LISTS_WARNING);
     void this.#handOver(before);
   }
 
@@ -354,14 +324,14 @@ export class Voters implements VotersView, ElectorView {
   /** May be called again after `stop`. */
   start(): void {
     this.#isStopped = false;
-    this.#memory.start();
+    this.memory.start();
     this.knowledge.start();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#registers.stop();
-    this.#memory.stop();
+    this.memory.stop();
     this.knowledge.stop();
   }
 
@@ -460,7 +430,7 @@ export class Voters implements VotersView, ElectorView {
     const own = voters[this.#peers.voters.nodesOf(voters).indexOf('self')];
     if (own === undefined && voters.length === MAX_VOTERS) {
       const hasRested = this.#ports.clock.monotonicMs() - this.#seatedMs >= UNSEATED_MS;
-      return hasValues && hasRested && this.#memory.checkDisk();
+      return hasValues && hasRested && this.memory.checkDisk();
     }
     // At another address, a node that is still starting may turn out to be a second node with the voter's id.
     return hasValues || (own !== undefined && (this.isSettled || own.address === this.#address));
@@ -469,7 +439,7 @@ export class Voters implements VotersView, ElectorView {
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */
   #restore(): void {
     if (this.list !== undefined || !this.#belonging.isSameAsBefore) return;
-    const { list, promised, instances = [], gone = [] } = this.#memory.restore();
+    const { list, promised, instances = [], gone = [] } = this.memory.restore();
     this.#peers.voters.descendFrom(instances);
     this.succession.restore(promised);
     if (list === undefined) return;
@@ -500,10 +470,6 @@ export class Voters implements VotersView, ElectorView {
     const counts = (voter: Voter): boolean => countsSelf || this.#peers.voters.nodeOf(voter, voters) !== 'self';
     if (holdsForMajority(voters, (voter) => counts(voter) && this.isRunning(voter))) return 2;
     return holdsForMajority(voters, (voter) => counts(voter) && isUp(this.#peers.voters.nodeOf(voter, voters))) ? 1 : 0;
-  }
-
-  #works({ voters }: VoterList): boolean {
-    return holdsForMajority(voters, (voter) => this.isRunning(voter));
   }
 
   /**
