@@ -114,6 +114,8 @@ export interface Replaced {
   readonly env?: Environment;
   /** Whether simple requests bypass node:http. Defaults to true. */
   readonly hasFastLane?: boolean;
+  /** Whether the node rejects late calls after a pause. Defaults to true. */
+  readonly detectsThaw?: boolean;
   /** Defaults to the memory limit of this process. */
   readonly memory?: MemoryLimit;
 }
@@ -190,7 +192,7 @@ function assemble(
   if (reason !== undefined)
     log.warn('cannot lock the data directory; make sure that no other node uses it', { reason });
   const askNode = createAskNode(config, dialTls);
-  const standstill = new Standstill(ports);
+  const standstill = new Standstill(ports, replaced.detectsThaw);
   const platform = { dial, dialer, resolveName, askNode, standstill, provisioner: createProvisioner(config) };
   const core = createCore(
     config,

@@ -24,12 +24,14 @@ export class Standstill {
   readonly #lag;
   readonly #ticker: Ticker;
   readonly #thaw = new Thaw();
+  readonly #detectsThaw: boolean;
   #beatMs: number;
   /** Wall-clock time minus monotonic time. */
   #aheadMs: number;
   #endedMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ clock, log, metrics }: Pick<Ports, 'clock' | 'log' | 'metrics'>) {
+  constructor({ clock, log, metrics }: Pick<Ports, 'clock' | 'log' | 'metrics'>, detectsThaw = true) {
+    this.#detectsThaw = detectsThaw;
     this.#clock = clock;
     this.#log = log;
     this.#lag = metrics.histogram(
@@ -45,7 +47,7 @@ export class Standstill {
   start(): void {
     this.#beatMs = this.#clock.monotonicMs();
     this.#ticker.start();
-    this.#thaw.start();
+    if (this.#detectsThaw) this.#thaw.start();
   }
 
   stop(): void {

@@ -25,5 +25,6 @@ export function startTestNode(
     writeTimeoutMs: 30_000,
     ...overrides,
   };
-  return startNodeWith(config, { log, ...replaced });
+  // A busy test process would look like a frozen node.
+  return startNodeWith(config, { log, detectsThaw: false, ...replaced });
 }
