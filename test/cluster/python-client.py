@@ -4,6 +4,7 @@ argument is the test class to run.
 """
 
 import asyncio
+import enum
 import gc
 import http.client
 import itertools
@@ -1664,6 +1665,22 @@ class Queues(unittest.TestCase):
         self.assertRaisesRegex(repram.BadUsage, "max_attempts", self.jobs.add, "x", max_attempts=0)
         self.assertRaisesRegex(repram.BadUsage, "concurrency", self.jobs.work, print, concurrency=0)
         self.assertRaisesRegex(repram.BadUsage, "connect_async", self.jobs.work, asyncio.sleep)
+
+
+class Enums(unittest.TestCase):
+    def test_every_call_sends_the_value_of_a_member(self):
+        name = enum.Enum("Name", {"KEY": "enum-hits", "LOCK": "lock-of-enum", "TTL": "90s", "ANY": "*"}, type=str)
+        number = enum.Enum("Number", {"TWO": 2, "TTL": 80}, type=int)
+        with connect(URLS[0]) as client:
+            self.assertEqual(client.put(name.KEY, "4", ttl=name.TTL).ttl, 90)
+            self.assertEqual(client.replace(name.KEY, "5", etag=name.ANY, ttl=number.TTL).ttl, 80)
+            self.assertEqual(client.increment(name.KEY, by=number.TWO).value, 7)
+            self.assertEqual(list(client.keys(name.KEY)), ["enum-hits"])
+            with client.claim(name.LOCK):
+                self.assertTrue(client.exists("lock-of-enum"))
+            client.queue(name.KEY).add("x", id=name.LOCK)
+            task = client.queue("enum-hits").take()
+            self.assertEqual((task.id, task.done()), ("lock-of-enum", True))
 
 
 class AsyncQueues(unittest.IsolatedAsyncioTestCase):

@@ -35,7 +35,7 @@ test.concurrent('the Python client keeps values, and survives dropped connection
 test.concurrent('the Python client counts, works on queues and reads many values', async ({ skip }) => {
   skip(!hasPython, NO_PYTHON);
   await Promise.all(
-    ['Counters', 'Queues', 'AsyncQueues', 'ManyValues'].map((name) => runPythonTests(name, cluster.nodes)),
+    ['Counters', 'Queues', 'AsyncQueues', 'ManyValues', 'Enums'].map((name) => runPythonTests(name, cluster.nodes)),
   );
 });
 

@@ -6,6 +6,7 @@ import json
 import re
 import urllib.parse
 from datetime import timedelta
+from enum import Enum
 from math import inf
 from typing import Literal, Optional, Union
 
@@ -36,10 +37,15 @@ _NODE = re.compile(r"(?:(https?)://)?(\[[\da-f:.]+\]|[^\s/:@?#\[\]%]+)(?::(\d{1,
 _OWN_PATH = re.compile(r"/v1/(?:cluster|data|events|health|keys|metrics|status|topology|watch)(?:/.*)?$", re.S)
 
 
+def text_of(value: object) -> str:
+    """Use this for a caller's value. `str` and f-strings give the name of an enum's member, and not its value."""
+    return str.__str__(value) if isinstance(value, str) else str(value.value if isinstance(value, Enum) else value)
+
+
 def seconds_of(name: str, duration: object, least: float = 0.001) -> float:
     given = duration.total_seconds() if isinstance(duration, timedelta) else duration
     # `str` would write a tiny float, such as the rest of a deadline, with an exponent.
-    found = _DURATION.fullmatch(f"{given:f}" if isinstance(given, float) else str(given).strip())
+    found = _DURATION.fullmatch(f"{float(given):f}" if isinstance(given, float) else text_of(given).strip())
     seconds = float(found[1]) * _UNITS[found[2] or "s"] if found else -1
     if seconds >= least:
         return seconds
@@ -85,7 +91,7 @@ def tag_of(etag: object) -> str:
     """Returns the `If-Match` value for the `etag` option."""
     tag = getattr(etag, "version", etag)
     if isinstance(tag, str) and _TAGS.fullmatch(tag):
-        return tag
+        return text_of(tag)
     raise BadUsage(
         f"option 'etag' must be an entry, the result of a write, or a version including its double quotes; got {tag!r}"
     )

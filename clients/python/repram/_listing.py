@@ -6,7 +6,7 @@ import json
 import urllib.parse
 from typing import Any, AsyncGenerator, Iterable, Optional
 
-from ._arguments import utf8
+from ._arguments import text_of, utf8
 from ._calls import Calls
 from ._errors import Refused
 from ._io import Limits, closing
@@ -19,7 +19,7 @@ _KEYS_A_PAGE = 1000
 
 
 def with_query(path: str, **parameters: object) -> str:
-    encoded = {name: utf8(name, str(value)) for name, value in parameters.items() if value is not None}
+    encoded = {name: utf8(name, text_of(value)) for name, value in parameters.items() if value is not None}
     return f"{path}?{urllib.parse.urlencode(encoded)}"
 
 

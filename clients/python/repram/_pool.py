@@ -8,6 +8,7 @@ from contextlib import suppress
 from math import inf
 from typing import Dict, Hashable, List, Mapping, Optional, Tuple
 
+from ._arguments import text_of
 from ._clock import now
 from ._dial import dial
 from ._errors import BadUsage, Ended, TimeUp
@@ -45,7 +46,7 @@ class Connections:
     """A pool of keep-alive connections to the nodes."""
 
     def __init__(self, ca_file: Optional[str], token: Optional[str]):
-        self._lines = f"Authorization: Bearer {token}\r\n" if token else ""
+        self._lines = f"Authorization: Bearer {text_of(token)}\r\n" if token else ""
         self._ca_file = ca_file
         self._context = None if ca_file is None else self._load_cas()
         # Keyed by owner and URL. Each list has at most `MAX_CALLS` entries.

@@ -7,7 +7,7 @@ import re
 import secrets
 from typing import Any, List, Optional
 
-from ._arguments import Duration, lifetime, milliseconds, seconds_of, utf8, whole_number
+from ._arguments import Duration, lifetime, milliseconds, seconds_of, text_of, utf8, whole_number
 from ._calls import AGAIN, Calls
 from ._clock import now
 from ._errors import BadUsage, ClientError, Ended, OutcomeUnknown, TooLarge, blocks_for, is_passing
@@ -37,14 +37,14 @@ class QueueCalls:
                 f"got {name!r:.200}"
             )
         self.calls = calls
-        self.name = name
+        self.name = text_of(name)
         self.lease = lifetime(lease, "lease")
         self._ttl = lifetime(ttl)
         self._max_attempts = _attempts(max_attempts)
 
     def key_of(self, id: str) -> str:
         """Returns the key that a task's encryption is bound to."""
-        return f"\U0010ffffqueue/{self.name}/{id}"
+        return f"\U0010ffffqueue/{self.name}/{text_of(id)}"
 
     def subject_of(self, id: str) -> str:
         return f"task {id!r} of queue {self.name!r}"

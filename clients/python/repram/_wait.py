@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import ceil
 from typing import Optional
 
-from ._arguments import Duration, end_after, is_zero, path_of, tag_of
+from ._arguments import Duration, end_after, is_zero, path_of, tag_of, text_of
 from ._calls import Calls
 from ._clock import now
 from ._errors import ClientError, Ended, NotReachable, is_passing
@@ -21,7 +21,7 @@ PAUSE = 1
 
 async def wait(calls: Calls, key: str, timeout: Optional[Duration], after: Optional[Tag]) -> Optional[Entry]:
     path, end = path_of(key), end_after("timeout", timeout)
-    known = None if after is None else str(getattr(after, "version", after))
+    known = None if after is None else text_of(getattr(after, "version", after))
     headers = {"If-None-Match": tag_of(known)} if known and known.endswith('"') else {}
     # The first request doesn't wait, so the call fails fast if no node is reachable. Later failures are retried.
     limits = calls.open if is_zero(timeout) else calls.open.before(max(end, now() + PAUSE))
