@@ -105,13 +105,22 @@ export function createMcpServer(access: NotesAccess): Server {
   return server;
 }
 
-function infoOf(name: string, { description, inputSchema, isReadOnly }: Tool, isEncrypted: boolean): ToolInfo {
+function infoOf(
+  name: string,
+  { description, inputSchema, isReadOnly, isDestructive }: Tool,
+  isEncrypted: boolean,
+): ToolInfo {
   return {
     name,
     description:
       name === 'repram_store' ? `${description} ${PRIVACY[isEncrypted ? 'encrypted' : 'plain']}` : description,
     inputSchema: inputSchema as ToolInfo['inputSchema'],
-    annotations: { readOnlyHint: isReadOnly },
+    // MCP assumes that a tool is destructive and reaches the open world, unless it says otherwise.
+    annotations: {
+      readOnlyHint: isReadOnly,
+      ...(!isReadOnly && { destructiveHint: isDestructive }),
+      openWorldHint: false,
+    },
   };
 }
 

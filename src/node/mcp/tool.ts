@@ -15,12 +15,22 @@ export interface ToolContext {
 /** Objects are returned as JSON, and strings unchanged. */
 export type ToolAnswer = Readonly<Record<string, unknown>> | string;
 
+/**
+ * What a tool does to the data. Agents may ask their user before they run a tool that destroys.
+ *
+ * - `reads`: changes nothing.
+ * - `advances`: counts, or moves a task to its next state.
+ * - `destroys`: may overwrite or delete what somebody else has stored.
+ */
+type Effect = 'reads' | 'advances' | 'destroys';
+
 export interface Tool {
   readonly description: string;
   readonly schema: z.ZodObject;
   /** `schema` as JSON Schema. */
   readonly inputSchema: Readonly<Record<string, unknown>>;
   readonly isReadOnly: boolean;
+  readonly isDestructive: boolean;
   /** Set for a tool that writes, but may wait too long for a shutdown. Tools that only read always end then. */
   readonly endsAtShutdown?: true;
   /** On failure, rejects with the error from the node or the client. */
@@ -35,7 +45,7 @@ export interface Tool {
  * @param meaningful the placeholders that have a meaning of their own, by argument
  */
 export function tool<Shape extends z.ZodRawShape>(
-  isReadOnly: boolean,
+  effect: Effect,
   description: string,
   shape: Shape,
   run: (args: z.output<z.ZodObject<Shape>>, context: ToolContext) => Promise<ToolAnswer>,
@@ -57,7 +67,14 @@ export function tool<Shape extends z.ZodRawShape>(
     const hint = didYouMean(unknown, names) || `; valid arguments: ${names.join(', ')}`;
     throw new TypeError(`unknown argument ${unknown}${hint}`);
   };
-  return { description, isReadOnly, schema, inputSchema, run: async (args, context) => run(checked(args), context) };
+  return {
+    description,
+    isReadOnly: effect === 'reads',
+    isDestructive: effect === 'destroys',
+    schema,
+    inputSchema,
+    run: async (args, context) => run(checked(args), context),
+  };
 }
 
 export function expiresAt(seconds: number): string {
