@@ -18,6 +18,11 @@ export interface IndexedTask extends TaskFacts {
   state: TaskState | 'reserved';
 }
 
+interface QueueLength {
+  readonly name: string;
+  readonly tasks: number;
+}
+
 type Place = Pick<IndexedTask, 'order' | 'id'>;
 
 function byOrder(a: Place, b: Place): number {
@@ -122,6 +127,7 @@ export class TaskIndex implements StoreObserver {
   readonly #expired: Counter;
   /** When the last task expires that this node's maximum TTL has cut short. */
   #cutUntilMs = 0;
+  #bytes = 0;
 
   constructor(ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: IndexedStore }) {
     this.#clock = ports.clock;
@@ -137,6 +143,21 @@ export class TaskIndex implements StoreObserver {
 
   get names(): Iterable<string> {
     return this.#queues.keys();
+  }
+
+  /** What the index itself counts towards the storage cap. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  countTasks(): { readonly total: number; readonly longest: QueueLength | undefined } {
+    let total = 0;
+    let longest: QueueLength | undefined;
+    for (const [name, { tasks }] of this.#queues) {
+      total += tasks.size;
+      if (tasks.size > (longest?.tasks ?? 0)) longest = { name, tasks: tasks.size };
+    }
+    return { total, longest };
   }
 
   /** Returns a queue as it is now, or `undefined` if it has no tasks. */
@@ -159,7 +180,7 @@ export class TaskIndex implements StoreObserver {
 
   set(name: string, id: string, task: TaskFacts): void {
     const queue = this.#queues.get(name) ?? new QueueIndex();
-    if (!queue.tasks.has(id)) this.#store.countBeside(bytesOf(queue, name, id));
+    if (!queue.tasks.has(id)) this.#countBytes(bytesOf(queue, name, id));
     this.#queues.set(name, queue);
     const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId } = task;
     const state = stateOf(task, this.#clock.nowMs());
@@ -173,7 +194,12 @@ export class TaskIndex implements StoreObserver {
     if (name === undefined || !queue?.delete(name.id)) return;
     if (why === 'expired') this.#expired.inc();
     if (queue.tasks.size === 0) this.#queues.delete(name.queue);
-    this.#store.countBeside(-bytesOf(queue, name.queue, name.id));
+    this.#countBytes(-bytesOf(queue, name.queue, name.id));
+  }
+
+  #countBytes(bytes: number): void {
+    this.#bytes += bytes;
+    this.#store.countBeside(bytes);
   }
 }
 

@@ -15,7 +15,7 @@ export interface Assessment {
   readonly state: (typeof ASSESSMENT_STATES)[number];
   /** What is wrong and what still works, in one line. */
   readonly detail: string;
-  /** What to do about missing nodes and blocked claims. */
+  /** What to do about missing nodes, full storage and blocked claims. */
   readonly advice?: string;
   /** The worst wait for old claims that a node reports. */
   readonly blocked?: Blocked;
@@ -29,6 +29,8 @@ export interface Problems {
   readonly stalled?: string;
   /** Set while the node rejects writes because its storage is full. */
   readonly full?: boolean;
+  /** What fills the storage, if it is full. Human-readable. */
+  readonly contents?: string;
   /** Set while the node can't save its votes in its data directory. */
   readonly unwritable?: boolean;
   /** Set while the node waits for old claims to expire before it votes. */
@@ -136,7 +138,9 @@ export function assess(nodes: readonly NodeFacts[], replication: number, attachm
   const enclaves = enclavesOf(nodes, replication);
   const home = enclaves.find(({ name }) => name === self?.enclave);
   const blocked = mostBlocked(nodes)?.answer?.blocked;
-  const tips = [adviceOnMissing(nodes), blocked && BEGIN_ADVICE].filter((tip) => tip !== undefined);
+  const tips = [adviceOnMissing(nodes), adviceOnStorage(nodes), blocked && BEGIN_ADVICE].filter(
+    (tip) => tip !== undefined,
+  );
   const advice = { ...(tips.length > 0 && { advice: tips.join('; ') }), ...(blocked && { blocked }) };
   const failing = home === undefined ? '' : failingCalls(nodes, home, replication);
   if (home !== undefined && home.live < home.quorum) {
@@ -318,6 +322,11 @@ function failingCalls(
   const canLock = !lacksVoters(nodes, name);
   const canRead = votersForWrites(nodes, name) ? canLock : live >= readQuorumSize(replicas, replication);
   return [...(canLock ? [] : ['locks']), ...(canRead ? [] : ['quorum reads'])].join(' and ');
+}
+
+function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {
+  const [full] = reporting(nodes, 'contents');
+  return full && `store less, or add memory and raise --max-storage-mb; ${full.id} uses ${full.answer?.contents}`;
 }
 
 function adviceOnMissing(nodes: readonly NodeFacts[]): string | undefined {

@@ -11,15 +11,29 @@ export const SAMPLES = 60;
  */
 const MIN_SECONDS = 1.5;
 
-/** Writes per second between two polls. `counts` has the number of pending and refused writes in that interval. */
-export interface Sample {
-  readonly quorum: number;
-  readonly pending: number;
-  readonly received: number;
+const ROWS = ['reads', 'writes', 'counters', 'queues', 'pending', 'failed', 'received'] as const;
+
+type Figures = Readonly<Record<(typeof ROWS)[number], number>>;
+
+/** Calls per second between two polls. `counts` has the number of pending and refused writes in that interval. */
+export interface Sample extends Figures {
   readonly counts: { readonly pending: number; readonly refused: number };
 }
 
-/** Derives recent write rates from the node's counters. */
+/** Behind a proxy, an earlier release may answer. It only counts plain writes. */
+function totalsOf({
+  calls,
+  writes: { quorum, pending, refused, received },
+}: Overview): Figures & Record<'refused' | 'full', number> {
+  const earlier = { reads: 0, writes: quorum + pending + refused, counters: 0, queues: 0, failed: refused, full: 0 };
+  return { ...(calls ?? earlier), pending, refused, received };
+}
+
+function callsIn({ reads, writes, counters, queues }: Sample): number {
+  return reads + writes + counters + queues;
+}
+
+/** Derives recent call rates from the node's counters. */
 export class Rates {
   #last: Overview | undefined;
   #samples: readonly Sample[] = [];
@@ -45,12 +59,12 @@ export class Rates {
     const seconds = (overview.uptime_ms - last.uptime_ms) / 1000;
     if (seconds < MIN_SECONDS) return;
     this.#last = overview;
-    const risen = (name: keyof Overview['writes']) => overview.writes[name] - last.writes[name];
+    const [before, now] = [totalsOf(last), totalsOf(overview)];
+    const risen = (name: keyof typeof now): number => now[name] - before[name];
     const sample: Sample = {
-      quorum: risen('quorum') / seconds,
-      pending: risen('pending') / seconds,
-      received: risen('received') / seconds,
-      counts: { pending: risen('pending'), refused: risen('refused') },
+      ...(Object.fromEntries(ROWS.map((row) => [row, risen(row) / seconds])) as Figures),
+      // A plain write to a full node counts in both.
+      counts: { pending: risen('pending'), refused: Math.max(risen('refused'), risen('full')) },
     };
     this.#samples = [...this.#samples, sample].slice(-SAMPLES);
   }
@@ -58,14 +72,14 @@ export class Rates {
 
 /** The note that replaces an empty chart. The page has samples only for the time that it has been open. */
 export function idleText(samples: readonly Sample[]): string {
-  if (samples.some(({ quorum, pending }) => quorum + pending > 0)) return '';
-  return samples.length < SAMPLES ? 'Client writes will appear here' : 'No client writes';
+  if (samples.some((sample) => callsIn(sample) > 0)) return '';
+  return samples.length < SAMPLES ? 'Client calls will appear here' : 'No client calls';
 }
 
 const BAR = 4;
 const HEIGHT = 44;
 
-/** Shows this node's writes over the last two minutes, and its storage and memory usage. */
+/** Shows this node's calls over the last two minutes, and its storage and memory usage. */
 export class UsagePanel {
   readonly #chart = byId('chart');
   readonly #good = svg('path', { class: 'quorum' });
@@ -81,32 +95,33 @@ export class UsagePanel {
     this.#chart.append(chart);
   }
 
-  show({ storage, memory_bytes: memory, writes }: Overview, rates: Rates): void {
+  show(overview: Overview, rates: Rates): void {
+    const { storage, memory_bytes: memory, contents = '' } = overview;
     const { samples } = rates;
     const last = samples.at(-1);
     this.#drawChart(samples);
     setText(byId('idle'), idleText(samples));
-    const rate = (value = 0) => `${count(value)}/s`;
-    setText(byId('rate-201'), rate(last?.quorum));
-    setText(byId('rate-202'), rate(last?.pending));
-    setText(byId('rate-in'), rate(last?.received));
-    setText(byId('total-201'), count(writes.quorum));
-    setText(byId('total-202'), count(writes.pending));
-    setText(byId('total-in'), count(writes.received));
+    const totals = totalsOf(overview);
+    for (const row of ROWS) {
+      setText(byId(`rate-${row}`), `${count(last?.[row] ?? 0)}/s`);
+      setText(byId(`total-${row}`), count(totals[row]));
+    }
+    setText(byId('contents'), storage.bytes > 0 ? contents : '');
     setText(byId('held-keys'), count(storage.keys));
     const limit = storage.max_bytes === null ? '' : ` of ${bytes(storage.max_bytes)}`;
     setText(byId('held-bytes'), bytes(storage.bytes) + limit);
     setText(byId('memory'), bytes(memory));
   }
 
-  /** Draws the newest sample on the right, with the 202 responses stacked on top of the 201 responses. */
+  /** Draws the newest sample on the right, with the pending and failed calls on top. */
   #drawChart(samples: readonly Sample[]): void {
-    const most = Math.max(1, ...samples.map(({ quorum, pending }) => quorum + pending));
+    const most = Math.max(1, ...samples.map(callsIn));
     const first = SAMPLES - samples.length;
     const bar = (index: number, from: number, to: number) =>
       to === from ? '' : `M${(first + index) * BAR} ${y(from)}h${BAR - 1}V${y(to)}h${1 - BAR}z`;
     const y = (value: number) => (HEIGHT * (1 - value / most)).toFixed(1);
-    set(this.#good, { d: samples.map(({ quorum }, index) => bar(index, 0, quorum)).join('') });
-    set(this.#bad, { d: samples.map(({ quorum, pending }, index) => bar(index, quorum, quorum + pending)).join('') });
+    const good = (sample: Sample): number => Math.max(0, callsIn(sample) - sample.pending - sample.failed);
+    set(this.#good, { d: samples.map((sample, index) => bar(index, 0, good(sample))).join('') });
+    set(this.#bad, { d: samples.map((sample, index) => bar(index, good(sample), callsIn(sample))).join('') });
   }
 }

@@ -5,13 +5,18 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { OPERATIONS } from '../../src/client/session-format.js';
 import { Writer } from '../../src/gossip/replication/writes/writer.js';
 import { ConditionalWriter } from '../../src/gossip/voting/conditional-writer.js';
+import { Jobs } from '../../src/jobs/jobs.js';
+import { TaskIndex } from '../../src/jobs/task-index.js';
 import { defaultConfig } from '../../src/node/config/resolve.js';
+import { TOOLS } from '../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { valuePaths } from '../../src/node/openapi/values.js';
 import { PlainRoutes } from '../../src/node/routes/data-routes.js';
 import { JOB_CALLS } from '../../src/node/routes/job-calls.js';
+import { isJobPath, isSharedPath } from '../../src/node/routes/paths.js';
 import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from '../../src/node/routes/value-calls.js';
 import { requestText } from './hostile/input.js';
+import { ask } from './support/ask.js';
 import { RawConnection, statusOf } from './support/raw-connection.js';
 import { encodeCalls, openSession } from './support/session-calls.js';
 import { startTestNode } from './support/test-node.js';
@@ -88,6 +93,85 @@ test.each(Object.entries(JOB_CALLS))('%s needs its permission in a session', asy
   expect([401, 403, 500]).not.toContain(await send(TOKENS.write));
 });
 
+/** Returns "call outcome" for each call that the node counts during `action`. */
+async function countedDuring(action: () => Promise<unknown>): Promise<string[]> {
+  const read = async () => [
+    ...String((await ask(node.port, 'GET', '/metrics')).body).matchAll(
+      /^repram_calls_total.call="(\w+)",outcome="(\w+)". (\d+)/gm,
+    ),
+  ];
+  const before = await read();
+  await action();
+  return (await read()).flatMap(([, call, outcome, count], at) =>
+    Array(Number(count) - Number(before[at]?.[3])).fill(`${call} ${outcome}`),
+  );
+}
+
+function byFetch(method: string, path: string): Send {
+  return async (token) => {
+    const response = await fetch(node.url + path, {
+      method,
+      headers: token ? { authorization: `Bearer ${token}` } : {},
+    });
+    await response.body?.cancel();
+    return response.status;
+  };
+}
+
+const OUTCOMES = { 200: 'ok', 201: 'ok', 400: 'invalid', 401: 'denied', 404: 'unmet', 412: 'unmet', 507: 'full' };
+
+/** The routes outside the two tables. They are counted under the last part of their path. */
+const OTHER_ROUTES = Object.entries(valuePaths(defaultConfig()))
+  .filter(([path]) => isSharedPath(path) && !isJobPath(path) && !path.startsWith('/v1/data'))
+  .map(([path, { get }]) => [path.split('/').at(-1), path, byFetch(get ? 'GET' : 'POST', path)]);
+
+test.each([
+  ...Object.entries(VALUE_CALLS).flatMap(([name, call]) => pathsOf(call).map(([path, , send]) => [name, path, send])),
+  ...Object.entries(JOB_CALLS).flatMap(([name, call]) => [
+    [name, 'HTTP', byFetch(call.method, call.path.replace('{queue}', 'q'))],
+    [name, 'session', bySession(call, call.code)],
+  ]),
+  ...OTHER_ROUTES,
+])('%s is counted once, by its outcome: %s', async (name, _, send) => {
+  vi.spyOn(ConditionalWriter.prototype, 'make').mockResolvedValue({ kind: 'unmet' });
+  vi.spyOn(Jobs.prototype, 'run').mockResolvedValue({ kind: 'full' });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const statuses = [];
+  const counted = await countedDuring(async () => statuses.push(await send(undefined), await send(TOKENS.write)));
+  expect(counted.sort()).toEqual(statuses.map((status) => `${name} ${OUTCOMES[status]}`).sort());
+});
+
+async function callTool(name: string, args: object, token: string): Promise<string> {
+  const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name, arguments: args } });
+  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+  return (await fetch(`${node.url}/mcp`, { method: 'POST', headers, body })).text();
+}
+
+test.each(Object.entries(TOOLS))('the MCP tool %s is counted through its calls', async (name, { schema }) => {
+  vi.spyOn(ConditionalWriter.prototype, 'make').mockResolvedValue({ kind: 'unmet' });
+  vi.spyOn(Jobs.prototype, 'run').mockResolvedValue({ kind: 'full' });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const all = { key: 'k', keys: ['k'], data: 'x', queue: 'q', id: 'a', lease_id: 'x'.repeat(16), timeout_seconds: 0 };
+  const args = Object.fromEntries(Object.entries(all).filter(([argument]) => argument in schema.shape));
+  const counted = await countedDuring(() => callTool(name, args, TOKENS.write));
+  expect(counted).not.toEqual([]);
+  expect(counted.join()).not.toContain('mcp');
+});
+
+test.each([
+  ['token-of-nobody-here', 'denied'],
+  [TOKENS.read, 'denied'],
+  [TOKENS.write, 'invalid'],
+])('an MCP call with %s and no arguments counts as %s', async (token, outcome) => {
+  expect(await countedDuring(() => callTool('repram_store', {}, token))).toEqual([`mcp ${outcome}`]);
+});
+
+test('metrics that need no token keep the names of queues secret', async () => {
+  const names = vi.spyOn(TaskIndex.prototype, 'names', 'get').mockReturnValue(['payroll']);
+  onTestFinished(() => names.mockRestore());
+  expect(String((await ask(node.port, 'GET', '/metrics')).body)).not.toContain('payroll');
+});
+
 test('the fast lane serves the permitted reads and writes of these tests itself', async () => {
   const lane = vi.spyOn(PlainRoutes.prototype, 'answer');
   onTestFinished(() => lane.mockRestore());
@@ -124,7 +208,8 @@ test('a conditional write that fails with an internal error returns 500 on every
     byHttp(put, 'If-Match: *', 'X-Unusual: 1'),
     bySession(put, OPERATIONS.CHANGE),
   ];
-  for (const send of paths) expect(await send(TOKENS.write)).toBe(500);
+  for (const send of paths)
+    expect(await countedDuring(() => expect(send(TOKENS.write)).resolves.toBe(500))).toEqual(['put error']);
 });
 
 test('a write that throws and then reaches its quorum is answered once', async () => {

@@ -67,7 +67,7 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
   it('writes and watches a value, and renders keys, values and ids as plain text', async () => {
     await shows('#findings', 'Healthy: all 3 nodes are up');
     await shows('#nodes', EVIL);
-    await shows('#idle', 'Client writes will appear here');
+    await shows('#idle', 'Client calls will appear here');
     expect(await page.$eval('#scroll', (box) => getComputedStyle(box).maxHeight)).toBe('none');
     await page.type('#key', EVIL);
     await page.type('#value', EVIL);

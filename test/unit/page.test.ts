@@ -3,7 +3,7 @@ import type { Overview, OverviewNode } from '../../src/node/status/overview-json
 import { assess } from '../../src/operations/assessment.js';
 import { adviceOf } from '../../src/page/advice.js';
 import { clusterOf } from '../../src/page/cluster.js';
-import { idleText } from '../../src/page/figures.js';
+import { idleText, Rates } from '../../src/page/figures.js';
 import { findingsOf } from '../../src/page/findings.js';
 import { textOf } from '../../src/page/happenings.js';
 import { shownValue } from '../../src/page/keys.js';
@@ -262,9 +262,17 @@ test('the advice names the nodes, but puts no shell syntax into a command', () =
 });
 
 test('an empty chart is replaced by a note', () => {
-  const idle = { quorum: 0, pending: 0, received: 3, counts: CALM };
-  expect(idleText([idle])).toBe('Client writes will appear here');
-  expect(idleText([idle, { ...idle, pending: 1 }])).toBe('');
+  const idle = { reads: 0, writes: 0, counters: 0, queues: 0, failed: 0, pending: 0, received: 3, counts: CALM };
+  expect(idleText([idle])).toBe('Client calls will appear here');
+  for (const row of ['reads', 'writes', 'counters', 'queues']) expect(idleText([idle, { ...idle, [row]: 1 }])).toBe('');
+});
+
+test('rejected tasks count as rejected writes', () => {
+  const rates = new Rates();
+  const calls = { reads: 0, writes: 0, counters: 4, queues: 6, failed: 6, full: 6 };
+  rates.add(overview([node('a')]));
+  rates.add(overview([node('a')], { uptime_ms: 2000, calls }));
+  expect(rates.samples).toMatchObject([{ counters: 2, queues: 3, failed: 3, counts: { refused: 6 } }]);
 });
 
 test('the end of a search for peers reads correctly after a first start', () => {

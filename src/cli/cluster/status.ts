@@ -61,6 +61,7 @@ function readableRows({
   voters,
   zones,
   storage,
+  usage,
   memory,
   ...others
 }: NodeStatus): StatusRow[] {
@@ -72,6 +73,7 @@ function readableRows({
   if (voters !== undefined) rows.push(['voters', votersText(voters)]);
   if (zones !== undefined) rows.push(...zoneRows(zones));
   if (storage !== undefined) rows.push(['keys', `${storage.keys}, ${storageText(storage)}`]);
+  if (usage !== undefined) rows.push(['storage', usage.detail]);
   const { rss, ...rest } = memory ?? {};
   if (typeof rss === 'number') rows.push(['memory', sizeText(rss)]);
   else rows.push(...fieldRows({ memory: rest }));

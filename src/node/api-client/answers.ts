@@ -67,6 +67,7 @@ export const topology = openObject({
   waiting: z.string().optional().describe('Why the node is not ready yet.'),
   stalled: z.string().optional().describe('Present while transfers to or from a peer keep timing out.'),
   full: z.boolean().optional().describe('True while the node rejects writes because its storage is full.'),
+  contents: z.string().optional().describe('What fills the storage. Sent only with `full`.'),
   unwritable: z.boolean().optional().describe('True while the node cannot save its votes in its data directory.'),
   blocked: object({ seconds: whole, keys: whole.optional() })
     .optional()

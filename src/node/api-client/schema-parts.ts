@@ -37,6 +37,15 @@ export const storage = object({
   max_bytes: whole.nullable(),
 });
 
+const usage = object({
+  values: whole,
+  tasks: whole,
+  finished_tasks: whole,
+  deletions: whole,
+  votes: whole,
+  detail: z.string().describe('The largest parts and the longest queue, in words.'),
+});
+
 /** The node that this one is attached to. */
 export const parent = object({ ...texts('id', 'address'), http_port: whole });
 
@@ -86,5 +95,6 @@ export const parts = {
   openObject,
   texts,
   storage,
+  usage,
   parent,
 };

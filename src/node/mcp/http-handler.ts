@@ -44,6 +44,7 @@ export function createMcpHttp(
   refusalOf: (token: string | undefined, isReadOnly: boolean) => string | undefined,
   log: Log,
   stopping: AbortSignal,
+  onRejected: (status: number) => void,
 ): McpHttp {
   const handler = createMcpHandler(
     ({ authInfo }) =>
@@ -51,6 +52,7 @@ export function createMcpHttp(
         notes,
         refusalOf: (isReadOnly) => refusalOf(authInfo?.token || undefined, isReadOnly),
         stopping,
+        onRejected,
         abandoned: authInfo?.extra?.['abandoned'] as AbortSignal | undefined,
       }),
     {

@@ -7,6 +7,7 @@ import {
 } from '@modelcontextprotocol/server';
 import { z } from 'zod';
 import type { Client } from '../../client/client.js';
+import { BadUsage, ClientError } from '../../client/errors.js';
 import type { Repram } from '../../client/index.js';
 import { reasonOf } from '../text.js';
 import { VERSION } from '../version.js';
@@ -43,6 +44,8 @@ export interface NotesAccess {
   readonly isEncrypted?: boolean;
   /** Returns why the caller may not use a tool, or `undefined` if it may. */
   readonly refusalOf?: (isReadOnly: boolean) => string | undefined;
+  /** Called with an HTTP status if a tool call fails because of its token or its arguments. */
+  readonly onRejected?: (status: number) => void;
   /** Aborts when the node starts to shut down. Reads and takes then fail with its reason, while writes finish. */
   readonly stopping?: AbortSignal;
   /** See `ToolContext`. Only for a server that handles a single request. */
@@ -51,7 +54,7 @@ export interface NotesAccess {
 
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
 export function createMcpServer(access: NotesAccess): Server {
-  const { notes, complete, isEncrypted = false, refusalOf, stopping, abandoned } = access;
+  const { notes, complete, isEncrypted = false, refusalOf, onRejected, stopping, abandoned } = access;
   const server = new Server(
     { name: 'repram', version: VERSION },
     {
@@ -68,6 +71,7 @@ export function createMcpServer(access: NotesAccess): Server {
   server.setRequestHandler('tools/call', async ({ params }, { mcpReq }) => {
     const tool = Object.hasOwn(TOOLS, params.name) ? TOOLS[params.name] : undefined;
     if (tool === undefined) {
+      onRejected?.(400);
       const names = Object.keys(TOOLS).join(', ');
       throw new ProtocolError(
         ProtocolErrorCode.InvalidParams,
@@ -86,9 +90,9 @@ export function createMcpServer(access: NotesAccess): Server {
     // Passing `stopping` to `AbortSignal.any` would leak: in Node.js 20, a signal keeps an entry per derived signal.
     const endRead = (): void => read.abort(stopping?.reason);
     if (tool.isReadOnly || tool.endsAtShutdown) stopping?.addEventListener('abort', endRead);
+    const refusal = refusalOf?.(tool.isReadOnly);
     try {
       stopping?.throwIfAborted();
-      const refusal = refusalOf?.(tool.isReadOnly);
       if (refusal !== undefined) throw new Error(refusal);
       const signal = AbortSignal.any([mcpReq.signal, read.signal]);
       // `connect` always returns a `Client`. The tools need a few of its methods that aren't public.
@@ -96,6 +100,7 @@ export function createMcpServer(access: NotesAccess): Server {
       if (tool.isReadOnly) await complete;
       return resultOf(await tool.run(params.arguments ?? {}, context));
     } catch (error) {
+      reportRejection(access, error, refusal, mcpReq.signal);
       return { ...resultOf({ error: faultOf(error).slice(0, MAX_ERROR_CHARACTERS) }), isError: true };
     } finally {
       clearInterval(telling);
@@ -126,6 +131,17 @@ function infoOf(
 
 function resultOf(answer: ToolAnswer): CallToolResult {
   return { content: [{ type: 'text', text: typeof answer === 'string' ? answer : JSON.stringify(answer, null, 2) }] };
+}
+
+/** Skips cancelled calls, and the errors of calls that reached a node. */
+function reportRejection(
+  { onRejected, stopping, abandoned }: NotesAccess,
+  error: unknown,
+  refusal: string | undefined,
+  cancelled: AbortSignal,
+): void {
+  if ([cancelled, stopping, abandoned].some((signal) => signal?.aborted)) return;
+  if (error instanceof BadUsage || !(error instanceof ClientError)) onRejected?.(refusal === undefined ? 400 : 403);
 }
 
 function faultOf(error: unknown): string {

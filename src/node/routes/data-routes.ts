@@ -52,8 +52,9 @@ import {
 } from '../http/request-target.js';
 import { entityTag, hasNews, isoTime, remainingSeconds } from '../store/entry-facts.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
+import type { CallCounts } from './call-counts.js';
 import type { ClientAccess } from './client-access.js';
-import { CALL_BY_METHOD, type ChangeCall, type Ttl } from './value-calls.js';
+import { CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from './value-calls.js';
 import { NO_VALUE, ValueChanges } from './value-changes.js';
 import {
   busy,
@@ -346,6 +347,7 @@ interface PlainRouteParts {
   readonly admission: RequestAdmission;
   readonly access: ClientAccess;
   readonly data: DataRoutes;
+  readonly counts: CallCounts;
   readonly unread: UnreadAnswers;
 }
 
@@ -376,11 +378,12 @@ export class PlainRoutes implements PlainHandler {
     if (call.kind === 'change')
       return call.takesValue && this.#write(call, key, target.query, request, body, socket, onAnswer);
     const isRead = call.sendsValue && target.query === '' && body.length === 0 && fields.condition === undefined;
-    return isRead && this.#read(key, socket, onAnswer);
+    return isRead && this.#read(call, key, socket, onAnswer);
   }
 
   failed(request: PlainRequest, error: unknown): HttpReply {
     logFailure(this.#parts.log, request, error);
+    this.#parts.counts.count(CALL_BY_METHOD.get(request.method), 500);
     return { status: 500, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: Buffer.from('Internal error') };
   }
 
@@ -388,10 +391,11 @@ export class PlainRoutes implements PlainHandler {
     this.#parts.unread.followWritten(socket);
   }
 
-  #read(key: string, socket: Socket, onAnswer: OnAnswer): boolean {
-    const { core, admission, data } = this.#parts;
+  #read(call: ReadCall, key: string, socket: Socket, onAnswer: OnAnswer): boolean {
+    const { core, admission, data, counts } = this.#parts;
     const answer = data.answerTo(core.store.get(key));
     if (answer.body.byteLength > MAX_COPIED_BYTES || !admission.admitsPlain(socket)) return false;
+    counts.count(call, answer.status);
     onAnswer(this.#marked(answer));
     return true;
   }
@@ -416,9 +420,9 @@ export class PlainRoutes implements PlainHandler {
     access.follow(socket, token);
     data.changes.start(call, key, body, ttl.value, fields.condition, undefined, (answer, written) => {
       access.unfollow(socket);
-      onAnswer(
-        answer.status === 500 ? this.failed(request, answer.error) : this.#marked(data.replyTo(answer, written)),
-      );
+      if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
+      this.#parts.counts.count(call, answer.status);
+      onAnswer(this.#marked(data.replyTo(answer, written)));
     });
     return true;
   }

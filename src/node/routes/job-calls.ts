@@ -4,6 +4,7 @@ import { OPERATIONS } from '../../client/session-format.js';
 import { type CallOf, type JobCall, type JobOutcome, REFUSALS } from '../../jobs/calls.js';
 import type { Taken } from '../../jobs/takes.js';
 import type { Permission } from '../http/client-tokens.js';
+import { percentDecode } from '../http/request-target.js';
 import { asideJson, failure, type JobAnswer, leaseJson, refusal, statsJson, success, taskJson } from './job-answers.js';
 import {
   type Arguments,
@@ -181,3 +182,10 @@ export const JOB_BY_CODE: ReadonlyMap<number, JobRoute> = new Map(
 export const JOB_BY_PATH: ReadonlyMap<string, JobRoute> = new Map(
   Object.values(JOB_CALLS).map((call) => [call.path, call]),
 );
+
+/** Finds the call for a request's path, and the queue that the path names. */
+export function jobAt(path: string): { readonly call: JobRoute | undefined; readonly subject?: string } {
+  if (!path.startsWith(QUEUE_PREFIX)) return { call: JOB_BY_PATH.get(path) };
+  const [name = '', ...rest] = path.slice(QUEUE_PREFIX.length).split('/');
+  return { call: JOB_BY_PATH.get([`${QUEUE_PREFIX}{queue}`, ...rest].join('/')), subject: percentDecode(name) ?? name };
+}

@@ -9,12 +9,11 @@ import type { BodyReader } from '../http/bodies.js';
 import { onceClosed, onceHalfClosed } from '../http/connections.js';
 import { markCutOff, reply, replyMethodNotAllowed, replyText } from '../http/replies.js';
 import { clientAddress } from '../http/request-admission.js';
-import { countMalformed, percentDecode, type RequestTarget } from '../http/request-target.js';
+import { countMalformed, type RequestTarget } from '../http/request-target.js';
 import { type DataRoutes, replyToBadBody } from './data-routes.js';
 import { type JobAnswer, refusal } from './job-answers.js';
-import { JOB_BY_PATH, type JobRoute } from './job-calls.js';
+import { JOB_BY_PATH, type JobRoute, jobAt } from './job-calls.js';
 import { parseArguments } from './job-parameters.js';
-import { QUEUE_PREFIX } from './paths.js';
 
 /** A call on a counter or a queue, from HTTP or a session. */
 export interface JobRequest {
@@ -57,7 +56,7 @@ export class JobRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget): Promise<void> {
-    const { call, subject } = routeOf(path);
+    const { call, subject } = jobAt(path);
     if (call === undefined)
       return replyText(req, res, 404, `Not found. The calls are ${[...JOB_BY_PATH.keys()].join(', ')}`);
     const methods = call.method === 'GET' ? ['GET', 'HEAD'] : [call.method];
@@ -126,10 +125,4 @@ export class JobRoutes {
     if (this.#core.serving.refusal !== undefined) return 'the node is leaving the cluster';
     return this.#core.tree.isCutOff ? 'the node is cut off from its cluster' : undefined;
   }
-}
-
-function routeOf(path: string): { readonly call: JobRoute | undefined; readonly subject?: string } {
-  if (!path.startsWith(QUEUE_PREFIX)) return { call: JOB_BY_PATH.get(path) };
-  const [name = '', ...rest] = path.slice(QUEUE_PREFIX.length).split('/');
-  return { call: JOB_BY_PATH.get([`${QUEUE_PREFIX}{queue}`, ...rest].join('/')), subject: percentDecode(name) ?? name };
 }

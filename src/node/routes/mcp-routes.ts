@@ -7,6 +7,7 @@ import type { BodyReader } from '../http/bodies.js';
 import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../http/mcp-limits.js';
 import { BASE_HEADERS, pairsOf, reply, replyText } from '../http/replies.js';
 import type { McpHttp } from '../mcp/http-handler.js';
+import type { CallCounts } from './call-counts.js';
 import type { ClientAccess } from './client-access.js';
 import { replyToBadBody } from './data-routes.js';
 import { MCP_PATH } from './paths.js';
@@ -24,6 +25,7 @@ const ONLY_POST = JSON.stringify({
 interface McpRouteParts {
   readonly log: Log;
   readonly host: string;
+  readonly counts: Pick<CallCounts, 'countMcpRejection'>;
   /** Returns a client that reads and writes through this node. */
   readonly notes: () => Repram;
   readonly access: Pick<ClientAccess, 'refusalOf'>;
@@ -85,12 +87,13 @@ export class McpRoutes {
 
   async #load(): Promise<McpHttp> {
     const { createMcpHttp } = await import('../mcp/http-handler.js');
-    const { log, notes, access } = this.#parts;
+    const { log, notes, access, counts } = this.#parts;
     return createMcpHttp(
       notes(),
       (token, isReadOnly) => access.refusalOf(token, isReadOnly ? 'read' : 'write', MCP_PATH)?.text,
       log,
       this.#stopping.signal,
+      (status) => counts.countMcpRejection(status),
     );
   }
 }

@@ -28,8 +28,10 @@ import { countMalformed, parseTarget, type RequestTarget, requestFault } from '.
 import type { Omega } from '../omega-io/create-omega.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { SessionServer } from '../session/session-server.js';
+import { registerQueueGauges } from '../status/queue-gauges.js';
 import { readinessOf } from '../status/readiness.js';
 import { MuxServer } from '../transport/mux-server.js';
+import { CallCounts, NO_RESPONSE } from './call-counts.js';
 import { ClientAccess } from './client-access.js';
 import { ClusterRoutes } from './cluster-routes.js';
 import { type ControlRoutes, controlRoutes, type Handler } from './control-routes.js';
@@ -111,6 +113,7 @@ export class Router {
   readonly sessions: SessionServer;
   readonly #log: Log;
   readonly #malformed;
+  readonly #counts: CallCounts;
   readonly #bodies: BodyReader;
   readonly #unread: UnreadAnswers;
   readonly #peers: PeerRoutes;
@@ -129,6 +132,8 @@ export class Router {
   constructor(ports: RouterPorts, config: NodeConfig, self: Self, core: Core, events: EventLog, omega?: Omega) {
     this.#log = ports.log;
     this.#malformed = countMalformed(ports.metrics);
+    const counts = new CallCounts(ports.metrics);
+    this.#counts = counts;
     this.#bodies = new BodyReader(ports, config);
     this.#unread = new UnreadAnswers(ports, config);
     core.store.onRelease((entry) => this.#unread.releasedByStore(entry));
@@ -144,13 +149,30 @@ export class Router {
     this.#serving = core.serving;
     this.#tree = core.tree;
     this.#access = new ClientAccess(ports.clientTokens, config);
+    const mayNameQueues = (): boolean =>
+      config.protectMetrics || this.#access.refusalOf(undefined, 'read') === undefined;
+    registerQueueGauges(ports.metrics, core.jobs.index, mayNameQueues);
     const { admission, data } = this;
-    this.plain = new PlainRoutes({ log: ports.log, core, admission, access: this.#access, data, unread: this.#unread });
+    this.plain = new PlainRoutes({
+      log: ports.log,
+      core,
+      admission,
+      access: this.#access,
+      data,
+      counts,
+      unread: this.#unread,
+    });
     const streaming = { trustProxy: config.trustProxy, unread: this.#unread };
     const stream = new EventRoutes(ports, self.id, core.gossip.members, events, streaming);
     const watch = new WatchRoutes(ports, self.id, core, streaming);
     this.#watch = watch;
-    const mcp = new McpRoutes({ ...ports, host: self.address.host, access: this.#access, bodies: this.#bodies });
+    const mcp = new McpRoutes({
+      ...ports,
+      counts,
+      host: self.address.host,
+      access: this.#access,
+      bodies: this.#bodies,
+    });
     this.#routes = new Map<string, Handler>([
       ...(config.noMcp ? [] : [[MCP_PATH, (req, res) => mcp.handle(req, res)] as [string, Handler]]),
       [KEYS_PATH, (req, res, { query }) => keys.handle(req, res, query)],
@@ -161,6 +183,7 @@ export class Router {
     this.#jobs = new JobRoutes(ports.metrics, core, config, this.#bodies, data);
     const parts = {
       jobs: this.#jobs,
+      counts,
       core,
       admission: this.admission,
       access: this.#access,
@@ -215,9 +238,13 @@ export class Router {
     const target = parseTarget(req.url ?? '');
     if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
     if (target === undefined) return this.#refuse(req, res, 'Bad request target');
-    this.#dispatch(req, res, meantBy(req, target)).catch((error: unknown) => {
+    const meant = meantBy(req, target);
+    const count = (): void =>
+      this.#counts.countRequest(req.method ?? '', meant.path, res.headersSent ? res.statusCode : NO_RESPONSE);
+    this.#dispatch(req, res, meant).then(count, (error: unknown) => {
       logFailure(this.#log, req, error);
       replyText(req, res, 500, 'Internal error');
+      count();
     });
   };
 

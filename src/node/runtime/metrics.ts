@@ -57,6 +57,25 @@ export class PrometheusMetrics implements Metrics {
     });
   }
 
+  /** Registers a gauge whose series come and go. `read` runs on every scrape, and must limit their number. */
+  gauges<Label extends string>(
+    name: string,
+    help: string,
+    labelNames: readonly Label[],
+    read: () => readonly { readonly labels: Record<Label, string>; readonly value: number }[],
+  ): void {
+    new Gauge<string>({
+      name,
+      help,
+      labelNames,
+      registers: [this.#registry],
+      collect() {
+        this.reset();
+        for (const { labels, value } of read()) this.set(labels, value);
+      },
+    });
+  }
+
   histogram(
     name: string,
     help: string,

@@ -48,11 +48,12 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
   };
 }
 
-function problemsIn({ waiting, stalled, full, unwritable, blocked, loss }: Topology): Problems {
+function problemsIn({ waiting, stalled, full, contents, unwritable, blocked, loss }: Topology): Problems {
   return {
     ...(waiting !== undefined && { waiting }),
     ...(stalled !== undefined && { stalled }),
     ...(full && { full }),
+    ...(contents !== undefined && { contents }),
     ...(unwritable && { unwritable }),
     ...(blocked && { blocked }),
     ...(loss && { loss }),

@@ -8,6 +8,7 @@ import type { Core } from '../core.js';
 import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
 import type { RequestAdmission } from '../http/request-admission.js';
 import { countMalformed } from '../http/request-target.js';
+import type { CallCounts } from '../routes/call-counts.js';
 import type { ClientAccess } from '../routes/client-access.js';
 import { JOB_BY_CODE, type JobRoute } from '../routes/job-calls.js';
 import type { JobRoutes } from '../routes/job-routes.js';
@@ -43,6 +44,7 @@ export interface CallParts {
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
   readonly changes: Pick<ValueChanges, 'start'>;
+  readonly counts: Pick<CallCounts, 'countSessionCall'>;
   readonly jobs: Pick<JobRoutes, 'answer'>;
   readonly waits: Pick<Waits, 'refusalOf' | 'hold'>;
   readonly watch: Pick<WatchRoutes, 'poll'>;
@@ -72,25 +74,25 @@ export class SessionCalls {
     try {
       const declared = CALL_BY_CODE.get(call.operation) ?? JOB_BY_CODE.get(call.operation);
       const refusal = this.#refusalOf(session, call, declared);
-      if (refusal !== undefined) session.answer(refusal);
-      else if (declared === undefined) session.answer(this.#invalid(call, 'Unknown operation'));
+      if (refusal !== undefined) session.answer(call.operation, refusal);
+      else if (declared === undefined) session.answer(call.operation, this.#invalid(call, 'Unknown operation'));
       else if (declared.kind === 'job') void this.#job(session, detached(call), declared);
       else this.#dispatch(session, call, declared);
     } catch (error) {
-      session.answer(this.#failed(call, error));
+      session.answer(call.operation, this.#failed(call, error));
     }
   }
 
   #dispatch(session: Session, call: DecodedCall, declared: ValueCall): void {
     const { key } = call;
     if (declared.kind !== 'change' && call.body.length > MAX_READ_BODY_BYTES)
-      return session.answer(this.#invalid(call, LONG_READ_BODY));
+      return session.answer(call.operation, this.#invalid(call, LONG_READ_BODY));
     if (declared.kind === 'watch') return this.#watch(session, detached(call), declared);
-    if (key === undefined) return session.answer(this.#invalid(call, INVALID_KEY));
+    if (key === undefined) return session.answer(call.operation, this.#invalid(call, INVALID_KEY));
     if (declared.kind === 'change') return this.#change(session, call, declared, key);
     if (call.operation === OPERATIONS.WAIT) return this.#wait(session, detached(call), declared, key);
     if (call.isQuorum) return this.#readFromQuorum(session, detached(call), declared, key);
-    session.answer(readAnswer(call, declared, this.#parts.core.store.get(key)));
+    session.answer(call.operation, readAnswer(call, declared, this.#parts.core.store.get(key)));
   }
 
   #invalid(call: DecodedCall, fault: string): CallAnswer {
@@ -152,17 +154,21 @@ export class SessionCalls {
       value = 2 * body.length < body.buffer.byteLength ? Buffer.from(body) : body;
     } else {
       const change = changeIn(body, declared);
-      if (!change.ok) return session.answer(this.#invalid(call, change.detail ?? 'Invalid condition'));
+      if (!change.ok) return session.answer(call.operation, this.#invalid(call, change.detail ?? 'Invalid condition'));
       ({ condition, value } = change.value);
     }
     const ttl = ttlOf(operation === OPERATIONS.CHANGE_KEEPING_EXPIRY ? KEEP_TTL : call.ttlSeconds, condition);
-    if (ttl === undefined) return session.answer(this.#invalid(call, `Invalid condition: ${KEEP_NEEDS_MATCH}`));
+    if (ttl === undefined)
+      return session.answer(call.operation, this.#invalid(call, `Invalid condition: ${KEEP_NEEDS_MATCH}`));
     session.begin();
     this.#parts.changes.start(declared, key, value, ttl, condition, { session, id, operation, key }, this.#endChange);
   }
 
   readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {
-    call.session.end(answer.status === 500 ? this.#failed(call, answer.error) : changeAnswer(call.id, answer, written));
+    call.session.end(
+      call.operation,
+      answer.status === 500 ? this.#failed(call, answer.error) : changeAnswer(call.id, answer, written),
+    );
   };
 
   async #job(session: Session, call: DecodedCall, declared: JobRoute): Promise<void> {
@@ -187,12 +193,13 @@ export class SessionCalls {
       const refusal = end && this.#rightsOf(session)[declared.permission];
       const { status, retryAfter } = answer;
       session.end(
+        call.operation,
         refusal
           ? refuse(call, refusal.status, refusal.text)
           : { id, status, body: Buffer.from(answer.body), retryAfter },
       );
     } catch (error) {
-      session.end(this.#failed(call, error));
+      session.end(call.operation, this.#failed(call, error));
     }
     if (end !== undefined) session.onGone.delete(end);
   }
@@ -204,8 +211,8 @@ export class SessionCalls {
     const answer = (): CallAnswer => readAnswer(call, declared, core.store.get(key));
     const isReady = (): boolean => hasNews(knownBy(call), core.store.entry(key));
     const refusal = isReady() ? undefined : waits.refusalOf(address);
-    if (refusal !== undefined) return session.answer(unavailable(call, busy(refusal)));
-    if (isReady()) return session.answer(answer());
+    if (refusal !== undefined) return session.answer(call.operation, unavailable(call, busy(refusal)));
+    if (isReady()) return session.answer(call.operation, answer());
     this.#hold(session, call, declared, (ms, onGone) =>
       waits.hold({ key, address, isReady, canFailOver }, ms, onGone).then(answer),
     );
@@ -215,7 +222,8 @@ export class SessionCalls {
   #watch(session: Session, call: DecodedCall, declared: ValueCall): void {
     const { id, body } = call;
     const [, since, prefix] = WATCH_QUERY.exec(body.toString()) ?? [];
-    if (since === undefined || prefix === undefined) return session.answer(refuse(call, 400, 'Invalid query'));
+    if (since === undefined || prefix === undefined)
+      return session.answer(call.operation, refuse(call, 400, 'Invalid query'));
     const position = since === '' ? undefined : Number(since);
     this.#hold(session, call, declared, async (ms, onGone) => {
       const events = await this.#parts.watch.poll({ prefix, canFailOver: session.canFailOver }, position, ms, onGone);
@@ -248,7 +256,7 @@ export class SessionCalls {
       .catch((error: unknown) => this.#failed(call, error))
       .then((answer) => {
         if (end !== undefined) session.onGone.delete(end);
-        session.end(answer);
+        session.end(call.operation, answer);
       });
   }
 
@@ -262,7 +270,7 @@ export class SessionCalls {
       .read(key)
       .then(answerTo)
       .catch((error: unknown) => this.#failed(call, error))
-      .then((answer) => session.end(answer));
+      .then((answer) => session.end(call.operation, answer));
   }
 }
 

@@ -101,6 +101,10 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
     if (this.#answered.length === 1) setImmediate(this.#flush);
   }
 
+  count(operation: number, status: number): void {
+    this.#parts.counts.countSessionCall(operation, status);
+  }
+
   refused(): void {
     this.#counters.repram_session_faults_total.inc();
   }

@@ -28,6 +28,8 @@ export interface SessionOwner {
   make(session: Session, call: DecodedCall): void;
   /** Schedules the session to be flushed at the end of this event loop turn. */
   answered(session: Session): void;
+  /** Counts a call by its outcome. */
+  count(operation: number, status: number): void;
   /** Counts a protocol violation. */
   refused(): void;
 }
@@ -87,12 +89,13 @@ export class Session {
     this.#underWay++;
   }
 
-  end(answer: CallAnswer): void {
+  end(operation: number, answer: CallAnswer): void {
     this.#underWay--;
-    this.answer(answer);
+    this.answer(operation, answer);
   }
 
-  answer(answer: CallAnswer): void {
+  answer(operation: number, answer: CallAnswer): void {
+    this.#owner.count(operation, answer.status);
     if (this.#answers.length === 0) this.#owner.answered(this);
     this.#answers.push(answer);
     this.#answerBytes += answer.body?.byteLength ?? 0;

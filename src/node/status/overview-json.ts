@@ -49,6 +49,11 @@ export const overview = z.object({
   uptime_ms: whole,
   memory_bytes: whole,
   storage,
+  contents: z.string().optional().describe('What fills the storage.'),
+  calls: z
+    .object({ reads: whole, writes: whole, counters: whole, queues: whole, failed: whole, full: whole })
+    .optional()
+    .describe('Client calls since the node started. Of these, `failed` returned 5xx, and `full` returned 507.'),
   /** Write counts since the node started. */
   writes: z.object({
     /** Writes that returned 201. */

@@ -7,16 +7,17 @@ import { zoneReport } from '../../operations/zones.js';
 import type { Candidate } from '../../tree/frame.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
+import { callTotals } from '../routes/call-counts.js';
 import { statsJson } from '../routes/job-answers.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { VERSION } from '../version.js';
 import { askOthers, byId, viewOf } from './cluster-view.js';
 import type { Overview, OverviewNode } from './overview-json.js';
+import { MAX_QUEUES } from './queue-gauges.js';
 import { problemsOf, readinessOf } from './readiness.js';
 import { storageOf, votersOf } from './status-fields.js';
 import { Survey } from './survey.js';
-
-const MAX_QUEUES = 100;
+import { usageOf } from './usage.js';
 
 export interface OverviewParts {
   readonly metrics: PrometheusMetrics;
@@ -61,7 +62,9 @@ export class ClusterOverview {
       uptime_ms: Math.round(core.clock.monotonicMs() - this.#startedMs),
       memory_bytes: process.memoryUsage.rss(),
       storage: storageOf(core.store),
+      contents: usageOf(core).detail,
       writes: this.#writes(),
+      calls: callTotals(this.#parts.metrics),
       alone: core.belonging.alone?.detail ?? null,
       unready: readinessOf(core).failed,
       assessment,

@@ -7,6 +7,7 @@ import { BRANCHES } from '../../gossip/wire/key-space.js';
 import type { Problems } from '../../operations/assessment.js';
 import type { DataPlane } from '../data-plane.js';
 import { ownLoss } from './loss.js';
+import { usageOf } from './usage.js';
 
 /** One condition for readiness. */
 export interface ReadinessCheck {
@@ -186,7 +187,7 @@ export function problemsOf(core: DataPlane): Problems {
   return {
     ...waitingOf(core),
     ...(stalled !== undefined && { stalled }),
-    ...(core.store.isFull && { full: true }),
+    ...(core.store.isFull && { full: true, contents: usageOf(core).detail }),
     ...(core.gossip.voters.cannotSave && { unwritable: true }),
     ...(blocked && { blocked }),
     ...ownLoss(core),

@@ -9,6 +9,7 @@ import type { Core } from '../core.js';
 import { type ClusterView, viewOf } from './cluster-view.js';
 import { latestLoss, ownLoss } from './loss.js';
 import { waitingOf } from './readiness.js';
+import { usageOf } from './usage.js';
 
 /** What the fields of `GET /v1/status` are computed from. */
 export interface StatusSource {
@@ -108,6 +109,11 @@ export const STATUS_FIELDS = {
   storage: field({
     schema: ({ storage }) => storage,
     value: ({ core }) => storageOf(core.store),
+  }),
+  usage: field({
+    description: 'What fills the storage, in bytes. The parts add up to `storage.bytes`. Sent only with `verbose`.',
+    schema: ({ usage }) => usage,
+    value: ({ core, view }) => view && usageOf(core),
   }),
   /** Omitted if the node has a peer. Later releases may add causes. */
   alone: field({

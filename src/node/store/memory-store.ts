@@ -5,12 +5,13 @@ import { compareVersions, type Version } from '../../gossip/basics/version.js';
 import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
 import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store, StoreObserver } from '../../gossip/ports/store.js';
 import { Ticker } from '../../gossip/ports/timers.js';
+import { HEAD_BYTES } from '../../jobs/task.js';
 import { ExpiredVersions, ExpiryIndex } from './expiry.js';
 import { KeyIndex } from './key-index.js';
 import { RangeIndex } from './range-index.js';
 import { NONE } from './slot-lists.js';
 import { Slots } from './slots.js';
-import { type StorageCaps, StorageUse } from './storage-use.js';
+import { footprint, type StorageCaps, StorageUse } from './storage-use.js';
 
 /** Sorts after every task, because the names of queues are ASCII. */
 const LAST_RESERVED = `${RESERVED_PREFIX}\u{10ffff}`;
@@ -82,8 +83,9 @@ export class MemoryStore implements Store {
   readonly #expiredVersions: ExpiredVersions;
   readonly #sweeper: Sweeper;
   readonly #counters;
-  /** The number of entries that are values rather than deletions or markers. */
+  /** The number of values under clients' keys. */
   #values = 0;
+  readonly #bytesByKind = { values: 0, deletions: 0, tasks: 0, finishedTasks: 0 };
   #onRelease: ((entry: Entry) => void) | undefined;
   /** At most two: one for clients waiting for a value and one for clients watching keys. */
   #observers: readonly StoreObserver[] = [];
@@ -245,10 +247,15 @@ export class MemoryStore implements Store {
 
   /**
    * The number of stored values, and the bytes that count towards the storage cap. The number includes expired values
-   * that haven't been swept yet. The bytes also include deletions, markers and a voter's registers.
+   * that haven't been swept yet. The bytes also include tasks, deletions, markers and a voter's registers.
    */
   get held(): { readonly values: number; readonly bytes: number } {
     return { values: this.#values, bytes: this.#use.bytes };
+  }
+
+  /** What the entries count towards the storage cap. Markers count as deletions. */
+  get bytesByKind(): Readonly<Record<'values' | 'deletions' | 'tasks' | 'finishedTasks', number>> {
+    return this.#bytesByKind;
   }
 
   /** The storage cap in bytes, or infinity if there is none. */
@@ -359,8 +366,22 @@ export class MemoryStore implements Store {
   #link(slot: number, key: string): void {
     this.#expiry.add(slot);
     this.#ranges.add(slot, key);
-    if (this.#slots.isValue(slot)) this.#values++;
+    this.#count(slot, key, 1);
     this.#use.add(this.#slots.keyLengthOf(slot), this.#slots.lengthOf(slot));
+  }
+
+  #count(slot: number, key: string, sign: 1 | -1): void {
+    const length = this.#slots.lengthOf(slot);
+    const bytes = sign * footprint(this.#slots.keyLengthOf(slot), length);
+    if (isReservedKey(key)) {
+      // A finished task leaves a deletion or a receipt, and both are shorter than any task.
+      this.#bytesByKind[length > HEAD_BYTES ? 'tasks' : 'finishedTasks'] += bytes;
+    } else if (this.#slots.isValue(slot)) {
+      this.#values += sign;
+      this.#bytesByKind.values += bytes;
+    } else {
+      this.#bytesByKind.deletions += bytes;
+    }
   }
 
   #observersOf(key: string): readonly StoreObserver[] {
@@ -382,7 +403,7 @@ export class MemoryStore implements Store {
   #unlink(slot: number, key: string): void {
     this.#expiry.remove(slot);
     this.#ranges.remove(slot, key);
-    if (this.#slots.isValue(slot)) this.#values--;
+    this.#count(slot, key, -1);
     this.#use.remove(this.#slots.keyLengthOf(slot), this.#slots.lengthOf(slot));
   }
 

@@ -1,0 +1,34 @@
+import { sizeText } from '../../operations/migration/progress.js';
+import type { Infer, parts } from '../api-client/schema-parts.js';
+import type { DataPlane } from '../data-plane.js';
+import { counted } from '../text.js';
+
+/** Smaller parts of the storage are left out of the text. */
+const MIN_SHARE = 0.01;
+
+/** Says what fills the storage. The parts add up to the bytes that count towards the cap. */
+export function usageOf({ store, jobs: { index } }: Pick<DataPlane, 'store' | 'jobs'>): Infer<typeof parts.usage> {
+  const { values, tasks, finishedTasks, deletions } = store.bytesByKind;
+  const { held } = store;
+  const bytes = {
+    values,
+    tasks: tasks + index.bytes,
+    finished_tasks: finishedTasks,
+    deletions,
+    votes: held.bytes - values - tasks - index.bytes - finishedTasks - deletions,
+  };
+  const { total, longest } = index.countTasks();
+  const place = longest ? `, ${longest.tasks === total ? 'all' : longest.tasks} in queue ${longest.name}` : '';
+  const sizes: readonly (readonly [size: number, what: string])[] = [
+    [bytes.values, counted(held.values, 'key')],
+    [bytes.tasks, counted(total, 'task') + place],
+    [bytes.finished_tasks, 'finished tasks'],
+    [bytes.deletions, 'deleted and expired keys'],
+    [bytes.votes, 'votes on recent changes'],
+  ];
+  const texts = sizes
+    .filter(([size]) => size > MIN_SHARE * held.bytes)
+    .sort(([a], [b]) => b - a)
+    .map(([size, what]) => `${sizeText(size)} for ${what}`);
+  return { ...bytes, detail: texts.join('; ') || 'empty' };
+}
