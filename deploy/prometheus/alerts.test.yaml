@@ -220,3 +220,40 @@ tests:
         exp_samples:
           - labels: ALERTS{alertname="RepramTransfersStalled", alertstate="firing", job="repram", instance="a", severity="warning"}
             value: 1
+
+  - name: alerts on calls that keep failing, but not on a counter at its limit or a short outage
+    interval: 30s
+    input_series:
+      - { series: 'repram_calls_total{job="repram", instance="a", call="add", outcome="full"}', values: 0+50x40 }
+      - { series: 'repram_calls_total{job="repram", instance="a", call="take", outcome="unavailable"}', values: 0+50x40 }
+      - { series: 'repram_calls_total{job="repram", instance="a", call="increment", outcome="unmet"}', values: 0+50x40 }
+      - { series: 'repram_calls_total{job="repram", instance="a", call="done", outcome="unknown"}', values: 0 50x40 }
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 10m
+        exp_samples:
+          - labels: ALERTS{alertname="RepramWritesRefused", alertstate="firing", job="repram", instance="a", outcome="full", severity="critical"}
+            value: 1
+          - labels: ALERTS{alertname="RepramCallsFail", alertstate="firing", job="repram", call="take", severity="critical"}
+            value: 1
+
+  - name: alerts once on an old backlog, and on tasks that are set aside or expire
+    interval: 30s
+    input_series:
+      - { series: 'repram_queue_oldest_age_seconds{job="repram", instance="a", queue="mail"}', values: 0+30x40 }
+      - { series: 'repram_queue_oldest_age_seconds{job="repram", instance="b", queue="mail"}', values: 0+30x40 }
+      - { series: 'repram_queue_oldest_age_seconds{job="repram", instance="a", queue="busy"}', values: 20x40 }
+      - { series: 'repram_queue_tasks{job="repram", instance="a", queue="busy", state="waiting"}', values: 900x40 }
+      - { series: 'repram_queue_tasks{job="repram", instance="a", queue="busy", state="set_aside"}', values: 0x40 }
+      - { series: 'repram_queue_tasks{job="repram", instance="a", queue="mail", state="set_aside"}', values: 2x40 }
+      - { series: 'repram_queue_tasks_expired_total{job="repram", instance="a"}', values: 0x30 1x10 }
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 17m
+        exp_samples:
+          - labels: ALERTS{alertname="RepramQueueBacklog", alertstate="firing", job="repram", queue="mail", severity="warning"}
+            value: 1
+          - labels: ALERTS{alertname="RepramTasksSetAside", alertstate="firing", job="repram", queue="mail", severity="warning"}
+            value: 1
+          - labels: ALERTS{alertname="RepramTasksExpired", alertstate="firing", job="repram", severity="warning"}
+            value: 1

@@ -51,7 +51,9 @@ groups:
             nodes are up, look for a node that is stalling.
 
       - alert: RepramWritesRefused
-        expr: sum by (job, instance, outcome) (rate(repram_writes_total{job="repram", outcome=~"full|overloaded"}[5m])) > 0
+        expr: >-
+          sum by (job, instance, outcome) (rate(repram_calls_total{job="repram", outcome="full"}[5m])) > 0
+          or sum by (job, instance, outcome) (rate(repram_writes_total{job="repram", outcome=~"full|overloaded"}[5m])) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -60,6 +62,50 @@ groups:
             "full" means storage has reached its cap. Give every node more memory and raise --max-storage-mb if you set
             it, or write less, or use shorter TTLs. Adding nodes doesn't help, because every node stores all the data.
             "overloaded" means too many writes are waiting for a quorum. Look for nodes that are down or stalling.
+            `repram-node status` says what fills the storage.
+
+      # `for` exceeds the window, so the failures of one restart don't fire the alert.
+      - alert: RepramCallsFail
+        expr: >-
+          sum by (job, call) (rate(repram_calls_total{job="repram", outcome=~"unavailable|unknown|error"}[5m]))
+          / sum by (job, call) (rate(repram_calls_total{job="repram"}[5m])) > 0.05
+        for: 7m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of {{ $labels.call }} calls fail"
+          description: >-
+            Locks, counters and queues need a majority of the voters. Run `repram-node status` to see what is wrong. If
+            the cluster is healthy, look for an overloaded node, and for internal errors in the logs.
+
+      # Every node has a copy of each queue, so the queue alerts use max.
+      - alert: RepramQueueBacklog
+        expr: max by (job, queue) (repram_queue_oldest_age_seconds{job="repram"}) > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the oldest waiting task in queue {{ $labels.queue }} is {{ $value | humanizeDuration }} old"
+          description: >-
+            Workers are missing or too slow. Start more before the tasks expire. The age includes a task's delay, so
+            raise this limit for busy queues with long delays.
+
+      - alert: RepramTasksSetAside
+        expr: max by (job, queue) (repram_queue_tasks{job="repram", state="set_aside"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} tasks in queue {{ $labels.queue }} are set aside"
+          description: >-
+            These tasks have no attempts left, or no time for another. Check the workers' logs, and list the tasks at
+            /v1/queues/NAME/set-aside. Fix the cause, and restore the tasks before they expire.
+
+      - alert: RepramTasksExpired
+        expr: max by (job) (increase(repram_queue_tasks_expired_total{job="repram"}[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "tasks expired before they were done"
+          description: >-
+            The tasks are gone, so add them again if you need them. Look for a queue with a backlog or with tasks that
+            are set aside. Start more workers, or give tasks a longer TTL.
 
       - alert: RepramStorageNearlyFull
         expr: repram_store_bytes{job="repram"} / repram_store_max_bytes{job="repram"} > 0.9
