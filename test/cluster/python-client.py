@@ -1796,6 +1796,41 @@ class HungNode(unittest.TestCase):
         with ThreadPoolExecutor() as threads:
             list(threads.map(use, calls))
 
+    def test_one_call_with_a_short_deadline_moves_the_client(self):
+        def cancelled(call):
+            return connect_async, lambda client: asyncio.run(asyncio.wait_for(call(client), 0.05))
+
+        def timed_out(client):
+            client._calls.nodes._heard[URLS[2]] = repram._clock.now()
+            client.increment("deadline")
+
+        def use(make, call):
+            client, moved = make([URLS[2], silent, URLS[0]]), threading.Event()
+            nodes = client._calls.nodes
+            with mock.patch.object(nodes, "avoid", lambda _: moved.set()):
+                with suppress(asyncio.TimeoutError, repram.OutcomeUnknown, repram.NotReachable):
+                    call(client)
+                self.assertTrue(moved.wait(10))
+            self.assertEqual(nodes.urls[0], URLS[0])
+
+        cases = (
+            cancelled(lambda client: client.get("deadline")),
+            cancelled(lambda client: client.increment("deadline")),
+            cancelled(lambda client: client.queue("deadline").add("x")),
+            cancelled(lambda client: client.watch("deadline").__anext__()),
+            (lambda urls: connect(urls, timeout=0.3), timed_out),
+            (connect, lambda client: list(client.watch("deadline", timeout=0.05))),
+        )
+        with served(raw_proxy(None, [])) as silent, ThreadPoolExecutor(len(cases)) as threads:
+            list(threads.map(lambda case: use(*case), cases))
+        self.assertIsNone(connect(URLS[0]).get("deadline"))
+
+    def test_stays_with_a_suspect_that_responds(self):
+        nodes = connect(URLS)._calls.nodes
+        with mock.patch("repram._nodes._HANGS", 20):
+            nodes._leave_if_hung(URLS[0], repram._clock.now())
+        self.assertEqual(list(nodes.urls), URLS)
+
     def test_call_fails_at_its_timeout(self):
         began = time.monotonic()
         with self.assertRaisesRegex(repram.NotReachable, "no response within 0.5 s"):

@@ -29,7 +29,7 @@ from ._errors import (
 )
 from ._failures import refusal, unreachable
 from ._http import Connection
-from ._io import POLL, TICK, Limits, run_blocking
+from ._io import POLL, TICK, Limits, in_thread, run_blocking
 from ._pool import SURE, Connections
 from ._request import Answer, Attempt, Call
 
@@ -66,7 +66,9 @@ _NOT_UNDERSTOOD = (400, 404, 405)
 class _Search:
     """One search for a node that passes `check`. It asks all nodes at once, each in its own thread."""
 
-    def __init__(self, urls: List[str], check: Callable[[str], bool], on_end: Callable[[Optional[str]], None]):
+    def __init__(
+        self, urls: List[str], check: Callable[[str], bool], on_end: Callable[[Optional[str]], None] = lambda _: None
+    ):
         self.found: Optional[str] = None
         self.ended = threading.Event()
         # A check can be stuck in a DNS lookup, and a forked child has none of the threads.
@@ -108,6 +110,8 @@ class Nodes:
         self._heard: Dict[str, float] = {}
         # When the running health check of each node times out.
         self._checked_until: Dict[str, float] = {}
+        # The same for `_suspect`. These are times rather than flags, because a forked child has none of the threads.
+        self._suspected_until: Dict[str, float] = {}
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
         self._path_only: Set[Tuple[str, str]] = set()
         self.can_fail_over = len(self.urls) > 1
@@ -156,6 +160,45 @@ class Nodes:
 
     def _prefer(self, url: str) -> None:
         self.urls = (url, *(other for other in self.urls if other != url))
+
+    def _suspect(self, url: str, since: float) -> None:
+        """
+        Checks a node that left a call unanswered. A call with a short deadline ends before it can tell that its node
+        hangs, so this check helps the later calls. Its thread outlives the call's event loop, but not the program.
+        """
+        if self.can_fail_over and self._is_silent(url, since) and now() >= self._suspected_until.get(url, -inf):
+            self._suspected_until[url] = now() + _HANGS + OPENING
+            with suppress(RuntimeError):  # No thread can start while the program exits.
+                in_thread(partial(self._leave_if_hung, url, since))
+
+    def _is_silent(self, url: str, since: float) -> bool:
+        return self.connections.end.alive and self._heard.get(url, -inf) < since
+
+    def _leave_if_hung(self, url: str, since: float) -> None:
+        """Gives the node a head start, and then moves if another node responds before it does."""
+        _Search([url], self._responds).ended.wait(_HANGS / 2)
+        if self._is_silent(url, since):
+            search = _Search([other for other in self.urls if other != url], self._responds)
+            search.ended.wait(OPENING)
+            if search.found is not None and self._is_silent(url, since):
+                if self.urls[0] == url:
+                    self._prefer(search.found)
+                self.avoid(url)
+        self._suspected_until.pop(url, None)
+
+    def _responds(self, url: str) -> bool:
+        call = Call("GET", "/v1/health", Limits())
+        attempt = Attempt(call, now() + OPENING)
+        # A dropped idle connection would make a working node look hung.
+        attempt.needs_new_connection = True
+        try:
+            connection, answer = run_blocking(self.open(url, call, attempt))
+        except ClientError:
+            return False
+        connection.wire.close()
+        if answer.is_from_node:
+            self._heard[url] = now()
+        return answer.is_from_node
 
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
         """
@@ -240,6 +283,7 @@ class Nodes:
         except ClientError as error:
             if not may_have_happened(error):
                 raise
+            self._suspect(url, call.sent_at)
             what = {"PUT": "written", "POST": "incremented", "DELETE": "deleted"}[call.method]
             raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
 
@@ -333,9 +377,15 @@ class Nodes:
 
     async def open(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
         """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
-        moves = 0
+        node, began, moves = url, now(), 0
         while True:
-            connection, response = await self.connections.send(url, call, attempt)
+            try:
+                connection, response = await self.connections.send(url, call, attempt)
+            except BaseException as error:
+                # Any other error means that the caller stopped waiting, so this call won't fail over.
+                if not isinstance(error, NotReachable):
+                    self._suspect(node, began)
+                raise
             place = None if moves == _MAX_MOVES or response.status not in _MOVED else _place_after(url, call, response)
             if place is None:
                 return connection, response

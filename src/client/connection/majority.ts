@@ -52,7 +52,10 @@ export class MajoritySearch {
 }
 
 /** Checks all candidates at once and returns the first to pass, or `undefined` if none does. */
-function firstToPass<T>(candidates: readonly T[], check: (candidate: T) => Promise<boolean>): Promise<T | undefined> {
+export function firstToPass<T>(
+  candidates: readonly T[],
+  check: (candidate: T) => Promise<boolean>,
+): Promise<T | undefined> {
   const checks = candidates.map(async (candidate) => ((await check(candidate)) ? candidate : Promise.reject()));
   return Promise.any(checks).catch(() => undefined);
 }

@@ -26,11 +26,12 @@ import type { WebSocketClass } from '../types.js';
 import { type Exchange, type ExchangeRequest, exchangeOver, type Fetch, fetchOf, type HttpReply } from './exchange.js';
 import { MajoritySearch } from './majority.js';
 import { isOnQueue, isSentOnce, type NodeRequest, pathOf } from './node-request.js';
-import { mustUseFetch } from './platform.js';
+import { canShareWork, mustUseFetch } from './platform.js';
 import { Pulse } from './pulse.js';
 import { resendIfDropped } from './resend.js';
 import type { SessionAnswer } from './session-frames.js';
 import { answerOf, Sessions } from './sessions.js';
+import { Suspects } from './suspects.js';
 
 /** Long-poll duration for changes, in seconds. Proxies may close connections that stay idle for longer. */
 const WATCH_S = 20;
@@ -75,8 +76,8 @@ const OPENING_MS = 2000;
 /**
  * Sends the client's calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to
  * the others. It uses a WebSocket session if `Sessions` has one open, and HTTP otherwise. `Pulse` detects hung nodes so
- * that failover doesn't have to wait for the timeout. If a node says that it is cut off from its cluster,
- * `MajoritySearch` looks for a better one.
+ * that failover doesn't have to wait for the timeout, and `Suspects` does so after calls that ended sooner. If a node
+ * says that it is cut off from its cluster, `MajoritySearch` looks for a better one.
  */
 export class Nodes {
   readonly timeoutMs: number;
@@ -86,6 +87,15 @@ export class Nodes {
   readonly #allSessions: Sessions | undefined;
   readonly #pulse: Pulse;
   readonly #majority = new MajoritySearch((url) => this.#isWithMajority(url));
+  readonly #suspects = new Suspects({
+    urls: () => this.#urls,
+    hasHeard: (url, sinceMs) => this.#pulse.hasHeard(url, sinceMs),
+    responds: async (url, signal) => isFromNode(await this.#exchange(url, HEALTH_PATH, { method: 'GET', signal })),
+    onHung: (url, other) => {
+      if (this.#urls[0] === url) this.#prefer(other);
+      this.avoid(url);
+    },
+  });
   readonly #keyPaths = new KeyPaths();
   readonly #sockets = new Slots(MAX_REQUESTS);
   /** Base URLs, starting with the node that last responded. */
@@ -104,8 +114,9 @@ export class Nodes {
       throw new BadUsage("fetch is not available on this platform; pass it to connect as the 'fetch' option");
     this.#urls = [...new Set(nodes.map(baseUrl))];
     this.timeoutMs = timeoutMs;
-    this.fetch = fetchOf(send, token);
-    this.#exchange = exchange ?? exchangeOver(this.fetch);
+    const request = fetchOf(send, token);
+    this.fetch = (url, path, init) => this.#suspecting(url, false, request(url, path, init));
+    this.#exchange = exchange ?? exchangeOver(request);
     this.#pulse = new Pulse((url, signal) => this.#exchange(url, HEALTH_PATH, { method: 'GET', signal }));
     this.#allSessions =
       Socket && new Sessions(Socket, token, (url, onHung) => this.#pulse.watch(url, HANGS_MS, onHung));
@@ -119,6 +130,7 @@ export class Nodes {
   /** Closes the sessions for good. Reads that are still running finish over HTTP. */
   close(): void {
     this.#allSessions?.close();
+    this.#suspects.close();
   }
 
   get urls(): readonly string[] {
@@ -145,7 +157,7 @@ export class Nodes {
    */
   askChanges(url: string, body: string, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
     const call = { operation: OPERATIONS.WATCH, key: '', body, ttl: WATCH_S, canFailOver: this.canFailOver };
-    return this.#sessions?.hold(url, call, signal) ?? NONE;
+    return this.#suspecting(url, true, this.#sessions?.hold(url, call, signal) ?? NONE);
   }
 
   /** Returns a node to use instead of `url`, which is cut off, or `undefined` if none is better for now. */
@@ -169,6 +181,18 @@ export class Nodes {
 
   #prefer(url: string): void {
     this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
+  }
+
+  /** An attempt that rejects can't fail over: it was aborted, or may have been applied. Later calls still must. */
+  #suspecting<T>(url: string, isLongPoll: boolean, attempt: Promise<T>): Promise<T> {
+    if (!this.canFailOver) return attempt;
+    const sinceMs = performance.now();
+    attempt.catch((error: unknown) => {
+      if (canShareWork()) this.#suspects.add(url, sinceMs);
+      // A check can't outlive its request on this platform, so a missed deadline has to be proof enough.
+      else if (!isLongPoll && isTimeout(error) && !this.#pulse.hasHeard(url, sinceMs)) this.avoid(url);
+    });
+    return attempt;
   }
 
   /** Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet. */
@@ -214,7 +238,7 @@ export class Nodes {
       if (isTooLate(call, faults.get(url), shareMs)) continue;
       const hangsMs = (queue.length > 0 ? HANGS_MS : LAST_HANGS_MS) + waitsMs;
       const ask = isSentOnce(call) ? this.#askOnce : this.#askOne;
-      const outcome = await ask.call(this, url, call, shareMs + waitsMs, hangsMs);
+      const outcome = await this.#suspecting(url, waitsMs > 0, ask.call(this, url, call, shareMs + waitsMs, hangsMs));
       // Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately would be
       // retried forever.
       endMs += Math.min(waitsMs, performance.now() - askedMs);
@@ -401,6 +425,11 @@ function doubtAbout(call: NodeRequest): string {
   if (job === undefined) return `'${value?.key}' may or may not have been ${method === 'PUT' ? 'written' : 'deleted'}`;
   if (!isOnQueue(call)) return `'${job.subject}' may or may not have been incremented`;
   return `'${path.split('/').at(-1)}' on the queue '${job.subject}' may or may not have been applied`;
+}
+
+function isTimeout(error: unknown): boolean {
+  if (error instanceof OutcomeUnknown || error instanceof NotReachable) return isTimeout(error.cause);
+  return error instanceof TimeUp || (error as Error | undefined)?.name === 'TimeoutError';
 }
 
 function unresponsive(hangsMs: number): TimeUp {

@@ -350,6 +350,7 @@ export class Sessions {
       const forget = onAbort(signal, resolve);
       void line.opening.then(forget).then(resolve);
     });
+    signal?.throwIfAborted();
     return line.session?.isOpen ? line.session : undefined;
   }
 
