@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { copyFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
+import { connect as connectHttp2 } from 'node:http2';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -15,12 +16,12 @@ import type { RunningNode } from '../../src/node/node.js';
 import { startTestNode } from '../contract/support/test-node.js';
 import { Certificates } from '../support/certificates.js';
 import { listening } from '../support/listening.js';
+import { type ProxyRoute, routesOf } from '../support/proxy-routes.js';
 import { PROXIES, type ReverseProxy } from './support/proxies.js';
 
 const KEYS = ['a//b', '/a/', 'inbox%2F1', 'inbox/1', 'a/./b', 'a/../b', '../cluster/nodes', '100%', 'ü ?#+;&\\.txt'];
 /** nginx rejects these in a path. */
 const REJECTED_KEYS = ['nul\0', '../../../up'];
-const CLOSED = ['/v1/cluster/nodes', '/v1/gossip/mux', '/v1/bootstrap', '/v1/replica', '/v1/metrics', '/metrics'];
 /** A proxy and a node could read each of these differently. */
 const ODD = [
   '//v1/cluster/nodes',
@@ -29,10 +30,18 @@ const ODD = [
   '/v1/cluster/nodes?/v1/data/',
   '/v1/cluster/nodes/../../data/k',
   '/v1/cluster/nodes/..%2F..%2Fdata/k',
-  '/v1/data/../cluster/tasks',
-  '/v1/keys/../cluster/nodes',
+  '/v1/cluster/nodes?/v1/queues/',
+  '/v1/cluster/nodes/../../queues/q',
+  ...['keys', 'read', 'increment'].map((name) => `/v1/${name}/../cluster/nodes`),
   'https://localhost/v1/cluster/nodes',
 ];
+/** These start with an open prefix. The node must read the rest as a key or a queue, and never as another route. */
+const ODD_NAMES = ['/v1/data/', '/v1/queues/'].flatMap((prefix) =>
+  ['../', '%2e%2e/', '..%2F', '%252e%252e/', '..;/', '..\\', '/../../', 'q/add/../../../'].flatMap((up) =>
+    ['cluster/tasks', 'metrics', 'replica', 'gossip/mux', 'ws'].map((route) => prefix + up + route),
+  ),
+);
+const MCP_HEADERS = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
 
 const certificates = new Certificates('ca');
 const tls = certificates.issue('ca', 'proxy');
@@ -42,6 +51,7 @@ const running: RunningNode[] = [];
 /** Has no admin token, so the proxy's configuration alone has to keep the admin routes closed. */
 let node: RunningNode;
 let unready: RunningNode;
+let routes: readonly ProxyRoute[];
 /** One node per proxy, which allows each address a single request. */
 let stricts: RunningNode[];
 
@@ -62,6 +72,7 @@ beforeAll(async () => {
   copyFileSync(tls.tlsKeyFile, certificates.path('proxy.crt.key'));
   // A new node takes two seconds to become ready, so start them all at once.
   [node, ...stricts] = await Promise.all([startReady(), ...PROXIES.map(() => startReady({ rateLimit: 0.01 }))]);
+  routes = await routesOf(node.url);
   // An attached node is not ready until it finds a parent.
   unready = await start({ inbound: 'false', peers: [{ host: '127.0.0.1', port: await freePort() }] });
 });
@@ -99,15 +110,40 @@ async function launch(proxy: ReverseProxy, nodes: readonly { readonly port: numb
   };
 }
 
-/** A stand-in for a node, which a test can kill. It answers with its port and the body, and hangs up on the key `lost`. */
-async function standIn() {
+/** Starts a POST, and returns a function that disconnects. */
+function startPost(port: number, version: string, path: string, body?: string): () => void {
+  const ignore = (): void => undefined;
+  if (version === '1.1') {
+    const options = { host: '127.0.0.1', port, path, method: 'POST', headers: MCP_HEADERS, ca, agent: false };
+    const post = request(options).on('error', ignore).end(body);
+    return () => post.destroy();
+  }
+  const session = connectHttp2(`https://127.0.0.1:${port}`, { ca, servername: '' }).on('error', ignore);
+  session
+    .request({ ':method': 'POST', ':path': path, ...MCP_HEADERS })
+    .on('error', ignore)
+    .end(body);
+  return () => session.destroy();
+}
+
+async function untilWaiting(count: number): Promise<void> {
+  const metrics = async (): Promise<string> => (await fetch(`${node.url}/metrics`)).text();
+  await eventually(
+    async () => (await metrics()).includes(`\nrepram_waits ${count}\n`),
+    `${count} waiting calls`,
+    20_000,
+  );
+}
+
+/** A stand-in for a node, which a test can kill. It answers with its port and the body, and hangs up on `?lost`. */
+async function standIn(keepsAlive: boolean) {
   const lost: string[] = [];
   const server = createServer(async (req, res) => {
     const body = await text(req).catch(() => '');
     // Without keep-alive, a write can't race with the end of an idle connection.
-    res.setHeader('connection', 'close');
-    if (req.url !== '/v1/data/lost') return void res.end(`${port} ${body}`);
-    lost.push(req.method ?? '');
+    if (!keepsAlive) res.setHeader('connection', 'close');
+    if (!req.url?.endsWith('?lost')) return void res.end(`${port} ${body}`);
+    lost.push(`${req.method} ${req.url}`);
     res.destroy();
   });
   const port: number = await listening(server);
@@ -116,8 +152,8 @@ async function standIn() {
   return { port, lost, kill };
 }
 
-async function launchWithStandIns(proxy: ReverseProxy) {
-  const nodes = await Promise.all([standIn(), standIn(), standIn()]);
+async function launchWithStandIns(proxy: ReverseProxy, keepsAlive = false) {
+  const nodes = await Promise.all([1, 2, 3].map(() => standIn(keepsAlive)));
   const { port, stop } = await launch(proxy, nodes);
   onTestFinished(stop);
   return { port, nodes };
@@ -144,6 +180,16 @@ async function callsEverything(client: Repram, prefix: string): Promise<void> {
   await (await client.claim(lock)).release();
   (await client.keep(`${prefix}present`, 'here')).stop();
   expect(await client.keys(prefix)).toEqual([key, `${prefix}present`]);
+  expect([...(await client.getMany([key, lock])).keys()]).toEqual([key]);
+  expect(await client.increment(`${prefix}count`)).toMatchObject({ value: 1 });
+
+  const queue = client.queue(prefix.replaceAll('/', ':'));
+  const { id } = await queue.add('task', { maxAttempts: 1 });
+  await (await queue.take())?.retry();
+  expect(await queue.listSetAside()).toMatchObject([{ id }]);
+  expect(await queue.restore(id)).toBe(true);
+  await (await queue.take())?.done();
+  expect(await queue.stats()).toMatchObject({ waiting: 0, running: 0 });
 }
 
 for (const proxy of PROXIES) {
@@ -174,6 +220,36 @@ for (const proxy of PROXIES) {
       expect(replies).toBeGreaterThan(0);
     });
 
+    it('passes every client route to the node', async () => {
+      for (const { method, path } of routes.filter(({ isOpen }) => isOpen)) {
+        for (const target of [path, `${path}?a=b`]) {
+          const answer = await open(port, target, method);
+          answer.destroy();
+          expect(answer.headers, `${method} ${target}`).toHaveProperty('x-repram-node');
+        }
+      }
+    });
+
+    // Only Caddy's configuration offers HTTP/2 in every version.
+    describe.for(proxy.name === 'Caddy' ? ['1.1', '2'] : ['1.1'])('over HTTP/%s', (version) => {
+      it.for(['worker', 'agent'])('gives no task to a disconnected %s', async (taker) => {
+        const queue = `${proxy.name}-${version}-${taker}`;
+        const params = { name: 'repram_take_task', arguments: { queue, timeout_seconds: 50 } };
+        const toolCall = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params });
+        await untilWaiting(0);
+        const disconnect =
+          taker === 'agent'
+            ? startPost(port, version, '/mcp', toolCall)
+            : startPost(port, version, `/v1/queues/${queue}/take?wait=50`);
+        await untilWaiting(1);
+        disconnect();
+        await untilWaiting(0);
+        await client.queue(queue).add('task');
+        const { text } = await ask(port, `/v1/queues/${queue}/take`, 'POST');
+        expect(JSON.parse(text)).toMatchObject({ task: { attempts: 1 } });
+      });
+    });
+
     it('passes keys unchanged', async () => {
       for (const key of [...KEYS, ...REJECTED_KEYS]) {
         await client.put(key, proxy.name + key);
@@ -200,9 +276,8 @@ for (const proxy of PROXIES) {
     });
 
     it('serves agents, browsers and the status page', async () => {
-      const json = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
       for (const path of ['/mcp', '/mcp/']) {
-        const tools = await ask(port, path, 'POST', json, '{"jsonrpc":"2.0","id":1,"method":"tools/list"}');
+        const tools = await ask(port, path, 'POST', MCP_HEADERS, '{"jsonrpc":"2.0","id":1,"method":"tools/list"}');
         expect(tools.text).toContain('repram_store');
       }
       const origin = 'https://app.example';
@@ -219,13 +294,21 @@ for (const proxy of PROXIES) {
         { host: 'localhost', 'x-forwarded-for': '127.0.0.1', connection: 'close, X-Forwarded-For' },
         { host: 'localhost', connection: 'upgrade', upgrade: 'websocket' },
       ];
+      const closed = [...routes.filter(({ isOpen }) => !isOpen), ...ODD.map((path) => ({ method: 'GET', path }))];
       for (const headers of forged) {
-        for (const path of [...CLOSED, '/v1/ws', ...ODD]) {
-          const answer = await ask(port, path, 'GET', headers);
+        for (const { method, path } of closed) {
+          const answer = await ask(port, path, method, headers);
           expect([400, 404], path).toContain(answer.status);
-          // The node reads a path under /v1/data/ as a key.
-          if (!path.startsWith('/v1/data/')) expect(answer.headers, path).not.toHaveProperty('x-repram-node');
+          expect(answer.headers, path).not.toHaveProperty('x-repram-node');
         }
+      }
+    });
+
+    it('reaches no other route through an open prefix', async () => {
+      for (const path of ODD_NAMES) {
+        const { status, text } = await ask(port, path, 'GET', { host: 'localhost' });
+        expect([400, 404], path).toContain(status);
+        expect(text, path).toMatch(path.startsWith('/v1/data/') ? /^$/ : /^(Invalid queue|Not found. The calls are)/);
       }
     });
 
@@ -273,9 +356,22 @@ for (const proxy of PROXIES) {
 
     it('never repeats a write that a node has received', async () => {
       const { port, nodes } = await launchWithStandIns(proxy);
-      expect((await ask(port, '/v1/data/lost', 'PUT', {}, 'v')).status).toBe(502);
-      expect((await ask(port, '/v1/data/lost', 'DELETE')).status).toBe(502);
-      expect(nodes.flatMap(({ lost }) => lost).sort()).toEqual(['DELETE', 'PUT']);
+      expect((await ask(port, '/v1/data/k?lost', 'PUT', {}, 'v')).status).toBe(502);
+      expect((await ask(port, '/v1/data/k?lost', 'DELETE')).status).toBe(502);
+      expect((await ask(port, '/v1/increment?lost', 'POST')).status).toBe(502);
+      expect(nodes.flatMap(({ lost }) => lost)).toHaveLength(3);
+    });
+
+    it('never repeats any change on a reused connection, even with an idempotency key', async () => {
+      let site = await launchWithStandIns(proxy, true);
+      for (const { method, path, isOpen } of routes) {
+        if (!isOpen || method === 'GET' || method === 'HEAD') continue;
+        // This leaves an idle connection to a node. It fails once nginx has marked all nodes as failed.
+        while ((await ask(site.port, '/livez')).status !== 200) site = await launchWithStandIns(proxy, true);
+        const headers = { 'idempotency-key': 'k', 'x-idempotency-key': 'k' };
+        expect((await ask(site.port, `${path}?lost`, method, headers)).status, path).toBe(502);
+        expect(site.nodes.flatMap(({ lost }) => lost.splice(0))).toEqual([`${method} ${path}?lost`]);
+      }
     });
 
     if (proxy.checksReadiness) {
