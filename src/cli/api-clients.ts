@@ -2,9 +2,10 @@ import type { NodeUrl } from '../client/http-api.js';
 import { ApiClient } from '../node/api-client/api-client.js';
 import { type ClientFlags, type ClientIo, clientTokenOf, givenNodes } from './client-options.js';
 import { isTransient } from './errors.js';
+import { type CliIo, say } from './io.js';
 import { trusting } from './trust.js';
 
-/** The primary node, followed by its fallbacks. Requests that change the cluster go to the primary only. */
+/** The primary node, followed by its fallbacks. */
 export type NodeClients = readonly [ApiClient, ...ApiClient[]];
 
 /** Creates a client for each node in `--url` or `REPRAM_URL`. */
@@ -18,11 +19,6 @@ export function clientsOf(given: ClientIo, flags: ClientFlags, adminToken?: stri
       { url: origin + prefix, ...options },
     );
   return [at(first), ...others.map(at)];
-}
-
-/** Creates a client for the first configured node. */
-export function clientOf(io: ClientIo, flags: ClientFlags): ApiClient {
-  return clientsOf(io, flags)[0];
 }
 
 /** How long to wait for a node before also trying the next one, in milliseconds. */
@@ -39,7 +35,7 @@ export function askAny<T>(
 ): Promise<T> {
   const left = [...clients];
   let underWay = 0;
-  return new Promise((resolve, reject) => {
+  return new Promise<T>((resolve, reject) => {
     const askNext = (): void => {
       const client = left.shift();
       if (client === undefined) return;
@@ -55,10 +51,29 @@ export function askAny<T>(
         .then(resolve, failed);
     };
     askNext();
-  });
+    // A slow node that fails later must not start more requests.
+  }).finally(() => left.splice(0));
 }
 
 /** Like `askAny`, but tries the next node only after a failure. Use this for requests with side effects. */
 export function askInTurn<T>(clients: NodeClients, order: (client: ApiClient) => Promise<T>): Promise<T> {
   return askAny(clients, order, { isPatient: true });
+}
+
+export interface Reached<T> {
+  readonly answer: T;
+  /** The node that answered, followed by the others. */
+  readonly clients: NodeClients;
+}
+
+/** Like `askAny`, for commands where it matters which node answers. Tells the user if it isn't the first node. */
+export async function reach<T>(
+  io: CliIo,
+  clients: NodeClients,
+  question: (client: ApiClient) => Promise<T>,
+  ask: typeof askInTurn = askAny,
+): Promise<Reached<T>> {
+  const { client, answer } = await ask(clients, async (client) => ({ client, answer: await question(client) }));
+  if (client !== clients[0]) await say(io, `${clients[0].url} is unavailable or slow; using ${client.url}`);
+  return { answer, clients: [client, ...clients.filter((other) => other !== client)] };
 }

@@ -68,7 +68,7 @@ export function addClientOptions(command: Command, summary?: string): void {
 }
 
 /** Like `addClientOptions`, but without `--json`. For commands that pass through another program's output. */
-export function addAccessOptions(command: Command, summary = 'URL of the node'): void {
+export function addAccessOptions(command: Command, summary = 'Node URL, or a comma-separated list for failover'): void {
   addUrlOption(command, summary);
   const ca = `CA certificates to verify https:// nodes with [${CA_FILE_VARIABLE}]`;
   command.addOption(new CliOption('--ca-file <file>', ca).completedWith('file').helpGroup(GROUP));

@@ -28,7 +28,7 @@ import {
   SKEW_MS,
 } from '../omega/root-list.js';
 import { linesOf, MAX_DOCUMENT_BYTES, pointerName } from '../omega/sources.js';
-import { clientOf } from './api-clients.js';
+import { clientsOf, reach } from './api-clients.js';
 import { type ClientFlags, print } from './client-options.js';
 import { EXIT } from './errors.js';
 import { type CliIo, endSoon, readInput, say } from './io.js';
@@ -71,10 +71,10 @@ export interface ShowNodeFlags extends TrustFlags, ClientFlags {
 /** `omega show --url`: prints the root list of a running node. */
 export async function runShowNode(io: CliIo, flags: ShowNodeFlags): Promise<number> {
   refuseCacheFlags(flags);
-  const client = clientOf(io, flags);
-  const { node_id: nodeId, omega } = await client.status();
+  const { answer, clients } = await reach(io, clientsOf(io, flags), (client) => client.status());
+  const { node_id: nodeId, omega } = answer;
   if (omega === undefined) {
-    await say(io, `${client.url} has no signed root list: either none is configured, or it is an older node`);
+    await say(io, `${clients[0].url} has no signed root list: either none is configured, or it is an older node`);
     return EXIT.failure;
   }
   return print(io, flags, omega, undefined, rowsOf(nodeId, omega));

@@ -2,7 +2,7 @@ import { RepramError } from '../../gossip/basics/error.js';
 import type { ClusterGroup, PlannedStart } from '../../node/api-client/answers.js';
 import type { ApiClient } from '../../node/api-client/api-client.js';
 import { printable, quoted } from '../../node/text.js';
-import { askAny } from '../api-clients.js';
+import { askAny, askInTurn, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, renderTable, say } from '../io.js';
@@ -67,8 +67,9 @@ export async function runGroupOrder(
   name: string | undefined,
   flags: ClientFlags,
 ): Promise<number> {
-  const [client] = operatorClients(io, flags);
-  const { name: chosen } = chosenOf(client, await client.groups(), name);
+  const { answer, clients } = await reach(io, operatorClients(io, flags), (node) => node.groups(), askInTurn);
+  const [client] = clients;
+  const { name: chosen } = chosenOf(client, answer, name);
   const group = order === 'pause' ? await client.pauseGroup(chosen) : await client.resumeGroup(chosen);
   if (flags.json) await io.stdout.write(`${JSON.stringify(group, null, 2)}\n`);
   else await say(io, printable(`${group.name}: healing is ${group.paused ? 'paused for up to a day' : 'on'}`));

@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/basics/limits.js';
 import type { Next } from '../../node/api-client/answers.js';
 import { counted, printable, quoted } from '../../node/text.js';
-import { askInTurn, type NodeClients } from '../api-clients.js';
+import { askInTurn, type NodeClients, reach } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';
 import { type CliIo, readInput } from '../io.js';
@@ -19,7 +19,7 @@ export interface TokenFlags extends ClientFlags {
 /** `join-token`: creates a join token and prints it. */
 export async function runJoinToken(io: CliIo, flags: TokenFlags): Promise<number> {
   const options = { ttl: flags.ttl, once: flags.once };
-  const answer = await askInTurn(operatorClients(io, flags), (client) => client.joinToken(options));
+  const { answer } = await reach(io, operatorClients(io, flags), (client) => client.joinToken(options), askInTurn);
   await io.stdout.write(flags.json ? `${JSON.stringify(answer, null, 2)}\n` : `${answer.token}\n`);
   return EXIT.ok;
 }

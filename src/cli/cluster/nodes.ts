@@ -7,7 +7,15 @@ import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { type ChangeFlags, type FollowOptions, follow, followDrain, report } from './following.js';
-import { FORCE_HINT, found, isConfirmed, operatorClients, tell, unlessRefused } from './operator-options.js';
+import {
+  clientsForChange,
+  FORCE_HINT,
+  found,
+  isConfirmed,
+  operatorClients,
+  tell,
+  unlessRefused,
+} from './operator-options.js';
 import { addressOf } from './status.js';
 
 const UNITS = [
@@ -81,7 +89,8 @@ export async function runNodesRm(io: CliIo, id: string | undefined, flags: Remov
   if ((id === undefined) === (flags.dead === undefined)) {
     throw new RepramError('BAD_USAGE', 'specify either a node ID or --dead');
   }
-  const clients = operatorClients(io, flags);
+  // Another node may be on the other side of a partition, and `--force` skips the checks that would notice.
+  const clients = flags.force ? operatorClients(io, flags) : await clientsForChange(io, flags);
   if (id === undefined) return removeDead(io, clients, flags);
   const [client] = clients;
   const question = async (): Promise<string> => {

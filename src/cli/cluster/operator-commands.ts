@@ -17,10 +17,12 @@ function waitMs(text: string): number {
   throw new InvalidArgumentError('Expected 0 or a duration up to 1h, such as 500ms, 2s or 10m.');
 }
 
-function addChangeOptions(command: Command): Command {
+const ONE_NODE = 'URL of the node to act on; only the first in a list';
+
+function addChangeOptions(command: Command, summary?: string): Command {
   command.option('-y, --yes', 'Skip the confirmation prompt');
   command.option('--no-wait', 'Print the task ID and exit without waiting');
-  return addOperatorOptions(command);
+  return addOperatorOptions(command, summary);
 }
 
 function addNodes(program: Command, io: CliIo, run: CommandRunner): void {
@@ -120,7 +122,7 @@ function addJoining(program: Command, io: CliIo, run: CommandRunner): void {
 
   const join = program.command('join').description('Join a running standalone node to a cluster');
   join.argument('[file]', 'File containing the join token; reads stdin if omitted or -');
-  addOperatorOptions(join).action((file: string | undefined, flags: ClientFlags) =>
+  addOperatorOptions(join, ONE_NODE).action((file: string | undefined, flags: ClientFlags) =>
     run(async () => (await load()).runJoin(io, file, flags)),
   );
 
@@ -132,12 +134,14 @@ function addJoining(program: Command, io: CliIo, run: CommandRunner): void {
   const begin = program
     .command('begin')
     .description('Stop waiting for missing nodes or old claims; unsafe if either still exists');
-  addOperatorOptions(begin).action((flags: ClientFlags) => run(async () => (await load()).runBegin(io, flags)));
+  addOperatorOptions(begin, ONE_NODE).action((flags: ClientFlags) =>
+    run(async () => (await load()).runBegin(io, flags)),
+  );
 
   const merge = program.command('merge').description('Merge this cluster into another one');
   merge.argument('<address>', 'host:port of a node in the other cluster');
   merge.option('-y, --yes', 'Skip the confirmation prompt');
-  addOperatorOptions(merge).action((address: string, flags: ChangeFlags) =>
+  addOperatorOptions(merge, ONE_NODE).action((address: string, flags: ChangeFlags) =>
     run(async () => (await load()).runMerge(io, address, flags)),
   );
 }
@@ -147,7 +151,7 @@ export function addOperators(program: Command, io: CliIo, finish: (code: number)
   const run: CommandRunner = async (command, ifConflict) => finish(await unlessRefused(io, command, ifConflict));
   for (const add of [addNodes, addTasks, addGroups, addMigrations, addJoining]) add(program, io, run);
   const drain = program.command('drain').description('Stop a node gracefully');
-  addChangeOptions(drain).action((flags: ChangeFlags) =>
+  addChangeOptions(drain, ONE_NODE).action((flags: ChangeFlags) =>
     run(async () => (await import('./nodes.js')).runDrain(io, flags)),
   );
 }

@@ -5,15 +5,12 @@ import { OPTIONS } from '../../node/config/options.js';
 import { resolveConfig } from '../../node/config/resolve.js';
 import { variableOf } from '../../node/config/value-types.js';
 import { printable, readTextFile } from '../../node/text.js';
-import { clientsOf, type NodeClients } from '../api-clients.js';
+import { askInTurn, clientsOf, type NodeClients, reach } from '../api-clients.js';
 import { addClientOptions, type ClientFlags } from '../client-options.js';
 import { EXIT, messageOf, statusOf } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 
-export function addOperatorOptions(
-  command: Command,
-  summary = 'Node URL, or a comma-separated list for failover',
-): Command {
+export function addOperatorOptions(command: Command, summary?: string): Command {
   addClientOptions(command, summary);
   return command;
 }
@@ -31,6 +28,15 @@ function adminTokenOf({ env }: CliIo): string | undefined {
 /** Like `clientsOf`, but the clients send the admin token. */
 export function operatorClients(io: CliIo, flags: ClientFlags): NodeClients {
   return clientsOf(io, flags, adminTokenOf(io));
+}
+
+/**
+ * Like `operatorClients`, but starts with the first node that answers a read. For changes that any node can make. The
+ * change itself must go to that node only, because a request without an answer may still have had its effect.
+ */
+export async function clientsForChange(io: CliIo, flags: ClientFlags): Promise<NodeClients> {
+  const clients = operatorClients(io, flags);
+  return clients.length === 1 ? clients : (await reach(io, clients, (client) => client.tasks(), askInTurn)).clients;
 }
 
 /** Prints the result of an operator command, as a message or as one line of JSON. */

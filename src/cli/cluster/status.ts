@@ -4,7 +4,7 @@ import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
 import type { EventMember } from '../../node/events/event-json.js';
 import { counted } from '../../node/text.js';
 import { sizeText } from '../../operations/migration/progress.js';
-import { clientOf } from '../api-clients.js';
+import { clientsOf, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
 import type { CliIo } from '../io.js';
 
@@ -99,10 +99,9 @@ export interface StatusFlags extends ClientFlags {
 
 /** `status`: prints the status of the node and its cluster. */
 export async function runStatus(io: CliIo, flags: StatusFlags): Promise<number> {
-  const client = clientOf(io, flags);
-  const status = await client.status({ verbose: true });
+  const { answer: status, clients } = await reach(io, clientsOf(io, flags), (node) => node.status({ verbose: true }));
   const rows = (io.stdout.isTty ? readableRows : fieldRows)({ ...status, status: stateOf(status) });
-  const shown = rows.map((row) => row.map((cell) => withUrl(cell, client.url, flags)));
+  const shown = rows.map((row) => row.map((cell) => withUrl(cell, clients[0].url, flags)));
   return print(io, flags, status, undefined, flags.header ? [['FIELD', 'VALUE'], ...shown] : shown);
 }
 
@@ -113,13 +112,12 @@ export function addressOf({ address, http_port }: Pick<EventMember, 'address' | 
 
 /** `peers`: prints the node's peers. */
 export async function runPeers(io: CliIo, flags: ClientFlags): Promise<number> {
-  const client = clientOf(io, flags);
-  const topology = await client.topology();
+  const { answer: topology, clients } = await reach(io, clientsOf(io, flags), (node) => node.topology());
   // A transient also lists its parent as a peer. Skip it here, because `treeRows` adds it.
   const peers = topology.peers.filter(({ id }) => id !== topology.parent?.id);
   const rows = peers.map((peer) => [peer.id, addressOf(peer), peer.enclave || DEFAULT_ENCLAVE]);
   rows.push(...treeRows(topology));
-  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], rows, `${client.url} has no peers`);
+  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], rows, `${clients[0].url} has no peers`);
 }
 
 /** Rows for the node's parent or its children, drawn as a tree. */

@@ -4,12 +4,12 @@ import type { ApiClient } from '../../node/api-client/api-client.js';
 import { migrationOf } from '../../node/api-client/migration.js';
 import { quoted } from '../../node/text.js';
 import { MIGRATION } from '../../operations/migration/record.js';
-import { askAny, type NodeClients } from '../api-clients.js';
+import { askAny, type NodeClients, reach } from '../api-clients.js';
 import { type ClientFlags, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal } from '../io.js';
 import { askAgain, type ChangeFlags, conclude, type Followed, follow, followDrain, report } from './following.js';
-import { found, isConfirmed, operatorClients, tell } from './operator-options.js';
+import { clientsForChange, found, isConfirmed, operatorClients, tell } from './operator-options.js';
 import { progressOf, titleOf } from './step-titles.js';
 import { jsonLines, type TaskView, textLines } from './task-view.js';
 
@@ -89,7 +89,7 @@ export async function runMigrateStart(
   target: string,
   flags: MigrationFlags,
 ): Promise<number> {
-  const clients = operatorClients(io, flags);
+  const clients = await clientsForChange(io, flags);
   const [client] = clients;
   if (flags.dryRun) {
     await client.migrate({ source, target, dryRun: true });
@@ -121,7 +121,7 @@ export async function runMigrateWatch(io: CliIo, id: string | undefined, flags: 
 
 /** `migrate cancel`: cancels a migration before its cutover. */
 export async function runMigrateCancel(io: CliIo, id: string, flags: ClientFlags): Promise<number> {
-  const [client] = operatorClients(io, flags);
+  const [client] = await clientsForChange(io, flags);
   const migration = await client.cancelMigration(id);
   return tell(io, flags, migration, `cancelled ${quoted(id)}; ${quoted(migration.source)} stays in the cluster`);
 }
@@ -148,8 +148,8 @@ async function followToItsEnd(
   view: TaskView,
 ): Promise<Followed> {
   const task = await findTask(clients, id);
-  const { node_id: asked } = await askAny(clients, (client) => client.status());
-  return (asked === source ? followDrain : follow)(io, clients, task, view);
+  const asked = await reach(io, clients, (client) => client.status());
+  return (asked.answer.node_id === source ? followDrain : follow)(io, asked.clients, task, view);
 }
 
 function rowOf({ id, source, target, state, phase, progress }: ClusterMigration): string[] {

@@ -1,10 +1,11 @@
+import { once } from 'node:events';
 import type { Change } from '../../client/types.js';
 import { backoffMs } from '../../gossip/ports/timers.js';
 import type { EventMember } from '../../node/events/event-json.js';
 import { NODE_EVENT_KINDS, type NodeEventKind, type StreamEvent } from '../../node/events/node-event.js';
 import { systemRng } from '../../node/runtime/system-clock.js';
 import { counted, jsonLine, printable } from '../../node/text.js';
-import { clientOf } from '../api-clients.js';
+import { clientsOf, reach } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { addressOf } from '../cluster/status.js';
 import { clusterClient } from '../cluster-client.js';
@@ -71,24 +72,34 @@ export interface WatchFlags extends ClientFlags {
 const RETRY = { baseMs: 500, capMs: 10_000 } as const;
 
 /**
- * `watch`: prints a node's events until a signal arrives or stdout is closed. Reconnects if the connection drops.
- * Prints text on a terminal, and JSON lines otherwise or with `--json`.
+ * `watch`: prints a node's events until a signal arrives or stdout is closed. Reconnects if the connection drops, to
+ * another node if necessary. Prints text on a terminal, and JSON lines otherwise or with `--json`.
  */
 export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Promise<number> {
-  const client = clientOf(io, flags);
+  let clients = clientsOf(io, flags);
   const ended = endOnSignal(io);
   const { signal } = ended;
+  const stopped = once(signal, 'abort').then(() => undefined);
   const lineOf = (event: StreamEvent): string =>
     flags.json || !io.stdout.isTty ? `${jsonLine(event)}\n` : eventLine(io.stdout, event);
   /** Id of the last event received. A reconnect resumes from there. */
   let lastId: number | undefined;
+  let hasConnected = false;
   /** Number of failures since the last event. `reported` keeps the same error from being printed repeatedly. */
   let failures = 0;
   let reported: string | undefined;
+  const chooseNode = async (): Promise<void> => {
+    if (clients.length === 1) return;
+    const reached = await Promise.race([reach(io, clients, (node) => node.topology()), stopped]);
+    // Each node numbers its own events, so a stream can't resume on another node.
+    if (reached !== undefined && reached.clients[0] !== clients[0]) [clients, lastId] = [reached.clients, undefined];
+  };
   const follow = async (): Promise<string> => {
     try {
+      await chooseNode();
+      const [client] = clients;
       for await (const event of client.events({ signal, since: lastId, ...(kinds && { kinds }) })) {
-        lastId = event.id;
+        [lastId, hasConnected] = [event.id, true];
         [failures, reported] = [0, undefined];
         await io.stdout.write(lineOf(event));
         if (io.stdout.isClosed) ended.abort();
@@ -97,7 +108,7 @@ export async function runWatch(io: CliIo, { kinds, ...flags }: WatchFlags): Prom
       return `${client.url} closed the stream`;
     } catch (error) {
       // Don't retry the first connection: if it fails, the URL is probably wrong.
-      if (lastId === undefined || !isTransient(error)) throw error;
+      if (!hasConnected || !isTransient(error)) throw error;
       return printable(error.message);
     }
   };

@@ -13,7 +13,7 @@ describe('every client command', () => {
     [{}, ['--url', 'https://h/repram/'], 'https://h', '/repram/v1/status'],
     [{}, ['--url', 'h:2', '--timeout=10s'], 'http://h:2', '/v1/status'],
   ] as const)('with environment %j and flags %j requests %s%s', async (env, flags, origin, path) => {
-    const { calls } = await run({ env, answer: () => answer(500) }, 'status', ...flags);
+    const { calls } = await run({ env, answer: () => answer(400) }, 'status', ...flags);
     expect(calls).toMatchObject([{ origin, path: `${path}?verbose`, method: 'GET', timeoutMs: 10_000 }]);
   });
 

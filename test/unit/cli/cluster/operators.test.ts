@@ -294,6 +294,7 @@ describe('following a task', () => {
     const world = {
       env: { REPRAM_URL: 'a,b' },
       answer: script({
+        'GET /v1/cluster/tasks': [jsonAnswer({ tasks: [] })],
         [`${a} DELETE /v1/cluster/nodes/b`]: [accepted(task('running'))],
         [`${a} ${path}`]: [jsonAnswer(task('running')), failing('ECONNREFUSED')],
         [`${b} ${path}`]: [answer(404), jsonAnswer(task('done'))],

@@ -1,0 +1,98 @@
+import { Command } from 'commander';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { addCommands } from '../../../src/cli/all-commands.js';
+import type { CliIo } from '../../../src/cli/io.js';
+import { answer, FakeWorld, failing, jsonAnswer, run, script } from './harness.js';
+
+const [A, B] = ['http://a:8080', 'http://b:8080'];
+const env = { REPRAM_URL: 'a,b' };
+const NOTICE = `repram-node: ${A} is unavailable or slow; using ${B}\n`;
+const STATUS = { status: 'healthy', node_id: 'b', network: 'private', enclave: 'default', peers: [] };
+
+const CHANGES = ['nodes rm n -y', 'migrate start n m -y', 'migrate cancel m'];
+const FAILING_OVER = [
+  ...['get k', 'wait k', 'exists k', 'put k v', 'rm k', 'ls', 'claim k -- true', 'increment k', 'work q -- true'],
+  ...['queue add q v', 'queue stats q', 'queue set-aside q', 'queue restore q t'],
+  ...['status', 'peers', 'watch', 'omega show --url a,b', 'join-token', 'next'],
+  ...['nodes ls', 'nodes show n', 'tasks ls', 'tasks show t', 'tasks watch', 'migrate status', 'migrate watch'],
+  ...['group status', 'group plan', 'group pause', 'group resume', ...CHANGES],
+];
+const STOPPING = ['drain -y', 'join', 'begin', 'merge c:1 -y', 'nodes rm n -y --force', 'bench -y'];
+
+function namesWithUrl({ commands }: Command): string[] {
+  return commands.flatMap((command) => [
+    ...(command.options.some(({ long }) => long === '--url') ? [command.name()] : []),
+    ...namesWithUrl(command).map((name) => `${command.name()} ${name}`),
+  ]);
+}
+
+/** The first node is dead. The second rejects every request, which ends any command. */
+function runWithFirstDead(line: string) {
+  const reply = ({ origin }: { readonly origin: string }) =>
+    origin === A ? failing('ECONNREFUSED')() : answer(403, 'rejected by b');
+  return run({ env, stdin: 'token', answer: reply }, ...line.split(' '));
+}
+
+test('every command with --url is in one of the lists', () => {
+  const program = new Command();
+  addCommands(program, {} as CliIo, () => undefined);
+  const isListed = (name: string): boolean =>
+    [...FAILING_OVER, ...STOPPING].some((line) => `${line} `.startsWith(`${name} `));
+  expect(namesWithUrl(program).filter((name) => !isListed(name))).toEqual([]);
+});
+
+test.each(FAILING_OVER)('%s asks the next node if the first is dead', async (line) => {
+  expect((await runWithFirstDead(line)).stderr).toContain('rejected by b');
+});
+
+test.each(STOPPING)('%s fails if the first node is dead, and leaves the next alone', async (line) => {
+  const { code, calls } = await runWithFirstDead(line);
+  expect([code, ...new Set(calls.map(({ origin }) => origin))]).toEqual([5, A]);
+});
+
+test.each(['status', 'peers'])('%s leaves a frozen node after a second, and says so', async (name) => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const frozen = (): Promise<never> => new Promise(() => void vi.advanceTimersByTimeAsync(1000));
+  const ran = await run(
+    { env, answer: ({ origin }) => (origin === A ? frozen() : jsonAnswer(STATUS)) },
+    name,
+    '--json',
+  );
+  expect(ran).toMatchObject({ code: 0, stderr: NOTICE });
+  expect(JSON.parse(ran.stdout)).toMatchObject({ node_id: 'b' });
+});
+
+test.each(CHANGES)('%s sends its change once, even if the answer is lost', async (line) => {
+  const world = new FakeWorld({
+    env: { REPRAM_URL: 'a,b,c' },
+    answer: ({ origin, method }) =>
+      origin !== A && method === 'GET' ? jsonAnswer({ tasks: [] }) : failing('ECONNRESET')(),
+  });
+  const { code, calls, stderr } = await world.run(...line.split(' '));
+  expect(calls.filter(({ method }) => method !== 'GET')).toMatchObject([{ origin: B }]);
+  expect([code, stderr]).toEqual([5, expect.stringContaining(NOTICE)]);
+});
+
+test('watch resumes on the same node, and starts afresh on another', async () => {
+  async function* hello(): AsyncGenerator<Uint8Array> {
+    const event = { id: 7, kind: 'hello', at: '2026-01-01T00:00:00.000Z', node_id: 'a', members: [] };
+    yield Buffer.from(`data: ${JSON.stringify(event)}\n\n`);
+  }
+  const up = jsonAnswer(STATUS);
+  const world: FakeWorld = new FakeWorld({
+    env,
+    answer: script({ [`${A} GET /v1/topology`]: [up, up, failing('ECONNREFUSED')], 'GET /v1/topology': [up] }),
+    stream: ({ origin }) => {
+      if (origin === B) world.signal('SIGINT');
+      return { ...answer(200), body: hello() };
+    },
+  });
+  const { streamCalls, stderr } = await world.run('watch');
+  expect(streamCalls.map(({ origin, path }) => origin + path)).toEqual([
+    `${A}/v1/events`,
+    `${A}/v1/events?since=7`,
+    `${B}/v1/events`,
+  ]);
+  expect(stderr).toContain(NOTICE);
+});
