@@ -89,6 +89,10 @@ export async function follow(
 /** Connection errors that mean the remote process has exited. */
 const GONE: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ECONNRESET', 'EPIPE', 'UND_ERR_SOCKET']);
 
+export function hasExited({ cause }: RepramError): boolean {
+  return GONE.has(platformCode(cause));
+}
+
 /**
  * Follows a task that shuts down the first node in the list. The result comes from that node's final response if
  * possible, otherwise from the other nodes.
@@ -104,7 +108,7 @@ export async function followDrain(
 ): Promise<Followed> {
   const followed = await follow(io, [drained], first, view, { tries: 1 });
   if (followed.lost === undefined) return followed;
-  const isStopped = GONE.has(platformCode(followed.lost.cause));
+  const isStopped = hasExited(followed.lost);
   const task = isStopped ? await ended?.catch(() => undefined) : undefined;
   if (task !== undefined) {
     await view.show(task);

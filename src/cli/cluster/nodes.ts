@@ -4,9 +4,9 @@ import { counted, printable, quoted } from '../../node/text.js';
 import { isMissing } from '../../operations/assessment.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
-import { EXIT } from '../errors.js';
+import { EXIT, isTransient, statusOf } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
-import { type ChangeFlags, type FollowOptions, follow, followDrain, report } from './following.js';
+import { type ChangeFlags, type FollowOptions, follow, followDrain, hasExited, report } from './following.js';
 import {
   clientsForChange,
   FORCE_HINT,
@@ -185,6 +185,12 @@ export async function runDrain(io: CliIo, flags: ChangeFlags): Promise<number> {
   const [patient] = operatorClients(io, { ...flags, timeout: MAX_TIMEOUT_MS });
   const ended = patient.drain({ wait: true });
   ended.catch(() => undefined);
-  const task = await client.drain().catch((error: unknown) => ended.catch(() => Promise.reject(error)));
+  const task = await client.drain().catch(async (error: unknown) => {
+    // A frozen node won't answer the other request either.
+    const isSilent = isTransient(error) && statusOf(error) === undefined && !hasExited(error);
+    if (!isSilent) return ended.catch(() => Promise.reject(error));
+    await say(io, `if ${client.url} received the request, it may still drain`);
+    throw error;
+  });
   return report(io, task, flags, (view) => followDrain(io, clients, task, view, ended));
 }

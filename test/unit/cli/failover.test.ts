@@ -63,6 +63,13 @@ test.each(['status', 'peers'])('%s leaves a frozen node after a second, and says
   expect(JSON.parse(ran.stdout)).toMatchObject({ node_id: 'b' });
 });
 
+test('drain ends when a frozen node times out', async () => {
+  const frozen = ({ path }: { readonly path: string }) =>
+    path.endsWith('wait=true') ? new Promise<never>(() => undefined) : failing('ETIMEDOUT')();
+  const ran = await run({ env, answer: frozen }, 'drain', '-y');
+  expect(ran).toMatchObject({ code: 5, stderr: expect.stringContaining('may still drain') });
+});
+
 test.each(CHANGES)('%s sends its change once, even if the answer is lost', async (line) => {
   const world = new FakeWorld({
     env: { REPRAM_URL: 'a,b,c' },
