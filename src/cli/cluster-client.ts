@@ -28,7 +28,7 @@ export interface ClientSettings {
 /** Creates one client that fails over between all configured nodes. */
 export async function clusterClient(
   given: ClientIo,
-  flags: Pick<ClientFlags, 'url' | 'timeout' | 'caFile'>,
+  flags: Pick<ClientFlags, 'url' | 'timeout' | 'caFile'> & Pick<ConnectOptions, 'exactTtl'>,
   { secret = secretsOf(given), isLasting = false }: ClientSettings = {},
 ): Promise<Client> {
   const io: ClientIo & HttpOptions = trustOf(given, flags)
@@ -37,7 +37,8 @@ export async function clusterClient(
   const urls = givenNodes(io, flags).map(({ origin, prefix }) => origin + prefix);
   const token = clientTokenOf(io);
   const WebSocket = isLasting && io.proxyEnv === undefined && (await socketsTrusting(io.ca));
-  return io.connect(urls, { timeout: flags.timeout / 1000, token, secret, WebSocket }, exchangeOver(io.request, token));
+  const options = { timeout: flags.timeout / 1000, token, secret, WebSocket, exactTtl: flags.exactTtl };
+  return io.connect(urls, options, exchangeOver(io.request, token));
 }
 
 async function socketsTrusting(ca: string | undefined): Promise<WebSocketClass> {

@@ -1,5 +1,4 @@
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_WIRE_TTL_S } from '../gossip/basics/limits.js';
-import { KEEP_TTL } from '../gossip/wire/conditional-change.js';
 import { BadUsage, TooLarge } from './errors.js';
 import { BEARER_TOKEN, parseDuration, withoutSecrets } from './http-api.js';
 
@@ -20,23 +19,10 @@ function durationMs(duration: unknown): number | undefined {
   return isSeconds ? Math.round(duration * 1000) : undefined;
 }
 
-function notADuration(name: string, duration: unknown): never {
+export function notADuration(name: string, duration: unknown): never {
   throw new BadUsage(
     `option '${name}' must be a duration such as '30s', '10m' or '1h', or a number of seconds; got ${shown(duration)}`,
   );
-}
-
-/** Converts a TTL to whole seconds, the only form older nodes accept. Throws `BadUsage` if it is invalid. */
-export function lifetime(ttl: unknown, name = 'ttl'): number {
-  if (ttl === KEEP_TTL)
-    throw new BadUsage(`option '${name}' must be a duration here; only the 'ttl' of replace and update can be 'keep'`);
-  const seconds = milliseconds(name, ttl) / 1000;
-  if (Number.isInteger(seconds)) return Math.min(seconds, MAX_WIRE_TTL_S);
-  throw new BadUsage(`option '${name}' must be a whole number of seconds; got ${shown(ttl)}`);
-}
-
-export function optionalLifetime(name: string, duration: unknown): number | undefined {
-  return duration === undefined ? undefined : lifetime(duration, name);
 }
 
 /** Converts an optional delay, which may be 0, to the form that nodes accept. */
@@ -68,14 +54,6 @@ export function taskId(id: unknown): string {
   throw new BadUsage(
     `a task's id must be a string of 1 to ${MAX_ID_BYTES} bytes without control characters; got ${shown(id)}`,
   );
-}
-
-/** The TTL of a write: seconds, `keep`, or `undefined` for the node's default. */
-export type AskedTtl = number | typeof KEEP_TTL | undefined;
-
-/** Like `lifetime`, for a write that replaces a value and can therefore keep its expiry. */
-export function lifetimeOrKeep(ttl: unknown): AskedTtl {
-  return ttl === undefined || ttl === KEEP_TTL ? ttl : lifetime(ttl);
 }
 
 /** A valid `If-Match` value: `*`, or a list of quoted ETags. */

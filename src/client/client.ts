@@ -1,15 +1,4 @@
-import {
-  type AskedTtl,
-  bodyOf,
-  checkOptions,
-  checkPrefix,
-  dataPath,
-  lifetime,
-  lifetimeOrKeep,
-  type RequestBody,
-  tagOf,
-  waitingMs,
-} from './arguments.js';
+import { bodyOf, checkOptions, checkPrefix, dataPath, type RequestBody, tagOf, waitingMs } from './arguments.js';
 import { type ClaimCalls, claim } from './calls/claims.js';
 import { change, decided } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
@@ -31,6 +20,16 @@ import { MAX_ADDS, TaskQueue } from './jobs/queue.js';
 import { MAX_POLLS } from './jobs/take.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
+import {
+  type AskedTtl,
+  askedTtl,
+  askedTtlOrKeep,
+  checkExact,
+  optionalLifetime,
+  secondsIn,
+  TtlWarnings,
+  wantsExact,
+} from './ttls.js';
 import type {
   CallOptions,
   Change,
@@ -52,6 +51,7 @@ import type {
   ReadOptions,
   ReplaceOptions,
   Repram,
+  TtlOptions,
   Updated,
   UpdateOptions,
   Updater,
@@ -77,7 +77,8 @@ export class Client implements Repram {
   /** Set if the client has a secret. */
   readonly #cipher: Cipher | undefined;
   readonly #warn: (message: string) => void;
-  #hasWarnedOfTtl = false;
+  readonly #ttlWarnings: TtlWarnings;
+  readonly #exactTtl: boolean;
   /** Calls that may wait forever, and the calls on counters and queues. */
   readonly #waits = new Closers();
   /** Claims, tasks and kept values. */
@@ -86,7 +87,9 @@ export class Client implements Repram {
   readonly #adds = new Slots(MAX_ADDS);
   #closed: Promise<void> | undefined;
 
-  constructor(nodes: Nodes, warn: (message: string) => void, cipher?: Cipher) {
+  constructor(nodes: Nodes, warn: (message: string) => void, cipher?: Cipher, exactTtl = false) {
+    this.#exactTtl = exactTtl;
+    this.#ttlWarnings = new TtlWarnings(warn);
     this.#cipher = cipher;
     this.#warn = warn;
     this.#nodes = nodes;
@@ -126,6 +129,10 @@ export class Client implements Repram {
     checkOptions(method, options, allowed);
   }
 
+  #wantsExact(options: TtlOptions): boolean {
+    return wantsExact(options, this.#exactTtl);
+  }
+
   async #bodyOf(key: string, value: unknown): Promise<RequestBody> {
     const body = await bodyOf(value);
     if (this.#cipher === undefined) return body;
@@ -153,24 +160,26 @@ export class Client implements Repram {
   }
 
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<Written> {
-    this.#checkCall('put', options, ['ttl', 'signal']);
-    const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
+    this.#checkCall('put', options, ['ttl', 'exactTtl', 'signal']);
+    const asked = askedTtl('ttl', options.ttl, this.#wantsExact(options));
     const { signal } = options;
     const written = await this.#inOrder(key, value, signal, (body) => this.#write(key, body, asked, { signal }));
-    this.#checkTtl(key, asked, written.ttl);
+    this.#ttlWarnings.check('value', key, asked, written.ttl);
     return written;
   }
 
   async keep(key: string, value: unknown, options: PutOptions = {}): Promise<Presence> {
-    this.#checkCall('keep', options, ['ttl', 'signal']);
-    const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
+    this.#checkCall('keep', options, ['ttl', 'exactTtl', 'signal']);
+    const asked = optionalLifetime('ttl', options.ttl);
     const ttl = asked ?? PRESENCE_TTL_S;
     const kept: Kept = {
       ttl: asked,
+      mustBeExact: this.#wantsExact(options),
       body: () => this.#bodyOf(key, typeof value === 'function' ? value() : value),
       put: async (body, limits) => (await this.#write(key, body, ttl, limits)).ttl,
+      putExactly: async (body, limits) => (await this.#write(key, body, askedTtl('ttl', ttl, true), limits)).ttl,
       overwrite: (body, limited) => this.#overwrite(key, body, ttl, limited),
-      granted: (given) => this.#checkTtl(key, asked, given),
+      granted: (given) => this.#ttlWarnings.check('value', key, asked, given),
       failed: (error) => this.#warn(`cannot renew ${JSON.stringify(key)}, still trying: ${String(error)}`),
     };
     return this.#order.run('write', key, options.signal, () => keep(kept, this.#renewals, options.signal));
@@ -185,26 +194,19 @@ export class Client implements Repram {
     }
   }
 
-  /** Warns about a changed TTL, because few programs look at the result of a write. */
-  #checkTtl(key: string, asked: AskedTtl, given: number): void {
-    if (this.#hasWarnedOfTtl || typeof asked !== 'number' || asked === given) return;
-    this.#hasWarnedOfTtl = true;
-    const limit = given > asked ? '--min-ttl' : '--max-ttl';
-    this.#warn(`the node stored ${JSON.stringify(key)} for ${given} s instead of ${asked} s because of its ${limit}`);
-  }
-
   async #write(
     key: string,
     body: RequestBody,
-    asked: number | undefined,
+    sent: AskedTtl,
     { signal, timeoutMs }: Pick<NodeRequest, 'signal' | 'timeoutMs'>,
   ): Promise<Written> {
     const path = dataPath(key);
-    const query = asked === undefined ? '' : `?ttl=${asked}`;
+    const asked = secondsIn(sent);
+    const query = sent === undefined ? '' : `?ttl=${sent}`;
     const { status, facts: told } = await this.#nodes.ask({
       method: 'PUT',
       path: path + query,
-      value: { key, ttl: asked },
+      value: { key, ttl: sent },
       body,
       signal,
       timeoutMs,
@@ -212,26 +214,28 @@ export class Client implements Repram {
     // Older nodes report the TTL only on reads.
     const { ttl = asked ?? 0, version } =
       told.ttl === undefined ? (await this.#nodes.ask({ method: 'HEAD', path, signal, timeoutMs })).facts : told;
+    checkExact(key, sent, ttl);
     const written = { key, ttl, quorum: status === 201, version };
     return asked === undefined || asked === ttl ? written : { ...written, adjusted: ttl > asked ? 'raised' : 'cut' };
   }
 
   async create(key: string, value: unknown, options: PutOptions = {}): Promise<Decided | undefined> {
-    this.#checkCall('create', options, ['ttl', 'signal']);
-    const asked = options.ttl === undefined ? undefined : lifetime(options.ttl);
+    this.#checkCall('create', options, ['ttl', 'exactTtl', 'signal']);
+    const asked = askedTtl('ttl', options.ttl, this.#wantsExact(options));
     const { signal } = options;
     return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, IF_ABSENT, signal));
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
-    this.#checkCall('replace', options, ['ttl', 'etag', 'signal']);
-    const [condition, asked, { signal }] = [tagOf(options?.etag), lifetimeOrKeep(options.ttl), options];
+    this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'signal']);
+    const [condition, { signal }] = [tagOf(options?.etag), options];
+    const asked = askedTtlOrKeep(options.ttl, this.#wantsExact(options));
     return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, condition, signal));
   }
 
   async update<T>(key: string, fn: Updater<T>, options: UpdateOptions = {}): Promise<Updated<T> | undefined> {
-    this.#checkCall('update', options, ['ttl', 'initialTtl', 'signal']);
-    return this.#updates.run(key, fn, options);
+    this.#checkCall('update', options, ['ttl', 'exactTtl', 'initialTtl', 'signal']);
+    return this.#updates.run(key, fn, { ...options, exactTtl: this.#wantsExact(options) });
   }
 
   readonly #updateCalls: UpdateCalls = {
@@ -256,7 +260,7 @@ export class Client implements Repram {
     isRenewal = false,
   ): Promise<Decided | undefined> {
     const written = await this.#decide(key, body, asked, condition, signal, isRenewal);
-    if (written !== undefined) this.#checkTtl(key, asked, written.ttl);
+    if (written !== undefined) this.#ttlWarnings.check('value', key, asked, written.ttl);
     return written;
   }
 
@@ -292,9 +296,13 @@ export class Client implements Repram {
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
   async claim(key: string, options: ClaimOptions = {}): Promise<Claim | undefined> {
-    this.#checkCall('claim', options, ['ttl', 'wait', 'value', 'signal']);
+    this.#checkCall('claim', options, ['ttl', 'exactTtl', 'wait', 'value', 'signal']);
     return this.#waits.run(options.signal, (signal) =>
-      claim(this.#claimCalls, this.#nodes, this.#turns, key, { ...options, signal }),
+      claim(this.#claimCalls, this.#nodes, this.#turns, key, {
+        ...options,
+        exactTtl: this.#wantsExact(options),
+        signal,
+      }),
     );
   }
 
@@ -312,17 +320,18 @@ export class Client implements Repram {
   };
 
   async increment(key: string, options: IncrementOptions = {}): Promise<Count> {
-    this.#checkCall('increment', options, ['by', 'limit', 'initialTtl', 'signal']);
+    this.#checkCall('increment', options, ['by', 'limit', 'initialTtl', 'exactTtl', 'signal']);
     if (this.#cipher !== undefined)
       throw new BadUsage("a counter can't be encrypted, because the nodes must read it; use a client without a secret");
-    return this.#waits.finish(increment(this.#nodes, key, options));
+    const exactTtl = this.#wantsExact(options);
+    return this.#waits.finish(increment(this.#nodes, this.#ttlWarnings, key, { ...options, exactTtl }));
   }
 
   queue(name: string, options: QueueOptions = {}): TaskQueue {
-    this.#checkCall('queue', options, ['ttl', 'maxAttempts', 'lease']);
+    this.#checkCall('queue', options, ['ttl', 'exactTtl', 'maxAttempts', 'lease']);
     const shared = { nodes: this.#nodes, cipher: this.#cipher, polls: this.#polls, adds: this.#adds, warn: this.#warn };
-    const checkTtl = this.#checkTtl.bind(this);
-    return new TaskQueue({ ...shared, checkTtl, calls: this.#waits, leases: this.#renewals }, name, options);
+    const context = { ...shared, ttlWarnings: this.#ttlWarnings, calls: this.#waits, leases: this.#renewals };
+    return new TaskQueue(context, name, { ...options, exactTtl: this.#wantsExact(options) });
   }
 
   async get(key: string, options?: ReadOptions): Promise<string | undefined> {

@@ -7,6 +7,7 @@ import { canShareWork } from './connection/platform.js';
 import { BadUsage } from './errors.js';
 import { SECRET_VARIABLE } from './http-api.js';
 import { secretsFrom, secretsIn } from './secrets.js';
+import { wantsExact } from './ttls.js';
 import type { ConnectOptions, WebSocketClass } from './types.js';
 
 const DEFAULT_URL = 'http://localhost:8080';
@@ -18,7 +19,7 @@ export function createClient(
   options: ConnectOptions = {},
   exchange?: Exchange,
 ): Client {
-  checkOptions('connect', options, ['timeout', 'token', 'secret', 'fetch', 'WebSocket', 'onWarning']);
+  checkOptions('connect', options, ['timeout', 'token', 'secret', 'fetch', 'WebSocket', 'onWarning', 'exactTtl']);
   const { timeout = DEFAULT_TIMEOUT, token = ofEnvironment('REPRAM_CLIENT_TOKEN'), onWarning = warn } = options;
   if (typeof onWarning !== 'function') throw new BadUsage("option 'onWarning' must be a function");
   const urls = typeof nodes === 'string' ? nodes.split(',') : nodes;
@@ -30,6 +31,7 @@ export function createClient(
     new Nodes(urls, milliseconds('timeout', timeout), shown, send, webSocketOf(options), exchange),
     onWarning,
     cipher,
+    wantsExact(options, false),
   );
 }
 

@@ -151,12 +151,17 @@ export class TooOld extends Refused {
   }
 }
 
+/** How earlier releases reject an exact TTL. */
+const EXACT_UNKNOWN = /returned 400: Invalid \w+ "exact:\d+"/;
+const EXACT_HINT = " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)";
+
 const NOTHING = new Uint8Array(0);
 
 /** @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one */
 export function refusalOf(who: string, status: number, body: Uint8Array, againMs: number): Refused {
   const help = status === 401 || status === 403 ? ' (set REPRAM_CLIENT_TOKEN to a valid token)' : pathHelp(who, status);
-  return refusedWith(refusalText(who, status, body) + help, status, againMs);
+  const text = refusalText(who, status, body);
+  return refusedWith(text + (EXACT_UNKNOWN.test(text) ? EXACT_HINT : help), status, againMs);
 }
 
 function refusedWith(message: string, status: number, againMs: number): Refused {

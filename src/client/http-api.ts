@@ -15,8 +15,14 @@ export const CUT_OFF_HEADER = 'X-REPRAM-Cut-Off';
 /** A node sends this header if it took the key from the query string. Earlier releases and older nodes can't. */
 export const KEY_HEADER = 'X-REPRAM-Key';
 
-/** A write may send its TTL in this header instead of `?ttl=`. */
+/** A call may send its TTL in this header instead of the query string. */
 export const TTL_HEADER = 'X-TTL';
+
+/**
+ * Starts a TTL that the node must grant exactly, as in `exact:10s`. Earlier releases reject such a TTL, but they would
+ * ignore a separate parameter.
+ */
+export const EXACT_PREFIX = 'exact:';
 
 // Response headers that describe a value.
 export const CREATED_AT_HEADER = 'X-Created-At';
@@ -61,16 +67,23 @@ export function isEncrypted(stored: Uint8Array): boolean {
   return ENCRYPTED_MARKER.every((byte, at) => stored[at] === byte);
 }
 
-const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/;
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
+const DURATION = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/;
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /**
- * Parses `500ms`, `1s`, `2m` or `1h` into milliseconds. A plain number means seconds. Returns `undefined` for invalid
- * input.
+ * Parses `500ms`, `1s`, `2m`, `1h` or `7d` into milliseconds. A plain number means seconds. Returns `undefined` for
+ * invalid input.
  */
 export function parseDuration(text: string): number | undefined {
   const [, amount, unit = 's'] = DURATION.exec(text.trim()) ?? [];
   return amount === undefined ? undefined : Math.round(Number(amount) * (UNIT_MS[unit] ?? 0));
+}
+
+/** Parses a TTL into seconds, rounded up. Returns `undefined` unless it is positive, and `Infinity` on overflow. */
+export function parseLifetime(text: string): number | undefined {
+  const ms = parseDuration(text);
+  if (ms === 0) return /[1-9]/.test(text) ? 1 : undefined;
+  return ms && Math.ceil(ms / 1000);
 }
 
 /**

@@ -52,6 +52,7 @@ export type {
   TakeOptions,
   Task,
   TaskContent,
+  TtlOptions,
   Updated,
   UpdateOptions,
   Updater,

@@ -41,7 +41,9 @@ export const CALL = {
  * `CHANGE_KEEPING_EXPIRY` is a `CHANGE` with `ttl=keep`. It needs an `If-Match` value and ignores `ttl`. It is a
  * separate operation so that earlier releases return 400. They would take a special `ttl` for a number of seconds.
  *
- * `INCREMENT` and the operations after it are the calls on counters and queues. The key is the counter's key or the
+ * `EXACT_PUT` and `EXACT_CHANGE` are a `PUT` and a `CHANGE` with an exact TTL. Earlier releases return 400.
+ *
+ * The operations from `INCREMENT` to `ASIDE` are the calls on counters and queues. The key is the counter's key or the
  * queue's name. The body is the query string of the HTTP call, and for `ADD` also a line feed and the task. The answer
  * has the same status and body as over HTTP. Earlier releases return 400.
  */
@@ -65,6 +67,8 @@ export const OPERATIONS = {
   RESTORE: 16,
   STATS: 17,
   ASIDE: 18,
+  EXACT_PUT: 19,
+  EXACT_CHANGE: 20,
 } as const;
 
 /**

@@ -1,12 +1,20 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-/** A duration such as `'300s'`, `'10m'` or `'1h'`, or a number of seconds. */
+/** A duration such as `'300s'`, `'10m'`, `'1h'` or `'7d'`, or a number of seconds. */
 export type Duration = string | number;
 
 /** `Uint8Array<ArrayBuffer>`, written so that TypeScript before 5.7 accepts it too. */
 export type Bytes = ReturnType<Uint8Array['slice']>;
 
-export interface ConnectOptions {
+export interface TtlOptions {
+  /**
+   * The node grants the TTL or lease that you pass, down to one second, or the call throws `Refused`. By default, the
+   * node applies its `--min-ttl` and `--max-ttl`. A call's setting overrides its queue's and its client's.
+   */
+  readonly exactTtl?: boolean | undefined;
+}
+
+export interface ConnectOptions extends TtlOptions {
   /**
    * Timeout for a call, including retries on other nodes. Defaults to 30 s. Time spent waiting for a value doesn't
    * count.
@@ -29,7 +37,7 @@ export interface ConnectOptions {
    */
   readonly WebSocket?: WebSocketClass | false | undefined;
   /**
-   * Called the first time a node grants a different TTL than a call asked for, if `keep` can't renew its value, and
+   * Called if a node grants a different TTL than a call asked for, if `keep` can't renew its value, and
    * if the platform denies access to `REPRAM_VALUE_SECRET`. Defaults to `console.warn`.
    */
   readonly onWarning?: ((message: string) => void) | undefined;
@@ -64,7 +72,7 @@ export interface ReadOptions extends CallOptions {
   readonly quorum?: boolean | undefined;
 }
 
-export interface PutOptions extends CallOptions {
+export interface PutOptions extends CallOptions, TtlOptions {
   /** How long until the value expires. */
   readonly ttl?: Duration | undefined;
 }
@@ -79,7 +87,7 @@ export interface ReplaceOptions extends PutOptions {
   readonly ttl?: Duration | undefined;
 }
 
-export interface UpdateOptions extends CallOptions {
+export interface UpdateOptions extends CallOptions, TtlOptions {
   /** A new TTL, which starts with this write. By default the value keeps its expiry. */
   readonly ttl?: Duration | undefined;
   /** The TTL if the call creates the key. Defaults to `ttl`, or else to one hour. */
@@ -97,7 +105,7 @@ export interface DeleteOptions extends CallOptions {
   readonly etag?: Tag;
 }
 
-export interface ClaimOptions extends CallOptions {
+export interface ClaimOptions extends CallOptions, TtlOptions {
   /** How long the claim stays held if its holder dies. Defaults to 15 s. */
   readonly ttl?: Duration | undefined;
   /** How long to wait if another client holds the claim. 0 means don't wait. By default there is no limit. */
@@ -241,7 +249,7 @@ export interface Presence {
 /** A list of results. Iterate over it with `for await`, or await it to get an array. */
 export interface Listing<T> extends AsyncIterable<T>, Promise<T[]> {}
 
-export interface IncrementOptions extends CallOptions {
+export interface IncrementOptions extends CallOptions, TtlOptions {
   /** What to add. Defaults to 1, and may be negative. */
   readonly by?: number | undefined;
   /** The maximum. If `by` is negative, a limit of 0 or less is the minimum, and a higher limit doesn't apply. */
@@ -258,10 +266,12 @@ export interface Count {
   readonly value: number;
   /** Seconds until the counter expires, rounded up. */
   readonly expiresIn: number;
+  /** Set if the node cut `initialTtl`: the TTL that it gives a new counter, in seconds. */
+  readonly adjustedTtl?: number;
 }
 
 /** Defaults for the calls on a `Queue`. */
-export interface QueueOptions {
+export interface QueueOptions extends TtlOptions {
   /** How long a task can be taken. Defaults to one hour. */
   readonly ttl?: Duration | undefined;
   /** A task is set aside after this many takes. Defaults to 5. */
@@ -270,7 +280,7 @@ export interface QueueOptions {
   readonly lease?: Duration | undefined;
 }
 
-export interface AddOptions extends CallOptions, Pick<QueueOptions, 'ttl' | 'maxAttempts'> {
+export interface AddOptions extends CallOptions, TtlOptions, Pick<QueueOptions, 'ttl' | 'maxAttempts'> {
   /** Nobody gets the task for this long. Must be shorter than `ttl`. */
   readonly delay?: Duration | undefined;
   /** If the queue still has a task with this id, nothing is added. Random by default. */
@@ -285,7 +295,7 @@ export interface Added {
   readonly ttl: number;
 }
 
-export interface TakeOptions extends CallOptions, Pick<QueueOptions, 'lease'> {
+export interface TakeOptions extends CallOptions, TtlOptions, Pick<QueueOptions, 'lease'> {
   /** How long to wait for a task. Defaults to 0. */
   readonly wait?: Duration | undefined;
 }
@@ -295,7 +305,7 @@ export interface RetryOptions extends CallOptions {
   readonly delay?: Duration | undefined;
 }
 
-export interface WorkOptions extends Pick<QueueOptions, 'lease'> {
+export interface WorkOptions extends TtlOptions, Pick<QueueOptions, 'lease'> {
   /** How many tasks run at once. Defaults to 1. */
   readonly concurrency?: number | undefined;
   /** Stops taking tasks. `work` resolves when the running ones have finished. */
@@ -319,6 +329,8 @@ export interface Task extends TaskContent {
   readonly maxAttempts: number;
   /** Fencing number, higher for each new worker of this task. */
   readonly fence: number;
+  /** The lease that the node granted, in seconds. */
+  readonly lease: number;
   /** Aborts with `ClaimLost` if the lease is lost or the client is closed. */
   readonly signal: AbortSignal;
   /** Removes the task. Returns false if the lease was lost. */

@@ -126,6 +126,7 @@ function buildDataPlane(
     ageBound,
     clock,
     store,
+    ttl,
     transport,
     gossip,
     jobs: new Jobs({ ...ports, store }, self, gossip, config.writeTimeoutMs),

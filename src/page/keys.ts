@@ -3,7 +3,7 @@ import {
   isEncrypted,
   ORIGINAL_TTL_HEADER,
   originalTag,
-  parseDuration,
+  parseLifetime,
   REMAINING_TTL_HEADER,
 } from '../client/http-api.js';
 import { callNode } from './call.js';
@@ -256,7 +256,7 @@ export class KeyForm {
 
 /** Returns a sentence for the status line if the node changed the requested TTL, and an empty string otherwise. */
 function changedLifetime(asked: string, givenS: number): string {
-  const askedS = (parseDuration(asked) ?? 0) / 1000;
+  const askedS = parseLifetime(asked) ?? 0;
   if (!(askedS > 0 && givenS > 0) || askedS === givenS) return '';
   const [verb, most] = givenS > askedS ? ['raised', 'shortest'] : ['cut', 'longest'];
   return ` The TTL was ${verb} to ${duration(1000 * givenS)}, the ${most} this node allows.`;

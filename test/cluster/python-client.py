@@ -356,7 +356,7 @@ class Values(unittest.TestCase):
             "key must be 1 to 1024 bytes": lambda: put("é" * 600, "x"),
             "unpaired surrogate": lambda: put("\ud800", "x"),
             "'ttl' must be a duration .*; got 'soon'": lambda: put("a", "x", ttl="soon"),
-            "'ttl' must be a whole number of seconds; got 1.5": lambda: put("a", "x", ttl=1.5),
+            "'exact_ttl' must be True or False": lambda: put("a", "x", exact_ttl="5s"),
             "value must be a string, bytes or JSON": lambda: put("a", object()),
             "JSON-serializable: .*(recursion|overflow)": lambda: put("a", nested),
             "'etag' must be an entry.*; got None": lambda: delete("a", etag=None),
@@ -1290,6 +1290,43 @@ class Interruptions(unittest.TestCase):
             self.assertFalse(client.exists("stacked", quorum=True))
 
 
+class Ttls(unittest.IsolatedAsyncioTestCase):
+    @staticmethod
+    def calls(client, key):
+        queue = client.queue(key)
+        return [
+            lambda ttl, **more: client.create(key, 1, ttl, **more),
+            lambda ttl, **more: client.replace(key, 1, etag="*", ttl=ttl, **more),
+            lambda ttl, **more: client.update(key, lambda _: 1, ttl=ttl, **more),
+            lambda ttl, **more: client.increment(key, initial_ttl=ttl, **more),
+            lambda ttl, **more: client.put(key, 1, ttl, **more),
+            lambda ttl, **more: client.keep(key, 1, ttl, **more),
+            lambda ttl, **more: client.queue(key, ttl=ttl, **more).add(1),
+            lambda ttl, **more: queue.add(1, ttl=ttl, **more),
+            lambda ttl, **more: queue.take(lease=ttl, wait=30, **more),
+        ]
+
+    def test_every_call_fails_or_warns_above_the_maximum(self):
+        with connect(URLS[0], exact_ttl=True) as client:
+            self.assertEqual([client.put("exact", 1, ttl).ttl for ttl in (1e-9, "200ms", 2.1)], [1, 1, 3])
+            claim = [lambda ttl, **more: client.claim("ttls/claim", ttl, **more)]
+            for days, call in enumerate(self.calls(client, "ttls") + claim, 2):
+                self.assertRaisesRegex(repram.Refused, "raise its --max-ttl", call, f"{days}d")
+                with self.assertLogs("repram") as logs:
+                    call(f"{days}d", exact_ttl=False)
+                self.assertIn("--max-ttl", logs.output[0])
+
+    async def test_every_asyncio_call_takes_exact_ttl(self):
+        async with repram.connect_async(URLS[0]) as client:
+            others = [
+                lambda ttl, **more: client.claim("async-ttls", ttl, **more).__aenter__(),
+                lambda ttl, **more: client.queue("async-ttls").work(print, lease=ttl, **more),
+            ]
+            for call in self.calls(client, "async-ttls") + others:
+                with self.assertRaisesRegex(repram.Refused, "raise its --max-ttl"):
+                    await call("7d", exact_ttl=True)
+
+
 class Presences(unittest.IsolatedAsyncioTestCase):
     def test_renews_below_the_minimum_ttl_and_reports_a_failing_function(self):
         value = mock.Mock(side_effect=itertools.chain([1, KeyError("why"), KeyError("why")], itertools.repeat(2)))
@@ -1303,7 +1340,8 @@ class Presences(unittest.IsolatedAsyncioTestCase):
 
     def test_repeats_a_conditional_write_whose_outcome_is_unknown(self):
         fenced = {"X-Original-TTL": 60, "X-Fencing-Number": 7, "ETag": '"a-b"'}
-        writes = iter([(201, {"X-Original-TTL": 300}, ""), (504, {}, "no answer"), (200, fenced, "")])
+        rejected = (400, {}, 'Invalid ttl "exact:60"')
+        writes = iter([rejected, (201, {"X-Original-TTL": 300}, ""), (504, {}, "no answer"), (200, fenced, "")])
         node = stand_in(lambda method, _: next(writes) if method == "PUT" else (200, {}, ""))
         with served(node) as url, connect(url) as client, mock.patch.object(repram._keep, "_MAX_CONDITIONAL", 100):
             self.assertEqual(client.keep("k", 1, ttl=60).ttl, 60)

@@ -29,7 +29,9 @@ test.concurrent('the Python client keeps values, and survives dropped connection
   skip,
 }) => {
   skip(!hasPython, NO_PYTHON);
-  await Promise.all(['Connections', 'Interruptions', 'Presences'].map((name) => runPythonTests(name, cluster.nodes)));
+  await Promise.all(
+    ['Connections', 'Interruptions', 'Presences', 'Ttls'].map((name) => runPythonTests(name, cluster.nodes)),
+  );
 });
 
 test.concurrent('the Python client counts, works on queues and reads many values', async ({ skip }) => {

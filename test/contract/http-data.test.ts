@@ -233,7 +233,7 @@ describe('TTL', () => {
     ['zero', '?ttl=0', []],
     ['zero, even with a valid X-TTL', '?ttl=0', ['X-TTL: 700']],
     ['negative', '?ttl=-600', []],
-    ['a fraction of a second', '?ttl=600.5', []],
+    ['an unknown unit', '?ttl=1w', []],
     ['an exponent', '?ttl=6e2', []],
     ['hexadecimal', '?ttl=0x258', []],
     ['text', '?ttl=soon', []],
@@ -249,7 +249,7 @@ describe('TTL', () => {
     expect([status, body.toString()]).toEqual([
       400,
       expect.stringMatching(
-        /^Invalid (ttl|X-TTL) ".+": expected a positive duration in whole seconds, such as 300, 300s, 5m or 1h$/,
+        /^Invalid (ttl|X-TTL) ".+": expected a positive duration, such as 300, 300s, 5m, 1h or 7d$/,
       ),
     ]);
     expect((await get('no-ttl')).status).toBe(404);

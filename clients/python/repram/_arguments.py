@@ -7,7 +7,8 @@ import re
 import urllib.parse
 from datetime import timedelta
 from enum import Enum
-from math import inf
+from math import ceil, inf
+from sys import float_info
 from typing import Literal, Optional, Union
 
 from ._clock import now
@@ -25,8 +26,8 @@ KEEP: Literal["keep"] = "keep"
 # The TTL of a write: seconds, `KEEP`, or `None` for the node's default.
 AskedTtl = Union[int, Literal["keep"], None]
 
-_DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h)?", re.ASCII)
-_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
+_DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|s|m|h|d)?", re.ASCII)
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 _TAGS = re.compile(r'\*|"[!#-~]*"(, *"[!#-~]*")*')
 
 DATA = "/v1/data/"
@@ -45,7 +46,7 @@ def text_of(value: object) -> str:
 def seconds_of(name: str, duration: object, least: float = 0.001) -> float:
     given = duration.total_seconds() if isinstance(duration, timedelta) else duration
     # `str` would write a tiny float, such as the rest of a deadline, with an exponent.
-    found = _DURATION.fullmatch(f"{float(given):f}" if isinstance(given, float) else text_of(given).strip())
+    found = _DURATION.fullmatch(f"{float(given):.20f}" if isinstance(given, float) else text_of(given).strip())
     seconds = float(found[1]) * _UNITS[found[2] or "s"] if found else -1
     if seconds >= least:
         return seconds
@@ -55,13 +56,13 @@ def seconds_of(name: str, duration: object, least: float = 0.001) -> float:
 
 
 def lifetime(ttl: Optional[Duration], name: str = "ttl") -> Optional[int]:
-    """Converts a TTL to whole seconds."""
+    """Rounds a TTL up to whole seconds."""
     if ttl == KEEP:
         raise BadUsage(f"option '{name}' must be a duration here; only the 'ttl' of replace and update can be 'keep'")
-    seconds = None if ttl is None else round(seconds_of(name, ttl), 3)
-    if seconds is None or seconds == int(seconds):
-        return None if seconds is None else min(int(seconds), MAX_TTL)
-    raise BadUsage(f"option '{name}' must be a whole number of seconds; got {ttl!r}")
+    if ttl is None:
+        return None
+    # Round to milliseconds first, so that a floating-point error doesn't add a second.
+    return ceil(round(min(seconds_of(name, ttl, float_info.min), MAX_TTL), 3)) or 1
 
 
 def lifetime_or_keep(ttl: Optional[Duration]) -> AskedTtl:

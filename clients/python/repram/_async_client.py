@@ -64,29 +64,53 @@ class AsyncRepram:
     def _write(self, verb: str, call: Callable[..., Awaitable[_T]], key: str, *arguments: object) -> Awaitable[_T]:
         return self._calls.in_order(verb, key, lambda _: self._limited(call, key, *arguments))
 
-    async def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
-        return await self._write("write", self._calls.put, key, body_of(value), lifetime(ttl))
+    async def put(
+        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+    ) -> Written:
+        return await self._write("write", self._calls.exactly(exact_ttl).put, key, body_of(value), lifetime(ttl))
 
-    async def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
+    async def create(
+        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+    ) -> Optional[Decided]:
         condition = {"If-None-Match": "*"}
-        return await self._write("write", self._calls.write, key, body_of(value), lifetime(ttl), condition)
+        return await self._write(
+            "write", self._calls.exactly(exact_ttl).write, key, body_of(value), lifetime(ttl), condition
+        )
 
-    async def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
+    async def replace(
+        self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+    ) -> Optional[Decided]:
         condition = {"If-Match": tag_of(etag)}
-        return await self._write("write", self._calls.write, key, body_of(value), lifetime_or_keep(ttl), condition)
+        return await self._write(
+            "write", self._calls.exactly(exact_ttl).write, key, body_of(value), lifetime_or_keep(ttl), condition
+        )
 
     async def update(
-        self, key: str, fn: Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
+        self,
+        key: str,
+        fn: Updater,
+        *,
+        ttl: Optional[Duration] = None,
+        initial_ttl: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Optional[Updated]:
         """`fn` runs in the event loop, and may be a coroutine function."""
         update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
-        return await self._calls.in_order("update", key, partial(update.run, self._calls, self._limited))
+        return await self._calls.in_order(
+            "update", key, partial(update.run, self._calls.exactly(exact_ttl), self._limited)
+        )
 
     async def increment(
-        self, key: str, by: int = 1, *, limit: Optional[int] = None, initial_ttl: Optional[Duration] = None
+        self,
+        key: str,
+        by: int = 1,
+        *,
+        limit: Optional[int] = None,
+        initial_ttl: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Count:
         """Doesn't wait for this client's other writes to the key, so that the nodes can decide many calls at once."""
-        return await self._limited(increment, self._calls, key, by, limit, initial_ttl)
+        return await self._limited(increment, self._calls.exactly(exact_ttl), key, by, limit, initial_ttl)
 
     def queue(
         self,
@@ -95,9 +119,10 @@ class AsyncRepram:
         ttl: Optional[Duration] = None,
         max_attempts: Optional[int] = None,
         lease: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> AsyncQueue:
         """Sends nothing, so it needs no `await`."""
-        return AsyncQueue(QueueCalls(self._calls, name, ttl, max_attempts, lease))
+        return AsyncQueue(QueueCalls(self._calls.exactly(exact_ttl), name, ttl, max_attempts, lease))
 
     async def delete(self, key: str, *, etag: Tag = "*") -> bool:
         return await self._write("delete", self._calls.delete, key, tag_of(etag))
@@ -135,9 +160,11 @@ class AsyncRepram:
     ) -> Optional[Entry]:
         return await wait(self._calls, key, timeout, after)
 
-    async def keep(self, key: str, value: object, ttl: Optional[Duration] = None) -> Presence:
+    async def keep(
+        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+    ) -> Presence:
         """If `value` is a function, it runs in the event loop, and may be a coroutine function."""
-        keeper = Keeper(self._calls, key, value, ttl)
+        keeper = Keeper(self._calls.exactly(exact_ttl), key, value, ttl)
         try:
             return await self._calls.in_order("write", key, lambda _: keeper.begin())
         except BaseException:
@@ -180,20 +207,28 @@ class AsyncRepram:
             await changes.aclose()
 
     @asynccontextmanager
-    async def claim(self, key: str, ttl: Duration = 15, *, value: object = None) -> AsyncIterator[AsyncClaim]:
+    async def claim(
+        self, key: str, ttl: Duration = 15, *, value: object = None, exact_ttl: Optional[bool] = None
+    ) -> AsyncIterator[AsyncClaim]:
         """Waits for the claim and holds it during an `async with` block. To limit the wait, use `try_claim`."""
-        async with self.try_claim(key, ttl, wait=None, value=value) as held:
+        async with self.try_claim(key, ttl, wait=None, value=value, exact_ttl=exact_ttl) as held:
             assert held is not None
             yield held
 
     @asynccontextmanager
     async def try_claim(
-        self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = 0, value: object = None
+        self,
+        key: str,
+        ttl: Duration = 15,
+        *,
+        wait: Optional[Duration] = 0,
+        value: object = None,
+        exact_ttl: Optional[bool] = None,
     ) -> AsyncIterator[Optional[AsyncClaim]]:
         """Like `claim`, but the block gets `None` if the claim is still taken after `wait`."""
         lease = lease_for(self._calls, key, value)
         try:
-            claim = await acquire(self._calls, lease, ttl, wait)
+            claim = await acquire(self._calls.exactly(exact_ttl), lease, ttl, wait)
             lease.pinned.clear()
         except BaseException:
             lease.abandon()
@@ -217,6 +252,9 @@ def connect_async(
     token: Optional[str] = None,
     ca_file: Optional[str] = None,
     secret: SecretOption = Default.FROM_ENVIRONMENT,
+    exact_ttl: bool = False,
 ) -> AsyncRepram:
     """Like `connect`, for asyncio. It sends nothing, so it needs no `await`."""
-    return AsyncRepram(connect(nodes, timeout=timeout, token=token, ca_file=ca_file, secret=secret))
+    return AsyncRepram(
+        connect(nodes, timeout=timeout, token=token, ca_file=ca_file, secret=secret, exact_ttl=exact_ttl)
+    )

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import copy
-import logging
 import re
-import threading
 import weakref
 from dataclasses import replace
 from typing import (
@@ -23,7 +21,7 @@ from typing import (
 from ._arguments import KEEP, AskedTtl, path_of, utf8
 from ._cipher import Cipher
 from ._clock import now
-from ._errors import ClientError, NotReadable, OutcomeUnknown, Refused, timed_out
+from ._errors import BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused, timed_out
 from ._io import Limits
 from ._lines import Line, Turn
 from ._nodes import Nodes
@@ -31,6 +29,7 @@ from ._pool import MAX_CALLS
 from ._renewal import Renewal
 from ._request import QUORUM, Answer, Call
 from ._results import Decided, Entry, KeyInfo, UnreadableEntry, Written
+from ._ttls import TtlWarnings, adjustment
 
 _T = TypeVar("_T")
 
@@ -49,8 +48,24 @@ class Calls:
         self.cipher = cipher
         # The lines that have calls in them, by owner, purpose and key.
         self._lines: MutableMapping[Tuple[Hashable, str, str], Line] = weakref.WeakValueDictionary()
-        # Taken by the first warning about a TTL, and never released.
-        self._ttl_warning = threading.Lock()
+        self.ttl_warnings = TtlWarnings()
+        self.exact_ttl = False
+
+    def exactly(self, exact_ttl: Optional[bool]) -> Calls:
+        """Like `under`, for the option `exact_ttl`. `None` keeps our setting."""
+        if exact_ttl is None or exact_ttl is self.exact_ttl:
+            return self
+        if not isinstance(exact_ttl, bool):
+            raise BadUsage("option 'exact_ttl' must be True or False; pass the duration as usual")
+        calls = copy.copy(self)
+        calls.exact_ttl = exact_ttl
+        return calls
+
+    def ttl_text(self, ttl: AskedTtl) -> Optional[str]:
+        """Returns a TTL as every call sends it."""
+        if ttl is None:
+            return None
+        return f"exact:{ttl}" if self.exact_ttl and ttl != KEEP else str(ttl)
 
     def under(self, limits: Limits) -> Calls:
         """Returns calls that share our connections and renewals."""
@@ -109,13 +124,13 @@ class Calls:
             turn.end()
 
     async def put(self, key: str, body: bytes, asked: Optional[int], warns: bool = True) -> Written:
-        path = path_of(key) + ("" if asked is None else f"?ttl={asked}")
+        path = path_of(key) + ("" if asked is None else f"?ttl={self.ttl_text(asked)}")
         answer = told = await self.nodes.ask(Call("PUT", path, self.open, body=self.encrypted(key, body)))
         if "x-original-ttl" not in answer.headers:
             # Older nodes report the TTL only on reads.
             told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
         given = told.whole("x-original-ttl", asked or 0)
-        return Written(key, given, self.adjusted(key, asked, given, warns), answer.status == 201, told.version)
+        return Written(key, given, self._adjusted(key, asked, given, warns), answer.status == 201, told.version)
 
     def is_own_claim(self, stored: Entry, text: bytes) -> bool:
         """A value that can't be decrypted belongs to a holder with a different secret, or with none."""
@@ -156,7 +171,7 @@ class Calls:
     async def write(
         self, key: str, body: bytes, ttl: AskedTtl, condition: Mapping[str, str], limits: Optional[Limits] = None
     ) -> Optional[Decided]:
-        path = path_of(key) + ("" if ttl is None else f"?ttl={ttl}")
+        path = path_of(key) + ("" if ttl is None else f"?ttl={self.ttl_text(ttl)}")
         stored = self.encrypted(key, body)
         try:
             answer = await self._change(Call("PUT", path, limits or self.open, condition, stored, changes=key))
@@ -173,7 +188,7 @@ class Calls:
             )
         asked = ttl if isinstance(ttl, int) else None
         given, fence = answer.whole("x-original-ttl", asked or 0), answer.whole("x-fencing-number")
-        adjusted = self.adjusted(key, asked, given)
+        adjusted = self._adjusted(key, asked, given)
         return Decided(key, given, adjusted, answer.version, fence, answer.whole("x-remaining-ttl"))
 
     async def delete(self, key: str, version: str, limits: Optional[Limits] = None) -> bool:
@@ -216,15 +231,13 @@ class Calls:
                 await call.limits.pause(AGAIN)
         return None
 
-    def adjusted(self, key: str, asked: Optional[int], given: int, warns: bool = True) -> Optional[str]:
-        """Returns how the node changed the TTL, and logs the first such change."""
-        if asked is None or asked == given:
-            return None
-        how = "raised" if given > asked else "cut"
-        if warns and self._ttl_warning.acquire(blocking=False):
-            advice = "its --min-ttl; create, replace and claim allow shorter TTLs" if given > asked else "its --max-ttl"
-            # Not `warnings.warn`, which can be set to raise, although the write has succeeded.
-            logging.getLogger("repram").warning(
-                "repram: the node %s the TTL of %r from %d s to %d s (see %s)", how, key, asked, given, advice
-            )
+    def _adjusted(self, key: str, asked: Optional[int], given: int, warns: bool = True) -> Optional[str]:
+        """Reports and returns how the node changed the TTL of a value."""
+        how = adjustment(asked, given)
+        if how and self.exact_ttl:
+            # Older nodes ignore a TTL that they can't parse, and an attached node's parent may have a lower maximum.
+            advice = "upgrade the nodes, and give them the same --max-ttl"
+            raise Refused(f"the node stored {key!r} for {given} s instead of exactly {asked} s; {advice}", 400)
+        if warns:
+            self.ttl_warnings.check("value", key, asked, given)
         return how

@@ -122,8 +122,11 @@ class AsyncClaim:
 
 def lease_for(calls: Calls, key: str, value: object) -> ClaimLease:
     """The random holder id lets us recognize our own write if the response is lost."""
+    # Renewals accept any TTL, because a rejected renewal would lose the claim.
     return ClaimLease(
-        calls, key, body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})})
+        calls.exactly(False),
+        key,
+        body_of({"holder": secrets.token_hex(16), **({} if value is None else {"value": value})}),
     )
 
 

@@ -35,8 +35,8 @@ class Repram:
     `keep` and cancels calls that are waiting in other threads.
     """
 
-    def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None):
-        self._calls = Calls(nodes, cipher)
+    def __init__(self, nodes: Nodes, cipher: Optional[Cipher] = None, exact_ttl: bool = False):
+        self._calls = Calls(nodes, cipher).exactly(exact_ttl)
 
     def __enter__(self) -> Repram:
         return self
@@ -47,29 +47,45 @@ class Repram:
     def close(self) -> None:
         self._calls.close()
 
-    def put(self, key: str, value: object, ttl: Optional[Duration] = None) -> Written:
+    def put(
+        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+    ) -> Written:
         """
         Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
         """
-        return run_blocking(self._calls.put(key, body_of(value), lifetime(ttl)))
+        return run_blocking(self._calls.exactly(exact_ttl).put(key, body_of(value), lifetime(ttl)))
 
-    def create(self, key: str, value: object, ttl: Optional[Duration] = None) -> Optional[Decided]:
+    def create(
+        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+    ) -> Optional[Decided]:
         """
         Writes a value only if the key doesn't exist, and returns `None` if it does. If several clients try at once,
         only one succeeds. Like `replace` and `delete`, raises `OutcomeUnknown` if the client cannot tell whether the
         change was applied.
         """
-        return run_blocking(self._calls.write(key, body_of(value), lifetime(ttl), {"If-None-Match": "*"}))
+        return run_blocking(
+            self._calls.exactly(exact_ttl).write(key, body_of(value), lifetime(ttl), {"If-None-Match": "*"})
+        )
 
-    def replace(self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None) -> Optional[Decided]:
+    def replace(
+        self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+    ) -> Optional[Decided]:
         """
         Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
         existing value. With `ttl="keep"`, the new value expires when the old one would have.
         """
-        return run_blocking(self._calls.write(key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)}))
+        return run_blocking(
+            self._calls.exactly(exact_ttl).write(key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)})
+        )
 
     def update(
-        self, key: str, fn: Updater, *, ttl: Optional[Duration] = None, initial_ttl: Optional[Duration] = None
+        self,
+        key: str,
+        fn: Updater,
+        *,
+        ttl: Optional[Duration] = None,
+        initial_ttl: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Optional[Updated]:
         """
         Reads the key, passes its entry (or `None`) to `fn`, and writes the result unless another client wrote first. In
@@ -83,17 +99,23 @@ class Repram:
         `OutcomeUnknown` like `replace`.
         """
         update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
-        run = partial(update.run, self._calls, lambda call, *arguments: call(*arguments))
+        run = partial(update.run, self._calls.exactly(exact_ttl), lambda call, *arguments: call(*arguments))
         return run_blocking(self._calls.in_order("update", key, run))
 
     def increment(
-        self, key: str, by: int = 1, *, limit: Optional[int] = None, initial_ttl: Optional[Duration] = None
+        self,
+        key: str,
+        by: int = 1,
+        *,
+        limit: Optional[int] = None,
+        initial_ttl: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Count:
         """
         Adds to a whole number, unless that would pass `limit`. A missing key counts as 0 and gets `initial_ttl`, which
         defaults to one hour. A call counts at most once, and raises `OutcomeUnknown` if it may have counted.
         """
-        return run_blocking(increment(self._calls, key, by, limit, initial_ttl))
+        return run_blocking(increment(self._calls.exactly(exact_ttl), key, by, limit, initial_ttl))
 
     def queue(
         self,
@@ -102,9 +124,10 @@ class Repram:
         ttl: Optional[Duration] = None,
         max_attempts: Optional[int] = None,
         lease: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Queue:
         """Returns a queue, without sending anything. The options are defaults for its calls."""
-        return Queue(QueueCalls(self._calls, name, ttl, max_attempts, lease))
+        return Queue(QueueCalls(self._calls.exactly(exact_ttl), name, ttl, max_attempts, lease))
 
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """
@@ -155,13 +178,15 @@ class Repram:
         """
         return run_blocking(wait(self._calls, key, timeout, after))
 
-    def keep(self, key: str, value: object, ttl: Optional[Duration] = None) -> Presence:
+    def keep(
+        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+    ) -> Presence:
         """
         Writes a value and renews it in a thread until you call `stop`. If `value` is a function, it is called for each
         write. `ttl` defaults to five minutes, and may be below the node's minimum. Failed renewals are logged and
         retried.
         """
-        keeper = Keeper(self._calls, key, value, ttl)
+        keeper = Keeper(self._calls.exactly(exact_ttl), key, value, ttl)
         try:
             return run_blocking(keeper.begin())
         except BaseException:
@@ -202,11 +227,21 @@ class Repram:
         return iterate_blocking(watch(self._calls, prefix, existing, values, timeout))
 
     @overload
-    def claim(self, key: str, ttl: Duration = 15, *, wait: None = None, value: object = None) -> Claim: ...
-    @overload
-    def claim(self, key: str, ttl: Duration = 15, *, wait: Duration, value: object = None) -> Optional[Claim]: ...
     def claim(
-        self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = None, value: object = None
+        self, key: str, ttl: Duration = 15, *, wait: None = None, value: object = None, exact_ttl: Optional[bool] = None
+    ) -> Claim: ...
+    @overload
+    def claim(
+        self, key: str, ttl: Duration = 15, *, wait: Duration, value: object = None, exact_ttl: Optional[bool] = None
+    ) -> Optional[Claim]: ...
+    def claim(
+        self,
+        key: str,
+        ttl: Duration = 15,
+        *,
+        wait: Optional[Duration] = None,
+        value: object = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Optional[Claim]:
         """
         Acquires an exclusive claim on a key and renews it until it is released or lost. Returns `None` if another
@@ -218,14 +253,20 @@ class Repram:
         """
         lease = lease_for(self._calls, key, value)
         try:
-            return run_blocking(acquire(self._calls, lease, ttl, wait))
+            return run_blocking(acquire(self._calls.exactly(exact_ttl), lease, ttl, wait))
         except BaseException:
             lease.abandon()
             raise
 
     @contextmanager
     def try_claim(
-        self, key: str, ttl: Duration = 15, *, wait: Optional[Duration] = 0, value: object = None
+        self,
+        key: str,
+        ttl: Duration = 15,
+        *,
+        wait: Optional[Duration] = 0,
+        value: object = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Iterator[Optional[Claim]]:
         """
         Like `claim`, for a `with` block that also runs if the claim stays taken. By default it doesn't wait.
@@ -234,7 +275,7 @@ class Repram:
                 if held:
                     write_report()
         """
-        claim = self.claim(key, ttl, wait=wait, value=value)
+        claim = self.claim(key, ttl, wait=wait, value=value, exact_ttl=exact_ttl)
         if claim is None:
             yield None
         else:
@@ -249,6 +290,7 @@ def connect(
     token: Optional[str] = None,
     ca_file: Optional[str] = None,
     secret: SecretOption = Default.FROM_ENVIRONMENT,
+    exact_ttl: bool = False,
 ) -> Repram:
     """
     Creates a client for one or more nodes of a cluster. The client sends nothing until the first call.
@@ -260,6 +302,8 @@ def connect(
     - secret: encrypts values, so that nodes can't read them. With several (a list or a comma-separated string), the
       client writes with the first and reads with all. `False` turns encryption off, and `None` is an error. Defaults to
       `REPRAM_VALUE_SECRET`, or to the contents of the file in `REPRAM_VALUE_SECRET_FILE`.
+    - exact_ttl: the node grants the TTL or lease that a call passes, down to one second, or the call raises `Refused`.
+      By default, the node applies its `--min-ttl` and `--max-ttl`. Each call can override this option.
     """
     urls = nodes or os.environ.get("REPRAM_URL", "").strip() or "http://localhost:8080"
     shown = (os.environ.get("REPRAM_CLIENT_TOKEN", "") if token is None else token).strip()
@@ -268,4 +312,4 @@ def connect(
     cas = ca_file or os.environ.get("REPRAM_CA_FILE", "").strip() or None
     cluster = Nodes(urls.split(",") if isinstance(urls, str) else urls, seconds_of("timeout", timeout), shown, cas)
     found = secrets_in(secret)
-    return Repram(cluster, Cipher(found) if found else None)
+    return Repram(cluster, Cipher(found) if found else None, exact_ttl)

@@ -20,13 +20,17 @@ async def increment(calls: Calls, key: str, by: int, limit: Optional[int], initi
             "use update, or a client from connect(secret=False)"
         )
     path_of(key)
+    asked = lifetime(initial_ttl, "initial_ttl")
     path = with_query(
         "/v1/increment",
         key=key,
         by=whole_number("by", by),
         limit=None if limit is None else whole_number("limit", limit),
-        initial_ttl=lifetime(initial_ttl, "initial_ttl"),
+        initial_ttl=calls.ttl_text(asked),
     )
     answer = await calls.nodes.ask(Call("POST", path, calls.open, body=b"", changes=key, feature="counters"))
     count = json.loads(answer.body)
-    return Count(count["counted"], count["value"], count["expires_in"])
+    # 0.3.0 doesn't report the TTL.
+    given = count.get("ttl", asked)
+    calls.ttl_warnings.check("counter", key, asked, given)
+    return Count(count["counted"], count["value"], count["expires_in"], None if asked in (None, given) else given)

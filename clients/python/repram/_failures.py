@@ -55,6 +55,8 @@ def refusal(url: str, answer: Answer) -> ClientError:
         return NotReachable(message)
     if status in (401, 403) and is_from_node:
         message += " (set REPRAM_CLIENT_TOKEN to a valid token)"
+    elif status == 400 and words.startswith("Invalid ") and ' "exact:' in words:
+        message += " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)"
     elif status == 407 and route != url:
         message += LOGIN_HELP
     elif status < 500 and not is_from_node:

@@ -12,7 +12,7 @@ from typing import Optional
 from ._arguments import Duration, body_of, lifetime, path_of
 from ._calls import AGAIN, Calls
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_passing
+from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, Refused, is_passing
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
 
@@ -24,12 +24,17 @@ _DEFAULT_TTL = 300
 _MIN_CONDITIONAL = 0.5
 _MAX_CONDITIONAL = 5
 
+# How many seconds after a rejection to ask for the exact TTL again, because the node may have been upgraded.
+_EXACT_AGAIN = 60
+
 
 class Keeper(Renewal):
     """
-    Starts with plain writes, which are cheaper and need no majority. If a node raises their TTL, it switches to
-    conditional writes, which have no minimum TTL. Whenever a conditional write fails, it falls back to a plain one:
-    listing a dead program for too long is better than dropping a live one.
+    Renews a value with plain writes and an exact TTL. They need no majority.
+
+    A node rejects those if the TTL is above its maximum, or if it runs an earlier release. Then we let it change the
+    TTL. If it raises the TTL, we switch to conditional writes, which have no minimum. Whenever one of those fails, we
+    fall back to a plain write: listing a dead program for too long is better than dropping a live one.
     """
 
     def __init__(self, calls: Calls, key: str, value: object, ttl: Optional[Duration]):
@@ -37,7 +42,9 @@ class Keeper(Renewal):
         path_of(key)
         self.ttl = 0
         self.error: Optional[Exception] = None
-        self._calls = calls
+        self._calls = calls.exactly(False)
+        self._must_be_exact = calls.exact_ttl
+        self._exact_from = -inf
         self._key = key
         self._value = value
         self._asked = lifetime(ttl)
@@ -101,6 +108,17 @@ class Keeper(Renewal):
             body.cancel()
 
     async def _write(self, body: bytes, limits: Limits, timeout: float) -> None:
+        if self._asked is not None and now() >= self._exact_from:
+            try:
+                await self._calls.exactly(True).under(limits.before(now() + timeout)).put(self._key, body, self._asked)
+                return self._written(self._asked, self._asked)
+            except Refused as error:
+                if self._must_be_exact or error.status != 400:
+                    raise
+                self._exact_from = now() + _EXACT_AGAIN
+        await self._write_with_any_ttl(body, limits, timeout)
+
+    async def _write_with_any_ttl(self, body: bytes, limits: Limits, timeout: float) -> None:
         asked = self._asked or _DEFAULT_TTL
 
         async def put() -> int:
@@ -136,7 +154,7 @@ class Keeper(Renewal):
     def _written(self, ttl: int, pace: int) -> None:
         """`pace` is the TTL that determines the renewal period."""
         self.ttl, self._period = ttl, pace / RENEWALS
-        self._calls.adjusted(self._key, self._asked, ttl)
+        self._calls.ttl_warnings.check("value", self._key, self._asked, ttl)
 
 
 class Presence(Handle):

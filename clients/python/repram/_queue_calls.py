@@ -42,6 +42,11 @@ class QueueCalls:
         self._ttl = lifetime(ttl)
         self._max_attempts = _attempts(max_attempts)
 
+    def exactly(self, exact_ttl: Optional[bool]) -> QueueCalls:
+        if exact_ttl is None:
+            return self
+        return QueueCalls(self.calls.exactly(exact_ttl), self.name, self._ttl, self._max_attempts, self.lease)
+
     def key_of(self, id: str) -> str:
         """Returns the key that a task's encryption is bound to."""
         return f"\U0010ffffqueue/{self.name}/{text_of(id)}"
@@ -90,18 +95,21 @@ class QueueCalls:
             room = _MAX_TASK_BYTES - (len(stored) - len(body))
             advice = "put the data under a key, and queue that key"
             raise TooLarge(f"a task must be at most {room} bytes; got {len(body)} ({advice})", 413)
+        asked = lifetime(ttl) or self._ttl
         call = self.post(
             "add",
             self.calls.open,
             stored,
             request_id=request_id,
             id=id,
-            ttl=lifetime(ttl) or self._ttl,
+            ttl=self.calls.ttl_text(asked),
             delay=milliseconds(seconds_of("delay", delay, 0)),
             max_attempts=_attempts(max_attempts) or self._max_attempts,
         )
         answer = await self.settle(call, f"{self.subject_of(task_id)} may or may not have been added")
         result = json.loads(answer.body)
+        if result["added"]:
+            self.calls.ttl_warnings.check("task", f"{self.name}/{task_id}", asked, result["ttl"])
         return Added(task_id, result["added"], result["ttl"])
 
     async def restore(self, id: str) -> bool:

@@ -28,23 +28,28 @@ class Queue:
         delay: Duration = 0,
         id: Optional[str] = None,
         max_attempts: Optional[int] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Added:
         """
         Adds a task of up to 60 KiB, encoded as for `put`. It can be taken after `delay`, until `ttl` (one hour) has
         passed, and `max_attempts` (5) times. Nothing is added if the queue still has a task with this `id`.
         """
-        return run_blocking(self._queue.add(body_of(value), ttl, delay, id, max_attempts))
+        return run_blocking(self._queue.exactly(exact_ttl).add(body_of(value), ttl, delay, id, max_attempts))
 
     @overload
-    def take(self, *, wait: None, lease: Optional[Duration] = None) -> Task: ...
+    def take(self, *, wait: None, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> Task: ...
     @overload
-    def take(self, *, wait: Duration = 0, lease: Optional[Duration] = None) -> Optional[Task]: ...
-    def take(self, *, wait: Optional[Duration] = 0, lease: Optional[Duration] = None) -> Optional[Task]:
+    def take(
+        self, *, wait: Duration = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+    ) -> Optional[Task]: ...
+    def take(
+        self, *, wait: Optional[Duration] = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+    ) -> Optional[Task]:
         """
         Returns the next task, or `None` if none comes within `wait`. With `wait=None`, it waits without a limit.
         `lease` (30 s) is how long the task stays taken if this program dies.
         """
-        taking = TaskLease(self._queue, lease)
+        taking = TaskLease(self._queue.exactly(exact_ttl), lease)
         try:
             return run_blocking(taking.take(Task, wait, self._queue.calls.open))
         except BaseException:
@@ -60,6 +65,7 @@ class Queue:
         lease: Optional[Duration] = None,
         retry_delay: Optional[Duration] = None,
         on_error: Optional[Callable[[Exception, Optional[Task]], object]] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> None:
         """
         Calls `fn` with each task, in `concurrency` threads. If `fn` returns, the task is done. If it raises, the task
@@ -69,7 +75,7 @@ class Queue:
         After `stop` is set, or after Ctrl-C, it takes no more tasks and waits for the running ones. It outlasts failed
         nodes, and raises a `ClientError` only if retrying can't help.
         """
-        Work(self._queue, fn, concurrency, stop, lease, retry_delay, on_error).in_threads()
+        Work(self._queue.exactly(exact_ttl), fn, concurrency, stop, lease, retry_delay, on_error).in_threads()
 
     def stats(self) -> QueueStats:
         return run_blocking(self._queue.stats())
@@ -99,16 +105,23 @@ class AsyncQueue:
         delay: Duration = 0,
         id: Optional[str] = None,
         max_attempts: Optional[int] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> Added:
-        return await self._limited(self._queue.add, body_of(value), ttl, delay, id, max_attempts)
+        return await self._limited(self._queue.exactly(exact_ttl).add, body_of(value), ttl, delay, id, max_attempts)
 
     @overload
-    async def take(self, *, wait: None, lease: Optional[Duration] = None) -> AsyncTask: ...
+    async def take(
+        self, *, wait: None, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+    ) -> AsyncTask: ...
     @overload
-    async def take(self, *, wait: Duration = 0, lease: Optional[Duration] = None) -> Optional[AsyncTask]: ...
-    async def take(self, *, wait: Optional[Duration] = 0, lease: Optional[Duration] = None) -> Optional[AsyncTask]:
+    async def take(
+        self, *, wait: Duration = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+    ) -> Optional[AsyncTask]: ...
+    async def take(
+        self, *, wait: Optional[Duration] = 0, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+    ) -> Optional[AsyncTask]:
         """If the call is cancelled, any task that it got returns without using an attempt."""
-        taking, limits = TaskLease(self._queue, lease), self._queue.calls.open
+        taking, limits = TaskLease(self._queue.exactly(exact_ttl), lease), self._queue.calls.open
         # A take that waits must not use one of the limited sockets, or it could block the `add` that it waits for.
         if wait is None or seconds_of("wait", wait, 0) > 0:
             return await taking.take(AsyncTask, wait, limits)
@@ -123,12 +136,13 @@ class AsyncQueue:
         lease: Optional[Duration] = None,
         retry_delay: Optional[Duration] = None,
         on_error: Optional[Callable[[Exception, Optional[AsyncTask]], object]] = None,
+        exact_ttl: Optional[bool] = None,
     ) -> None:
         """
         `fn` and `on_error` run in the event loop, and may be coroutine functions. Setting `stop` lets the running tasks
         finish. Cancelling the call cancels them, and gives them back to the queue.
         """
-        await Work(self._queue, fn, concurrency, stop, lease, retry_delay, on_error).in_tasks()
+        await Work(self._queue.exactly(exact_ttl), fn, concurrency, stop, lease, retry_delay, on_error).in_tasks()
 
     async def stats(self) -> QueueStats:
         return await self._limited(self._queue.stats)

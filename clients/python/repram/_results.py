@@ -153,6 +153,8 @@ class Count:
     value: int
     expires_in: int
     """Seconds until the counter expires, rounded up."""
+    adjusted_ttl: Optional[int] = None
+    """Set if the node cut `initial_ttl`: the TTL that it gives a new counter, in seconds."""
 
 
 @dataclass(frozen=True)

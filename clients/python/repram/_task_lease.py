@@ -57,6 +57,7 @@ class TaskLease(Lease):
             if item is None:
                 return None
             self._task_id = item["id"]
+            self._calls.ttl_warnings.check("lease", f"{self.queue.name}/{self._task_id}", self._asked, self.ttl)
             task = make(self, item)
             self.start(task, self._end - self.ttl + self._period)
             limits.check()
@@ -80,7 +81,7 @@ class TaskLease(Lease):
             seconds = max(0, min(WAIT, end - began))
             # A failover starts the wait again, so we cut it short. A last request that doesn't wait settles the take.
             within = limits.before(end + PAUSE) if seconds else limits
-            call = self._call("take", within, wait=milliseconds(seconds), lease=self._asked)
+            call = self._call("take", within, wait=milliseconds(seconds), lease=self._calls.ttl_text(self._asked))
             call.waits = seconds
             try:
                 item = json.loads((await nodes.ask(call)).body)["task"]

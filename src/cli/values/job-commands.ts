@@ -4,7 +4,7 @@ import { addAccessOptions, addClientOptions, upTo } from '../client-options.js';
 import { CliOption } from '../help/help.js';
 import type { CliIo, Finish } from '../io.js';
 import type { AddFlags, IncrementFlags } from './jobs.js';
-import { ANY_NODE, seconds, waitingMs } from './value-options.js';
+import { ANY_NODE, addExactTtl, seconds, waitingMs } from './value-options.js';
 import type { WorkFlags } from './work.js';
 
 const MAX_ATTEMPTS = 1000;
@@ -21,6 +21,7 @@ export function addIncrement(program: Command, io: CliIo, finish: Finish): void 
   increment.option('--by <number>', 'What to add; may be negative (default: 1)', integer);
   increment.option('--limit <number>', 'Change nothing if the counter would pass this number', integer);
   increment.option('--initial-ttl <duration>', 'Time to live of a new counter (default: 1h)', seconds);
+  addExactTtl(increment);
   increment.action(async (key: string, flags: IncrementFlags) =>
     finish(await (await import('./jobs.js')).runIncrement(io, key, flags)),
   );
@@ -35,6 +36,7 @@ export function addQueue(program: Command, io: CliIo, finish: Finish): void {
   const add = command('add', 'Add a task and print its id').argument('[task]', 'The task; reads stdin if omitted or -');
   add.addOption(new CliOption('-f, --file <file>', 'Read the task from a file').completedWith('file'));
   add.option('-t, --ttl <duration>', 'How long the task can be taken (default: 1h)', seconds);
+  addExactTtl(add);
   add.option('--delay <duration>', 'How long nobody gets the task', waitingMs);
   add.option('--id <id>', 'Add nothing if the queue still has a task with this id');
   add.option('--max-attempts <count>', 'Set the task aside after this many takes (default: 5)', upTo(MAX_ATTEMPTS));
@@ -60,6 +62,7 @@ export function addWork(program: Command, io: CliIo, finish: Finish): void {
   work.argument('<queue>', 'Name of the queue').argument('<command...>', 'Command and arguments, after --');
   work.option('-c, --concurrency <count>', 'How many commands run at once (default: 1)', upTo(MAX_COMMANDS));
   work.option('--lease <duration>', 'How long a task stays taken if this machine dies (default: 30s)', seconds);
+  addExactTtl(work);
   work.option('--retry-delay <duration>', 'Delay after a failure (default: 1s, doubling up to 1m)', waitingMs);
   work.action(async (name: string, command: readonly string[], flags: WorkFlags) =>
     finish(await (await import('./work.js')).runWork(io, name, command, flags)),

@@ -26,7 +26,8 @@ export interface IncrementFlags extends ClientFlags {
 export async function runIncrement(io: CliIo, key: string, flags: IncrementFlags): Promise<number> {
   const { by, limit, initialTtl } = flags;
   const client = await clusterClient(io, flags);
-  const { counted, value, expiresIn } = await client.increment(key, { by, limit, initialTtl });
+  const { counted, value, expiresIn, adjustedTtl } = await client.increment(key, { by, limit, initialTtl });
+  await sayLifetime(io, initialTtl, adjustedTtl);
   await print(io, flags, { key, counted, value, expires_in: expiresIn }, `${value}\n`);
   if (counted) return EXIT.ok;
   const expiry = expiresIn > 0 ? `; it expires in ${expiresIn} s` : '';

@@ -10,7 +10,7 @@ import type { ClaimFlags } from './claim.js';
 import type { ExistsFlags, GetFlags, LsFlags, PutFlags, RmFlags, WaitFlags } from './data-commands.js';
 import { addIncrement, addQueue, addWork } from './job-commands.js';
 import type { SecretFlags } from './secret.js';
-import { ANY_NODE, seconds, secondsOrKeep, waitingMs } from './value-options.js';
+import { ANY_NODE, addExactTtl, seconds, secondsOrKeep, waitingMs } from './value-options.js';
 
 type Finish = (code: number) => void;
 
@@ -63,6 +63,7 @@ function addPut(program: Command, io: CliIo, finish: Finish): void {
   put.addOption(new CliOption('-f, --file <file>', 'Read the value from a file').completedWith('file'));
   const defaultTtl = formatDuration(1000 * DEFAULT_TTL_SECONDS);
   put.option('-t, --ttl <duration>', `Time to live, or keep with --if-match (default: ${defaultTtl})`, secondsOrKeep);
+  addExactTtl(put);
   put.addOption(new Option('--if-absent', "Write only if the key doesn't exist").conflicts('ifMatch'));
   put.option('--if-match <tag>', 'Write only if the current ETag matches (see get --meta)');
   put.action(async (key: string, value: string | undefined, flags: PutFlags) =>
@@ -85,6 +86,7 @@ function addClaim(program: Command, io: CliIo, finish: Finish): void {
   claim.argument('<key>', 'Key to claim');
   claim.argument('<command...>', 'Command and arguments, after --');
   claim.option('-t, --ttl <duration>', 'How long the claim lasts if this machine dies (default: 15s)', seconds);
+  addExactTtl(claim);
   const wait = 'How long to wait for the claim; 0 tries once (default: no limit)';
   claim.option('-w, --wait <duration>', wait, waitingMs);
   claim.action(async (name: string, command: readonly string[], flags: ClaimFlags) =>

@@ -1,7 +1,7 @@
-import { InvalidArgumentError } from 'commander';
-import { parseDuration } from '../../client/http-api.js';
+import { type Command, InvalidArgumentError } from 'commander';
+import { parseDuration, parseLifetime } from '../../client/http-api.js';
 import { MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
-import { LIFETIME_FORM, parseLifetime } from '../../node/config/value-types.js';
+import { LIFETIME_FORM } from '../../node/config/value-types.js';
 
 /** Help text for `--url` in commands that fail over to another node. */
 export const ANY_NODE = 'Node URL, or a comma-separated list for failover';
@@ -11,6 +11,11 @@ export function seconds(text: string): number {
   if (value === undefined || value > MAX_WIRE_TTL_S)
     throw new InvalidArgumentError(`Expected ${LIFETIME_FORM} (at most ${MAX_WIRE_TTL_S} seconds).`);
   return value;
+}
+
+/** `clusterClient` passes this flag on to the client. */
+export function addExactTtl(command: Command): void {
+  command.option('--exact-ttl', 'Get exactly this duration, down to 1s, or fail');
 }
 
 export function secondsOrKeep(text: string): number | 'keep' {

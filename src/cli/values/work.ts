@@ -7,6 +7,7 @@ import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
+import { sayLifetime } from './data-commands.js';
 import { forwardSignals, startCommand, superviseCommand } from './leased-command.js';
 
 export interface WorkFlags extends Omit<ClientFlags, 'json'> {
@@ -32,7 +33,10 @@ export async function runWork(
   signal.addEventListener('abort', () => {
     if (running.size > 0) void say(io, 'waiting for the running tasks; send the signal again to stop them');
   });
+  let lastLease = lease;
   const run = async (task: Task): Promise<void> => {
+    if (task.lease !== lastLease) void sayLifetime(io, lease, task.lease);
+    lastLease = task.lease;
     if (isEncrypted(task.bytes())) throw secretNeeded(`${name}/${task.id}`);
     const command = await startCommand(io, words, variablesOf(task), task.bytes());
     if (typeof command === 'number') {

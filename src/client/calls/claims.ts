@@ -1,9 +1,10 @@
-import { dataPath, jsonOf, lifetime, waitingMs } from '../arguments.js';
+import { dataPath, jsonOf, waitingMs } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { OutcomeUnknown } from '../errors.js';
 import { randomHex } from '../secrets.js';
 import { later, onAbort, pause } from '../time.js';
+import { type AskedTtl, askedTtl, lifetime } from '../ttls.js';
 import type { CallOptions, Claim, ClaimOptions, Decided, DeleteOptions, Entry, ReplaceOptions } from '../types.js';
 import { AGAIN_MS } from './conditional.js';
 import { HeldLease, type Leased } from './held-lease.js';
@@ -22,7 +23,7 @@ const LEAVING_MS = 1000;
 /** The calls that claims are built from. */
 export interface ClaimCalls {
   readonly closers: Closers;
-  create(key: string, value: string, options: { readonly ttl: number } & CallOptions): Promise<Decided | undefined>;
+  create(key: string, value: string, options: { readonly ttl: AskedTtl } & CallOptions): Promise<Decided | undefined>;
   replace(key: string, value: string, options: { readonly ttl: number } & ReplaceOptions): Promise<Decided | undefined>;
   delete(key: string, options: DeleteOptions): Promise<boolean>;
   /** A quorum read. Unlike `getEntry`, it doesn't fail if it can't decrypt the value, which is then someone else's. */
@@ -36,6 +37,8 @@ interface Claimant {
   readonly key: string;
   /** The TTL in seconds. */
   readonly ttl: number;
+  /** Doesn't apply to renewals: a rejected renewal would lose the claim. */
+  readonly exactTtl: boolean;
   /** The value to write. It contains a random holder id, so we can recognize our own write if the response is lost. */
   readonly text: string;
 }
@@ -45,10 +48,10 @@ export async function claim(
   nodes: Nodes,
   turns: Turns,
   key: string,
-  { ttl = CLAIM_TTL, wait, value, signal }: ClaimOptions,
+  { ttl = CLAIM_TTL, exactTtl = false, wait, value, signal }: ClaimOptions,
 ): Promise<Claim | undefined> {
   dataPath(key);
-  const claimant = { repram, nodes, key, ttl: lifetime(ttl), text: textOf(value) };
+  const claimant = { repram, nodes, key, ttl: lifetime(ttl), exactTtl, text: textOf(value) };
   const endMs = performance.now() + waitingMs('wait', wait);
   signal?.throwIfAborted();
   return unlessAborted(
@@ -109,7 +112,7 @@ async function write(claimant: Claimant, own: Entry | undefined): Promise<HeldLe
   const lease = new Lease();
   try {
     const written = await (own === undefined
-      ? repram.create(key, text, { ttl })
+      ? repram.create(key, text, { ttl: askedTtl('ttl', ttl, claimant.exactTtl) })
       : repram.replace(key, text, { ttl, etag: own }));
     const isInTime = written !== undefined && lease.age() < written.ttl * 1000;
     return isInTime ? new HeldLease(leasedBy(claimant), written, lease) : undefined;

@@ -1,11 +1,12 @@
 import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
-import type { AskedTtl, RequestBody } from '../arguments.js';
+import type { RequestBody } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { OutcomeUnknown, Refused } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
 import { pause } from '../time.js';
+import { type AskedTtl, checkExact, secondsIn } from '../ttls.js';
 import type { Decided } from '../types.js';
 
 /** Delay before retrying a write whose outcome is unknown, in milliseconds. */
@@ -99,7 +100,8 @@ export function decided(key: string, asked: AskedTtl, answer: ClientAnswer): Dec
   if (facts.fence === undefined) {
     throw new Refused(`the node does not support conditional writes and wrote '${key}' unconditionally`, status);
   }
-  const seconds = typeof asked === 'number' ? asked : 0;
+  const seconds = secondsIn(asked) ?? 0;
   const { ttl = seconds, expiresIn, version, fence } = facts;
+  checkExact(key, asked, ttl);
   return { key, ttl, ...(ttl < seconds && { adjusted: 'cut' }), expiresIn, version, fence };
 }

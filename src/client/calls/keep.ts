@@ -1,7 +1,7 @@
 import type { RequestBody } from '../arguments.js';
 import { type Closers, DISPOSE } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
-import { isPassing, OutcomeUnknown } from '../errors.js';
+import { isPassing, OutcomeUnknown, Refused } from '../errors.js';
 import { laterOn, onAbort, pause, stopwatch, TimeUp, within } from '../time.js';
 import type { Presence } from '../types.js';
 import { AGAIN_MS } from './conditional.js';
@@ -20,13 +20,19 @@ export const ATTEMPTS = 4;
 const MIN_CONDITIONAL_MS = 500;
 const MAX_CONDITIONAL_MS = 5000;
 
+/** How long after a rejection to ask for the exact TTL again, because the node may have been upgraded. */
+const EXACT_AGAIN_MS = 60_000;
+
 type Limits = Pick<NodeRequest, 'signal' | 'timeoutMs'>;
 
-/** A value to keep, and the two ways to write it. Both return the TTL that the node granted, in seconds. */
+/** A value to keep, and the ways to write it. Each returns the TTL that the node granted, in seconds. */
 export interface Kept {
   /** The TTL that the caller asked for, in seconds. `undefined` accepts any TTL that the node grants. */
   readonly ttl: number | undefined;
+  /** Whether a write fails if the node rejects the exact TTL. */
+  readonly mustBeExact: boolean;
   body(): Promise<RequestBody>;
+  putExactly(body: RequestBody, limits: Limits): Promise<number>;
   put(body: RequestBody, limits: Limits): Promise<number>;
   /** A conditional write that replaces any value. */
   overwrite(body: RequestBody, signal: AbortSignal): Promise<number>;
@@ -37,15 +43,18 @@ export interface Kept {
 }
 
 /**
- * Renews a value in the background. It starts with plain writes, which are cheaper and need no majority. If a node
- * raises their TTL, it switches to conditional writes, which have no minimum TTL. Whenever a conditional write fails,
- * it falls back to a plain one: listing a dead program for too long is better than dropping a live one.
+ * Renews a value in the background, with plain writes and an exact TTL. They need no majority.
+ *
+ * A node rejects those if the TTL is above its maximum, or if it runs an earlier release. Then we let it change the
+ * TTL. If it raises the TTL, we switch to conditional writes, which have no minimum. Whenever one of those fails, we
+ * fall back to a plain write: listing a dead program for too long is better than dropping a live one.
  */
 class Keeper {
   /** The TTL of the last write, in seconds. */
   ttl = 0;
   readonly #kept: Kept;
   readonly #stopped = new AbortController();
+  #exactFromMs = Number.NEGATIVE_INFINITY;
   #isRaised = false;
   #periodMs = 0;
   #sinceWritten = stopwatch();
@@ -64,9 +73,22 @@ class Keeper {
   /** Writes the value and schedules the next renewal. */
   async write(timeoutMs?: number): Promise<void> {
     const kept = this.#kept;
-    const asked = kept.ttl ?? Number.POSITIVE_INFINITY;
     const body = await kept.body();
-    const put = () => kept.put(body, { signal: this.#stopped.signal, timeoutMs });
+    const limits = { signal: this.#stopped.signal, timeoutMs };
+    if (kept.ttl !== undefined && performance.now() >= this.#exactFromMs) {
+      try {
+        return this.#written(await kept.putExactly(body, limits));
+      } catch (error) {
+        if (kept.mustBeExact || !(error instanceof Refused && error.status === 400)) throw error;
+        this.#exactFromMs = performance.now() + EXACT_AGAIN_MS;
+      }
+    }
+    return this.#writeWithAnyTtl(body, limits);
+  }
+
+  async #writeWithAnyTtl(body: RequestBody, limits: Limits): Promise<void> {
+    const asked = this.#kept.ttl ?? Number.POSITIVE_INFINITY;
+    const put = () => this.#kept.put(body, limits);
     const plainTtl = this.#isRaised ? undefined : await put();
     if (plainTtl !== undefined && plainTtl <= asked) return this.#written(plainTtl);
     this.#isRaised = true;

@@ -1,8 +1,9 @@
 import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
-import { type AskedTtl, dataPath, lifetime, lifetimeOrKeep } from '../arguments.js';
+import { dataPath } from '../arguments.js';
 import { BadUsage } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
 import { onAbort, pause, within } from '../time.js';
+import { type AskedTtl, askedTtl, askedTtlOrKeep } from '../ttls.js';
 import type { Decided, Entry, Updated, UpdateOptions, Updater } from '../types.js';
 import type { SharedRead, WriteOrder, WriteTurn } from './write-order.js';
 
@@ -103,19 +104,23 @@ export class Updates {
   }
 }
 
-function checked<T>(key: string, fn: Updater<T>, { ttl = KEEP_TTL, initialTtl, signal }: UpdateOptions): UpdateCall<T> {
+function checked<T>(
+  key: string,
+  fn: Updater<T>,
+  { ttl = KEEP_TTL, initialTtl, exactTtl = false, signal }: UpdateOptions,
+): UpdateCall<T> {
   dataPath(key);
   if (typeof fn !== 'function')
     throw new BadUsage(
       'the second argument of update must be a function that takes the entry and returns the new value',
     );
-  const asked = lifetimeOrKeep(ttl);
+  const asked = askedTtlOrKeep(ttl, exactTtl);
   const fallback = asked === KEEP_TTL ? undefined : asked;
   return {
     key,
     fn,
     ttl: asked,
-    initialTtl: initialTtl === undefined ? fallback : lifetime(initialTtl, 'initialTtl'),
+    initialTtl: initialTtl === undefined ? fallback : askedTtl('initialTtl', initialTtl, exactTtl),
     signal,
   };
 }

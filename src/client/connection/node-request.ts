@@ -1,5 +1,6 @@
-import type { AskedTtl, RequestBody } from '../arguments.js';
+import type { RequestBody } from '../arguments.js';
 import { OPERATIONS } from '../session-format.js';
+import type { AskedTtl } from '../ttls.js';
 
 export interface NodeRequest {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';

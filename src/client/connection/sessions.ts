@@ -4,6 +4,7 @@ import { isArrayBuffer, type RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
 import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
 import { every, noAnswerWithin, onAbort, pause, platformClock } from '../time.js';
+import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
 import { isOnQueue, isSentOnce, type JobCall, type NodeRequest } from './node-request.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
@@ -297,7 +298,8 @@ export class Sessions {
     if (told.operation === OPERATIONS.WAIT) return this.hold(url, told, call.signal);
     const session = this.#sessionWith(url);
     const answer = await session?.ask(told, ms, call.signal);
-    if (call.value?.condition === undefined) return answer?.status === BY_HTTP ? undefined : answer;
+    if (call.value?.condition === undefined && !isExact(call.value?.ttl))
+      return answer?.status === BY_HTTP ? undefined : answer;
     return session && unlessForHttp(call, answer);
   }
 
@@ -430,17 +432,21 @@ function unlessForHttp(call: NodeRequest, answer: SessionAnswer | undefined): Se
 /** Converts a call to session format. Returns `undefined` if the call needs HTTP. */
 function toldOf({ method, value, body = '' }: NodeRequest, canFailOver: boolean): SessionCall | undefined {
   if (value === undefined || method === 'POST') return undefined;
-  const { key, ttl = 0, isQuorum = false, known = '', waitS, condition } = value;
+  const ttl = secondsIn(value.ttl) ?? 0;
+  const { key, isQuorum = false, known = '', waitS, condition } = value;
   if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
-  if (ttl === KEEP_TTL)
+  if (value.ttl === KEEP_TTL)
     return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver }, condition ?? '', body);
-  if (condition !== undefined)
-    return changeOf({ operation: OPERATIONS.CHANGE, key, ttl, canFailOver }, condition, body);
+  const operation = operationOf(method, value.ttl, condition);
+  if (condition !== undefined) return changeOf({ operation, key, ttl, canFailOver }, condition, body);
   if (waitS !== undefined) return { operation: OPERATIONS.WAIT, key, canFailOver, ttl: waitS, body: known };
   const told = method === 'PUT' ? shortBody(body) : known;
-  return told === undefined
-    ? undefined
-    : { operation: OPERATIONS[method], key, ttl, isQuorum, canFailOver, body: told };
+  return told === undefined ? undefined : { operation, key, ttl, isQuorum, canFailOver, body: told };
+}
+
+function operationOf(method: 'GET' | 'HEAD' | 'PUT', ttl: AskedTtl, condition: string | undefined): number {
+  if (condition !== undefined) return isExact(ttl) ? OPERATIONS.EXACT_CHANGE : OPERATIONS.CHANGE;
+  return isExact(ttl) ? OPERATIONS.EXACT_PUT : OPERATIONS[method];
 }
 
 function changeOf(call: SessionCall, condition: string, value: RequestBody): SessionCall | undefined {

@@ -2,7 +2,6 @@ import {
   bodyOf,
   checkOptions,
   delayText,
-  optionalLifetime,
   queueName,
   type RequestBody,
   sizeOf,
@@ -15,6 +14,7 @@ import { clientClosed } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import { Busy, TooLarge } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
+import { askedTtl, optionalLifetime, secondsIn, wantsExact } from '../ttls.js';
 import type {
   Added,
   AddOptions,
@@ -56,13 +56,15 @@ export class TaskQueue implements Queue {
   readonly name: string;
   readonly #context: QueueContext;
   readonly #ttl: number | undefined;
+  readonly #exactTtl: boolean;
   readonly #maxAttempts: number | undefined;
   readonly #lease: number | undefined;
 
-  constructor(context: QueueContext, name: string, { ttl, maxAttempts, lease }: QueueOptions) {
+  constructor(context: QueueContext, name: string, { ttl, exactTtl = false, maxAttempts, lease }: QueueOptions) {
     this.name = queueName(name);
     this.#context = context;
     this.#ttl = optionalLifetime('ttl', ttl);
+    this.#exactTtl = exactTtl;
     this.#maxAttempts = wholeNumber('maxAttempts', maxAttempts, 1, MAX_ATTEMPTS);
     this.#lease = optionalLifetime('lease', lease);
   }
@@ -73,7 +75,7 @@ export class TaskQueue implements Queue {
   }
 
   async add(value: unknown, options: AddOptions = {}): Promise<Added> {
-    this.#checkCall('add', options, ['ttl', 'delay', 'id', 'maxAttempts', 'signal']);
+    this.#checkCall('add', options, ['ttl', 'exactTtl', 'delay', 'id', 'maxAttempts', 'signal']);
     return this.#context.calls.finish(this.#add(value, options));
   }
 
@@ -81,7 +83,7 @@ export class TaskQueue implements Queue {
     const parameters = {
       request_id: randomId(),
       id: options.id === undefined ? undefined : taskId(options.id),
-      ttl: optionalLifetime('ttl', options.ttl) ?? this.#ttl,
+      ttl: askedTtl('ttl', optionalLifetime('ttl', options.ttl) ?? this.#ttl, wantsExact(options, this.#exactTtl)),
       delay: delayText('delay', options.delay),
       max_attempts: wholeNumber('maxAttempts', options.maxAttempts, 1, MAX_ATTEMPTS) ?? this.#maxAttempts,
     };
@@ -89,7 +91,7 @@ export class TaskQueue implements Queue {
     const body = await this.#bodyOf(parameters.id ?? parameters.request_id, value);
     const { answer } = await this.#sendInTurn({ ...request, body });
     const { id, added, ttl } = jsonIn<Added>(answer, 'added');
-    if (added) this.#context.checkTtl(`${this.name}/${id}`, parameters.ttl, ttl);
+    if (added) this.#context.ttlWarnings.check('task', `${this.name}/${id}`, parameters.ttl, ttl);
     return { id, added, ttl };
   }
 
@@ -140,20 +142,21 @@ export class TaskQueue implements Queue {
   }
 
   #termsOf(options: TakeOptions): Omit<TakeTerms, 'signal'> {
-    this.#checkCall('take', options, ['wait', 'lease', 'signal']);
+    this.#checkCall('take', options, ['wait', 'lease', 'exactTtl', 'signal']);
     const leaseSeconds = optionalLifetime('lease', options.lease) ?? this.#lease;
-    return { queue: this.name, waitMs: waitingMs('wait', options.wait ?? 0), leaseSeconds };
+    const lease = askedTtl('lease', leaseSeconds, wantsExact(options, this.#exactTtl));
+    return { queue: this.name, waitMs: waitingMs('wait', options.wait ?? 0), lease };
   }
 
   async #hold(terms: TakeTerms): Promise<HeldTask | undefined> {
     const taken = await new Take(this.#context, terms).run();
-    return taken && new HeldTask(this.#context, this.name, taken, terms.leaseSeconds);
+    return taken && new HeldTask(this.#context, this.name, taken, secondsIn(terms.lease));
   }
 
   async work(fn: (task: Task) => unknown, options: WorkOptions = {}): Promise<void> {
-    this.#checkCall('work', options, ['concurrency', 'signal', 'lease', 'retryDelay', 'onError']);
+    this.#checkCall('work', options, ['concurrency', 'signal', 'lease', 'exactTtl', 'retryDelay', 'onError']);
     const terms = {
-      ...this.#termsOf({ lease: options.lease }),
+      ...this.#termsOf({ lease: options.lease, exactTtl: options.exactTtl }),
       waitMs: Number.POSITIVE_INFINITY,
       failsIfBlocked: true,
     };

@@ -9,6 +9,7 @@ import { randomHex } from '../secrets.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
 import { pause } from '../time.js';
+import type { TtlWarnings } from '../ttls.js';
 
 /** What queues need from their client. */
 export interface QueueContext {
@@ -21,7 +22,7 @@ export interface QueueContext {
   readonly polls: Slots;
   /** Limits the adds in flight, by queue. */
   readonly adds: Slots;
-  checkTtl(name: string, asked: number | undefined, given: number): void;
+  readonly ttlWarnings: TtlWarnings;
   warn(message: string): void;
 }
 

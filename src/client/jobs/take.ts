@@ -3,6 +3,7 @@ import { Lease } from '../calls/lease.js';
 import { BLOCK_POLL_MS, Busy, canWaitOut, OutcomeUnknown } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { pause, within } from '../time.js';
+import type { AskedTtl } from '../ttls.js';
 import type { TaskContent } from '../types.js';
 import { contentOf, type TaskJson } from './content.js';
 import { type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
@@ -41,7 +42,7 @@ export interface TakeTerms {
   readonly queue: string;
   /** May be `Infinity`. */
   readonly waitMs: number;
-  readonly leaseSeconds: number | undefined;
+  readonly lease: AskedTtl;
   readonly signal: AbortSignal;
   /** For `work`, which reports a block and then takes again. */
   readonly failsIfBlocked?: boolean;
@@ -120,11 +121,11 @@ export class Take {
   }
 
   async #ask(): Promise<TakenJson | null> {
-    const { queue, leaseSeconds, signal } = this.#terms;
+    const { queue, lease, signal } = this.#terms;
     const query = (url: string): string => {
       this.#url = url;
       this.#lease = new Lease();
-      return queryOf({ wait: `${Math.min(this.#leftMs, POLL_MS)}ms`, lease: leaseSeconds, lease_id: this.#leaseId });
+      return queryOf({ wait: `${Math.min(this.#leftMs, POLL_MS)}ms`, lease, lease_id: this.#leaseId });
     };
     const [request, waitsMs] = [queueRequest('TAKE', queue, query, signal), Math.min(this.#leftMs, POLL_MS)];
     const { answer } = await settle(this.#context.nodes, waitsMs > 0 ? { ...request, waitsMs } : request);
@@ -136,6 +137,7 @@ export class Take {
     const [{ queue, signal }, { fence, lease: seconds }, lease] = [this.#terms, task, this.#lease];
     const content = await contentOf(this.#context.cipher, queue, task);
     signal.throwIfAborted();
+    this.#context.ttlWarnings.check('lease', `${queue}/${task.id}`, this.#terms.lease, seconds);
     lease.startLater(task.waited_ms);
     if (lease.age() < seconds * 1000)
       return { content, fence, maxAttempts: task.max_attempts, leaseId: this.#leaseId, seconds, lease };

@@ -26,6 +26,7 @@ export class HeldTask implements Task {
   readonly attempts: number;
   readonly maxAttempts: number;
   readonly fence: number;
+  readonly lease: number;
   readonly bytes: Task['bytes'];
   readonly text: Task['text'];
   readonly json: Task['json'];
@@ -42,6 +43,7 @@ export class HeldTask implements Task {
     this.attempts = content.attempts;
     this.maxAttempts = taken.maxAttempts;
     this.fence = fence;
+    this.lease = seconds;
     this.bytes = content.bytes;
     this.text = content.text;
     this.json = content.json;

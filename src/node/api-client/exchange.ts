@@ -5,6 +5,7 @@ import {
   mayMove,
   NODE_HEADER,
   PROXY_HINT,
+  parseLifetime,
   parseNodeUrl,
   refusalText,
 } from '../../client/http-api.js';
@@ -12,7 +13,7 @@ import { RepramError } from '../../gossip/basics/error.js';
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
 import { isName } from '../../gossip/basics/text.js';
 import { bearerToken } from '../config/tokens.js';
-import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
+import { LIFETIME_FORM } from '../config/value-types.js';
 import { pathSegment } from '../envelope/paths.js';
 import { platformCode } from '../runtime/platform-code.js';
 import { printable, quoted } from '../text.js';

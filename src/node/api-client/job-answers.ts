@@ -48,6 +48,7 @@ export const JOB_SCHEMAS = {
     value: z.int().describe('The counter after this call.'),
     counted: z.boolean().describe('False if the call would have passed the limit.'),
     expires_in: whole.describe('Seconds until the counter expires, rounded up, and at least 1.'),
+    ttl: whole.describe('The TTL of a new counter in seconds, after the node has applied its maximum.'),
   }),
   QueueAdded: object({
     id,

@@ -237,7 +237,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     minTtlSeconds: {
       name: 'min-ttl',
-      summary: 'Minimum TTL; shorter TTLs are raised to it (0 disables)',
+      summary: 'Minimum TTL; shorter TTLs are raised unless exact (0 disables)',
       type: lifetime({ min: 0, max: MAX_WIRE_TTL_S }),
       fallback: 300,
     },

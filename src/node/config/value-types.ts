@@ -190,16 +190,16 @@ const UNITS = [
 ] as const;
 
 /**
- * Parses a TTL such as `300`, `300s`, `5m` or `1h` into seconds. Returns `undefined` unless it is a whole number of
+ * Parses a time such as `300`, `300s`, `5m` or `1h` into seconds. Returns `undefined` unless it is a whole number of
  * seconds and at least 1. Returns `Infinity` on overflow.
  */
-export function parseLifetime(text: string): number | undefined {
+export function parseWholeSeconds(text: string): number | undefined {
   const seconds = (parseDuration(text) ?? 0) / 1000;
   return seconds >= 1 && Math.trunc(seconds) === seconds ? seconds : undefined;
 }
 
 /** Describes what `parseLifetime` accepts, for messages. */
-export const LIFETIME_FORM = 'a positive duration in whole seconds, such as 300, 300s, 5m or 1h';
+export const LIFETIME_FORM = 'a positive duration, such as 300, 300s, 5m, 1h or 7d';
 
 /**
  * A TTL limit in seconds. If `min` is 0, an input of 0 is accepted and treated as 1 second, the shortest possible TTL.
@@ -209,7 +209,7 @@ export function lifetime({ min, max }: Range): ValueType<number> {
     placeholder: 'duration',
     allowed: `${min} to ${max} seconds, such as 300, 5m or 1h`,
     parse: (text) => {
-      const seconds = min === 0 && parseDuration(text) === 0 ? 1 : parseLifetime(text);
+      const seconds = min === 0 && parseDuration(text) === 0 ? 1 : parseWholeSeconds(text);
       return seconds !== undefined && seconds >= min && seconds <= max ? accept(seconds) : refuse();
     },
   };

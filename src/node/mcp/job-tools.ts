@@ -7,7 +7,7 @@ import type { Queue, TaskContent } from '../../client/index.js';
 import { MAX_ATTEMPTS } from '../../jobs/calls.js';
 import { MAX_VALUES, shownData } from './many-values.js';
 import { PART_BYTES } from './parts.js';
-import { expiresAt, type Tool, type ToolAnswer, tool } from './tool.js';
+import { EXACT_TTL, expiresAt, type Tool, type ToolAnswer, tool, ttlWarning } from './tool.js';
 
 /** An agent can't renew its lease, and may think for minutes. */
 const DEFAULT_LEASE_S = 600;
@@ -58,12 +58,13 @@ const takeTask = tool(
       .max(MAX_WAIT_SECONDS)
       .default(0)
       .describe('How long to wait for a task. 0 checks once and does not wait.'),
+    exact_ttl: EXACT_TTL,
   },
-  async ({ queue, lease_seconds, timeout_seconds: wait }, { notes, signal: cancelled, abandoned }) => {
+  async ({ queue, lease_seconds, timeout_seconds: wait, exact_ttl }, { notes, signal: cancelled, abandoned }) => {
     const lease = Math.ceil(lease_seconds) || DEFAULT_LEASE_S;
     // An abandoned take would hold the next task for a whole lease, and use one of its attempts.
     const signal = wait > 0 && abandoned ? AbortSignal.any([cancelled, abandoned]) : cancelled;
-    const taken = await notes.queue(queue).takeUnrenewed({ wait, lease, signal });
+    const taken = await notes.queue(queue).takeUnrenewed({ wait, lease, exactTtl: exact_ttl, signal });
     if (taken === undefined) return `null — no task in this queue after ${wait} s`;
     const { content, leaseId, fence, seconds } = taken;
     return {
@@ -74,6 +75,7 @@ const takeTask = tool(
       lease_id: leaseId,
       lease_seconds: seconds,
       lease_expires_at: expiresAt(seconds - taken.lease.age() / 1000),
+      ...ttlWarning('The lease', lease, seconds),
     };
   },
 );
@@ -99,16 +101,24 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
       initial_ttl_seconds: seconds(
         `The TTL of a new counter. 0 means ${DEFAULT_TTL_SECONDS}. An existing counter keeps its expiry.`,
       ),
+      exact_ttl: EXACT_TTL,
     },
-    async ({ key, by, limit, not_below_zero, initial_ttl_seconds }, { notes, signal }) => {
-      const { counted, value, expiresIn } = await notes.increment(key, {
+    async ({ key, by, limit, not_below_zero, initial_ttl_seconds, exact_ttl }, { notes, signal }) => {
+      const initialTtl = Math.ceil(initial_ttl_seconds) || undefined;
+      const { counted, value, expiresIn, adjustedTtl } = await notes.increment(key, {
         // The string "0" is not a placeholder, but is converted to 0.
         by: by || 1,
         limit: not_below_zero && by < 0 ? 0 : limit || undefined,
-        initialTtl: Math.ceil(initial_ttl_seconds) || undefined,
+        initialTtl,
+        exactTtl: exact_ttl,
         signal,
       });
-      return { counted, value, remaining_ttl_seconds: expiresIn };
+      return {
+        counted,
+        value,
+        remaining_ttl_seconds: expiresIn,
+        ...ttlWarning('A new counter', initialTtl, adjustedTtl),
+      };
     },
   ),
   repram_add_task: tool(
@@ -130,11 +140,14 @@ export const JOB_TOOLS: Readonly<Record<string, Tool>> = {
         .max(MAX_ATTEMPTS)
         .default(0)
         .describe('The task is set aside after this many takes. 0 means 5.'),
+      exact_ttl: EXACT_TTL,
     },
-    async ({ queue, data, id, ttl_seconds, delay_seconds: delay, max_attempts }, { notes, signal }) => {
+    async ({ queue, data, id, ttl_seconds, delay_seconds: delay, max_attempts, exact_ttl }, { notes, signal }) => {
       const limits = { ttl: Math.ceil(ttl_seconds) || undefined, maxAttempts: max_attempts || undefined };
-      const { ttl, ...result } = await notes.queue(queue).add(data, { ...limits, id, delay, signal });
-      return { ...result, ...(result.added && { ttl_seconds: ttl }) };
+      const { ttl, ...result } = await notes
+        .queue(queue)
+        .add(data, { ...limits, id, delay, exactTtl: exact_ttl, signal });
+      return { ...result, ...(result.added && { ttl_seconds: ttl, ...ttlWarning('This task', limits.ttl, ttl) }) };
     },
   ),
   repram_take_task: { ...takeTask, endsAtShutdown: true },

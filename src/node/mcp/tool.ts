@@ -80,3 +80,20 @@ export function tool<Shape extends z.ZodRawShape>(
 export function expiresAt(seconds: number): string {
   return new Date(Date.now() + seconds * 1000).toISOString();
 }
+
+/** The argument `exact_ttl` of every tool that takes a TTL or a lease. */
+export const EXACT_TTL: z.ZodOptional<z.ZodBoolean> = z
+  .boolean()
+  .optional()
+  .describe('Get exactly the seconds that you ask for, even 1, or an error. By default the node applies its limits.');
+
+/** Part of a result that says if the node changed a TTL. */
+export function ttlWarning(
+  subject: string,
+  asked: number | undefined,
+  given: number | undefined,
+): { readonly ttl_warning?: string } {
+  if (asked === undefined || given === undefined || given === asked) return {};
+  const limit = given > asked ? 'minimum' : 'maximum';
+  return { ttl_warning: `${subject} expires after ${given} s, not ${asked} s: that is the node's ${limit} TTL.` };
+}

@@ -6,7 +6,7 @@ import { versionOf } from './arguments.js';
 import { JOB_TOOLS } from './job-tools.js';
 import { MAX_SHOWN_BYTES, MAX_VALUES, readMany } from './many-values.js';
 import { PART_BYTES, partOf } from './parts.js';
-import { expiresAt, type Tool, type ToolAnswer, type ToolContext, tool } from './tool.js';
+import { EXACT_TTL, expiresAt, type Tool, type ToolAnswer, type ToolContext, tool, ttlWarning } from './tool.js';
 import { waitForPrefix } from './waits.js';
 
 /** Maximum number of keys per result, because the model has to read them all. */
@@ -64,14 +64,7 @@ async function pageOfValues(
 
 /** Describes when a stored note expires, and says so if the node changed the TTL. */
 function expiryOf(ttl: number, asked: number): Readonly<Record<string, unknown>> {
-  const limit = ttl > asked ? 'minimum' : 'maximum';
-  return {
-    expires_at: expiresAt(ttl),
-    ttl_seconds: ttl,
-    ...(ttl !== asked && {
-      ttl_warning: `This note expires after ${ttl} s, not ${asked} s: that is the node's ${limit} TTL.`,
-    }),
-  };
+  return { expires_at: expiresAt(ttl), ttl_seconds: ttl, ...ttlWarning('This note', asked, ttl) };
 }
 
 /** Builds the result of a conditional write. `reason` is used if nothing was written. */
@@ -128,22 +121,26 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
         .boolean()
         .default(false)
         .describe('With only_if_version: keep the expiry of the current value. ttl_seconds is then ignored.'),
+      exact_ttl: EXACT_TTL,
     },
-    async ({ data, ttl_seconds, key: given, only_if_absent, only_if_version, keep_expiry }, { notes, signal }) => {
+    async (
+      { data, ttl_seconds, key: given, only_if_absent, only_if_version, keep_expiry, exact_ttl },
+      { notes, signal },
+    ) => {
       const etag = versionOf('only_if_version', only_if_version);
       if (keep_expiry && etag === undefined) throw new Error('keep_expiry requires only_if_version');
       if (given === undefined && etag !== undefined) throw new Error('only_if_version requires key');
       const key = given ?? randomUUID();
       // The string "0" is not a placeholder, but is converted to 0.
       const asked = Math.ceil(ttl_seconds) || DEFAULT_TTL_SECONDS;
-      const options = { ttl: asked, signal };
+      const options = { ttl: asked, exactTtl: exact_ttl, signal };
       if (only_if_absent && etag !== undefined)
         throw new Error('only_if_absent and only_if_version cannot be used together');
       if (only_if_absent)
         return outcomeOf(await notes.create(key, data, options), asked, 'the key already has a value');
       if (etag !== undefined) {
         const ttl = keep_expiry ? 'keep' : asked;
-        return outcomeOf(await notes.replace(key, data, { ttl, signal, etag }), ttl, CHANGED);
+        return outcomeOf(await notes.replace(key, data, { ...options, ttl, etag }), ttl, CHANGED);
       }
       const { ttl, quorum } = await notes.put(key, data, options);
       return { key, ...expiryOf(ttl, asked), ...(!quorum && NO_QUORUM) };

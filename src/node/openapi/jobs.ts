@@ -1,7 +1,8 @@
+import { TTL_HEADER } from '../../client/http-api.js';
 import { MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { JOB_CALLS, type JobRoute } from '../routes/job-calls.js';
 import { PARAMETERS, type ParameterName } from '../routes/job-parameters.js';
-import { type ApiOperation, json, type Paths, text, withHeaders } from './elements.js';
+import { type ApiOperation, json, optional, type Paths, text, withHeaders } from './elements.js';
 import type { Json } from './json.js';
 
 const LOST = text('The lease has ended. Nothing was changed.');
@@ -12,7 +13,7 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
     summary: 'Add to a counter',
     description: 'A missing key counts as 0. The value is decimal text, so it can be read like any other.',
     responses: {
-      200: json('The call counted.', 'Count', { value: 1, counted: true, expires_in: 60 }),
+      200: json('The call counted.', 'Count', { value: 1, counted: true, expires_in: 60, ttl: 60 }),
       409: {
         ...json('The call would have passed the limit. Nothing was changed.', 'Count'),
         ...withHeaders(['Retry-After']),
@@ -83,10 +84,14 @@ function parameterOf(name: ParameterName, required: boolean): Json {
   return { name, ...place, required, description: `${about} Must be ${form}.`, schema };
 }
 
-function described({ needs, takes, permission }: JobRoute, operation: ApiOperation): ApiOperation {
+function described({ needs, takes, permission, ttl }: JobRoute, operation: ApiOperation): ApiOperation {
   return {
     ...operation,
-    parameters: [...needs.map((name) => parameterOf(name, true)), ...takes.map((name) => parameterOf(name, false))],
+    parameters: [
+      ...needs.map((name) => parameterOf(name, true)),
+      ...takes.map((name) => parameterOf(name, false)),
+      ...(ttl ? [optional('header', TTL_HEADER, `Alternative to the \`${ttl.name}\` parameter.`)] : []),
+    ],
     responses: {
       400: text('A parameter is missing, unknown or invalid.'),
       504: text('The outcome is unknown. Repeat the call with the same ids.'),

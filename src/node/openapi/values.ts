@@ -15,6 +15,7 @@ import { formatDuration, LIFETIME_FORM } from '../config/value-types.js';
 import { CONSISTENCIES, WAIT_FORM } from '../routes/data-routes.js';
 import { MAX_INLINE_BYTES } from '../routes/inline-values.js';
 import { KEYS_PATH, READ_PATH, WATCH_PATH } from '../routes/paths.js';
+import { ABOUT_EXACT } from '../routes/ttls.js';
 import type { VALUE_CALLS } from '../routes/value-calls.js';
 import {
   type ApiOperation,
@@ -112,7 +113,7 @@ const written = (description: string): ApiResponse => text(description, ...VALUE
 function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOperations['put'] {
   const clamped = `The node clamps it to between ${inWords(min)} and ${inWords(max)}. For conditional writes the minimum is one second.`;
   const keep = 'With `If-Match`, `keep` keeps the expiry of the value that is replaced.';
-  const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped} ${keep}`;
+  const ttl = `Time to live: ${LIFETIME_FORM}. Defaults to ${inWords(DEFAULT_TTL_SECONDS)}. ${clamped} ${ABOUT_EXACT} ${keep}`;
   return {
     operationId: 'putValue',
     summary: 'Store a value',

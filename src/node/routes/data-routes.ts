@@ -16,9 +16,10 @@ import {
 import type { Entry } from '../../gossip/basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
+import type { TtlRange } from '../../gossip/replication/writes/receiver.js';
 import { type Condition, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
-import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
+import { LIFETIME_FORM, parseWholeSeconds } from '../config/value-types.js';
 import type { Core } from '../core.js';
 import type { AnswerWriter, UnreadAnswers } from '../http/answers.js';
 import type { BodyFault, BodyReader } from '../http/bodies.js';
@@ -54,17 +55,10 @@ import { entityTag, hasNews, isoTime, remainingSeconds } from '../store/entry-fa
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 import type { CallCounts } from './call-counts.js';
 import type { ClientAccess } from './client-access.js';
+import { readTtl } from './ttls.js';
 import { CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from './value-calls.js';
 import { NO_VALUE, ValueChanges } from './value-changes.js';
-import {
-  busy,
-  departureOf,
-  failedRead,
-  INVALID_KEY,
-  KEEP_NEEDS_MATCH,
-  ttlOf,
-  type Unavailable,
-} from './value-checks.js';
+import { busy, departureOf, failedRead, INVALID_KEY, keptExpiry, ttlRuleOf, type Unavailable } from './value-checks.js';
 import { Waits } from './waits.js';
 
 const ALLOW: string = [...CALL_BY_METHOD.keys(), 'OPTIONS'].join(', ');
@@ -82,7 +76,7 @@ const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 
-type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving' | 'tree'>;
+type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving' | 'tree' | 'ttl'>;
 
 /**
  * Serves `VALUE_CALLS` at `/v1/data/{key}`. This is the hot path, so it uses node:http directly. The fast lane shares
@@ -160,7 +154,7 @@ export class DataRoutes {
     if (refusal !== undefined) return replyText(req, res, refusal.status, refusal.text);
     const condition = conditionOf(req.headers);
     if (!condition.ok) return this.#refuse(req, res, condition.detail ?? 'Invalid condition');
-    const ttl = ttlIn(call, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
+    const ttl = ttlIn(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
     if (!ttl.ok) return this.#refuse(req, res, ttl.detail ?? 'Invalid ttl');
     return this.writes.during(() => this.#change(req, res, call, key, ttl.value, condition.value));
   }
@@ -179,7 +173,7 @@ export class DataRoutes {
     }
     const wait = parameterIn(search, 'wait');
     if (wait !== undefined) {
-      const seconds = parseDuration(wait) === 0 ? 0 : (parseLifetime(wait) ?? Number.POSITIVE_INFINITY);
+      const seconds = parseDuration(wait) === 0 ? 0 : (parseWholeSeconds(wait) ?? Number.POSITIVE_INFINITY);
       if (seconds > MAX_WAIT_SECONDS)
         return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
       if (consistency === 'quorum') {
@@ -320,19 +314,21 @@ export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason
   if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
 }
 
-/** Reads the TTL from `?ttl=`, falling back to the `X-TTL` header and then the default. Doesn't clamp it. */
-function ttlIn(call: ChangeCall, query: string, field: string, condition: Condition | undefined): Parsed<Ttl> {
+/** Like `readTtl`, but a write may also keep the expiry. */
+function ttlIn(
+  call: ChangeCall,
+  range: TtlRange,
+  query: string,
+  field: string,
+  condition: Condition | undefined,
+): Parsed<Ttl> {
   if (!call.takesTtl) return accept(DEFAULT_TTL_SECONDS);
   const inQuery = query === '' ? '' : (parameterIn(new URLSearchParams(query), 'ttl') ?? '');
-  const [name, text] = inQuery === '' ? [TTL_HEADER, field] : ['ttl', inQuery];
-  const asked = text === KEEP_TTL ? text : text === '' ? 0 : parseLifetime(text);
-  const ttl = asked === undefined ? undefined : ttlOf(asked, condition);
-  return ttl === undefined ? refuse(`Invalid ${name} ${quoted(text)}: ${ttlHelp(text, condition)}`) : accept(ttl);
-}
-
-function ttlHelp(text: string, condition: Condition | undefined): string {
-  if (text === KEEP_TTL) return KEEP_NEEDS_MATCH;
-  return `expected ${LIFETIME_FORM}${ttlOf(KEEP_TTL, condition) === undefined ? '' : `, or ${KEEP_TTL}`}`;
+  if ((inQuery || field) === KEEP_TTL)
+    return keptExpiry(`${inQuery ? 'ttl' : TTL_HEADER} ${quoted(KEEP_TTL)}`, condition);
+  const ttl = readTtl(ttlRuleOf(condition), range, inQuery, field);
+  if (ttl.ok || condition?.ifMatch === undefined || !ttl.detail?.endsWith(LIFETIME_FORM)) return ttl;
+  return refuse(`${ttl.detail}, or ${KEEP_TTL}`);
 }
 
 /**
@@ -343,7 +339,7 @@ const MAX_COPIED_BYTES = 16 * 1024;
 
 interface PlainRouteParts {
   readonly log: Log;
-  readonly core: Pick<Core, 'store' | 'serving' | 'gossip' | 'tree'>;
+  readonly core: Pick<Core, 'store' | 'serving' | 'gossip' | 'tree' | 'ttl'>;
   readonly admission: RequestAdmission;
   readonly access: ClientAccess;
   readonly data: DataRoutes;
@@ -415,7 +411,7 @@ export class PlainRoutes implements PlainHandler {
   ): boolean {
     const { access, admission, data } = this.#parts;
     const { fields, token } = request;
-    const ttl = ttlIn(call, query, fields.ttl, fields.condition);
+    const ttl = ttlIn(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
     if (!ttl.ok || !admission.admitsPlain(socket)) return false;
     access.follow(socket, token);
     data.changes.start(call, key, body, ttl.value, fields.condition, undefined, (answer, written) => {

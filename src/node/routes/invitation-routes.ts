@@ -1,8 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { parseLifetime } from '../../client/http-api.js';
 import { MAX_TOKEN_TEXT_BYTES } from '../../gossip/basics/limits.js';
 import type { Invitations, JoinAnswer, TokenAnswer } from '../../operations/invitations.js';
 import type { JoinToken } from '../api-client/answers.js';
-import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
+import { LIFETIME_FORM } from '../config/value-types.js';
 import type { BodyReader } from '../http/bodies.js';
 import { replyJson, replyMethodNotAllowed, replyText } from '../http/replies.js';
 import { flagIn } from '../http/request-target.js';

@@ -1,24 +1,19 @@
 import { randomUUID } from 'node:crypto';
-import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
 import { OPERATIONS } from '../../client/session-format.js';
 import { type CallOf, type JobCall, type JobOutcome, REFUSALS } from '../../jobs/calls.js';
 import type { Taken } from '../../jobs/takes.js';
 import type { Permission } from '../http/client-tokens.js';
 import { percentDecode } from '../http/request-target.js';
 import { asideJson, failure, type JobAnswer, leaseJson, refusal, statsJson, success, taskJson } from './job-answers.js';
-import {
-  type Arguments,
-  DEFAULT_ATTEMPTS,
-  DEFAULT_LEASE_SECONDS,
-  type ParameterName,
-  type Signature,
-} from './job-parameters.js';
+import { type Arguments, DEFAULT_ATTEMPTS, type ParameterName, type Signature } from './job-parameters.js';
 import { INCREMENT_PATH, QUEUE_PREFIX } from './paths.js';
+import { TTL_RULES, type TtlRule } from './ttls.js';
 
 /** What a call can use. */
 export interface JobContext {
   readonly data: Uint8Array;
-  readonly maxTtlSeconds: number;
+  /** What the node grants under the call's `ttl` rule, or 0 if it has none. */
+  readonly ttlSeconds: number;
   run(call: JobCall): Promise<JobOutcome>;
   take(call: CallOf<'take'>, waitMs: number): Promise<Taken>;
 }
@@ -32,13 +27,14 @@ export interface JobRoute extends Signature {
   readonly code: number;
   readonly permission: Permission;
   readonly takesData?: true;
+  readonly ttl?: TtlRule;
   run(args: Partial<Arguments>, context: JobContext): Promise<JobAnswer>;
 }
 
-function route<const Needs extends Signature['needs'], Takes extends ParameterName = never>(
+function route<const Needs extends Signature['needs'], Takes extends Exclude<ParameterName, TtlRule['name']> = never>(
   method: JobRoute['method'],
   path: string,
-  call: Pick<JobRoute, 'code' | 'takesData'> & {
+  call: Pick<JobRoute, 'code' | 'takesData' | 'ttl'> & {
     readonly needs: Needs;
     readonly takes?: readonly Takes[];
     run(
@@ -48,7 +44,8 @@ function route<const Needs extends Signature['needs'], Takes extends ParameterNa
   },
 ): JobRoute {
   const permission = method === 'GET' ? 'read' : 'write';
-  return { kind: 'job', method, path, permission, takes: [], ...call, run: call.run as JobRoute['run'] };
+  const takes = [...(call.takes ?? []), ...(call.ttl ? [call.ttl.name] : [])];
+  return { kind: 'job', method, path, permission, ...call, takes, run: call.run as JobRoute['run'] };
 }
 
 const QUEUE = `${QUEUE_PREFIX}{queue}`;
@@ -63,27 +60,32 @@ export const JOB_CALLS = {
   increment: route('POST', INCREMENT_PATH, {
     code: OPERATIONS.INCREMENT,
     needs: ['key'],
-    takes: ['by', 'limit', 'initial_ttl'],
-    async run({ key, by = 1, limit, initial_ttl: ttl = DEFAULT_TTL_SECONDS }, { run, maxTtlSeconds }) {
-      const ttlSeconds = Math.min(ttl, maxTtlSeconds);
+    takes: ['by', 'limit'],
+    ttl: TTL_RULES.counter,
+    async run({ key, by = 1, limit }, { run, ttlSeconds }) {
       const outcome = await run({ kind: 'increment', key, steps: [{ by, limit, ttlSeconds }] });
       if (outcome.kind === 'not-a-number') return refusal(422, NOT_A_NUMBER);
       if (outcome.kind !== 'counted' || outcome.counts[0] === undefined) return failure(outcome, UNKNOWN_COUNT);
       const { value, refusal: why } = outcome.counts[0];
       if (why === REFUSALS.range) return refusal(422, BEYOND_RANGE);
-      const json = { value, counted: why === undefined, expires_in: Math.max(1, Math.ceil(outcome.leftMs / 1000)) };
+      const json = {
+        value,
+        counted: why === undefined,
+        expires_in: Math.max(1, Math.ceil(outcome.leftMs / 1000)),
+        ttl: ttlSeconds,
+      };
       return json.counted ? success(json) : { ...success(json, 409), retryAfter: json.expires_in };
     },
   }),
   add: route('POST', `${QUEUE}/add`, {
     code: OPERATIONS.ADD,
     needs: ['queue'],
-    takes: ['ttl', 'delay', 'id', 'max_attempts', 'request_id'],
+    takes: ['delay', 'id', 'max_attempts', 'request_id'],
+    ttl: TTL_RULES.task,
     takesData: true,
-    async run(args, { run, data, maxTtlSeconds }) {
+    async run(args, { run, data, ttlSeconds }) {
       const { queue, delay: delayMs = 0, max_attempts: maxAttempts = DEFAULT_ATTEMPTS } = args;
       const { request_id: requestId = randomUUID(), id = requestId } = args;
-      const ttlSeconds = Math.min(args.ttl ?? DEFAULT_TTL_SECONDS, maxTtlSeconds);
       if (delayMs >= ttlSeconds * 1000)
         return refusal(400, `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds`);
       const outcome = await run({ kind: 'add', queue, id, requestId, data, ttlSeconds, delayMs, maxAttempts });
@@ -95,15 +97,10 @@ export const JOB_CALLS = {
   take: route('POST', `${QUEUE}/take`, {
     code: OPERATIONS.TAKE,
     needs: ['queue'],
-    takes: ['wait', 'lease', 'lease_id'],
-    async run(
-      { queue, wait = 0, lease = DEFAULT_LEASE_SECONDS, lease_id: leaseId = randomUUID() },
-      { take, maxTtlSeconds },
-    ) {
-      const { outcome, waitedMs } = await take(
-        { kind: 'take', queue, leaseId, leaseSeconds: Math.min(lease, maxTtlSeconds) },
-        wait,
-      );
+    takes: ['wait', 'lease_id'],
+    ttl: TTL_RULES.lease,
+    async run({ queue, wait = 0, lease_id: leaseId = randomUUID() }, { take, ttlSeconds }) {
+      const { outcome, waitedMs } = await take({ kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds }, wait);
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
       if (task === undefined) return failure(outcome, `Outcome unknown: repeat the call with lease_id=${leaseId}`);
       return success({ task });
@@ -112,10 +109,9 @@ export const JOB_CALLS = {
   renew: route('POST', `${QUEUE}/renew`, {
     code: OPERATIONS.RENEW,
     needs: ['queue', 'id', 'lease_id'],
-    takes: ['lease'],
-    async run({ queue, id, lease_id: leaseId, lease: asked = DEFAULT_LEASE_SECONDS }, { run, maxTtlSeconds }) {
-      const leaseSeconds = Math.min(asked, maxTtlSeconds);
-      const outcome = await run({ kind: 'renew', queue, id, leaseId, leaseSeconds });
+    ttl: TTL_RULES.lease,
+    async run({ queue, id, lease_id: leaseId }, { run, ttlSeconds }) {
+      const outcome = await run({ kind: 'renew', queue, id, leaseId, leaseSeconds: ttlSeconds });
       const lease = leaseJson(outcome.entry);
       return lease === undefined ? failure(outcome) : success(lease);
     },

@@ -1,14 +1,14 @@
-import { DEFAULT_TTL_SECONDS, MAX_WAIT_SECONDS, parseDuration } from '../../client/http-api.js';
+import { MAX_WAIT_SECONDS, parseDuration } from '../../client/http-api.js';
 import { MAX_ID_BYTES, MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
 import { listed } from '../../gossip/basics/text.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
 import { isCursor, isQueueName, isRandomId, isTaskId, MAX_ATTEMPTS } from '../../jobs/calls.js';
-import { LIFETIME_FORM, parseLifetime } from '../config/value-types.js';
+import { LIFETIME_FORM } from '../config/value-types.js';
 import { percentDecode } from '../http/request-target.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
+import { ABOUT_EXACT, TTL_RULES, type TtlRule } from './ttls.js';
 import { KEY_FORM } from './value-checks.js';
 
-export const DEFAULT_LEASE_SECONDS = 30;
 export const DEFAULT_ATTEMPTS = 5;
 
 interface Parameter<T> {
@@ -34,13 +34,9 @@ function integer(about: string, min = Number.MIN_SAFE_INTEGER, max = Number.MAX_
   return { about, form: `a whole number from ${min} to ${max}`, isInteger: true, parse };
 }
 
-/** In seconds. A longer time than the node allows is cut, as for a write. */
-function lifetime(about: string, fallback: number): Parameter<number> {
-  return {
-    about: `${about} Defaults to ${fallback} seconds.`,
-    form: LIFETIME_FORM,
-    parse: (given) => within(Math.min(parseLifetime(given) ?? 0, MAX_WIRE_TTL_S), 1, MAX_WIRE_TTL_S),
-  };
+/** Stays text, because `readTtl` parses it. */
+function lifetime(about: string, { defaultSeconds }: TtlRule): Parameter<string> {
+  return text(`${about} Defaults to ${defaultSeconds} seconds. ${ABOUT_EXACT}`, LIFETIME_FORM, (given) => given !== '');
 }
 
 /** In milliseconds. */
@@ -56,11 +52,11 @@ export const PARAMETERS = {
   key: text('The counter.', KEY_FORM, isClientKey),
   by: integer('What to add. Defaults to 1.'),
   limit: integer('The maximum. If `by` is negative, a limit of 0 or less is the minimum.'),
-  initial_ttl: lifetime('The TTL of a new counter. An existing counter keeps its expiry.', DEFAULT_TTL_SECONDS),
+  initial_ttl: lifetime('The TTL of a new counter. An existing counter keeps its expiry.', TTL_RULES.counter),
   queue: text('The queue.', '1 to 128 of A-Z a-z 0-9 _ . : - that start with a letter, a digit or _', isQueueName),
   id: text('The task.', `1 to ${MAX_ID_BYTES} bytes of UTF-8 without control characters`, isTaskId),
   request_id: text('Makes it safe to repeat the call. Use a new one for each task.', RANDOM_FORM, isRandomId),
-  ttl: lifetime('How long the task can be taken, including any delay.', DEFAULT_TTL_SECONDS),
+  ttl: lifetime('How long the task can be taken, including any delay.', TTL_RULES.task),
   delay: duration('How long nobody can take the task.', MAX_WIRE_TTL_S),
   max_attempts: integer(
     `The task is set aside after this many takes. Defaults to ${DEFAULT_ATTEMPTS}.`,
@@ -68,7 +64,7 @@ export const PARAMETERS = {
     MAX_ATTEMPTS,
   ),
   wait: duration('How long to wait for a task.', MAX_WAIT_SECONDS),
-  lease: lifetime('How long the task belongs to the caller from now.', DEFAULT_LEASE_SECONDS),
+  lease: lifetime('How long the task belongs to the caller from now.', TTL_RULES.lease),
   lease_id: text('Identifies one take. A take that is repeated with it gets the same task.', RANDOM_FORM, isRandomId),
   cursor: text('Where to continue.', 'the next_cursor of the previous page', isCursor),
 };

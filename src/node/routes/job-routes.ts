@@ -7,19 +7,23 @@ import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
 import type { BodyReader } from '../http/bodies.js';
 import { onceClosed, onceHalfClosed } from '../http/connections.js';
+import { TTL_FIELD } from '../http/plain-requests.js';
 import { markCutOff, reply, replyMethodNotAllowed, replyText } from '../http/replies.js';
 import { clientAddress } from '../http/request-admission.js';
 import { countMalformed, type RequestTarget } from '../http/request-target.js';
+import { accept } from '../text.js';
 import { type DataRoutes, replyToBadBody } from './data-routes.js';
 import { type JobAnswer, refusal } from './job-answers.js';
 import { JOB_BY_PATH, type JobRoute, jobAt } from './job-calls.js';
 import { parseArguments } from './job-parameters.js';
+import { readTtl } from './ttls.js';
 
 /** A call on a counter or a queue, from HTTP or a session. */
 export interface JobRequest {
   /** The counter's key or the queue's name, unless it is in the query. */
   readonly subject: string | undefined;
   readonly query: string;
+  readonly ttlHeader?: string;
   readonly data: Uint8Array;
   /** The client's address. */
   readonly address: string;
@@ -27,8 +31,8 @@ export interface JobRequest {
   onGone(end: () => void): void;
 }
 
-type JobCore = Pick<Core, 'jobs' | 'serving' | 'tree'>;
-type JobConfig = Pick<NodeConfig, 'trustProxy' | 'maxTtlSeconds'>;
+type JobCore = Pick<Core, 'jobs' | 'serving' | 'tree' | 'ttl'>;
+type JobConfig = Pick<NodeConfig, 'trustProxy'>;
 
 const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
@@ -72,6 +76,7 @@ export class JobRoutes {
     const { status, body, isJson, retryAfter } = await this.answer(call, {
       subject,
       query,
+      ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
       data: sent.bytes,
       address,
       onGone,
@@ -83,18 +88,22 @@ export class JobRoutes {
   }
 
   async answer(call: JobRoute, request: JobRequest): Promise<JobAnswer> {
-    const { subject, query, data } = request;
+    const { subject, query, data, ttlHeader = '' } = request;
     const args = parseArguments(call, subject, query);
     if (!args.ok || (data.byteLength > 0 && !call.takesData)) {
       this.#malformed.inc();
       return refusal(400, args.ok ? NO_BODY : (args.detail ?? 'Invalid query'));
     }
     if (data.byteLength > MAX_TASK_BYTES) return refusal(413, TOO_LARGE);
-    const { maxTtlSeconds } = this.#config;
+    const ttl = call.ttl ? readTtl(call.ttl, this.#core.ttl, args.value[call.ttl.name] ?? '', ttlHeader) : accept(0);
+    if (!ttl.ok) {
+      this.#malformed.inc();
+      return refusal(400, ttl.detail ?? 'Invalid ttl');
+    }
     const take = (taking: CallOf<'take'>, waitMs: number): Promise<Taken> => this.#take(taking, waitMs, request);
     this.#data.writes.begin();
     try {
-      return await call.run(args.value, { data, maxTtlSeconds, run: this.#run, take });
+      return await call.run(args.value, { data, ttlSeconds: ttl.value, run: this.#run, take });
     } finally {
       this.#data.writes.end();
     }

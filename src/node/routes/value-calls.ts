@@ -86,7 +86,13 @@ export const VALUE_CALLS = {
   put: {
     kind: 'change',
     method: 'PUT',
-    codes: [OPERATIONS.PUT, OPERATIONS.CHANGE, OPERATIONS.CHANGE_KEEPING_EXPIRY],
+    codes: [
+      OPERATIONS.PUT,
+      OPERATIONS.CHANGE,
+      OPERATIONS.CHANGE_KEEPING_EXPIRY,
+      OPERATIONS.EXACT_PUT,
+      OPERATIONS.EXACT_CHANGE,
+    ],
     permission: 'write',
     statuses: [200, 201, 202, 400, 408, 412, 413, 501, 504, 507],
     takesValue: true,

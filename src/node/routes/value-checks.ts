@@ -1,9 +1,10 @@
-import { DEFAULT_TTL_SECONDS } from '../../client/http-api.js';
 import { MAX_KEY_BYTES } from '../../gossip/basics/limits.js';
 import type { Serving } from '../../gossip/peers/serving.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
 import { type Condition, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { REMOVED, REMOVED_FOR_S } from '../http/replies.js';
+import { accept, type Parsed, refuse } from '../text.js';
+import { TTL_RULES, type TtlRule } from './ttls.js';
 import type { Ttl } from './value-calls.js';
 
 // The rules that HTTP and sessions both apply to calls on a value.
@@ -12,15 +13,15 @@ export const KEY_FORM: string = `1 to ${MAX_KEY_BYTES} bytes of UTF-8 that don't
 export const INVALID_KEY: string = `Invalid key: must be ${KEY_FORM}`;
 
 /** Ends the error for a write that wants to keep the expiry, but doesn't say which value it replaces. */
-export const KEEP_NEEDS_MATCH = 'only a write with If-Match can keep the expiry; add If-Match, or pass a duration';
+const KEEP_NEEDS_MATCH = 'only a write with If-Match can keep the expiry; add If-Match, or pass a duration';
 
-/**
- * Returns the TTL of a write, without clamping it. Returns `undefined` if the write may not keep the expiry.
- *
- * @param asked 0 selects the default
- */
-export function ttlOf(asked: Ttl, condition: Condition | undefined): Ttl | undefined {
-  return asked === KEEP_TTL && condition?.ifMatch === undefined ? undefined : asked || DEFAULT_TTL_SECONDS;
+/** @param subject what the error calls invalid */
+export function keptExpiry(subject: string, condition: Condition | undefined): Parsed<Ttl> {
+  return condition?.ifMatch === undefined ? refuse(`Invalid ${subject}: ${KEEP_NEEDS_MATCH}`) : accept(KEEP_TTL);
+}
+
+export function ttlRuleOf(condition: Condition | undefined): TtlRule {
+  return condition === undefined ? TTL_RULES.plain : TTL_RULES.conditional;
 }
 
 /** Why the node can't answer a call now. It is sent with status 503. */

@@ -3,7 +3,7 @@ import type { Entry } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
-import { type Condition, KEEP_TTL, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
+import { type Condition, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
 import type { Core } from '../core.js';
 import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
 import type { RequestAdmission } from '../http/request-admission.js';
@@ -12,6 +12,7 @@ import type { CallCounts } from '../routes/call-counts.js';
 import type { ClientAccess } from '../routes/client-access.js';
 import { JOB_BY_CODE, type JobRoute } from '../routes/job-calls.js';
 import type { JobRoutes } from '../routes/job-routes.js';
+import { grantTtl } from '../routes/ttls.js';
 import { CALL_BY_CODE, type ChangeCall, type ReadCall, type ValueCall } from '../routes/value-calls.js';
 import { NO_VALUE, type ValueChanges } from '../routes/value-changes.js';
 import {
@@ -19,8 +20,8 @@ import {
   departureOf,
   failedRead,
   INVALID_KEY,
-  KEEP_NEEDS_MATCH,
-  ttlOf,
+  keptExpiry,
+  ttlRuleOf,
   type Unavailable,
 } from '../routes/value-checks.js';
 import type { Waits } from '../routes/waits.js';
@@ -40,7 +41,7 @@ const NO_BODY = Buffer.alloc(0);
 const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 
 export interface CallParts {
-  readonly core: Pick<Core, 'store' | 'gossip' | 'serving' | 'tree'>;
+  readonly core: Pick<Core, 'store' | 'gossip' | 'serving' | 'tree' | 'ttl'>;
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
   readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
   readonly changes: Pick<ValueChanges, 'start'>;
@@ -148,7 +149,7 @@ export class SessionCalls {
     const { id, operation, body } = call;
     let condition: Condition | undefined;
     let value: Uint8Array;
-    if (operation === OPERATIONS.PUT) {
+    if (operation === OPERATIONS.PUT || operation === OPERATIONS.EXACT_PUT) {
       // Copy the value if it is small compared with its message. A slice would keep the whole message in memory until
       // the write reaches its quorum.
       value = 2 * body.length < body.buffer.byteLength ? Buffer.from(body) : body;
@@ -157,11 +158,15 @@ export class SessionCalls {
       if (!change.ok) return session.answer(call.operation, this.#invalid(call, change.detail ?? 'Invalid condition'));
       ({ condition, value } = change.value);
     }
-    const ttl = ttlOf(operation === OPERATIONS.CHANGE_KEEPING_EXPIRY ? KEEP_TTL : call.ttlSeconds, condition);
-    if (ttl === undefined)
-      return session.answer(call.operation, this.#invalid(call, `Invalid condition: ${KEEP_NEEDS_MATCH}`));
+    const isExact = operation === OPERATIONS.EXACT_PUT || operation === OPERATIONS.EXACT_CHANGE;
+    const ttl =
+      operation === OPERATIONS.CHANGE_KEEPING_EXPIRY
+        ? keptExpiry('condition', condition)
+        : grantTtl(ttlRuleOf(condition), this.#parts.core.ttl, call.ttlSeconds, isExact);
+    if (!ttl.ok) return session.answer(operation, this.#invalid(call, ttl.detail ?? 'Invalid ttl'));
     session.begin();
-    this.#parts.changes.start(declared, key, value, ttl, condition, { session, id, operation, key }, this.#endChange);
+    const pending = { session, id, operation, key };
+    this.#parts.changes.start(declared, key, value, ttl.value, condition, pending, this.#endChange);
   }
 
   readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {

@@ -23,6 +23,7 @@ import { InFlight } from '../../../src/node/http/connections.js';
 import { createSelf } from '../../../src/node/identity.js';
 import { createOmega, type Omega } from '../../../src/node/omega-io/create-omega.js';
 import { PeerHandler } from '../../../src/node/routes/peer-handler.js';
+import { grantTtl, TTL_RULES } from '../../../src/node/routes/ttls.js';
 import type { StepListener } from '../../../src/node/shutdown.js';
 import { drainAndStop } from '../../../src/node/shutdown.js';
 import { waitingOf } from '../../../src/node/status/readiness.js';
@@ -314,7 +315,9 @@ export class SimNode implements SimHost {
 
   async put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<PutStatus> {
     if (this.refusesClients) return 503;
-    return this.#writes.during(async () => STATUS[await this.core.gossip.writer.write(key, bytes, ttlSeconds)]);
+    const ttl = grantTtl(TTL_RULES.plain, this.core.ttl, ttlSeconds, false);
+    if (!ttl.ok) throw new Error(ttl.detail);
+    return this.#writes.during(async () => STATUS[await this.core.gossip.writer.write(key, bytes, ttl.value)]);
   }
 
   get(key: string): HeldValue | undefined {

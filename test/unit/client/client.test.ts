@@ -171,7 +171,10 @@ test('rejects bad arguments with a helpful message and sends nothing', async () 
   const ring: object[] = [];
   ring.push(ring);
   const mistakes: readonly [unknown, RegExp][] = [
-    [repram.put('k', 'v', { tll: 60 } as object), /^unknown option 'tll' for put; valid options are ttl, signal$/],
+    [
+      repram.put('k', 'v', { tll: 60 } as object),
+      /^unknown option 'tll' for put; valid options are ttl, exactTtl, signal$/,
+    ],
     [repram.put('k', 'v', 60 as unknown as object), /^options for put must be an object, got 60/],
     [
       repram.put('k', 'v', { ttl: '10 minutes' }),

@@ -9,7 +9,7 @@ const after = (ms: number, json: object): Promise<Response> =>
 const taken = (waitedMs: number) => ({
   task: { id: 'a', attempts: 1, fence: 1, value: 'x', lease: 3, waited_ms: waitedMs },
 });
-const queue = () => connect('http://a').queue('jobs', { lease: '1h' });
+const queue = () => connect('http://a', { onWarning() {} }).queue('jobs', { lease: '1h' });
 const calls = (name: string) => asked.filter(({ path }) => path.includes(name));
 
 test('a lease has the length that the node granted, and starts after the wait', async () => {

@@ -62,7 +62,7 @@ export class Applier {
    * Stores a client's write under a new version. `origin` is this node's id. Returns `undefined` if the store is full.
    */
   create(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number): Entry | undefined {
-    const ttl = clampTtl(ttlSeconds, this.#ttl);
+    const ttl = Math.min(ttlSeconds, this.#ttl.maxSeconds);
     const version = this.#clock.version(origin, this.#store.lastVersion(key));
     const createdMs = this.#clock.nowMs();
     const entry = { key, bytes, createdMs, ttlSeconds: ttl, expiresAtMs: createdMs + ttl * 1000, version };

@@ -167,7 +167,7 @@ export class Writer {
 
   /**
    * Writes one value. The caller must not modify `bytes` afterwards. `bytes` may be a view of a larger buffer.
-   * `ttlSeconds` is clamped to the allowed range.
+   * `ttlSeconds` is cut to this node's maximum. The caller applies any minimum.
    *
    * @param onDone called once, possibly synchronously
    */

@@ -43,7 +43,10 @@ describe('claim', () => {
 
   test('warns if the node changed the TTL', async () => {
     const ran = await run({ client: giving().client }, 'claim', 'k', '--ttl', '1m', ...node(''));
-    expect(ran).toMatchObject({ code: 0, stderr: 'repram-node: the node lowered the TTL from 60 s to 10 s\n' });
+    expect(ran).toMatchObject({
+      code: 0,
+      stderr: 'repram-node: the node lowered the TTL from 60 s to 10 s because of its --max-ttl\n',
+    });
   });
 
   test('does not run the command if another client holds the claim', async () => {

@@ -112,7 +112,7 @@ describe('put', () => {
     const world = { answer: () => answer(201, 'OK', { 'x-original-ttl': ttl }) };
     const ran = await run(world, 'put', 'k', 'v', '--ttl', '1m', '--json');
     expect(JSON.parse(ran.stdout)).toMatchObject({ outcome: 'stored', ttl: Number(ttl) });
-    expect(ran.stderr).toBe(`repram-node: the node ${how} the TTL from 60 s to ${ttl} s\n`);
+    expect(ran.stderr).toContain(`repram-node: the node ${how} the TTL from 60 s to ${ttl} s because of its --m`);
   });
 
   test('sends an empty argument as an empty value', async () => {

@@ -8,16 +8,22 @@ function kindOf({ headers }: FetchCall): string {
   return headers['if-match'] ? 'replace' : headers['if-none-match'] ? 'create' : 'put';
 }
 
-const writes = () => asked.filter(({ method }) => method === 'PUT').map((call) => `${kindOf(call)} ${call.ms}`);
+/** The writes without an exact TTL. */
+const writes = () =>
+  asked
+    .filter(({ method, path }) => method === 'PUT' && !path.includes('exact:'))
+    .map((call) => `${kindOf(call)} ${call.ms}`);
 
 function stored(ttl: number, more: object = {}): Response {
   return new Response('OK', { status: 201, headers: { etag: '"1"', 'x-original-ttl': `${ttl}`, ...more } });
 }
 
-/** A node with a TTL range of 300 to 600 s. `conditional` may override its response to a conditional write. */
+/** A 0.3.0 node with a TTL range of 300 to 600 s. `conditional` may override its response to a conditional write. */
 function useNode(conditional: (call: FetchCall) => Response | undefined = () => undefined): void {
   answerWith((call) => {
     if (call.method !== 'PUT') return new Response('healthy');
+    const [exact] = /exact:\d+/.exec(call.path) ?? [];
+    if (exact) return new Response(`Invalid ttl "${exact}": expected a positive duration`, { status: 400 });
     const ttl = Math.min(600, Number(/ttl=(\d+)/.exec(call.path)?.[1] ?? 600));
     if (kindOf(call) === 'put') return stored(Math.max(300, ttl));
     return conditional(call) ?? stored(ttl, { 'x-fencing-number': '7' });
@@ -32,6 +38,22 @@ async function start(ttl: number) {
   onTestFinished(() => presence.stop());
   return { presence, onWarning };
 }
+
+test('keep uses only plain writes with an exact TTL, even after an outage', async () => {
+  answerWith(({ ms }) => (ms > 0 && ms < 5000 ? undecided() : stored(6)));
+  await start(6);
+  await vi.advanceTimersByTimeAsync(10_000);
+  const puts = asked.filter(({ method }) => method === 'PUT');
+  expect([...new Set(puts.map((call) => `${kindOf(call)} ${call.path}`))]).toEqual(['put /v1/data/k?ttl=exact:6']);
+});
+
+test.each(['put', 'create', 'keep'] as const)('%s fails if the node lacks or ignores exactTtl', async (method) => {
+  const call = () => connect('a', { exactTtl: true })[method]('k', 'v', { ttl: 6 });
+  useNode();
+  await expect(call()).rejects.toThrow('has no exact TTLs; upgrade it');
+  answerWith((sent) => (sent.method !== 'PUT' ? new Response('healthy') : stored(3600, { 'x-fencing-number': '7' })));
+  await expect(call()).rejects.toThrow('for 3600 s instead of exactly 6 s');
+});
 
 test('keep switches to conditional writes if the node raises its TTL', async () => {
   useNode();
@@ -97,10 +119,12 @@ test('keep reports the longer TTL of an older node, and renews at that pace', as
   await vi.advanceTimersByTimeAsync(100_000);
   expect(presence.ttl).toBe(300);
   expect(writes()).toEqual(['put 0', 'replace 0', 'replace 100000', 'put 100000']);
-  expect(onWarning.mock.calls).toEqual([['the node stored "k" for 300 s instead of 6 s because of its --min-ttl']]);
+  expect(onWarning.mock.calls).toEqual([
+    ['the node stored "k" for 300 s instead of 6 s because of its --min-ttl; the option exactTtl allows a shorter TTL'],
+  ]);
 });
 
-test.each(['put', 'create', 'claim', 'keep'] as const)('%s warns once per client about a cut TTL', async (method) => {
+test.each(['put', 'create', 'claim', 'keep'] as const)('%s warns once about each cut TTL', async (method) => {
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
   onTestFinished(() => warn.mockRestore());
   useNode();
@@ -109,8 +133,10 @@ test.each(['put', 'create', 'claim', 'keep'] as const)('%s warns once per client
   await Promise.all([call(), call(400)]);
   expect(warn).not.toHaveBeenCalled();
   expect([(await call(900))?.ttl, (await call(800))?.ttl]).toEqual([600, 600]);
+  await call(900);
   expect(warn.mock.calls).toEqual([
     ['repram: the node stored "k" for 600 s instead of 900 s because of its --max-ttl'],
+    ['repram: the node stored "k" for 600 s instead of 800 s because of its --max-ttl'],
   ]);
 });
 

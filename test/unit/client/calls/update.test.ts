@@ -93,7 +93,7 @@ test('update checks its arguments before it sends anything', async () => {
   const repram = connect('a');
   await expect(repram.update('k', 1 as never)).rejects.toBeInstanceOf(BadUsage);
   await expect(repram.update('k', increment, { initialTtl: 'keep' })).rejects.toThrow(/^option 'initialTtl'/);
-  await expect(repram.update('k', increment, { ttl: 1.5 })).rejects.toThrow(/^option 'ttl'/);
+  await expect(repram.update('k', increment, { ttl: -1 })).rejects.toThrow(/^option 'ttl'/);
   expect(asked).toEqual([]);
 });
 

@@ -1,0 +1,39 @@
+"""Reports that a node granted a different TTL than a call asked for."""
+
+from __future__ import annotations
+
+import logging
+from typing import Dict, Literal, Optional, Tuple
+
+Kind = Literal["value", "counter", "task", "lease"]
+
+_SUBJECTS = {"value": "TTL of", "counter": "TTL of counter", "task": "TTL of task", "lease": "lease on task"}
+_ADVICE = {"raised": "--min-ttl; exact_ttl=True allows a shorter TTL", "cut": "--max-ttl"}
+
+# A program that computes its TTLs could otherwise get a warning for every call.
+_MAX_WARNINGS = 10
+
+
+def adjustment(asked: Optional[int], given: int) -> Optional[str]:
+    if asked is None or asked == given:
+        return None
+    return "raised" if given > asked else "cut"
+
+
+class TtlWarnings:
+    """Logs changed TTLs, because few programs look at the result of a call."""
+
+    def __init__(self) -> None:
+        # Up to `_MAX_WARNINGS` requested TTLs for each kind of call and each of the two limits.
+        self._reported: Dict[Tuple[Kind, str], Dict[Optional[int], object]] = {}
+
+    def check(self, kind: Kind, name: str, asked: Optional[int], given: int) -> None:
+        how = adjustment(asked, given)
+        if how is None:
+            return
+        # `setdefault` is atomic, so only one thread warns. A lock could stay taken after a fork.
+        reported, ours = self._reported.setdefault((kind, how), {}), object()
+        if len(reported) < _MAX_WARNINGS and reported.setdefault(asked, ours) is ours:
+            # Not `warnings.warn`, which can be set to raise, although the call has succeeded.
+            message = "repram: the node %s the %s %r from %d s to %d s (see its %s)"
+            logging.getLogger("repram").warning(message, how, _SUBJECTS[kind], name, asked, given, _ADVICE[how])

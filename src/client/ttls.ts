@@ -1,0 +1,92 @@
+import { MAX_WIRE_TTL_S } from '../gossip/basics/limits.js';
+import { KEEP_TTL } from '../gossip/wire/conditional-change.js';
+import { notADuration } from './arguments.js';
+import { BadUsage, Refused } from './errors.js';
+import { EXACT_PREFIX, parseLifetime } from './http-api.js';
+import type { TtlOptions } from './types.js';
+
+// How every call asks for a TTL, and reports that the node granted a different one.
+
+type ExactTtl = `${typeof EXACT_PREFIX}${number}`;
+
+/** A TTL as it is sent: seconds, exact seconds, `keep`, or `undefined` for the node's default. */
+export type AskedTtl = number | ExactTtl | typeof KEEP_TTL | undefined;
+
+/** Rounds a TTL up to whole seconds, the only form older nodes accept. Throws `BadUsage` if it is invalid. */
+export function lifetime(ttl: unknown, name = 'ttl'): number {
+  if (ttl === KEEP_TTL)
+    throw new BadUsage(`option '${name}' must be a duration here; only the 'ttl' of replace and update can be 'keep'`);
+  if (typeof ttl === 'string') return Math.min(parseLifetime(ttl) ?? notADuration(name, ttl), MAX_WIRE_TTL_S);
+  if (typeof ttl !== 'number' || !Number.isFinite(ttl) || ttl <= 0) return notADuration(name, ttl);
+  // Round to milliseconds first, so that a floating-point error doesn't add a second.
+  return Math.min(Math.ceil(Math.round(ttl * 1000) / 1000) || 1, MAX_WIRE_TTL_S);
+}
+
+export function optionalLifetime(name: string, duration: unknown): number | undefined {
+  return duration === undefined ? undefined : lifetime(duration, name);
+}
+
+/** Returns the option `exactTtl`, or else the setting of the client or queue. */
+export function wantsExact({ exactTtl }: TtlOptions, byDefault: boolean): boolean {
+  if (exactTtl === undefined || typeof exactTtl === 'boolean') return exactTtl ?? byDefault;
+  throw new BadUsage("option 'exactTtl' must be true or false; pass the duration as usual");
+}
+
+export function askedTtl(name: string, duration: unknown, exactly: boolean): AskedTtl {
+  const seconds = optionalLifetime(name, duration);
+  return exactly && seconds !== undefined ? `${EXACT_PREFIX}${seconds}` : seconds;
+}
+
+/** Like `askedTtl`, for a write that replaces a value and can therefore keep its expiry. */
+export function askedTtlOrKeep(ttl: unknown, exactly: boolean): AskedTtl {
+  return ttl === KEEP_TTL ? ttl : askedTtl('ttl', ttl, exactly);
+}
+
+export function isExact(ttl: AskedTtl): ttl is ExactTtl {
+  return typeof ttl === 'string' && ttl !== KEEP_TTL;
+}
+
+export function secondsIn(ttl: AskedTtl): number | undefined {
+  if (isExact(ttl)) return Number(ttl.slice(EXACT_PREFIX.length));
+  return ttl === KEEP_TTL ? undefined : ttl;
+}
+
+/** Older nodes ignore a TTL that they can't parse, and an attached node's parent may have a lower maximum. */
+export function checkExact(key: string, asked: AskedTtl, given: number): void {
+  if (!isExact(asked) || secondsIn(asked) === given) return;
+  const message = `the node stored ${JSON.stringify(key)} for ${given} s instead of exactly ${secondsIn(asked)} s`;
+  throw new Refused(`${message}; upgrade the nodes, and give them the same --max-ttl`, 400);
+}
+
+/** The subject of each kind of warning. */
+const SUBJECTS = {
+  value: 'stored',
+  counter: 'keeps the counter',
+  task: 'keeps the task',
+  lease: 'leased the task',
+} as const;
+
+/** A program that computes its TTLs could otherwise get a warning for every call. */
+const MAX_WARNINGS = 10;
+
+/** Warns about changed TTLs, because few programs look at the result of a call. */
+export class TtlWarnings {
+  readonly #warn: (message: string) => void;
+  /** Up to `MAX_WARNINGS` requested TTLs for each kind of call and each of the two limits. */
+  readonly #reported = new Map<string, Set<number>>();
+
+  constructor(warn: (message: string) => void) {
+    this.#warn = warn;
+  }
+
+  check(kind: keyof typeof SUBJECTS, name: string, ttl: AskedTtl, given: number): void {
+    const asked = secondsIn(ttl);
+    if (asked === undefined || asked === given) return;
+    const limit = given > asked ? '--min-ttl; the option exactTtl allows a shorter TTL' : '--max-ttl';
+    const reported = this.#reported.get(kind + limit) ?? new Set();
+    if (reported.has(asked) || reported.size >= MAX_WARNINGS) return;
+    this.#reported.set(kind + limit, reported.add(asked));
+    const subject = `${SUBJECTS[kind]} ${JSON.stringify(name)}`;
+    this.#warn(`the node ${subject} for ${given} s instead of ${asked} s because of its ${limit}`);
+  }
+}
