@@ -1863,6 +1863,12 @@ class HungNode(unittest.TestCase):
             list(threads.map(lambda case: use(*case), cases))
         self.assertIsNone(connect(URLS[0]).get("deadline"))
 
+    def test_first_take_does_not_wait_on_it(self):
+        connect(URLS[0]).queue("first-take").add("x")
+        began = time.monotonic()
+        connect([URLS[2], URLS[0]]).queue("first-take").take(wait=60).done()
+        self.assertLess(time.monotonic() - began, 15)
+
     def test_stays_with_a_suspect_that_responds(self):
         nodes = connect(URLS)._calls.nodes
         with mock.patch("repram._nodes._HANGS", 20):

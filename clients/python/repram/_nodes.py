@@ -271,6 +271,10 @@ class Nodes:
 
     async def _ask_one(self, url: str, call: Call, end: float, patience: float) -> Answer:
         is_well = partial(self._is_well, url)
+        # A first take would spend its whole wait on a frozen node.
+        if call.waits and call.method == "POST" and self.can_fail_over and url not in self._heard:
+            health = call.health_check()
+            await self._request(url, health, Attempt(health, min(end, call.clock.now() + patience) - call.waits))
         if not call.changes:
             return await self._request(url, call, Attempt(call, end, patience, is_well))
         if self._heard.get(url, -inf) < now() - SURE:

@@ -285,8 +285,10 @@ export class Nodes {
    */
   async #askOnce(url: string, call: NodeRequest, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     const startMs = performance.now();
-    if (!call.isRenewal && !isOnQueue(call) && this.#wasIdle(url)) {
-      const health = await this.#askOne(url, { method: 'GET', path: HEALTH_PATH, signal: call.signal }, ms, hangsMs);
+    if (this.#needsCheck(url, call)) {
+      const { signal, waitsMs = 0 } = call;
+      const check = { method: 'GET', path: HEALTH_PATH, signal } as const;
+      const health = await this.#askOne(url, check, ms - waitsMs, hangsMs - waitsMs);
       if (health instanceof Error) return health;
       if (health.isCutOff && (await this.betterThan(url, call.signal)) !== undefined) {
         return new NotReachable(`${url} is cut off from its cluster`);
@@ -304,6 +306,12 @@ export class Nodes {
     }
     if (call.job !== undefined) this.avoid(url);
     throw new OutcomeUnknown(`${doubtAbout(call)}: ${(fault as Error).message}`, { cause: fault });
+  }
+
+  /** Calls on queues are safe to repeat. But a first take would spend its whole wait on a frozen node. */
+  #needsCheck(url: string, call: NodeRequest): boolean {
+    if (isOnQueue(call)) return call.waitsMs !== undefined && this.canFailOver && !this.#pulse.hasHeard(url);
+    return !call.isRenewal && this.#wasIdle(url);
   }
 
   #wasIdle(url: string): boolean {

@@ -63,6 +63,11 @@ test.each(['status', 'peers'])('%s leaves a frozen node after a second, and says
   expect(JSON.parse(ran.stdout)).toMatchObject({ node_id: 'b' });
 });
 
+test('work sends no waiting take to a node that has never answered', async () => {
+  const { calls } = await runWithFirstDead('work q -- true');
+  expect(new Set(calls.filter(({ origin }) => origin === A).map(({ path }) => path))).toEqual(new Set(['/v1/health']));
+});
+
 test('drain ends when a frozen node times out', async () => {
   const frozen = ({ path }: { readonly path: string }) =>
     path.endsWith('wait=true') ? new Promise<never>(() => undefined) : failing('ETIMEDOUT')();

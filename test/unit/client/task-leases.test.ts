@@ -55,7 +55,9 @@ test('a long wait takes several polls', async () => {
 });
 
 test('work outlasts an outage, even if the only node that answers is too old', async () => {
-  answerWith(({ host }) => (host === 'old' ? new Response('Not found', { status: 404 }) : unreached()));
+  const old = (path: string) =>
+    path === '/v1/health' ? Response.json({}) : new Response('Not found', { status: 404 });
+  answerWith(({ host, path }) => (host === 'old' ? old(path) : unreached()));
   const [stop, onError] = [new AbortController(), vi.fn()];
   const working = connect('http://old,http://new')
     .queue('jobs')
