@@ -151,7 +151,7 @@ describe('the tools', () => {
   });
 
   test.each([
-    ['repram_store', { data: 'x', ttl: 60 }, 'unknown argument ttl; did you mean ttl_seconds?'],
+    ['repram_store', { data: 'x', ttl: 60 }, 'unknown argument ttl; did you mean ttl_seconds or exact_ttl?'],
     ['repram_store', { key: 'k', data: 'x', keep_expiry: true }, 'keep_expiry requires only_if_version'],
     ['repram_store', { data: 'x', only_if_version: '"1"' }, 'only_if_version requires key'],
     ['repram_wait', {}, 'specify either key or prefix, but not both'],

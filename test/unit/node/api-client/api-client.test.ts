@@ -34,7 +34,7 @@ test('sends a TTL in seconds, which older nodes also understand', async () => {
 
 test('rejects an invalid TTL or id without sending a request', async () => {
   const { client, calls } = bench(() => ({}));
-  const lifetimes = [{ ttl: 'soon' }, { ttl: '' }, { ttlSeconds: 0 }, { ttlSeconds: 1.5 }, { ttlSeconds: Number.NaN }];
+  const lifetimes = [{ ttl: 'soon' }, { ttl: '' }, { ttlSeconds: 0 }, { ttlSeconds: -1 }, { ttlSeconds: Number.NaN }];
   const mistakes = [
     ...lifetimes.map((options) => client.put('k', new Uint8Array(), options)),
     ...['', 'a\nb', '\ud800', 'x'.repeat(257)].flatMap((id) => [
