@@ -1,5 +1,13 @@
 import { compareVersions, type Version } from '../basics/version.js';
-import { type Decided, INHERITED_MARK, isLive, MAX_FORMER, type Told } from '../wire/votes.js';
+import {
+  type Decided,
+  INHERITED_MARK,
+  isLive,
+  MAX_FORMER,
+  MIN_FORMER,
+  type Told,
+  VOTE_TIMEOUT_MS,
+} from '../wire/votes.js';
 
 /** The voters' replies about one key, combined. */
 export interface KeyState {
@@ -46,9 +54,10 @@ export function lineageOf(decided: Decided | undefined): readonly Version[] {
   return decided === undefined ? [] : [decided.version, ...decided.former];
 }
 
-/** Returns the history for the value that replaces `newest`. */
+/** Returns the history for the value that replaces `newest`. Only a busy key needs a long one, which costs memory. */
 export function formerOf(newest: Decided | undefined, length: number = MAX_FORMER): readonly Version[] {
-  return lineageOf(newest).slice(0, length);
+  const recentMs = (newest?.version.ms ?? 0) - VOTE_TIMEOUT_MS;
+  return lineageOf(newest).filter(({ ms }, at) => at < MIN_FORMER || (at < length && ms > recentMs));
 }
 
 export function isSame(a: Version, b: Version | undefined): boolean {

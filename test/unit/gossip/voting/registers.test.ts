@@ -248,3 +248,15 @@ test('learning an old decision does not shorten the memory of a fresh promise', 
   registers.page();
   expect(registers.mayOvertake('k', ballot(clock.clusterMs() - 1))).toBe(true);
 });
+
+test('a key has a long history only while it is busy', async () => {
+  const { time, write, registers } = voterWithStore(1_000_000);
+  const historyAfter = async (pauseMs) => {
+    for (let count = 0; count < 40; count++) {
+      time.advance(pauseMs);
+      await write('k', 60);
+    }
+    return registers.get('k').decided.former.length;
+  };
+  expect([await historyAfter(5), await historyAfter(500)]).toEqual([32, 8]);
+});
