@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { type AddressInfo, createConnection, createServer as createTcpServer, type Socket } from 'node:net';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../scripts/lib/node-process.js';
-import { clientOf } from '../../src/cli/api-clients.js';
+import { clientsOf } from '../../src/cli/api-clients.js';
 import { clusterClient } from '../../src/cli/cluster-client.js';
 import { messageOf } from '../../src/cli/errors.js';
 import { createClient } from '../../src/client/create-client.js';
@@ -43,14 +43,14 @@ const unused = () => Promise.reject(new Error('ignored NODE_USE_ENV_PROXY'));
 
 /** Returns both clients that commands use: the one of `status` and `events`, and the one of `get` and `watch`. */
 async function clients(url: string, HTTP_PROXY = `me:pw@127.0.0.1:${portOf(proxy)}`, timeout = 60_000) {
-  const io: Parameters<typeof clientOf>[0] = {
+  const io: Parameters<typeof clientsOf>[0] = {
     env: { NODE_USE_ENV_PROXY: '1', HTTP_PROXY },
     request: unused,
     openStream: unused,
     pause: unused,
     connect: async (nodes, options, exchange) => createClient(nodes, { fetch: unused, ...options }, exchange),
   };
-  return { api: clientOf(io, { url, timeout }), client: await clusterClient(io, { url, timeout }) };
+  return { api: clientsOf(io, { url, timeout })[0], client: await clusterClient(io, { url, timeout }) };
 }
 
 type Clients = Awaited<ReturnType<typeof clients>>;
