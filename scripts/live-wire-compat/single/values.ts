@@ -157,10 +157,11 @@ export const ttlGroup = group<Subject>('Time to live', {
     expectEqual(await subject.originalTtl(subject.key('ttl-both')), byQuery, '?ttl= with X-TTL');
     return passed();
   },
-  'ttl.garbage: A TTL that is not a positive integer falls back to the default or is rejected with 400 (Client API: PUT)':
+  'ttl.garbage: A TTL that is not a positive integer is rounded up, gets the default or is rejected with 400 (Client API: PUT)':
     async (subject) => {
       const expected = await subject.clampedTtl(DEFAULT_TTL_S);
       const found = new Deviations();
+      const rounded = new Map([['1.5', await subject.clampedTtl(2)]]);
       const probes = ['abc', '-5', '0', '1.5', '1e3', '0x10', '٣'];
       for (const [index, text] of probes.entries()) {
         const key = subject.key(`ttl-garbage-${index}`);
@@ -169,7 +170,7 @@ export const ttlGroup = group<Subject>('Time to live', {
         expect(status === 201 || status === 202, `?ttl=${text}: ${status}`);
         const ttl = await subject.originalTtl(key);
         if (text === 'abc' || text === '-5') expectEqual(ttl, expected, `?ttl=${text}`);
-        found.unless(ttl === expected, `?ttl=${text} became ${ttl}`);
+        found.unless(ttl === rounded.get(text) || ttl === expected, `?ttl=${text} became ${ttl}`);
       }
       return found.verdict(subject.strict);
     },
