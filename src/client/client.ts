@@ -198,7 +198,7 @@ export class Client implements Repram {
     key: string,
     body: RequestBody,
     sent: AskedTtl,
-    { signal, timeoutMs }: Pick<NodeRequest, 'signal' | 'timeoutMs'>,
+    { signal, timeoutMs, hasFallback }: Pick<NodeRequest, 'signal' | 'timeoutMs' | 'hasFallback'>,
   ): Promise<Written> {
     const path = dataPath(key);
     const asked = secondsIn(sent);
@@ -207,6 +207,7 @@ export class Client implements Repram {
       method: 'PUT',
       path: path + query,
       value: { key, ttl: sent },
+      hasFallback,
       body,
       signal,
       timeoutMs,

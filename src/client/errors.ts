@@ -155,6 +155,11 @@ export class TooOld extends Refused {
 const EXACT_UNKNOWN = /returned 400: Invalid \w+ "exact:\d+"/;
 const EXACT_HINT = " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)";
 
+/** Whether the node's release lacks the call or exact TTLs. It changed nothing, and another node may be upgraded. */
+export function needsUpgrade(error: Error): boolean {
+  return error instanceof TooOld || (error instanceof Refused && error.message.endsWith(EXACT_HINT));
+}
+
 const NOTHING = new Uint8Array(0);
 
 /** @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one */

@@ -51,7 +51,7 @@ export function secondsIn(ttl: AskedTtl): number | undefined {
   return ttl === KEEP_TTL ? undefined : ttl;
 }
 
-/** Older nodes ignore a TTL that they can't parse, and an attached node's parent may have a lower maximum. */
+/** Older nodes ignore a TTL that they can't parse, and a parent up to 0.3.0 doesn't announce its maximum. */
 export function checkExact(key: string, asked: AskedTtl, given: number): void {
   if (!isExact(asked) || secondsIn(asked) === given) return;
   const message = `the node stored ${JSON.stringify(key)} for ${given} s instead of exactly ${secondsIn(asked)} s`;

@@ -126,7 +126,13 @@ function buildDataPlane(
     ageBound,
     clock,
     store,
-    ttl,
+    // What clients are granted. An attached node can't promise more than its parent keeps.
+    ttl: {
+      minSeconds: ttl.minSeconds,
+      get maxSeconds(): number {
+        return Math.min(ttl.maxSeconds, tree.transient.parentMaxTtlSeconds);
+      },
+    },
     transport,
     gossip,
     jobs: new Jobs({ ...ports, store }, self, gossip, config.writeTimeoutMs),

@@ -50,6 +50,8 @@ export interface FrameExtension {
    * parent confirms that it does.
    */
   readonly majority?: true;
+  /** In a welcome, the parent's `--max-ttl`. Earlier releases don't send it. */
+  readonly maxTtlSeconds?: number;
 }
 
 /** A potential parent. */

@@ -430,6 +430,25 @@ class Values(unittest.TestCase):
                 self.assertEqual(caught.exception.retry_after, 3600)
         self.assertEqual(len(paths), 5)
 
+    def test_looks_for_a_node_with_exact_ttls(self):
+        stored, rejected = (201, {"X-Original-TTL": 6}, ""), (400, {}, 'Invalid ttl "exact:6"')
+        with served(stand_in(lambda _, path: rejected if "exact" in path else stored)) as old:
+            with served(stand_in(lambda *_: stored)) as new:
+                self.assertEqual(connect([old, new]).put("k", 1, 6, exact_ttl=True).ttl, 6)
+            with self.assertRaisesRegex(repram.Refused, "has no exact TTLs") as caught:
+                connect(old).put("k", 1, 6, exact_ttl=True)
+            self.assertEqual(caught.exception.status, 400)
+            with served(stand_in(lambda *_: (500, {}, ""))) as broken, connect([old, broken]) as client:
+                self.assertEqual(client.keep("k", 1, ttl=6).ttl, 6)
+
+    def test_work_reports_a_block_once_even_after_another_error(self):
+        down, block = repram.NotReachable("down"), repram.Busy("", 503, "this key is blocked for 60 min", True, 3600)
+        errors = []
+        faults = [down] * 3 + [block] * 6 + [repram._errors.Ended()] * 3
+        with mock.patch("repram._work.TaskLease.take", side_effect=faults), mock.patch("repram._work.PAUSE", 0.001):
+            connect(URLS[0]).queue("q").work(print, concurrency=3, on_error=lambda error, _: errors.append(error))
+        self.assertEqual(errors.count(block), 1)
+
     def test_asks_again_soon_if_it_can_wait_out_a_block(self):
         answers = [(400, {}, "asked again"), (503, {"Retry-After": "3600"}, "this key is blocked for 60 min")] * 3
 

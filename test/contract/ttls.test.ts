@@ -137,3 +137,22 @@ test('every MCP tool that takes a TTL reports a change, and takes exact_ttl', as
     expect(await run(args, context), name).toHaveProperty('ttl_warning');
   }
 });
+
+test("an attached node grants no more than its parent's maximum", async () => {
+  const peers = [{ host: '127.0.0.1', port: node.port }];
+  const attached = await startTestNode({ inbound: 'false', peers, maxTtlSeconds: 60 * MAX });
+  onTestFinished(() => attached.stop());
+  await vi.waitUntil(async () => (await fetch(`${attached.url}/readyz`)).ok, 10_000);
+  const { client } = attached;
+  const exact = { ttl: '30d', exactTtl: true };
+  for (const call of [
+    () => client.put('long', 1, exact),
+    () => client.create('long', 1, exact),
+    () => client.increment('long', { initialTtl: '30d', exactTtl: true }),
+    () => client.queue('long').add(1, exact),
+  ])
+    await expect(call()).rejects.toThrow(`at most ${MAX} s`);
+  expect(await client.get('long')).toBeUndefined();
+  const added = await fetch(`${attached.url}/v1/queues/long/add?ttl=30d`, { method: 'POST', body: 'x' });
+  expect(await added.json()).toMatchObject({ ttl: MAX });
+});

@@ -123,9 +123,12 @@ class Calls:
         finally:
             turn.end()
 
-    async def put(self, key: str, body: bytes, asked: Optional[int], warns: bool = True) -> Written:
+    async def put(
+        self, key: str, body: bytes, asked: Optional[int], warns: bool = True, has_fallback: bool = False
+    ) -> Written:
         path = path_of(key) + ("" if asked is None else f"?ttl={self.ttl_text(asked)}")
-        answer = told = await self.nodes.ask(Call("PUT", path, self.open, body=self.encrypted(key, body)))
+        call = Call("PUT", path, self.open, body=self.encrypted(key, body), has_fallback=has_fallback)
+        answer = told = await self.nodes.ask(call)
         if "x-original-ttl" not in answer.headers:
             # Older nodes report the TTL only on reads.
             told = await self.nodes.ask(Call("HEAD", path_of(key), self.open))
@@ -235,7 +238,7 @@ class Calls:
         """Reports and returns how the node changed the TTL of a value."""
         how = adjustment(asked, given)
         if how and self.exact_ttl:
-            # Older nodes ignore a TTL that they can't parse, and an attached node's parent may have a lower maximum.
+            # Older nodes ignore a TTL that they can't parse, and a parent up to 0.3.0 doesn't announce its maximum.
             advice = "upgrade the nodes, and give them the same --max-ttl"
             raise Refused(f"the node stored {key!r} for {given} s instead of exactly {asked} s; {advice}", 400)
         if warns:

@@ -83,7 +83,7 @@ class Busy(Refused):
 
 
 class Outdated(Refused):
-    """The node's release doesn't have this call."""
+    """The node's release doesn't have this call, or exact TTLs."""
 
 
 class TimeUp(OSError):

@@ -6,7 +6,7 @@ import ssl
 import urllib.parse
 from math import inf
 
-from ._errors import Busy, ClientError, Full, NotReachable, Refused, TooLarge
+from ._errors import Busy, ClientError, Full, NotReachable, Outdated, Refused, TooLarge
 from ._proxies import proxy_for
 from ._request import Answer
 
@@ -57,6 +57,7 @@ def refusal(url: str, answer: Answer) -> ClientError:
         message += " (set REPRAM_CLIENT_TOKEN to a valid token)"
     elif status == 400 and words.startswith("Invalid ") and ' "exact:' in words:
         message += " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)"
+        return Outdated(message, status, words, is_from_node)
     elif status == 407 and route != url:
         message += LOGIN_HELP
     elif status < 500 and not is_from_node:

@@ -110,7 +110,8 @@ class Keeper(Renewal):
     async def _write(self, body: bytes, limits: Limits, timeout: float) -> None:
         if self._asked is not None and now() >= self._exact_from:
             try:
-                await self._calls.exactly(True).under(limits.before(now() + timeout)).put(self._key, body, self._asked)
+                calls = self._calls.exactly(True).under(limits.before(now() + timeout))
+                await calls.put(self._key, body, self._asked, has_fallback=not self._must_be_exact)
                 return self._written(self._asked, self._asked)
             except Refused as error:
                 if self._must_be_exact or error.status != 400:

@@ -230,7 +230,8 @@ class Nodes:
                 return await self._leave(url, call, answer, end) if answer.is_cut_off and urls is None else answer
             except ClientError as error:
                 call.is_in_doubt |= may_have_happened(error)
-                if isinstance(error, OutcomeUnknown) or not (is_passing(error) or isinstance(error, Outdated)):
+                needs_upgrade = isinstance(error, Outdated) and not call.has_fallback
+                if isinstance(error, OutcomeUnknown) or not (is_passing(error) or needs_upgrade):
                     raise
                 call.limits.check()
                 # A node's `Busy` response explains more than a later timeout.
@@ -243,8 +244,9 @@ class Nodes:
             # would be retried forever.
             end += min(call.waits, call.clock.now() - asked)
         # An upgrade is needed only if no other node may take the call later.
-        if faults and all(isinstance(fault, Outdated) for fault in faults.values()):
-            raise Refused("; ".join(map(str, faults.values())), 404)
+        outdated = [fault for fault in faults.values() if isinstance(fault, Outdated)]
+        if outdated and len(outdated) == len(faults):
+            raise Refused("; ".join(map(str, outdated)), outdated[0].status, outdated[0].words)
         # Prefer a node's response to a connection error.
         said = [fault for fault in faults.values() if not isinstance(fault, (NotReachable, Outdated))]
         if not said:

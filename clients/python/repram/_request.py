@@ -72,6 +72,8 @@ class Call:
     clock: CallClock = field(default_factory=CallClock)
     feature: str = ""
     """'counters' or 'queues'. The voters decide these calls, and earlier releases don't have them."""
+    has_fallback: bool = False
+    """The caller can do without an exact TTL, so the call spends no time on finding an upgraded node."""
     sent_to: str = ""
     sent_at: float = 0
     """Where and when the request was last sent."""

@@ -6,6 +6,7 @@ import asyncio
 import inspect
 import logging
 import random
+import threading
 import time
 from concurrent.futures import Future
 from dataclasses import replace
@@ -26,7 +27,7 @@ _MAX_CONCURRENCY = 1000
 # The longest average pause between takes that fail, in seconds.
 _MAX_PAUSE = 8
 
-# A block can last for hours, so a worker reports it only once in this many seconds.
+# A block can last for hours, so `work` reports it only once in this many seconds.
 _BLOCK_REPORT = 30
 
 _NEEDS_ASYNCIO = "work cannot await an async function on a blocking client; use connect_async"
@@ -91,6 +92,8 @@ class Work:
         self._retry_delay = None if retry_delay is None else seconds_of("retry_delay", retry_delay, 0)
         self._halt = _Halt(stop, queue.calls.open.stop)
         self._limits = replace(queue.calls.open, stop=self._halt)
+        self._report_lock = threading.Lock()
+        self._quiet_until = now()
 
     def in_threads(self) -> None:
         """The calling thread only waits, so Ctrl-C never interrupts a task."""
@@ -114,7 +117,7 @@ class Work:
                 raise outcome
 
     async def _worker(self, kind: Type[TakenTask]) -> None:
-        pause, quiet_until = PAUSE, now()
+        pause = PAUSE
         try:
             while True:
                 try:
@@ -122,8 +125,7 @@ class Work:
                 except ClientError as error:
                     if not is_passing(error):
                         raise
-                    if not is_block(error) or now() >= quiet_until:
-                        quiet_until = now() + _BLOCK_REPORT
+                    if not is_block(error) or self._may_report_block():
                         await self._await(self._on_error(error, None))
                     await self._limits.pause(pause * random.uniform(0.5, 1.5))
                     pause = PAUSE if is_block(error) else min(2 * pause, _MAX_PAUSE)
@@ -135,6 +137,14 @@ class Work:
             pass
         finally:
             self._halt.set()
+
+    def _may_report_block(self) -> bool:
+        """All workers run into the same block, and one report is enough."""
+        with self._report_lock:
+            if now() < self._quiet_until:
+                return False
+            self._quiet_until = now() + _BLOCK_REPORT
+            return True
 
     async def _run(self, task: TakenTask) -> None:
         try:

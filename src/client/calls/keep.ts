@@ -23,7 +23,7 @@ const MAX_CONDITIONAL_MS = 5000;
 /** How long after a rejection to ask for the exact TTL again, because the node may have been upgraded. */
 const EXACT_AGAIN_MS = 60_000;
 
-type Limits = Pick<NodeRequest, 'signal' | 'timeoutMs'>;
+type Limits = Pick<NodeRequest, 'signal' | 'timeoutMs' | 'hasFallback'>;
 
 /** A value to keep, and the ways to write it. Each returns the TTL that the node granted, in seconds. */
 export interface Kept {
@@ -77,7 +77,7 @@ class Keeper {
     const limits = { signal: this.#stopped.signal, timeoutMs };
     if (kept.ttl !== undefined && performance.now() >= this.#exactFromMs) {
       try {
-        return this.#written(await kept.putExactly(body, limits));
+        return this.#written(await kept.putExactly(body, { ...limits, hasFallback: !kept.mustBeExact }));
       } catch (error) {
         if (kept.mustBeExact || !(error instanceof Refused && error.status === 400)) throw error;
         this.#exactFromMs = performance.now() + EXACT_AGAIN_MS;

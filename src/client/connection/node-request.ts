@@ -3,6 +3,8 @@ import { OPERATIONS } from '../session-format.js';
 import type { AskedTtl } from '../ttls.js';
 
 export interface NodeRequest {
+  /** The caller can do without an exact TTL, so the call spends no time on finding an upgraded node. */
+  readonly hasFallback?: boolean | undefined;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
   /** Includes the query string, except the part in `job`. */
   readonly path: string;

@@ -9,6 +9,7 @@ import {
   isPassing,
   mayHaveHappened,
   NotReachable,
+  needsUpgrade,
   OutcomeUnknown,
   refusal,
   refusalOf,
@@ -243,7 +244,7 @@ export class Nodes {
       // retried forever.
       endMs += Math.min(waitsMs, performance.now() - askedMs);
       if (!(outcome instanceof Error)) return { url, answer: outcome, endMs };
-      if (!isPassing(outcome)) throw outcome;
+      if (!mayTryOthers(call, outcome)) throw outcome;
       const former = faults.get(url);
       faults.set(url, moreTelling(former, outcome));
       askAgain(queue, url, outcome, former === undefined, endMs);
@@ -462,6 +463,10 @@ function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAn
 /** The nodes to try next, each with its earliest start on the `performance.now()` clock. */
 type Queue = { readonly url: string; readonly atMs: number }[];
 
+function mayTryOthers(call: NodeRequest, fault: Error): boolean {
+  return isPassing(fault) || (needsUpgrade(fault) && !call.hasFallback);
+}
+
 /** Requeues a failed node if a later attempt may succeed. */
 function askAgain(queue: Queue, url: string, fault: Error, isFirst: boolean, endMs: number): void {
   const nowMs = performance.now();
@@ -500,8 +505,8 @@ function isExpected({ method, value, job }: NodeRequest, status: number): boolea
 /** Picks the error to throw, preferring a node's response to a connection error. */
 function failure(faults: readonly Error[], timeoutMs: number): Error {
   // An old node is to blame only if all are old. Otherwise the call may work when another node is back.
-  const isAllOld = faults.every((fault) => fault instanceof TooOld);
-  const said = faults.find((fault) => isAllOld || !(fault instanceof NotReachable || fault instanceof TooOld));
+  const isAllOld = faults.every(needsUpgrade);
+  const said = faults.find((fault) => isAllOld || !(fault instanceof NotReachable || needsUpgrade(fault)));
   if (said instanceof Busy) return stillBusy(said, timeoutMs);
   return said ?? new NotReachable(faults.map(({ message }) => message).join('; '), { cause: faults[0]?.cause });
 }

@@ -25,8 +25,8 @@ export class Work {
   readonly #retryDelay: string | undefined;
   readonly #onError: (error: unknown, task?: Task) => unknown;
   readonly #stop = new AbortController();
-  /** When a failed take was last reported. All loops fail together, and one report is enough. */
-  #reportedMs = Number.NEGATIVE_INFINITY;
+  /** When each kind of failed take was last reported. All loops fail together, and one report is enough. */
+  readonly #reportedMs = { block: Number.NEGATIVE_INFINITY, other: Number.NEGATIVE_INFINITY };
 
   constructor(context: QueueContext, queue: string, next: NextTask, fn: (task: Task) => unknown, options: WorkOptions) {
     const warn = (error: unknown, task?: Task): void =>
@@ -70,8 +70,9 @@ export class Work {
     const { signal } = this.#stop;
     if (signal.aborted) return;
     if (!isPassing(error) || error instanceof TooOld) throw error;
-    if (performance.now() - this.#reportedMs >= (isBlock(error) ? BLOCK_REPORT_MS : REST_MS)) {
-      this.#reportedMs = performance.now();
+    const kind = isBlock(error) ? 'block' : 'other';
+    if (performance.now() - this.#reportedMs[kind] >= (kind === 'block' ? BLOCK_REPORT_MS : REST_MS)) {
+      this.#reportedMs[kind] = performance.now();
       await this.#onError(error);
     }
     await pause(REST_MS, signal).catch(() => undefined);

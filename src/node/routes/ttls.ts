@@ -37,7 +37,7 @@ export function grantTtl(rule: TtlRule, range: TtlRange, asked: number, isExact:
   if (seconds <= maxSeconds) return accept(seconds);
   return refuse(
     `Invalid ${rule.name}: cannot grant exactly ${seconds} s, because this node allows at most ${maxSeconds} s; ` +
-      'raise its --max-ttl, or ask for less',
+      "raise its --max-ttl (and its parent's, if it is attached), or ask for less",
   );
 }
 

@@ -3,6 +3,7 @@ import {
   MAX_MESSAGE_VALUES,
   MAX_REPLICA_BYTES,
   MAX_TIMESTAMP_MS,
+  MAX_WIRE_TTL_S,
 } from '../../gossip/basics/limits.js';
 import { FieldReader, isJsonObject, type JsonObject } from '../../gossip/wire/fields.js';
 import type { DecodedMessage, Message, NodeInfo } from '../../gossip/wire/message.js';
@@ -228,6 +229,7 @@ function extensionFields(extension: FrameExtension | undefined): PayloadFields |
       clock: extension.clockMs,
       redirected: extension.isRedirected,
       majority: extension.majority,
+      max_ttl: extension.maxTtlSeconds,
     }
   );
 }
@@ -242,6 +244,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.has('clock') && { clockMs: x.count('clock', MAX_TIMESTAMP_MS) }),
     ...(x.flag('redirected') && { isRedirected: true as const }),
     ...(x.flag('majority') && { majority: true as const }),
+    ...(x.has('max_ttl') && { maxTtlSeconds: x.count('max_ttl', MAX_WIRE_TTL_S) }),
   }));
   return extension === undefined ? {} : { extension };
 }

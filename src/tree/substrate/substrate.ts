@@ -21,6 +21,8 @@ export const MAX_WAITING_SOCKETS = 256;
 export interface SubstrateOptions {
   /** Maximum number of children. With 0, this node accepts no children. */
   readonly maxChildren: number;
+  /** Children learn the maximum from the welcome. */
+  readonly ttl?: { readonly maxSeconds: number };
 }
 
 /** A child has attached or detached. `cause` is the socket event that triggered the change. */
@@ -42,6 +44,7 @@ export class Substrate implements ChildListener {
   readonly #log: Log;
   readonly #self: Self;
   readonly #gossip: Gossip;
+  readonly #ttl: SubstrateOptions['ttl'];
   /** All sockets that are still connected. Bounded by the number of children plus `MAX_WAITING_SOCKETS`. */
   readonly #sockets = new Set<ChildSocket>();
   readonly #children: Children;
@@ -64,6 +67,7 @@ export class Substrate implements ChildListener {
     this.#log = ports.log;
     this.#self = self;
     this.#gossip = gossip;
+    this.#ttl = options.ttl;
     this.#children = children;
     this.#contests = new IdContests(clock, children);
     this.#admission = new ChildAdmission(ports, self, gossip, children, this.#contests);
@@ -213,7 +217,11 @@ export class Substrate implements ChildListener {
     const extension = { incarnation, instance, sentMs: clock.clusterMs(), clockMs: clock.wallMs() };
     return {
       ...welcome,
-      extension: { ...extension, ...(this.#admission.isInMajority(enclave) && { majority: true }) },
+      extension: {
+        ...extension,
+        ...(this.#ttl && { maxTtlSeconds: this.#ttl.maxSeconds }),
+        ...(this.#admission.isInMajority(enclave) && { majority: true }),
+      },
     };
   }
 

@@ -75,6 +75,7 @@ export class Transient implements Uplink, AttachmentListener {
   /** Stays small: components subscribe only while the node is being set up. */
   readonly #listeners: ((change: TransientChange) => void)[] = [];
   readonly #counters;
+  #parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
   #isUsed = false;
   #hasCaughtUp = false;
   #leftBehind: number | undefined;
@@ -116,6 +117,11 @@ export class Transient implements Uplink, AttachmentListener {
   /** True while this node has no parent, or its parent reports that it can't reach a majority. */
   get isCutOff(): boolean {
     return this.#attachment.parent === undefined || this.#attachment.isParentCutOff;
+  }
+
+  /** The last parent's `--max-ttl`, or `Infinity`. It still applies while detached, because writes wait for a parent. */
+  get parentMaxTtlSeconds(): number {
+    return this.#parentMaxTtlSeconds;
   }
 
   get hasCapacity(): boolean {
@@ -260,6 +266,8 @@ export class Transient implements Uplink, AttachmentListener {
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
     this.#quorum.attached(info, welcome);
+    // A parent in another enclave doesn't store this node's values.
+    this.#parentMaxTtlSeconds = (this.#isAskable(info) && welcome.extension?.maxTtlSeconds) || Number.POSITIVE_INFINITY;
     this.#outbox.replicas = this.#quorum.replicas;
     this.#reattachments.add(cause, durationMs);
     this.#ports.log.info('attached to a parent', {

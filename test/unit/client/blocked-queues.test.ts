@@ -25,3 +25,13 @@ test('work asks every second during a block, and reports it every 30 s', async (
   await work;
   expect([asked.length, onError.mock.calls.length]).toEqual([41, 2]);
 });
+
+test('work reports a block at once after another error', async () => {
+  const [onError, stop] = [vi.fn(), new AbortController()];
+  answerWith(() => (onError.mock.calls.length > 0 ? blocked() : new Response('full', { status: 507 })));
+  const work = connect('a').queue('q').work(vi.fn(), { onError, signal: stop.signal });
+  await vi.advanceTimersByTimeAsync(25_000);
+  stop.abort();
+  await work;
+  expect(onError.mock.calls.map(([error]) => error.name)).toEqual(['Full', 'Busy']);
+});

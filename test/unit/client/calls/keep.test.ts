@@ -167,3 +167,31 @@ test('keep warns of an outage only once the value has expired', async () => {
   await vi.advanceTimersByTimeAsync(3000);
   expect(onWarning).toHaveBeenCalledOnce();
 });
+
+const noExactTtls = () => new Response('Invalid ttl "exact:6"', { status: 400 });
+
+test.each(['put', 'create', 'keep'] as const)('%s looks for a node with exact TTLs', async (method) => {
+  answerWith((call) => {
+    if (call.method !== 'PUT') return new Response('healthy');
+    return call.host.startsWith('a') ? noExactTtls() : stored(6, { 'x-fencing-number': '7' });
+  });
+  const repram = connect(['a', 'b'], { exactTtl: true });
+  expect((await repram[method]('k', 'v', { ttl: 6 }))?.ttl).toBe(6);
+  await repram.close();
+});
+
+test('keep uses a 0.3.0 node while the other nodes are down', async () => {
+  answerWith(({ host, path }) => {
+    if (host.startsWith('b')) throw new Error('down');
+    return path.includes('exact:') ? noExactTtls() : stored(6);
+  });
+  const presence = await connect(['a', 'b']).keep('k', 'v', { ttl: 6 });
+  presence.stop();
+  expect(presence.ttl).toBe(6);
+});
+
+test('keep without a TTL accepts whatever the node grants', async () => {
+  answerWith(() => stored(600));
+  (await connect('a', { exactTtl: true }).keep('k', 'v')).stop();
+  expect(asked.map(({ path }) => path)).toEqual(['/v1/data/k?ttl=300']);
+});
