@@ -91,7 +91,8 @@ export class Coordinator {
     // Only a comparison finds out that the missing tasks are gone.
     if (this.#index.lacksTasks) void this.#hasAllTasks();
     const outcome = await this.#queues.run(call);
-    return outcome.kind === 'empty' && this.#index.isPartial ? PARTIAL : outcome;
+    if (outcome.kind !== 'empty' || !this.#index.isPartial) return outcome;
+    return (await this.#hasAllTasks()) ? this.#queues.run(call) : PARTIAL;
   }
 
   #objectionTo({ kind }: JobCall): string | undefined {

@@ -315,5 +315,6 @@ describe('stats and the list of set-aside tasks', () => {
     expect(nodes.every(({ core }) => core.store.isFull)).toBe(true);
     expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting });
     expect(await run({ kind: 'aside', queue })).toMatchObject({ tasks: [] });
+    expect(await run({ ...taking(), queue: 'unused' })).toMatchObject({ kind: 'empty' });
   });
 });

@@ -110,9 +110,10 @@ export const BEGIN_ADVICE =
 
 export const LOSS_TEXT = 'values and tasks may be lost, counters may start again, and finished tasks may run again';
 
-/** Says what is blocked, for how long and why. */
+/** Says what is blocked, for how long and why. Clients recognize a block by the words "blocked for". */
 export function blockedText({ seconds, keys }: Blocked): string {
-  if (keys === undefined) return `claims, conditional writes and deletes are blocked for ${waitText(seconds)}`;
+  if (keys === undefined)
+    return `counters, queues, claims, conditional writes and deletes are blocked for ${waitText(seconds)}`;
   const named = keys === 1 ? '1 key' : `${keys} keys`;
   return `claims, conditional writes and deletes of ${named} are blocked for up to ${waitText(seconds)}`;
 }
