@@ -105,6 +105,8 @@ function buildDataPlane(
       seeds,
       network: config.network,
       hasChosenId: config.nodeId !== undefined,
+      // The system picks this node's port, so it isn't the restart of a node that others are looking for.
+      isFirstRun: config.httpPort === 0 && config.peers.length + sources.length === 0 && !platform.clusterFile,
       file: platform.clusterFile,
       checksReachability: config.inbound === 'auto',
     },

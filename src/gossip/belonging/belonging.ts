@@ -51,6 +51,8 @@ export interface BelongingStart {
   readonly network?: string;
   /** Whether the operator set `--node-id`. */
   readonly hasChosenId?: boolean;
+  /** Set if no earlier cluster can know this node, so it needn't wait to be contacted. */
+  readonly isFirstRun?: boolean;
   readonly file?: ClusterFile | undefined;
   /** Whether seeds are asked to dial this node back (`--inbound auto`). */
   readonly checksReachability?: boolean;
@@ -102,6 +104,7 @@ export class Belonging {
   readonly #counters;
   readonly #hadSeeds: boolean;
   readonly #hasChosenId: boolean;
+  readonly isFirstRun: boolean;
   readonly #released: Promise<void>;
   readonly #metEnclave: Promise<void>;
   /**
@@ -124,6 +127,7 @@ export class Belonging {
     this.#ports = ports;
     this.#peers = peers;
     this.#seeds = start?.seeds ?? NO_SEEDS;
+    this.isFirstRun = start?.isFirstRun === true;
     this.#hasChosenId = start?.hasChosenId === true;
     this.#quorum = quorumSize(options.replication, options.replication);
     this.#startedMs = clock.monotonicMs();
@@ -393,7 +397,7 @@ export class Belonging {
     const { self, members, voters } = this.#peers;
     return judgeStart({
       ...{ self, members, voters, seeds: this.#seeds, book: this.book, remembered: this.#record, quorum: this.#quorum },
-      hasListened: this.#ageMs >= LISTEN_MS,
+      hasListened: this.isFirstRun || this.#ageMs >= LISTEN_MS,
       isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
       cameFirst: this.#cameFirst,
     });

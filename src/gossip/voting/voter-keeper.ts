@@ -90,6 +90,7 @@ export class VoterKeeper {
   readonly #peers: Peers;
   readonly #voters: Voters;
   readonly #choice: VoterChoice;
+  readonly #isFirstRun: boolean;
   /** Monotonic time at which this node will change the list, unless another voter does so first. */
   #turnMs: number | undefined;
   /** Monotonic time since which only a new era could replace the list. */
@@ -118,7 +119,8 @@ export class VoterKeeper {
   #hasJoined = false;
   #isStopped = true;
 
-  constructor(ports: GossipPorts, peers: Peers, client: ReplicaClient, voters: Voters) {
+  constructor(ports: GossipPorts, peers: Peers, client: ReplicaClient, voters: Voters, isFirstRun: boolean) {
+    this.#isFirstRun = isFirstRun;
     this.#ports = ports;
     this.#peers = peers;
     this.#voters = voters;
@@ -182,7 +184,8 @@ export class VoterKeeper {
   /** Whether this node is about to hear of a list, or its enclave is about to elect the first one. */
   get #isListDue(): boolean {
     const isLate = this.#ports.clock.monotonicMs() - (this.#unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
-    return this.#capable.length > 0 && !isLate;
+    const isAlone = this.#peers.members.enclavePeers().length === 0 && this.#voters.memory.leftMs === 0;
+    return (this.#capable.length > 0 || isAlone) && !isLate;
   }
 
   /** Ids of the absent nodes that this node needs. They have the values, or may know a list if this node knows none. */
@@ -499,7 +502,7 @@ export class VoterKeeper {
       this.#ports.log.warn(`${blockedText({ seconds })}; ${BEGIN_ADVICE}`, { seconds });
     }
     if (savedWaitMs > 0 || !hasFormerVoters) return Math.min(savedWaitMs || LOST_MS, LOST_MS);
-    if (isNew || this.#peers.members.enclavePeers().length > 0) return 0;
+    if (isNew || this.#isFirstRun || this.#peers.members.enclavePeers().length > 0) return 0;
     return Math.max(0, (this.#startedMs ?? 0) + ALONE_MS - this.#ports.clock.monotonicMs());
   }
 

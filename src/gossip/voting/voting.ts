@@ -44,7 +44,7 @@ export class Voting {
     ports: GossipPorts,
     peers: Peers,
     client: ReplicaClient,
-    belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
+    belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore' | 'isFirstRun'>,
     repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'unheld' | 'takeFrom'>,
     options: VotingOptions,
   ) {
@@ -59,7 +59,7 @@ export class Voting {
       repair,
       options.hashOf,
     );
-    this.keeper = new VoterKeeper(ports, peers, client, this.voters);
+    this.keeper = new VoterKeeper(ports, peers, client, this.voters, belonging.isFirstRun);
     this.#polls = new Polls(ports.clock, peers, this.voters);
     const proposing = { clock: ports.clock, rng: ports.rng, registers: this.registers };
     this.decider = new Decider(proposing, peers.self, this.#polls, options.timeoutMs, (entry, vote) =>
