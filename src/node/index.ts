@@ -43,6 +43,7 @@ export type {
   StreamCall,
 } from './api-client/http-call.js';
 export type { NodeConfig } from './config/node-config.js';
+export type { NodeOptions } from './config/node-options.js';
 export { defaultConfig } from './config/resolve.js';
 export type { EventManager, EventMember } from './events/event-json.js';
 export type { NodeEventListener, NodeEvents, SubscribeOptions } from './events/event-log.js';
@@ -54,5 +55,5 @@ export {
   type NodeEventKind,
   type StreamEvent,
 } from './events/node-event.js';
-export { type RunningNode, type StartOptions, startNode } from './node.js';
+export { type RunningNode, type StartOptions, startNode, startTestNode } from './node.js';
 export { VERSION } from './version.js';

@@ -1,13 +1,18 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
 import { WebSocket } from 'ws';
+import { ASYNC_DISPOSE } from '../client/closing.js';
 import { type ConnectOptions, connect, type Repram } from '../client/index.js';
 import { formatHostPort } from '../gossip/basics/address.js';
-import type { RepramError } from '../gossip/basics/error.js';
-import type { Clock, Log } from '../gossip/ports/ports.js';
+import { RepramError } from '../gossip/basics/error.js';
+import type { Clock, Log, Timer } from '../gossip/ports/ports.js';
 import { within } from '../gossip/ports/timers.js';
 import { BRANCHES } from '../gossip/wire/key-space.js';
 import { createAgent, fetchOver } from './api-client/http.js';
 import { hasSeeds } from './config/checks.js';
+import { resolveOptions } from './config/embedded.js';
 import type { NodeConfig } from './config/node-config.js';
+import type { NodeOptions } from './config/node-options.js';
 import { type CorePorts, createCore } from './core.js';
 import { type DataDir, openDataDir } from './data-dir/data-dir.js';
 import { EventLog, type NodeEvents } from './events/event-log.js';
@@ -19,6 +24,7 @@ import { createNodeId, createSelf } from './identity.js';
 import { type Inputs, readInputs } from './inputs.js';
 import { type Omega, refusalOf } from './omega-io/create-omega.js';
 import { createHttpGet } from './omega-io/list-sources.js';
+import { OwnClients } from './own-clients.js';
 import { ownUrl } from './own-url.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
 import { Router } from './routes/router.js';
@@ -34,6 +40,7 @@ import { createAskNode } from './seeds/ask-node.js';
 import { JoinTokenSource } from './seeds/join-token-source.js';
 import { SeedDomains } from './seeds/seed-domains.js';
 import { drainAndStop, NodeStop } from './shutdown.js';
+import { readinessOf } from './status/readiness.js';
 import { PeerTls } from './tls/peer-tls.js';
 import { resolveName } from './transport/dialing.js';
 import { ForwardProxy } from './transport/forward-proxy.js';
@@ -50,6 +57,11 @@ export interface RunningNode {
   /** The URL for other nodes and clients: the advertised address and the bound port. */
   readonly url: string;
   readonly port: number;
+  /**
+   * Resolves when `/readyz` passes, so that every kind of call works. It has no timeout. Rejects if the node stops or is
+   * `refused` first. You don't have to await it.
+   */
+  readonly ready: Promise<void>;
   /**
    * Resolves when a seed has admitted the node, or after one recovery interval if none has. Resolves immediately if
    * there are no seeds. For a node that accepts no inbound connections, it resolves when the node first attaches to a
@@ -73,12 +85,17 @@ export interface RunningNode {
   readonly refused: Promise<RepramError>;
   /** A client connected to this node. It never encrypts, whatever the environment says. */
   readonly client: Repram;
-  /** Creates a client for this node that encrypts values. The node itself doesn't get the secret. */
+  /** Creates a client that encrypts values, and keeps it until `stop()`. The node itself doesn't get the secret. */
   encryptedClient(secret: ConnectOptions['secret']): Repram;
   /** Membership events, including changes to this node's own role. */
   readonly events: NodeEvents;
-  /** Drains and stops the node (see `drainAndStop`). Repeated calls return the same promise. */
+  /**
+   * Closes the node's clients, which ends their work and releases their claims. Then drains and stops the node. Repeated
+   * calls return the same promise.
+   */
   stop(): Promise<void>;
+  /** Supports `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
   /** Resolves when the node has stopped, no matter what triggered the shutdown. */
   readonly stopped: Promise<void>;
   /**
@@ -90,7 +107,9 @@ export interface RunningNode {
 
 export interface StartOptions {
   /** Replaces the default logger, which writes to standard error. */
-  readonly log?: Log;
+  readonly log?: Log | undefined;
+  /** Pass `process.env` to apply the `REPRAM_*` variables, which are otherwise ignored. Options override them. */
+  readonly env?: Environment | undefined;
 }
 
 /**
@@ -98,20 +117,44 @@ export interface StartOptions {
  *
  * @throws RepramError `CANNOT_BIND` if the port or address can't be bound, or another process is using the data
  * directory
- * @throws RepramError `BAD_CONFIG` if a root list source has no valid key, the join token is invalid, manager options
- * conflict, or the data directory is unusable
+ * @throws RepramError `BAD_CONFIG` if an option is invalid, options conflict, or a file or directory is unusable
  */
-export function startNode(config: NodeConfig, { log }: StartOptions = {}): Promise<RunningNode> {
-  return startNodeWith(config, { log });
+export async function startNode(options: NodeOptions = {}, { log, env }: StartOptions = {}): Promise<RunningNode> {
+  const { config, warnings } = resolveOptions(options, env);
+  return startNodeWith(config, { log, env, warnings });
 }
 
-/** Overrides for tests. */
+const TEST_DEFAULTS = {
+  network: 'private',
+  host: '127.0.0.1',
+  address: '127.0.0.1',
+  httpPort: 0,
+  logLevel: 'error',
+} as const;
+
+/** Starts a private node on a free loopback port, and resolves when it is ready. It logs only errors. */
+export async function startTestNode(options: NodeOptions = {}, { log, env }: StartOptions = {}): Promise<RunningNode> {
+  const { config, warnings } = resolveOptions(options, env, TEST_DEFAULTS);
+  // The quiet log would hide a misspelled option.
+  if (log === undefined) for (const warning of warnings) process.emitWarning(warning, 'RepramWarning');
+  // A busy test or a breakpoint would look like a frozen node.
+  const node = await startNodeWith(config, { log, env: env ?? {}, detectsThaw: false, ...(log && { warnings }) });
+  await node.ready.catch(async (error: unknown) => {
+    await node.stop();
+    throw error;
+  });
+  return node;
+}
+
+/** What a node takes besides its configuration. Most fields are overrides for tests. */
 export interface Replaced {
+  /** Warnings about the options, to log at startup. */
+  readonly warnings?: readonly string[];
   readonly log?: Log | undefined;
   readonly clock?: Clock;
   readonly reached?: CorePorts['reached'];
   /** The proxy variables. Defaults to the process's environment. */
-  readonly env?: Environment;
+  readonly env?: Environment | undefined;
   /** Whether simple requests bypass node:http. Defaults to true. */
   readonly hasFastLane?: boolean;
   /** Whether the node rejects late calls after a pause. Defaults to true. */
@@ -120,10 +163,7 @@ export interface Replaced {
   readonly memory?: MemoryLimit;
 }
 
-/**
- * Like `startNode`, with overrides for tests, for example to kill the process at a chosen point. Not exported from the
- * package.
- */
+/** Starts a node with a resolved configuration. Not exported from the package. */
 export async function startNodeWith(config: NodeConfig, replaced: Replaced): Promise<RunningNode> {
   const inputs = await readInputs(config);
   const server = new HttpServer(config, inputs.tls);
@@ -150,6 +190,9 @@ const RETIRED_COUNTERS = [
   ['repram_store_restamped_total', 'Deprecated, always 0. Entries do not depend on the wall clock.'],
 ] as const;
 
+/** The fraction of the drain timeout that the node's own clients get to close. */
+const SHARE_OF_CLIENTS = 0.5;
+
 type NodeParts = ReturnType<typeof assemble>;
 
 /** Creates all parts of a node around a bound server. */
@@ -165,6 +208,7 @@ function assemble(
   const [rng, metrics] = [systemRng, new PrometheusMetrics()];
   const self = createSelf({ ...config, nodeId: dataDir?.nodeId ?? config.nodeId }, port, { clock, rng });
   const log = replaced.log ?? createLog({ level: config.logLevel, format: config.logFormat }, self.id, metrics);
+  for (const warning of replaced.warnings ?? []) log.warn(warning);
   const peerTls = tls && new PeerTls({ clock, log, metrics }, tls);
   const { memory = memoryLimit() } = replaced;
   const budgets = planBudgets(memory, config.maxStorageBytes);
@@ -212,13 +256,22 @@ function assemble(
   }
   const events = new EventLog(ports);
   observeCore(core, events);
-  const stop: NodeStop = new NodeStop((onStep) => {
+  const clients = new OwnClients();
+  const stop: NodeStop = new NodeStop(async (onStep) => {
+    let leftMs = config.drainTimeoutMs;
+    // The clients go first, because a draining node would reject their releases.
+    const closing = clients.close();
+    if (closing !== undefined) {
+      const [sinceMs, shareMs] = [clock.monotonicMs(), leftMs * SHARE_OF_CLIENTS];
+      await within(clock, closing, shareMs);
+      leftMs -= Math.floor(Math.min(shareMs, clock.monotonicMs() - sinceMs));
+    }
     parts.openFiles.stop();
     parts.collector.stop();
     clientTokens.stop();
     proxyCheck.stop();
     tls?.stop();
-    return drainAndStop(parts, config.drainTimeoutMs, onStep).finally(() => dataDir?.close());
+    return drainAndStop(parts, leftMs, onStep).finally(() => dataDir?.close());
   });
   core.operations.stopBy((onStep) => void stop.begin(onStep));
   const clientWith = (secret: ConnectOptions['secret']): Repram =>
@@ -231,16 +284,10 @@ function assemble(
       // are connecting to ourselves, and the certificate is for our public name.
       fetch: fetchOver(() => createAgent({ rejectUnauthorized: tls === undefined })),
     });
-  const lazyClient = (): (() => Repram) => {
-    let created: Repram | undefined;
-    return () => {
-      created ??= clientWith(false);
-      return created;
-    };
-  };
+  const ownClient = (secret: ConnectOptions['secret']): Repram => clients.add(clientWith(secret));
   // `/mcp` gets its own client, because a program may close the other. With a secret, it would decrypt values for
   // anyone who can reach the node.
-  const [client, notes] = [lazyClient(), lazyClient()];
+  const [client, notes] = [lazy(() => ownClient(false)), lazy(() => clientWith(false))];
   const router = new Router({ ...ports, clientTokens, askNode, notes }, config, self, core, events, omega);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
     started: core.gossip.belonging.released,
@@ -295,9 +342,18 @@ function assemble(
     clientTokens,
     tls,
     client,
-    clientWith,
+    ownClient,
+    isReady: (): boolean => readinessOf(core).ready,
   };
   return parts;
+}
+
+function lazy<T>(create: () => T): () => T {
+  let created: T | undefined;
+  return () => {
+    created ??= create();
+    return created;
+  };
 }
 
 /**
@@ -360,28 +416,55 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
   const joined = isTransient ? tree.attached : joinThroughSeeds();
   if (isTransient) tree.becomeTransient();
   healer?.start();
+  const refused = refusal(config, omega, firstRefresh);
+  const ready = lazy(() => whenReady(node, refused));
   return {
     nodeId: self.id,
     url,
     port: self.address.port,
+    get ready() {
+      return ready();
+    },
     joined,
     caughtUp: Promise.race([gossip.repair.caughtUp, tree.attached]),
     get yetToCatchUp() {
       const { status } = gossip.repair;
       return status.kind === 'catching-up' ? status.branchesLeft / BRANCHES : 0;
     },
-    refused: refusal(config, omega, firstRefresh),
+    refused,
     get client() {
       return node.client();
     },
-    encryptedClient: node.clientWith,
+    encryptedClient: node.ownClient,
     events: node.events,
     stop: () => stop.begin(),
+    [ASYNC_DISPOSE]: () => stop.begin(),
     stopped: stop.stopped,
     get leftBehind() {
       return stop.leftBehind;
     },
   };
+}
+
+/** Readiness depends on many parts and on time, so we poll it. The interval grows to this many milliseconds. */
+const MAX_READY_POLL_MS = 100;
+
+function whenReady({ clock, isReady, stop }: NodeParts, refused: Promise<RepramError>): Promise<void> {
+  const ready = new Promise<void>((resolve, reject) => {
+    let timer: Timer | undefined;
+    const check = (ms: number): void => {
+      if (isReady()) resolve();
+      else timer = clock.setTimer(ms, () => check(Math.min(ms + 1, MAX_READY_POLL_MS)));
+    };
+    check(1);
+    void Promise.race([refused, stop.stopped]).then((error) => {
+      timer?.cancel();
+      reject(error ?? new RepramError('REQUEST_FAILED', 'the node is not ready, because it has stopped'));
+    });
+  });
+  // The program may never await it.
+  ready.catch(() => undefined);
+  return ready;
 }
 
 function refusal(

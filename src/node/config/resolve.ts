@@ -113,12 +113,16 @@ function badValue(name: SettingName, raw: RawValue, detail: string | undefined):
 }
 
 function applySetting<Name extends SettingName>(name: Name, raw: RawValue, draft: Draft): void {
+  draft.origins[name] = raw.origin;
+  if (raw.parsed !== undefined) {
+    draft.settings[name] = raw.parsed as OptionValues[Name];
+    return;
+  }
   const { type, isSecret } = OPTIONS[name];
   const doubt = isSecret || type.isShellLine ? undefined : whyUnlikely(raw.text);
   // Secrets are not trimmed.
   const text = isSecret ? raw.text : raw.text.trim();
   const parsed = doubt === undefined ? type.parse(text) : refuse<OptionValues[Name]>(doubt);
-  draft.origins[name] = raw.origin;
   if (parsed.ok) {
     draft.settings[name] = parsed.value;
   } else {

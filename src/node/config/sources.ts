@@ -151,6 +151,8 @@ function readConfigFile(path: string, readFile: ReadFile): ConfigFile {
 export interface ConfigInput {
   /** Flag values by option name (`http-port`), plus `config`. A switch without a value is `true`. */
   readonly flags: Readonly<Record<string, string | boolean | undefined>>;
+  /** The options of an embedded node. They rank like flags, but may contain secrets. */
+  readonly given?: ReadonlyMap<SettingName, RawValue>;
   readonly env: Environment;
   readonly readFile: ReadFile;
   /** Defaults to the memory limit of this process. */
@@ -160,6 +162,8 @@ export interface ConfigInput {
 /** An unparsed value and its source. */
 export interface RawValue {
   readonly text: string;
+  /** Replaces `text` if a program gave the value in its final form. */
+  readonly parsed?: unknown;
   readonly origin: Origin;
 }
 
@@ -271,7 +275,7 @@ export function collectSources(input: ConfigInput): Sources {
   const values = new Map<SettingName, RawValue>();
   for (const name of SETTING_NAMES) {
     const fromConfigFile = path === undefined || file === undefined ? undefined : fromFile(name, path, file.values);
-    const raw = fromFlag(name, input) ?? fromEnvironment(name, input) ?? fromConfigFile;
+    const raw = input.given?.get(name) ?? fromFlag(name, input) ?? fromEnvironment(name, input) ?? fromConfigFile;
     if (raw !== undefined) values.set(name, raw);
   }
   for (const name of SINGLE_SECRETS) {

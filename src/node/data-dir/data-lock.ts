@@ -109,7 +109,8 @@ function pipeOf(directory: string): string {
 async function listen(path: string): Promise<Server | string> {
   const server = createServer((socket) => socket.destroy()).unref();
   try {
-    server.listen(path);
+    // Without `exclusive`, the workers of node:cluster would share the lock.
+    server.listen({ path, exclusive: true });
     await once(server, 'listening');
     server.on('error', () => undefined);
     return server;

@@ -1,3 +1,4 @@
+import cluster from 'node:cluster';
 import { createServer, IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, createServer as createDoor, type Server as Door, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -174,7 +175,8 @@ export class HttpServer {
     return new Promise((resolve, reject) => {
       const fail = (cause: Error): void => reject(cannotBind(port, host, cause));
       this.#door.once('error', fail);
-      this.#door.listen({ port, backlog: BACKLOG, ...(host !== undefined && { host }) }, () => {
+      // Without `exclusive`, the workers of node:cluster would share one port, each with its own store.
+      this.#door.listen({ port, exclusive: true, backlog: BACKLOG, ...(host !== undefined && { host }) }, () => {
         this.#door.removeListener('error', fail);
         this.#door.on('error', () => undefined);
         const bound = (this.#door.address() as AddressInfo).port;
@@ -296,11 +298,15 @@ export class HttpServer {
   }
 }
 
+const WORKER_ADVICE =
+  "; node:cluster workers cannot share a node's port. Call startNode() once, in the primary or in a process of its own, " +
+  "and call connect(url) from 'repram-node/client' in each worker";
+
 function cannotBind(port: number, host: string | undefined, cause: Error): RepramError {
   const code = 'code' in cause ? String(cause.code) : cause.message;
   const where = host === undefined ? `port ${port}` : formatHostPort({ host, port });
   const why: Readonly<Record<string, string>> = {
-    EADDRINUSE: 'another process is already listening on it',
+    EADDRINUSE: `another process is already listening on it${cluster.isWorker ? WORKER_ADVICE : ''}`,
     EACCES: 'permission denied',
     EADDRNOTAVAIL: 'the address does not belong to this machine',
     ENOTFOUND: 'the host name does not resolve',
