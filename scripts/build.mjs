@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bundleCli, bundleClient, completeCommonJs } from './lib/bundle.mjs';
+import { bundleAdapters, bundleCli, bundleClient, completeCommonJs } from './lib/bundle.mjs';
 import { BUILD_STAMP, CLI, COMPILER, ROOT, run, stamp } from './lib/prepare.mjs';
 import { buildPage } from './lib/web-page.mjs';
 
@@ -15,6 +15,7 @@ await buildPage();
 run(process.execPath, [COMPILER, '-p', join(ROOT, 'tsconfig.json')]);
 await bundleCli();
 await bundleClient();
+await bundleAdapters();
 completeCommonJs();
 chmodSync(CLI, 0o755);
 writeFileSync(join(ROOT, 'dist', 'repram-node.1'), execFileSync(process.execPath, [CLI, 'man']));

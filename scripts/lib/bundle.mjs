@@ -111,6 +111,21 @@ export async function bundleClient() {
 /** The CommonJS build. Node.js 20 and Jest can't `require` ES modules. */
 const CJS = join(ROOT, 'dist', 'cjs');
 
+const ADAPTERS = ['keyv', 'express-rate-limit', 'express-session'];
+
+/** Converts the compiled adapters to CommonJS. */
+export async function bundleAdapters() {
+  const bundle = await rolldown({
+    input: ADAPTERS.map((name) => join(ROOT, 'dist', 'adapters', `${name}.js`)),
+    platform: 'node',
+    external: ['../client/index.js', 'express-session'],
+    makeAbsoluteExternalsRelative: false,
+  });
+  const dir = join(CJS, 'adapters');
+  await bundle.write({ dir, format: 'cjs', exports: 'named', chunkFileNames: '[name].js', comments: false });
+  await bundle.close();
+}
+
 /**
  * Finishes the CommonJS build: re-exports the library from the CLI bundle and copies the types so that they resolve as
  * CommonJS.
@@ -131,6 +146,7 @@ export function completeCommonJs() {
   };
   copyTypes(join('client', 'index.d.ts'));
   copyTypes(join('node', 'index.d.ts'));
+  for (const name of ADAPTERS) copyTypes(join('adapters', `${name}.d.ts`));
 }
 
 function packagesOf(modules) {

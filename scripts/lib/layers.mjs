@@ -23,6 +23,7 @@ const CORE = {
 export const LAYERS = {
   ...CORE,
   'src/client': { imports: ['src/gossip/basics', 'src/gossip/wire', 'src/gossip/ports'], packages: [] },
+  'src/adapters': { imports: ['src/client/index.js'], packages: ['express-session'] },
   'src/node': { imports: [...Object.keys(CORE), 'src/client'] },
   'src/cli': { imports: [...Object.keys(CORE), 'src/client', 'src/node'] },
   'src/page': {

@@ -37,7 +37,9 @@ function countsOf(present: Entry | undefined, steps: readonly Increment[]): read
 
 function planOf(present: Entry | undefined, steps: readonly Increment[]): NewValue | 'keep' {
   const counts = countsOf(present, steps) ?? [];
-  const first = steps[counts.findIndex(({ refusal }) => refusal === undefined)];
+  const counted = steps.filter((_, i) => counts[i] !== undefined && counts[i].refusal === undefined);
+  // Adding 0 only looks at a counter, so it neither creates one nor chooses its TTL.
+  const first = counted.find(({ by }) => present !== undefined || by !== 0);
   if (first === undefined) return 'keep';
   const bytes = Buffer.from(String(counts.at(-1)?.value));
   return { bytes, ttlSeconds: present ? KEEP_TTL : first.ttlSeconds, holdSeconds: 0 };

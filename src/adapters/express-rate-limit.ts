@@ -1,0 +1,66 @@
+import { OutcomeUnknown, type Repram } from '../client/index.js';
+import { checkArguments, deleteAll, deleteKey, retrying } from './shared.js';
+
+export interface RepramStoreOptions {
+  /** Each limiter needs its own prefix. Defaults to `rate-limit/`. */
+  readonly prefix?: string | undefined;
+}
+
+export interface Hits {
+  totalHits: number;
+  resetTime: Date;
+}
+
+function hitsOf(totalHits: number, expiresIn: number): Hits {
+  return { totalHits, resetTime: new Date(Date.now() + expiresIn * 1000) };
+}
+
+/** A store for express-rate-limit. Each key has a counter, whose TTL is the window. */
+export class RepramStore {
+  readonly localKeys: boolean = false;
+  readonly prefix: string;
+  readonly #client: Repram;
+  #windowMs = 60_000;
+
+  constructor(client: Repram, options: RepramStoreOptions = {}) {
+    checkArguments(client, options, ['prefix']);
+    this.#client = client;
+    this.prefix = options.prefix ?? 'rate-limit/';
+  }
+
+  init({ windowMs }: { readonly windowMs: number }): void {
+    this.#windowMs = windowMs;
+  }
+
+  async get(key: string): Promise<Hits | undefined> {
+    const entry = await this.#client.getEntry(this.prefix + key, { quorum: true });
+    // A read rounds the remaining time down, but the window must be over at `resetTime`.
+    return entry && hitsOf(entry.json<number>(), Math.min(entry.expiresIn + 1, entry.ttl));
+  }
+
+  async increment(key: string): Promise<Hits> {
+    const options = { initialTtl: this.#windowMs / 1000 };
+    const { value, expiresIn } = await retrying(() => this.#client.increment(this.prefix + key, options));
+    return hitsOf(value, expiresIn);
+  }
+
+  async decrement(key: string): Promise<void> {
+    try {
+      await this.#client.increment(this.prefix + key, { by: -1, limit: 0 });
+    } catch (error) {
+      // Don't retry: a double refund would allow more requests than the limit.
+      if (!(error instanceof OutcomeUnknown)) throw error;
+    }
+  }
+
+  async resetKey(key: string): Promise<void> {
+    await deleteKey(this.#client, this.prefix + key);
+  }
+
+  resetAll(): Promise<void> {
+    return deleteAll(this.#client, this.prefix);
+  }
+}
+
+/** @alias */
+export default RepramStore;

@@ -1,0 +1,37 @@
+import { BadUsage, OutcomeUnknown, type Repram } from '../client/index.js';
+
+/** For values without a lifetime of their own. It is the default `--max-ttl`. */
+export const DEFAULT_TTL = '1d';
+
+const MAX_ATTEMPTS = 5;
+const DELETES_AT_ONCE = 64;
+
+export function checkArguments(client: Repram, options: { readonly prefix?: unknown }, known: readonly string[]): void {
+  if (typeof client?.increment !== 'function')
+    throw new BadUsage('RepramStore takes a client, as in new RepramStore(connect()) or new RepramStore(node.client)');
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new BadUsage(`RepramStore has no option '${unknown}'; it takes ${known.join(', ')}`);
+  // With an empty prefix, clearing the store would delete every key in the cluster.
+  if (options.prefix !== undefined && (typeof options.prefix !== 'string' || options.prefix === ''))
+    throw new BadUsage("option 'prefix' must be a non-empty string");
+}
+
+/** Repeats a call if a node fails during it. The call must be safe to apply twice. */
+export async function retrying<T>(call: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await call();
+    } catch (error) {
+      if (!(error instanceof OutcomeUnknown) || attempt === MAX_ATTEMPTS) throw error;
+    }
+  }
+}
+
+export function deleteKey(client: Repram, key: string): Promise<boolean> {
+  return retrying(() => client.delete(key));
+}
+
+export async function deleteAll(client: Repram, prefix: string): Promise<void> {
+  const keys = await client.keys(prefix);
+  while (keys.length > 0) await Promise.all(keys.splice(-DELETES_AT_ONCE).map((key) => deleteKey(client, key)));
+}
