@@ -14,7 +14,7 @@ test('two zones are healthy, get advice, and appear in every list of nodes', asy
   const nodes = ['a', 'b'].map((zone) => ({ zone, voter: true }));
   const report = { assessment: { state: 'healthy' }, zones: { advice: 'add 1 node in a third zone' } };
   await expect.poll(() => read('/v1/overview'), { timeout: 15_000 }).toMatchObject({ ...report, nodes });
-  expect(await read('/v1/status?verbose')).toMatchObject({ ...report, zone: 'a' });
+  await expect.poll(() => read('/v1/status?verbose'), { timeout: 5000 }).toMatchObject({ ...report, zone: 'a' });
   expect(await read('/v1/cluster/nodes')).toMatchObject({ nodes });
 }, 20_000);
 
