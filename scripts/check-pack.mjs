@@ -2,7 +2,7 @@
 // then uses npx to run a three-node cluster with one node from each install.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -46,6 +46,7 @@ const put = await fetch(url(ports[0]), { method: 'PUT', body: 'from the tarball'
 const read = await (await fetch(`${url(ports[2])}?consistency=quorum`)).text();
 if (put.status !== 201 || read !== 'from the tarball')
   fail(`PUT returned ${put.status}, GET returned ${JSON.stringify(read)}`);
+await checkAdapters(homes[0]);
 for (const node of nodes) killGroup(node, 'SIGTERM');
 await Promise.all(nodes.filter(isRunning).map((node) => once(node, 'exit')));
 process.stdout.write(
@@ -66,6 +67,17 @@ async function installed(spec, home) {
   const requires = "require('repram-node').startNode.name + require('repram-node/client').connect.name";
   await promisify(execFile)(process.execPath, ['-e', requires], { cwd: home });
   return home;
+}
+
+async function checkAdapters(home) {
+  const libraries = ['express', 'express-rate-limit', 'express-session', 'keyv'];
+  for (const name of libraries)
+    if (existsSync(join(home, 'node_modules', name))) fail(`installing the package also installed ${name}`);
+  const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'));
+  const specs = libraries.map((name) => `${name}@${lock.packages[`node_modules/${name}`].version}`);
+  await step(['install', '--silent', '--no-audit', '--no-fund', '--prefer-offline', ...specs], home);
+  copyFileSync(join(ROOT, 'scripts', 'lib', 'packed-adapters.mjs'), join(home, 'app.mjs'));
+  await promisify(execFile)(process.execPath, ['app.mjs', `http://127.0.0.1:${ports[0]}`], { cwd: home });
 }
 
 /** Starts the node in its own process group, so that a signal reaches the node and not just npx. */

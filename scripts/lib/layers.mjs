@@ -23,7 +23,10 @@ const CORE = {
 export const LAYERS = {
   ...CORE,
   'src/client': { imports: ['src/gossip/basics', 'src/gossip/wire', 'src/gossip/ports'], packages: [] },
-  'src/adapters': { imports: ['src/client/index.js'], packages: ['express-session'] },
+  'src/adapters': {
+    imports: ['src/client/index.js', 'src/gossip/basics'],
+    packages: ['express-session', 'node:crypto'],
+  },
   'src/node': { imports: [...Object.keys(CORE), 'src/client'] },
   'src/cli': { imports: [...Object.keys(CORE), 'src/client', 'src/node'] },
   'src/page': {

@@ -35,6 +35,11 @@ function snapshotOf(id: string, session: SessionData): Snapshot {
   return { id, content: JSON.stringify({ ...session, cookie }), lifetimeMs: lifetimeMsOf(session) };
 }
 
+function extendedJson(session: SessionData, lifetimeMs: number | undefined): string {
+  const expires = lifetimeMs === undefined ? null : new Date(Date.now() + lifetimeMs);
+  return JSON.stringify({ ...session, cookie: { ...session.cookie, originalMaxAge: lifetimeMs ?? null, expires } });
+}
+
 /** A page sends many requests at once. One refresh a second is enough, unless the session is very short. */
 function isFresh({ ttl, expiresIn }: Entry): boolean {
   return ttl >= 60 && ttl - expiresIn <= 1;
@@ -147,11 +152,7 @@ export class RepramStore extends Store {
         if (entry === undefined || (keepsLifetime && isFresh(entry))) return;
         const stored = entry.json<SessionData>();
         const lifetimeMs = keepsLifetime ? lifetimeMsOf(stored) : askedMs;
-        const expires = lifetimeMs === undefined ? null : new Date(Date.now() + lifetimeMs);
-        const json = JSON.stringify({
-          ...stored,
-          cookie: { ...stored.cookie, originalMaxAge: lifetimeMs ?? null, expires },
-        });
+        const json = extendedJson(stored, lifetimeMs);
         const written = await this.#client.replace(key, json, { ttl: this.#ttlFor(lifetimeMs), etag: entry });
         // If another request wrote first, it has extended the session.
         if (written || keepsLifetime) return;

@@ -1,5 +1,5 @@
 import { type Duration, Refused, type Repram } from '../client/index.js';
-import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey } from './shared.js';
+import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, keyFor } from './shared.js';
 
 export interface RepramStoreOptions {
   /** Defaults to `keyv/`. */
@@ -38,12 +38,12 @@ export class RepramStore {
   }
 
   async get<Value>(key: string): Promise<Value | undefined> {
-    return this.#client.getJson<Value>(this.#scope + key, { quorum: true });
+    return (await this.#client.getJson<[string, Value]>(keyFor(this.#scope, key), { quorum: true }))?.[1];
   }
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
-    // Keyv passes text, or an object if its serialization is off. JSON preserves the difference.
-    const [name, json] = [this.#scope + key, JSON.stringify(value)];
+    // The iterator needs the original key, and the name may be a hash.
+    const [name, json] = [keyFor(this.#scope, key), JSON.stringify([key, value])];
     const ttl = ttlMs && Number.isFinite(ttlMs) ? Math.max(1, ttlMs / 1000) : this.#ttl;
     try {
       await this.#client.put(name, json, { ttl, exactTtl: true });
@@ -56,7 +56,7 @@ export class RepramStore {
   }
 
   async delete(key: string): Promise<boolean> {
-    return deleteKey(this.#client, this.#scope + key);
+    return deleteKey(this.#client, keyFor(this.#scope, key));
   }
 
   async clear(): Promise<void> {
@@ -64,9 +64,8 @@ export class RepramStore {
   }
 
   async *iterator<Value>(): AsyncGenerator<[string, Awaited<Value>], void> {
-    const scope = this.#scope;
-    for await (const entry of this.#client.list(scope, { values: true }))
-      yield [entry.key.slice(scope.length), entry.json<Awaited<Value>>()];
+    for await (const entry of this.#client.list(this.#scope, { values: true }))
+      yield entry.json<[string, Awaited<Value>]>();
   }
 }
 

@@ -1,4 +1,6 @@
+import { createHash } from 'node:crypto';
 import { BadUsage, OutcomeUnknown, type Repram } from '../client/index.js';
+import { MAX_KEY_BYTES } from '../gossip/basics/limits.js';
 
 /** For values without a lifetime of their own. It is the default `--max-ttl`. */
 export const DEFAULT_TTL = '1d';
@@ -14,6 +16,14 @@ export function checkArguments(client: Repram, options: { readonly prefix?: unkn
   // With an empty prefix, clearing the store would delete every key in the cluster.
   if (options.prefix !== undefined && (typeof options.prefix !== 'string' || options.prefix === ''))
     throw new BadUsage("option 'prefix' must be a non-empty string");
+}
+
+/** URLs and tokens can be too long for a key. A name that looks like a hash is hashed too, so that none collide. */
+export function keyFor(prefix: string, name: string): string {
+  const key = prefix + name;
+  const hashed = `${prefix}sha256:`;
+  if (Buffer.byteLength(key) <= MAX_KEY_BYTES && !key.startsWith(hashed)) return key;
+  return hashed + createHash('sha256').update(key).digest('hex');
 }
 
 /** Repeats a call if a node fails during it. The call must be safe to apply twice. */
