@@ -8,7 +8,6 @@ import { RepramError } from '../gossip/basics/error.js';
 import type { Clock, Log, Timer } from '../gossip/ports/ports.js';
 import { within } from '../gossip/ports/timers.js';
 import { BRANCHES } from '../gossip/wire/key-space.js';
-import { createAgent, fetchOver } from './api-client/http.js';
 import { hasSeeds } from './config/checks.js';
 import { resolveOptions } from './config/embedded.js';
 import type { NodeConfig } from './config/node-config.js';
@@ -25,6 +24,7 @@ import { type Inputs, readInputs } from './inputs.js';
 import { type Omega, refusalOf } from './omega-io/create-omega.js';
 import { createHttpGet } from './omega-io/list-sources.js';
 import { OwnClients } from './own-clients.js';
+import { ownFetch } from './own-fetch.js';
 import { ownUrl } from './own-url.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
 import { Router } from './routes/router.js';
@@ -280,9 +280,7 @@ function assemble(
       onWarning: (message) => ports.log.warn(message),
       token: clientTokens.own,
       WebSocket: OwnSocket,
-      // The built-in `fetch` would go through HTTP_PROXY if NODE_USE_ENV_PROXY is set. With TLS, skip verification: we
-      // are connecting to ourselves, and the certificate is for our public name.
-      fetch: fetchOver(() => createAgent({ rejectUnauthorized: tls === undefined })),
+      fetch: ownFetch(ownUrl(config, port)),
     });
   const ownClient = (secret: ConnectOptions['secret']): Repram => clients.add(clientWith(secret));
   // `/mcp` gets its own client, because a program may close the other. With a secret, it would decrypt values for

@@ -84,6 +84,26 @@ test.each([
   ['Vitest', ['node_modules/vitest/vitest.mjs', 'run', '--root', USER_TESTS]],
 ])('a test with fake timers uses a session, passes and exits under %s', async (_, args) => {
   const before = await callsBySession(node.port);
-  expect(await run(...args)).toMatch(/Tests:? +1 passed/);
+  expect(await run(...args)).toMatch(/Tests:? +2 passed/);
   expect(await callsBySession(node.port)).toBeGreaterThan(before);
+});
+
+test('an embedded node works under the fake timers of node:test, and lets its program exit', async () => {
+  const output = await runProgram(`
+    const { startTestNode } = await import('repram-node');
+    (await import('node:test')).mock.timers.enable();
+    const node = await startTestNode();
+    await node.client.claim('lock');
+    for (let i = 0; i < 30; i++) await node.client.increment('count');
+    const working = node.client.queue('jobs').work(() => {});
+    await Promise.all([working, node.stop()]);
+    console.log('stopped');`);
+  expect(output).toContain('stopped\n');
+});
+
+test('node:cluster workers share the node of their primary, but never a port', async () => {
+  const [one, other] = JSON.parse(await run(`${USER_TESTS}/workers.mjs`));
+  expect([one.holds, other.holds].sort()).toEqual([false, true]);
+  expect(one.port).not.toBe(other.port);
+  expect(one.error).toContain('Call startNode() once, in the primary');
 });

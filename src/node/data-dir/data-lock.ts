@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { chmod, lstat, readdir, realpath, rename, unlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { platformCode } from '../runtime/platform-code.js';
+import { sleep } from '../runtime/real-time.js';
 
 /** Maximum length of a socket path, in bytes. Node.js 20 silently truncates longer paths. */
 const MAX_PATH_BYTES = 103;

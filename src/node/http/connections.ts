@@ -1,5 +1,6 @@
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { clearTimeout, nextTick, setTimeout } from '../runtime/real-time.js';
 
 /**
  * A connection is paused once this many pipelined requests are queued. Requests that were already read from the socket
@@ -85,7 +86,7 @@ export class Connections {
     next.push(begin);
     if (next.length < MAX_WAITING) return;
     // Pause on the next tick, because node:http resumes the socket after each request it parses.
-    process.nextTick(() => {
+    nextTick(() => {
       if (next.length >= MAX_WAITING) socket.pause();
     });
   }

@@ -1,5 +1,6 @@
 import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
+import { awakeMs, setImmediate, wallMs } from '../runtime/real-time.js';
 import type { Connection } from './connections.js';
 import { HttpDetour } from './http-detour.js';
 import { type PlainRequest, PlainRequests } from './plain-requests.js';
@@ -87,10 +88,10 @@ export class Entrance {
     this.isCrowded = this.#isComing;
     this.#isComing = false;
     if (this.isCrowded) setImmediate(this.#endTurn);
-    const endMs = this.isCrowded ? performance.now() + TURN_MS : Number.POSITIVE_INFINITY;
+    const endMs = this.isCrowded ? awakeMs() + TURN_MS : Number.POSITIVE_INFINITY;
     const waiting = this.#waiting;
     let next = 0;
-    while (next < waiting.length && performance.now() < endMs) waiting[next++]?.();
+    while (next < waiting.length && awakeMs() < endMs) waiting[next++]?.();
     this.#waiting = waiting.slice(next);
   };
 }
@@ -301,7 +302,7 @@ let date = '';
 
 /** Returns the Date header value, cached for the current second. */
 function dateText(): string {
-  const second = Math.floor(Date.now() / 1000);
+  const second = Math.floor(wallMs() / 1000);
   if (second !== dateSecond) {
     dateSecond = second;
     date = new Date(second * 1000).toUTCString();

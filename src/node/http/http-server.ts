@@ -4,6 +4,7 @@ import { type AddressInfo, createServer as createDoor, type Server as Door, type
 import type { Duplex } from 'node:stream';
 import { formatHostPort } from '../../gossip/basics/address.js';
 import { RepramError } from '../../gossip/basics/error.js';
+import { clearTimeout, setTimeout } from '../runtime/real-time.js';
 import type { NodeTls } from '../tls/node-tls.js';
 import { Connections, isUpgraded, Response } from './connections.js';
 import { FastLane, type PlainHandler } from './fast-lane.js';

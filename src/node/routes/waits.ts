@@ -1,6 +1,7 @@
 import { textBytes } from '../../gossip/basics/text.js';
 import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
+import { queueMicrotask } from '../runtime/real-time.js';
 import type { MemoryStore } from '../store/memory-store.js';
 
 /** Maximum number of requests that can wait for a value at once. */

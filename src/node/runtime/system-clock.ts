@@ -1,6 +1,7 @@
 import { getRandomValues } from 'node:crypto';
 import { uptime } from 'node:os';
 import type { Clock, Rng, Timer } from '../../gossip/ports/ports.js';
+import { awakeMs, clearImmediate, clearTimeout, setImmediate, setTimeout, wallMs } from './real-time.js';
 
 /**
  * Check the wall clock for jumps at most this often, in milliseconds. The check must be cheap, because every write
@@ -47,8 +48,8 @@ export function sleepAwareTime({ wallMs, awakeMs, uptimeS }: Sources): () => num
 
 /** The real clock. Its timers don't keep the process alive; servers and sockets do. */
 export const systemClock: Clock = {
-  nowMs: () => Date.now(),
-  monotonicMs: sleepAwareTime({ wallMs: () => Date.now(), awakeMs: () => performance.now(), uptimeS: uptime }),
+  nowMs: wallMs,
+  monotonicMs: sleepAwareTime({ wallMs, awakeMs, uptimeS: uptime }),
   /** A 0 ms timer fires right after pending I/O. `setTimeout` would add a millisecond. */
   setTimer(ms: number, fn: () => void): Timer {
     if (ms === 0) {

@@ -4,6 +4,7 @@ import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../client/session-format.js'
 import { type Budgets, budgetsOf } from '../../gossip/ports/budgets.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
+import { awakeMs, setImmediate } from '../runtime/real-time.js';
 import { type Opened, WebSocketEndpoint } from '../transport/websocket-endpoint.js';
 import { type CallParts, SessionCalls } from './calls.js';
 import type { DecodedCall, EncodingClock } from './frames.js';
@@ -171,7 +172,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   /** The longest-idle session, which is closed if a new session needs room. */
   get #unused(): WebSocket | undefined {
     let oldest: WebSocket | undefined;
-    let oldestMs = performance.now() - UNUSED_MS;
+    let oldestMs = awakeMs() - UNUSED_MS;
     for (const [ws, { usedMs, isUsed }] of this.#open) {
       if (isUsed || usedMs > oldestMs) continue;
       oldest = ws;

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import type { AccessRefusal } from '../http/admin-access.js';
+import { awakeMs } from '../runtime/real-time.js';
 import { type CallAnswer, CallReader, type DecodedCall, type EncodingClock, encodeAnswers } from './frames.js';
 
 /** Maximum number of calls in progress per session. Further calls are read as earlier ones finish. */
@@ -49,7 +50,7 @@ export class Session {
   /** Whether the client has said that it has other nodes. Earlier clients wouldn't understand `CUT_OFF_BIT`. */
   canFailOver = false;
   /** When the last message arrived, in monotonic milliseconds. */
-  usedMs: number = performance.now();
+  usedMs: number = awakeMs();
   /** Callbacks that cancel pending calls when the client disconnects or loses access. Bounded by `MAX_CALLS`. */
   readonly onGone: Set<() => void> = new Set();
   readonly #ws: WebSocket;
@@ -74,7 +75,7 @@ export class Session {
   }
 
   receive(message: Buffer): void {
-    this.usedMs = performance.now();
+    this.usedMs = awakeMs();
     this.#messages.push(new CallReader(message));
     this.#read();
   }

@@ -8,6 +8,7 @@ import { FIRST_REPORT_MS } from '../envelope/transfers.js';
 import type { PeerReply } from '../http/replies.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
 import { type PeerHandler, refusesUnsigned } from '../routes/peer-handler.js';
+import { nextTick } from '../runtime/real-time.js';
 import { decodeFrames, type Frame, FrameBatch, MAX_MUXES, QUESTION, READ_LIMITS } from './mux.js';
 import { type Opened, WebSocketEndpoint } from './websocket-endpoint.js';
 
@@ -138,7 +139,7 @@ export class MuxServer extends WebSocketEndpoint {
     // One round of votes finishes many calls. Their answers share a system call.
     socket.cork();
     socket.write(answers.takeFrame(false));
-    process.nextTick(() => socket.uncork());
+    nextTick(() => socket.uncork());
   }
 
   #used(ws: WebSocket): void {

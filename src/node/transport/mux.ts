@@ -17,6 +17,7 @@ import { MAX_ANSWER_BYTES } from '../../gossip/wire/message-codec.js';
 import { MESSAGE_PATH, MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/paths.js';
 import { NO_PROGRESS_MS } from '../envelope/transfers.js';
 import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
+import { queueMicrotask } from '../runtime/real-time.js';
 import { systemClock } from '../runtime/system-clock.js';
 import { connectOptions, type DialTls, isPrivate } from './dialing.js';
 import { PeerConnections } from './peer-connections.js';
@@ -234,7 +235,15 @@ export const SILENT_MS = 2000;
 const SILENCE_TICK_MS = 100;
 
 /** Unlike `systemClock`, this clock stops while the machine sleeps, as timers do. */
-const AWAKE_CLOCK: QuestionClock = { monotonicMs: () => performance.now(), setTimer: systemClock.setTimer };
+const AWAKE_CLOCK: QuestionClock = {
+  monotonicMs: () => performance.now(),
+  setTimer: (ms, task) => {
+    if (ms === 0) return systemClock.setTimer(0, task);
+    // The timer must follow the same clock as `performance`, also if a test fakes both.
+    const timer = setTimeout(task, ms).unref();
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
 
 const NO_BODY = new Uint8Array(0);
 

@@ -7,6 +7,7 @@ import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import { MAX_FRAME_BYTES } from '../../tree/messages/payloads.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../../tree/ports.js';
 import { framesOf } from '../envelope/websocket-frame.js';
+import { setImmediate } from '../runtime/real-time.js';
 
 /** Timeout for the closing handshake, in milliseconds. After that, the socket is destroyed. */
 const CLOSE_TIMEOUT_MS = 1000;
