@@ -1,7 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { WebSocket } from 'ws';
-import { ASYNC_DISPOSE } from '../client/closing.js';
 import { type ConnectOptions, connect, type Repram } from '../client/index.js';
 import { formatHostPort } from '../gossip/basics/address.js';
 import { RepramError } from '../gossip/basics/error.js';
@@ -50,6 +49,9 @@ import { ProxyCheck } from './transport/proxy-check.js';
 import type { Environment } from './transport/proxy-variables.js';
 import { WsLinks } from './transport/tree-links.js';
 import { WsAcceptor, WsDialer } from './transport/tree-sockets.js';
+
+/** Some test runners lack the symbol. Compilers then use the same fallback for `await using`. */
+const ASYNC_DISPOSE: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose');
 
 /** Handle to a running node. */
 export interface RunningNode {

@@ -4,7 +4,7 @@ import { silentLog as log } from './support/test-node.js';
 
 test('a test node is ready, and disposing of it closes all its clients', async () => {
   const node = await startTestNode();
-  const encrypted = node.encryptedClient('s'.repeat(32));
+  const encrypted = node.encryptedClient(`repram-secret-${'a'.repeat(64)}`);
   expect((await fetch(`${node.url}/readyz`)).status).toBe(200);
   await node[Symbol.asyncDispose]();
   for (const client of [encrypted, node.client]) await expect(client.get('k')).rejects.toThrow('closed');
