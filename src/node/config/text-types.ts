@@ -136,7 +136,7 @@ export const pathList: ValueType<readonly string[]> = {
 /** A secret, masked in all output. */
 export const secretText: ValueType<string> = {
   placeholder: 'secret',
-  allowed: 'any text (empty or unset means no secret)',
+  allowed: 'non-empty text (an empty variable counts as unset)',
   parse: (text) => (text === '' ? refuse('it is empty') : accept(text)),
   format: () => '(secret)',
 };

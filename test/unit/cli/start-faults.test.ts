@@ -1,5 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import { systemClock } from '../../../src/node/runtime/system-clock.js';
 import { Certificates } from '../../support/certificates.js';
 import { run } from './harness.js';
 
@@ -59,7 +60,7 @@ test.each([
 });
 
 test('a clock that is late exits with 69, because the certificate is not valid yet', async () => {
-  vi.spyOn(Date, 'now').mockReturnValue(Date.now() - 1000 * DAY_MS);
+  vi.spyOn(systemClock, 'nowMs').mockReturnValue(Date.now() - 1000 * DAY_MS);
   expect(await codeOf('--tls-cert-file @node.pem --tls-key-file @node.key')).toBe(69);
 });
 
