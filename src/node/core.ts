@@ -46,6 +46,7 @@ export interface Core extends DataPlane, ControlPlane {}
 
 interface CoreOptions {
   readonly localHealth: boolean;
+  readonly isFixture?: boolean | undefined;
   readonly sources: readonly SeedSource[];
 }
 
@@ -69,7 +70,7 @@ function buildDataPlane(
   config: NodeConfig,
   self: Self,
   platform: CorePorts,
-  { localHealth, sources }: CoreOptions,
+  { localHealth, isFixture = false, sources }: CoreOptions,
 ): DataPlane {
   const clock = new ClusterClock(platform.clock);
   const ports = { ...platform, clock };
@@ -106,7 +107,8 @@ function buildDataPlane(
       network: config.network,
       hasChosenId: config.nodeId !== undefined,
       // The system picks this node's port, so it isn't the restart of a node that others are looking for.
-      isFirstRun: config.httpPort === 0 && config.peers.length + sources.length === 0 && !platform.clusterFile,
+      isFirstRun:
+        isFixture && config.httpPort === 0 && config.peers.length + sources.length === 0 && !platform.clusterFile,
       file: platform.clusterFile,
       checksReachability: config.inbound === 'auto',
     },

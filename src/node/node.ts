@@ -140,7 +140,13 @@ export async function startTestNode(options: NodeOptions = {}, { log, env }: Sta
   // The quiet log would hide a misspelled option.
   if (log === undefined) for (const warning of warnings) process.emitWarning(warning, 'RepramWarning');
   // A busy test or a breakpoint would look like a frozen node.
-  const node = await startNodeWith(config, { log, env: env ?? {}, detectsThaw: false, ...(log && { warnings }) });
+  const node = await startNodeWith(config, {
+    log,
+    env: env ?? {},
+    detectsThaw: false,
+    isFixture: true,
+    ...(log && { warnings }),
+  });
   await node.ready.catch(async (error: unknown) => {
     await node.stop();
     throw error;
@@ -161,6 +167,8 @@ export interface Replaced {
   readonly hasFastLane?: boolean;
   /** Whether the node rejects late calls after a pause. Defaults to true. */
   readonly detectsThaw?: boolean;
+  /** Lets a node start its cluster at once, if no other node can be looking for it. */
+  readonly isFixture?: boolean;
   /** Defaults to the memory limit of this process. */
   readonly memory?: MemoryLimit;
 }
@@ -251,7 +259,7 @@ function assemble(
       clusterFile: dataDir?.cluster,
       ...(reached && { reached }),
     },
-    { localHealth: true, sources: sources.filter((source) => source !== undefined) },
+    { localHealth: true, isFixture: replaced.isFixture, sources: sources.filter((source) => source !== undefined) },
   );
   if (joinToken !== undefined) {
     tokenSource?.start({ tokens: core.tokens, joiner: core.gossip.joiner }, joinToken.read, joinToken.isOnlyWay);

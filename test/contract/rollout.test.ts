@@ -47,7 +47,7 @@ test('a node in an unknown enclave is not ready and blocks a rollout until an op
   expect(assessment?.detail).toMatch(/^strange is not ready/);
   expect((await operatorOf(strange).next()).stop_warning).toContain('the only node in its enclave');
   expect(await operatorOf(strange).begin()).toEqual({ status: 'begun' });
-  await strange.caughtUp;
+  await strange.ready;
   expect((await readiness(strange))[0]).toBe(200);
   expect(await operatorOf(strange).begin()).toEqual({ status: 'in_a_cluster' });
 });

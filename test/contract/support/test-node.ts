@@ -26,5 +26,5 @@ export function startTestNode(
     ...overrides,
   };
   // A busy test process would look like a frozen node.
-  return startNodeWith(config, { log, detectsThaw: false, ...replaced });
+  return startNodeWith(config, { log, detectsThaw: false, isFixture: true, ...replaced });
 }
