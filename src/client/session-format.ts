@@ -43,9 +43,9 @@ export const CALL = {
  *
  * `EXACT_PUT` and `EXACT_CHANGE` are a `PUT` and a `CHANGE` with an exact TTL. Earlier releases return 400.
  *
- * The operations from `INCREMENT` to `ASIDE` are the calls on counters and queues. The key is the counter's key or the
- * queue's name. The body is the query string of the HTTP call, and for `ADD` also a line feed and the task. The answer
- * has the same status and body as over HTTP. Earlier releases return 400.
+ * The other operations are the calls on counters and queues. The key is the counter's key or the queue's name. The body
+ * is the query string of the HTTP call, followed by a line feed and the HTTP body if there is one. The answer has the
+ * same status and body as over HTTP. Releases that lack the call return 400.
  */
 export const OPERATIONS = {
   TOKEN: 0,
@@ -69,6 +69,11 @@ export const OPERATIONS = {
   ASIDE: 18,
   EXACT_PUT: 19,
   EXACT_CHANGE: 20,
+  POSTPONE: 21,
+  TASK: 22,
+  CANCEL: 23,
+  CLEAR: 24,
+  QUEUES: 25,
 } as const;
 
 /**

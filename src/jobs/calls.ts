@@ -2,12 +2,14 @@ import type { Entry } from '../gossip/basics/entry.js';
 import { MAX_WIRE_TTL_S } from '../gossip/basics/limits.js';
 import { isName } from '../gossip/basics/text.js';
 import { isClientKey, isCount, isJsonObject, type JsonObject } from '../gossip/wire/fields.js';
+import type { Feature } from '../gossip/wire/protocol.js';
 
 // The calls on counters and queues, and their outcomes. Nodes send them to each other as they are, so each type is
 // derived from the checks of its fields.
 
 /** Maximum size of a task. Every take and renewal sends it to the voters again, in a message of at most 64 KiB. */
 export const MAX_TASK_BYTES: number = 60 * 1024;
+export const MAX_ERROR_BYTES = 1024;
 export const MAX_ATTEMPTS = 1000;
 /** Maximum number of calls that a node runs at once. */
 export const MAX_CALLS = 10_000;
@@ -34,6 +36,10 @@ function between(min: number, max: number): Check<number> {
   return (value): value is number => isCount(value, max) && value >= min;
 }
 
+function oneOf<const Words extends readonly string[]>(...words: Words): Check<Words[number]> {
+  return (value): value is Words[number] => words.includes(value as string);
+}
+
 function optional<T>(check: Check<T>): Check<T | undefined> {
   return (value): value is T | undefined => value === undefined || check(value);
 }
@@ -57,6 +63,18 @@ const isData = (value: unknown): value is Uint8Array => value instanceof Uint8Ar
 const isSeconds = between(1, MAX_WIRE_TTL_S);
 const isNatural = between(0, Number.MAX_SAFE_INTEGER);
 
+export const STATES = ['waiting', 'delayed', 'running', 'aside', 'expired', 'done', 'cancelled'] as const;
+/** Why an attempt failed. Only `error` comes with a message. */
+export const FAILURES = [
+  'error',
+  'no_message',
+  'worker_lost',
+  'time_limit',
+  'result_too_large',
+  'storage_full',
+] as const;
+export type Failure = (typeof FAILURES)[number];
+
 const INCREMENT = { by: isInteger, limit: optional(isInteger), ttlSeconds: isSeconds };
 const LEASED = { queue: isQueueName, id: isTaskId, leaseId: isRandomId };
 
@@ -70,11 +88,20 @@ const CALLS = {
     ttlSeconds: isSeconds,
     delayMs: isNatural,
     maxAttempts: between(1, MAX_ATTEMPTS),
+    resultSeconds: optional(isSeconds),
+    limitSeconds: optional(isSeconds),
   },
   take: { queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds },
   renew: { ...LEASED, leaseSeconds: isSeconds },
-  done: LEASED,
-  retry: { ...LEASED, delayMs: isNatural },
+  /** `data` is the result. `failure` says why the result can't be kept. */
+  done: { ...LEASED, data: optional(isData), failure: optional(oneOf(...FAILURES)) },
+  /** `data` is the error's message. */
+  retry: { ...LEASED, delayMs: isNatural, data: optional(isData) },
+  postpone: { ...LEASED, delayMs: isNatural },
+  get: { queue: isQueueName, id: isTaskId, isAwaited: optional(isFlag) },
+  cancel: { queue: isQueueName, id: isTaskId, requestId: isRandomId },
+  clear: { queue: isQueueName, cursor: optional(isCursor) },
+  queues: { prefix: isText, cursor: optional(isQueueName) },
   release: { queue: isQueueName, leaseId: isRandomId },
   restore: { queue: isQueueName, id: isTaskId },
   stats: { queue: isQueueName },
@@ -86,7 +113,8 @@ const COUNT = { value: isInteger, refusal: optional(between(1, 2)) };
 export const REFUSALS = { limit: 1, range: 2 } as const;
 
 const STATS = { waiting: isNatural, running: isNatural, delayed: isNatural, aside: isNatural, oldestMs: isNatural };
-const LISTED = { id: isTaskId, attempts: isNatural, ageMs: isNatural, leftMs: isNatural, data: isData };
+const ATTEMPTS = { attempts: isNatural, failure: optional(oneOf(...FAILURES)), message: optional(isData) };
+const LISTED = { id: isTaskId, ...ATTEMPTS, ageMs: isNatural, leftMs: isNatural, data: isData };
 
 const OUTCOMES = {
   counted: { counts: listOf(COUNT), leftMs: isNatural },
@@ -95,9 +123,25 @@ const OUTCOMES = {
   /** The task is in `entry`. */
   leased: {},
   empty: {},
-  ok: { isSetAside: isFlag },
+  ok: { isSetAside: isFlag, state: optional(oneOf(...STATES)) },
+  /**
+   * `mark` tells tasks with the same id apart, and `data` is the result. Unless it changes, a task expires in `leftMs`,
+   * and its lease ends in `leaseMs`.
+   */
+  task: {
+    ...ATTEMPTS,
+    state: oneOf(...STATES),
+    mark: isText,
+    data: optional(isData),
+    leftMs: optional(isNatural),
+    leaseMs: optional(isNatural),
+  },
+  cleared: { count: isNatural, cursor: optional(isCursor) },
+  queues: { queues: listOf({ name: isQueueName, ...STATS }), cursor: optional(isQueueName) },
+  /** A node's release lacks what the call needs. */
+  outdated: { why: isText },
   /** The task isn't in the state that the call needs. For a worker, the lease is lost. */
-  unmet: {},
+  unmet: { why: optional(oneOf('cancelled', 'time_limit')) },
   stats: STATS,
   aside: { tasks: listOf(LISTED), cursor: optional(isCursor) },
   /** The node can't coordinate now. Nothing has changed, and another node may be asked. */
@@ -122,11 +166,25 @@ export type QueueCall = Exclude<JobCall, { readonly kind: 'increment' }>;
 /** `entry` is the value that the call wrote, if the caller's node needs it. */
 export type JobOutcome = OneOf<typeof OUTCOMES> & { readonly entry?: Entry | undefined };
 
+export type OutcomeOf<Kind extends JobOutcome['kind']> = Extract<JobOutcome, { readonly kind: Kind }>;
+
+export const UNMET: JobOutcome = { kind: 'unmet' };
 export const UNKNOWN: JobOutcome = { kind: 'unknown' };
 export const OVERLOADED: JobOutcome = { kind: 'overloaded' };
 
 const CALL_SHAPES = new Map<unknown, Shape>(Object.entries(CALLS));
 const OUTCOME_SHAPES = new Map<unknown, Shape>(Object.entries(OUTCOMES));
+
+const SINCE_OUTCOMES: ReadonlySet<JobCall['kind']> = new Set(['postpone', 'get', 'cancel', 'clear', 'queues']);
+
+/** Returns the feature that a node needs for the call. Release 0.3 would ignore the fields that it doesn't know. */
+export function featureFor(call: JobCall): Feature | undefined {
+  const hasNewField =
+    (call.kind === 'add' && (call.resultSeconds ?? call.limitSeconds)) ||
+    (call.kind === 'done' && (call.data ?? call.failure)) ||
+    (call.kind === 'retry' && call.data);
+  return hasNewField || SINCE_OUTCOMES.has(call.kind) ? 'outcomes' : undefined;
+}
 
 export function isJobCall(call: JsonObject): call is JobCall {
   return fits(CALL_SHAPES.get(call['kind']), call);

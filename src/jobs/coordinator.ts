@@ -7,9 +7,9 @@ import type { Store } from '../gossip/ports/store.js';
 import { within } from '../gossip/ports/timers.js';
 import type { HeldKey } from '../gossip/wire/requests.js';
 import { Batches } from './batches.js';
-import type { JobCall, JobOutcome } from './calls.js';
+import { featureFor, type JobCall, type JobOutcome } from './calls.js';
 import { Counters } from './counters.js';
-import { Queues } from './queues.js';
+import type { Queues } from './queues.js';
 import { HEAD_BYTES } from './task.js';
 import type { TaskIndex } from './task-index.js';
 
@@ -18,8 +18,12 @@ const TAKEOVER_MS = 1000;
 /** A node that may lack tasks waits this long before it compares with the other voters again. */
 const RECHECK_MS = 2000;
 
-/** The calls that rely on the index being complete. */
-const READS_INDEX: ReadonlySet<JobCall['kind']> = new Set(['take', 'release', 'stats', 'aside']);
+/** The calls that are wrong if the index lacks a task. */
+const NEEDS_ALL: ReadonlySet<JobCall['kind']> = new Set(['stats', 'aside', 'clear', 'queues']);
+const READS_INDEX: ReadonlySet<JobCall['kind']> = new Set(['take', 'release', ...NEEDS_ALL]);
+
+/** Any member may come to coordinate, and one of release 0.3 would drop these options from the task. */
+const MIXED: JobOutcome = { kind: 'outdated', why: 'results and time limits need release 0.4.0 on every member' };
 
 const PARTIAL: JobOutcome = {
   kind: 'unsure',
@@ -55,6 +59,7 @@ export class Coordinator {
     self: Self,
     gossip: Gossip,
     index: TaskIndex,
+    queues: Queues,
   ) {
     this.#clock = ports.clock;
     this.#self = self;
@@ -62,7 +67,7 @@ export class Coordinator {
     this.#index = index;
     const counters = new Counters(ports, gossip.conditional);
     this.#increments = new Batches((call) => counters.increment(call));
-    this.#queues = new Queues(ports, gossip.conditional, index);
+    this.#queues = queues;
   }
 
   /** The running voters, in the order of the list. */
@@ -86,8 +91,9 @@ export class Coordinator {
       return { kind: 'declined', why };
     }
     if (call.kind === 'increment') return this.#increments.add(call);
+    if (call.kind === 'add' && featureFor(call) && !this.#gossip.voterTable.allSupport('outcomes')) return MIXED;
     if (READS_INDEX.has(call.kind)) await this.#takeOver();
-    if ((call.kind === 'stats' || call.kind === 'aside') && !(await this.#hasAllTasks())) return PARTIAL;
+    if (NEEDS_ALL.has(call.kind) && !(await this.#hasAllTasks())) return PARTIAL;
     // Only a comparison finds out that the missing tasks are gone.
     if (this.#index.lacksTasks) void this.#hasAllTasks();
     const outcome = await this.#queues.run(call);

@@ -1,11 +1,11 @@
 import type { Gossip } from '../gossip/gossip.js';
-import type { Member } from '../gossip/peers/member.js';
+import { type Member, supports } from '../gossip/peers/member.js';
 import type { Clock, Ports } from '../gossip/ports/ports.js';
 import { backoffMs } from '../gossip/ports/timers.js';
 import type { Uplink } from '../gossip/ports/uplink.js';
 import type { ReplicaReply } from '../gossip/wire/requests.js';
 import { VOTE_TIMEOUT_MS } from '../gossip/wire/votes.js';
-import { isJobOutcome, type JobCall, type JobOutcome, UNKNOWN } from './calls.js';
+import { featureFor, isJobOutcome, type JobCall, type JobOutcome, UNKNOWN } from './calls.js';
 import type { Coordinator } from './coordinator.js';
 
 /** A coordinator that has declined or failed is skipped for this long. By then the failure detector has an opinion. */
@@ -15,7 +15,14 @@ const MAX_FAILURES = 2;
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
 
 /** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */
-const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set(['unmet', 'declined', 'undecided', 'full', 'overloaded']);
+const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
+  'unmet',
+  'declined',
+  'undecided',
+  'full',
+  'overloaded',
+  'outdated',
+]);
 
 /** After these outcomes, nothing has changed and another coordinator may do better. */
 const ASK_NEXT: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'unsure', 'full']);
@@ -27,6 +34,7 @@ const WITHOUT_REPLY = {
     kind: 'undecided',
     why: "this node's parent refused the call; upgrade it to 0.3.0 or later, and check that it is in the same enclave",
   },
+  outdated: { kind: 'outdated', why: "this call needs release 0.4.0 on this node's parent" },
   unknown: UNKNOWN,
 } as const;
 
@@ -64,13 +72,13 @@ export class Forwarding {
       const mayRetry = outcome.kind === 'declined' || (outcome.kind === 'unknown' && call.kind !== 'increment');
       if (!mayRetry || this.#clock.monotonicMs() >= deadlineMs)
         return mayHaveRun && UNCHANGED.has(outcome.kind) ? UNKNOWN : outcome;
-      mayHaveRun ||= outcome.kind === 'unknown';
+      mayHaveRun ||= outcome.kind === 'unknown' && call.kind !== 'get';
       await this.#clock.sleep(backoffMs(this.#ports.rng, attempt, PAUSE));
     }
   }
 
   async #askParent(uplink: Uplink, call: JobCall): Promise<JobOutcome> {
-    const reply = await uplink.job({ op: 'job', call });
+    const reply = await uplink.job({ op: 'job', call }, featureFor(call));
     return typeof reply === 'string' ? WITHOUT_REPLY[reply] : this.#outcomeIn(reply);
   }
 
@@ -78,6 +86,7 @@ export class Forwarding {
   async #askVoters(call: JobCall): Promise<JobOutcome> {
     for (const { member, instance } of this.#coordinator.candidates) {
       if (member !== undefined && this.#clock.monotonicMs() < (this.#skipped.get(member) ?? 0)) continue;
+      if (member !== undefined && !supports(member, featureFor(call) ?? 'jobs')) continue;
       const outcome = await (member ? this.#ask(member, instance, call) : this.#coordinator.run(call));
       if (!ASK_NEXT.has(outcome.kind)) return outcome;
     }

@@ -13,8 +13,11 @@ import { isJobCall, type JobCall, type JobOutcome, MAX_CALLS, OVERLOADED } from 
 import { Coordinator } from './coordinator.js';
 import { Forwarding } from './forwarding.js';
 import { Gate } from './gate.js';
+import { Outcomes } from './outcomes.js';
+import { Queues } from './queues.js';
 import { Takes } from './takes.js';
 import { type IndexedStore, TaskIndex } from './task-index.js';
+import { TaskKeys } from './task-keys.js';
 import { Tickets } from './tickets.js';
 
 /** A member gets a reply after this long even if its call is still running. Peers take a slow connection for broken. */
@@ -23,8 +26,18 @@ const REPLY_MS = 250;
 const UNSUPPORTED: JobOutcome = { kind: 'declined', why: "another node doesn't support this call; upgrade all nodes" };
 
 /** The calls that do harm if they run after their client has moved on. The others only read, or need a lease. */
-const HARMFUL_IF_LATE: ReadonlySet<JobCall['kind']> = new Set(['add', 'take', 'restore', 'increment']);
+const HARMFUL_IF_LATE: ReadonlySet<JobCall['kind']> = new Set([
+  'add',
+  'take',
+  'restore',
+  'cancel',
+  'clear',
+  'increment',
+]);
 const THAWING: JobOutcome = { kind: 'declined', why: 'the node has just resumed after a pause; try again' };
+
+/** The calls that may come in any number. */
+const GATED: readonly JobCall['kind'][] = ['add', 'take', 'get', 'cancel'];
 
 export interface JobsPorts extends Ports {
   readonly clock: ClusterClock;
@@ -40,6 +53,8 @@ export class Jobs {
   readonly index: TaskIndex;
   /** Runs the takes that may wait. */
   readonly takes: Takes;
+  readonly outcomes: Outcomes;
+  readonly queues: Pick<Queues, 'listed'>;
   readonly #clock: ClusterClock;
   readonly #standstill: JobsPorts['standstill'];
   readonly #coordinator: Coordinator;
@@ -51,19 +66,23 @@ export class Jobs {
   readonly #gates: Partial<Record<JobCall['kind'], Gate>>;
   #running = 0;
 
-  constructor(ports: JobsPorts, self: Self, gossip: Gossip, writeTimeoutMs: number) {
+  constructor(ports: JobsPorts, self: Self, gossip: Gossip, writeTimeoutMs: number, maxTtlSeconds: number) {
     const timeoutMs = writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#clock = ports.clock;
     this.#standstill = ports.standstill;
     this.index = new TaskIndex(ports);
-    this.#coordinator = new Coordinator(ports, self, gossip, this.index);
+    const queues = new Queues(ports.clock, new TaskKeys(ports, gossip.conditional, maxTtlSeconds), this.index);
+    this.queues = queues;
+    this.#coordinator = new Coordinator(ports, self, gossip, this.index, queues);
     this.#forwarding = new Forwarding(ports, gossip, this.#coordinator, timeoutMs);
     this.#increments = new Batches((call) => this.#forwarding.send(call));
     this.#tickets = new Tickets(ports.clock, self.instance);
     this.#values = new PendingValues(ports);
-    this.#gates = { add: new Gate(ports.clock, timeoutMs), take: new Gate(ports.clock, timeoutMs) };
+    this.#gates = Object.fromEntries(GATED.map((kind) => [kind, new Gate(ports.clock, timeoutMs)]));
     this.takes = new Takes(ports.clock, this.index, (call) => this.run(call));
+    this.outcomes = new Outcomes(ports.clock, this.index, (call) => this.run(call));
     ports.store.observeReserved(this.index);
+    ports.store.observeReserved(this.outcomes);
     gossip.replica.onJob = (request, isAttached) => this.#receive(request, isAttached);
   }
 
@@ -104,7 +123,7 @@ export class Jobs {
 }
 
 function bytesOf(call: JobCall): number {
-  return call.kind === 'add' ? call.data.byteLength : 0;
+  return 'data' in call ? (call.data?.byteLength ?? 0) : 0;
 }
 
 function replyOf({ entry, ...outcome }: JobOutcome): ReplicaReply<'job'> {

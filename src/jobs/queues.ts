@@ -1,29 +1,28 @@
 import type { Entry } from '../gossip/basics/entry.js';
+import { type ClockReading, compareReadings } from '../gossip/basics/version.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
-import type { Store } from '../gossip/ports/store.js';
-import type { ConditionalWriter, Update, UpdateOutcome } from '../gossip/voting/conditional-writer.js';
-import { type CallOf, type JobOutcome, type ListedTask, MAX_TASK_BYTES, type QueueCall } from './calls.js';
-import { addsIn, markOf, receiptOf } from './receipts.js';
-import { decodeTask, encodeTask, keyOfTask, stateOf, type Task, type TaskName } from './task.js';
-import type { IndexedTask, TaskIndex } from './task-index.js';
+import type { Update, UpdateOutcome } from '../gossip/voting/conditional-writer.js';
+import { Attempts } from './attempts.js';
+import {
+  type CallOf,
+  type JobOutcome,
+  type ListedTask,
+  MAX_TASK_BYTES,
+  type OutcomeOf,
+  type QueueCall,
+  UNMET,
+} from './calls.js';
+import { addsIn, decodeReceipt, markOf, receiptOf } from './receipts.js';
+import { decodeTask, keyOfTask, reportedStateOf, stateOf, type Task, type TaskName, withoutLease } from './task.js';
+import type { TaskIndex } from './task-index.js';
+import { entryIn, type Step, type TaskKeys } from './task-keys.js';
 
-/** Maximum number of tasks on a page. Their data may also take at most `MAX_TASK_BYTES`. */
-const PAGE_TASKS = 100;
-/** A task whose key is blocked is tried again after at most this time, because an operator may end the block. */
-const BLOCKED_MS = 60_000;
-/** A blocked task also goes to the end of its queue, so that it doesn't hold up newer tasks again. */
-const LAST_PLACE = { ms: Number.MAX_SAFE_INTEGER, logical: 0 } as const;
-/** After this time, a take tries no further task. Its caller may have moved on to another coordinator. */
-const TAKE_MS = 1000;
+/** Maximum number of tasks or queues on a page. The tasks' data and errors may also take at most `MAX_TASK_BYTES`. */
+const PAGE = 100;
+/** `clear` cancels a page of tasks at a time, and returns a cursor after this long. */
+const CLEAR_MS = 1000;
 
-const UNMET: JobOutcome = { kind: 'unmet' };
-
-/** Returns a task's next state, `done` to finish it, or `keep`. */
-type Step = (task: Task, nowMs: number) => Task | 'done' | 'keep';
-
-function isLeasedAs(leaseId: string, task: Task, nowMs: number): boolean {
-  return task.leaseId === leaseId && stateOf(task, nowMs) === 'running';
-}
+const OK: JobOutcome = { kind: 'ok', isSetAside: false };
 
 /**
  * Runs the calls on queues, on the coordinator. Each change is one conditional write on the task's key, which checks
@@ -31,21 +30,15 @@ function isLeasedAs(leaseId: string, task: Task, nowMs: number): boolean {
  */
 export class Queues {
   readonly #clock: ClusterClock;
-  readonly #store: Store;
-  readonly #writer: Pick<ConditionalWriter, 'update'>;
+  readonly #keys: TaskKeys;
   readonly #index: TaskIndex;
-  /** The last running take of each lease id. Bounded by `MAX_CALLS`. */
-  readonly #taking = new Map<string, Promise<JobOutcome>>();
+  readonly #attempts: Attempts;
 
-  constructor(
-    ports: { readonly clock: ClusterClock; readonly store: Store },
-    writer: Pick<ConditionalWriter, 'update'>,
-    index: TaskIndex,
-  ) {
-    this.#clock = ports.clock;
-    this.#store = ports.store;
-    this.#writer = writer;
+  constructor(clock: ClusterClock, keys: TaskKeys, index: TaskIndex) {
+    this.#clock = clock;
+    this.#keys = keys;
     this.#index = index;
+    this.#attempts = new Attempts(clock, keys, index);
   }
 
   run(call: QueueCall): JobOutcome | Promise<JobOutcome> {
@@ -53,143 +46,198 @@ export class Queues {
       case 'add':
         return this.#add(call);
       case 'take':
-        return this.#takeInTurn(call);
+        return this.#attempts.take(call);
       case 'renew':
-        return this.#asWorker(call, (task, nowMs) => this.#leased(task, call, nowMs));
+        return this.#attempts.renew(call);
       case 'done':
-        return this.#asWorker(call, () => 'done');
+        return this.#attempts.done(call);
       case 'retry':
-        return this.#asWorker(call, (task, nowMs) => ({ ...task, leaseId: '', dueMs: nowMs + call.delayMs }));
+        return this.#attempts.retry(call);
+      case 'postpone':
+        return this.#attempts.postpone(call, call.delayMs);
       case 'release':
-        return this.#release(call);
+        return this.#attempts.release(call);
       case 'restore':
         return this.#restore(call);
+      case 'get':
+        return this.#get(call);
+      case 'cancel':
+        return this.#cancel(call);
+      case 'clear':
+        return this.#clear(call);
       case 'stats':
         return { kind: 'stats', ...this.#index.stats(call.queue) };
       case 'aside':
         return this.#aside(call);
+      case 'queues':
+        return this.#queues(call);
     }
   }
 
   async #add(call: CallOf<'add'>): Promise<JobOutcome> {
-    const { id, requestId, data, ttlSeconds, delayMs, maxAttempts } = call;
-    const key = keyOfTask(call);
+    const { id, requestId, ttlSeconds } = call;
     const order = this.#clock.version('');
-    const isRepeated = (present: Entry | undefined): boolean =>
-      present !== undefined && addsIn(present).includes(markOf(requestId));
     const plan: Update['plan'] = (present, wasUsed) => {
       // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
-      if (id === requestId ? wasUsed : isRepeated(present)) return 'keep';
-      const [former, addedMs] = [decodeTask(present), this.#clock.nowMs()];
-      if (former !== undefined && stateOf(former, addedMs) !== 'expired') return 'keep';
-      const [expiresAtMs, dueMs] = [addedMs + ttlSeconds * 1000, addedMs + delayMs];
-      const task = { order, attempts: 0, maxAttempts, addedMs, expiresAtMs, dueMs, requestId, leaseId: '', data };
-      return encodeTask({ ...task, earlierAdds: addsIn(present) }, addedMs);
+      if (id === requestId ? wasUsed : remembers(present, requestId)) return 'keep';
+      const [former, nowMs] = [decodeTask(present), this.#clock.nowMs()];
+      if (former !== undefined && stateOf(former, nowMs) !== 'expired') return 'keep';
+      return this.#keys.encode(newTask(call, order, addsIn(present), nowMs), nowMs);
     };
-    const isLikelyKept = decodeTask(this.#store.get(key)) !== undefined;
-    const outcome = await this.#writer.update(key, { plan, ttlSeconds, isUnfenced: true, isLikelyKept });
-    if (outcome.kind === 'kept') return { kind: 'added', isNew: id === requestId || isRepeated(outcome.present) };
+    const isLikelyKept = this.#index.queue(call.queue)?.tasks.has(id) ?? false;
+    const outcome = await this.#keys.writer.update(keyOfTask(call), {
+      plan,
+      ttlSeconds,
+      isUnfenced: true,
+      isLikelyKept,
+    });
+    if (outcome.kind === 'kept')
+      return { kind: 'added', isNew: id === requestId || remembers(outcome.present, requestId) };
     return outcome.kind === 'changed' ? { kind: 'added', isNew: true } : outcome;
-  }
-
-  /** A repeated take waits for the first, so that it finds that take's lease. */
-  async #takeInTurn(call: CallOf<'take'>): Promise<JobOutcome> {
-    const endMs = this.#clock.monotonicMs() + TAKE_MS;
-    const take = (): Promise<JobOutcome> => this.#take(call, endMs);
-    const turn = this.#taking.get(call.leaseId)?.then(take) ?? take();
-    this.#taking.set(call.leaseId, turn);
-    const outcome = await turn;
-    if (this.#taking.get(call.leaseId) === turn) this.#taking.delete(call.leaseId);
-    return outcome;
-  }
-
-  async #take(call: CallOf<'take'>, endMs: number): Promise<JobOutcome> {
-    const step: Step = (task, nowMs) => {
-      if (isLeasedAs(call.leaseId, task, nowMs)) return this.#leased(task, call, nowMs);
-      if (stateOf(task, nowMs) !== 'waiting') return 'keep';
-      return this.#leased({ ...task, attempts: task.attempts + 1 }, call, nowMs);
-    };
-    while (this.#clock.monotonicMs() < endMs) {
-      const queue = this.#index.queue(call.queue);
-      const task = queue?.leases.get(call.leaseId) ?? queue?.first;
-      if (queue === undefined || task === undefined) return { kind: 'empty' };
-      if (task.state === 'waiting') queue.move(task, 'reserved');
-      const outcome = await this.#change({ queue: call.queue, id: task.id }, step, true);
-      if (queue.tasks.get(task.id) === task) this.#correct(call.queue, task, outcome);
-      if (outcome.kind === 'changed') return { kind: 'leased', entry: outcome.entry };
-      if (outcome.kind !== 'kept' && !('isOneKey' in outcome)) return outcome;
-    }
-    return { kind: 'undecided', why: 'the coordinator is still catching up with this queue' };
-  }
-
-  /** Updates the index after a take that didn't change the store. */
-  #correct(queue: string, task: IndexedTask, outcome: UpdateOutcome): void {
-    const { id } = task;
-    if (outcome.kind === 'changed' || outcome.kind === 'kept') {
-      const entry = outcome.kind === 'changed' ? outcome.entry : outcome.present;
-      return entry ? this.#index.stored(entry) : this.#index.removed(keyOfTask({ queue, id }), 'deleted');
-    }
-    if (!('isOneKey' in outcome)) return this.#index.set(queue, id, task);
-    const dueMs = this.#clock.nowMs() + Math.min(outcome.blockedMs ?? 0, BLOCKED_MS);
-    this.#index.set(queue, id, { ...task, leaseId: '', dueMs, order: LAST_PLACE });
-  }
-
-  /** A lease never gets shorter, because a delayed copy of an earlier call may arrive after a renewal. */
-  #leased(task: Task, { leaseId, leaseSeconds }: CallOf<'take' | 'renew'>, nowMs: number): Task {
-    return { ...task, leaseId, dueMs: Math.max(task.dueMs, nowMs + leaseSeconds * 1000) };
-  }
-
-  /** Undoes a take whose caller has stopped waiting. */
-  #release({ queue, leaseId }: CallOf<'release'>): JobOutcome | Promise<JobOutcome> {
-    const id = this.#index.queue(queue)?.leases.get(leaseId)?.id;
-    const step: Step = (task) => ({ ...task, leaseId: '', dueMs: 0, attempts: task.attempts - 1 });
-    return id === undefined ? UNMET : this.#asWorker({ queue, id, leaseId }, step);
   }
 
   async #restore(name: TaskName): Promise<JobOutcome> {
     const step: Step = (task, nowMs) =>
-      stateOf(task, nowMs) === 'aside' ? { ...task, attempts: 0, leaseId: '', dueMs: 0 } : 'keep';
-    return outcomeOf(await this.#change(name, step));
+      stateOf(task, nowMs) === 'aside' ? { ...withoutLease(task), attempts: 0, dueMs: 0 } : 'keep';
+    return outcomeOf(await this.#keys.change(name, step));
   }
 
-  /** Applies the step only while the caller has the lease. */
-  async #asWorker(call: TaskName & { readonly leaseId: string }, step: Step): Promise<JobOutcome> {
-    const guarded: Step = (task, nowMs) => (isLeasedAs(call.leaseId, task, nowMs) ? step(task, nowMs) : 'keep');
-    return outcomeOf(await this.#change(call, guarded));
+  /** @param call with `isAwaited`, the task leaves a receipt even if it has no result TTL */
+  async #get(call: CallOf<'get'>): Promise<JobOutcome> {
+    const indexed = this.#index.queue(call.queue)?.tasks.get(call.id);
+    if (indexed && call.isAwaited) indexed.isAwaited = true;
+    const outcome = await this.#keys.change(call, recordEnd, 'rare');
+    if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
+    const [entry, nowMs] = [entryIn(outcome), this.#clock.nowMs()];
+    const [task, receipt] = [decodeTask(entry), decodeReceipt(entry)];
+    if (receipt && (receipt.keptMs === undefined ? call.isAwaited : nowMs < receipt.keptMs)) return receipt.outcome;
+    if (entry === undefined || task === undefined) return UNMET;
+    // The task may have ended while the voters answered.
+    if (recordEnd(task, nowMs, entry) !== 'keep') return this.#get(call);
+    const state = reportedStateOf(task, nowMs);
+    const shown = state === 'running' ? task : withoutLease(task);
+    const leaseMs = state === 'running' ? task.dueMs - nowMs : undefined;
+    const leftMs = Math.max(task.expiresAtMs - nowMs, leaseMs ?? 0);
+    const [{ attempts, failure }, message] = [shown, await this.#keys.readMessage(call, shown)];
+    return { kind: 'task', state, attempts, failure, message, mark: markOf(task.requestId), leftMs, leaseMs };
   }
 
-  #change(name: TaskName, step: Step, isFenced = false): Promise<UpdateOutcome> {
-    const plan: Update['plan'] = (present) => {
-      const [task, nowMs] = [decodeTask(present), this.#clock.nowMs()];
-      if (task === undefined) return 'keep';
-      const next = step(task, nowMs);
-      if (next === 'done') return name.id === task.requestId ? 'nothing' : receiptOf(task, nowMs);
-      return next === 'keep' ? next : encodeTask(next, nowMs);
-    };
-    return this.#writer.update(keyOfTask(name), { plan, isUnfenced: !isFenced });
+  async #cancel(call: CallOf<'cancel'>): Promise<JobOutcome> {
+    const { id, requestId } = call;
+    const step: Step = (task, nowMs, present) =>
+      remembers(present, requestId) ? 'keep' : cancelled(id, task, nowMs, requestId);
+    const outcome = await this.#keys.change(call, step);
+    return outcome.kind === 'kept' && remembers(outcome.present, requestId) ? OK : outcomeOf(outcome);
+  }
+
+  /** Cancels the tasks that were added before the first page's call. The cursor is that time. */
+  async #clear({ queue, cursor }: CallOf<'clear'>): Promise<JobOutcome> {
+    const start = cursor === undefined ? this.#clock.version('') : readingIn(cursor);
+    const isOld = ({ order }: Pick<Task, 'order'>): boolean => compareReadings(order, start) < 0;
+    const cancel = ({ id }: { readonly id: string }): Promise<UpdateOutcome> =>
+      this.#keys.change({ queue, id }, (task, nowMs) => (isOld(task) ? cancelled(id, task, nowMs) : 'keep'));
+    const tasks = [...(this.#index.queue(queue)?.tasks.values() ?? [])].filter(
+      (task) => task.state !== 'expired' && isOld(task),
+    );
+    const endMs = this.#clock.monotonicMs() + CLEAR_MS;
+    let count = 0;
+    for (let at = 0; at < tasks.length; at += PAGE) {
+      if (this.#clock.monotonicMs() >= endMs) return { kind: 'cleared', count, cursor: cursorOf(start) };
+      const outcomes = (await Promise.all(tasks.slice(at, at + PAGE).map(cancel))).map(outcomeOf);
+      count += outcomes.filter((outcome) => outcome === OK).length;
+      const failure = outcomes.find((outcome) => outcome !== OK && outcome !== UNMET);
+      if (failure !== undefined) return count > 0 ? { kind: 'cleared', count, cursor: cursorOf(start) } : failure;
+      // A lone node decides without any I/O, so let other calls run.
+      await this.#clock.sleep(0);
+    }
+    return { kind: 'cleared', count };
   }
 
   #aside({ queue, cursor = '' }: CallOf<'aside'>): JobOutcome {
-    const [ms = 0, logical = 0] = cursor.split('.').map(Number);
-    const nowMs = this.#clock.nowMs();
     const tasks: ListedTask[] = [];
     let bytes = 0;
-    for (const { id, order } of this.#index.queue(queue)?.asideFrom({ ms, logical }) ?? []) {
-      const task = decodeTask(this.#store.get(keyOfTask({ queue, id })));
-      if (task === undefined || stateOf(task, nowMs) !== 'aside') continue;
-      const { attempts, addedMs, expiresAtMs, data } = task;
-      bytes += data.byteLength;
-      if (tasks.length === PAGE_TASKS || (tasks.length > 0 && bytes > MAX_TASK_BYTES))
-        return { kind: 'aside', tasks, cursor: `${order.ms}.${order.logical}` };
-      tasks.push({ id, attempts, ageMs: Math.max(0, nowMs - addedMs), leftMs: expiresAtMs - nowMs, data });
+    for (const { id, order } of this.#index.queue(queue)?.asideFrom(readingIn(cursor)) ?? []) {
+      const task = this.listed({ queue, id }, 'aside');
+      if (task === undefined) continue;
+      bytes += task.data.byteLength + (task.message?.byteLength ?? 0);
+      if (tasks.length === PAGE || (tasks.length > 0 && bytes > MAX_TASK_BYTES))
+        return { kind: 'aside', tasks, cursor: cursorOf(order) };
+      tasks.push(task);
     }
     return { kind: 'aside', tasks, cursor: undefined };
   }
+
+  /** Describes this node's copy of a task, if it is in that state. */
+  listed(name: TaskName, state: 'running' | 'aside'): ListedTask | undefined {
+    const [stored, nowMs] = [this.#keys.stored(name), this.#clock.nowMs()];
+    if (stored === undefined || stateOf(stored, nowMs) !== state) return undefined;
+    const task = state === 'running' ? stored : withoutLease(stored);
+    const [{ attempts, failure, data }, message] = [task, this.#keys.storedMessage(name, task)];
+    const [ageMs, leftMs] = [Math.max(0, nowMs - task.addedMs), Math.max(0, task.expiresAtMs - nowMs)];
+    return { id: name.id, attempts, failure, message, ageMs, leftMs, data };
+  }
+
+  #queues({ prefix, cursor = '' }: CallOf<'queues'>): JobOutcome {
+    const queues: OutcomeOf<'queues'>['queues'][number][] = [];
+    for (const name of this.#index.namesFrom(cursor > prefix ? cursor : prefix)) {
+      if (!name.startsWith(prefix)) break;
+      if (queues.length === PAGE) return { kind: 'queues', queues, cursor: name };
+      queues.push({ name, ...this.#index.stats(name) });
+    }
+    return { kind: 'queues', queues };
+  }
+}
+
+function newTask(call: CallOf<'add'>, order: ClockReading, earlierAdds: readonly string[], addedMs: number): Task {
+  return {
+    order,
+    attempts: 0,
+    maxAttempts: call.maxAttempts,
+    addedMs,
+    expiresAtMs: addedMs + call.ttlSeconds * 1000,
+    dueMs: addedMs + call.delayMs,
+    requestId: call.requestId,
+    earlierAdds,
+    leaseId: '',
+    failure: undefined,
+    resultSeconds: call.resultSeconds ?? 0,
+    limitSeconds: call.limitSeconds ?? 0,
+    limitMs: 0,
+    data: call.data,
+  };
+}
+
+/**
+ * Writes an end that so far follows only from the time. Otherwise a `take` or `done` that was planned a moment earlier
+ * could still win after a producer has seen that end.
+ */
+const recordEnd: Step = (task, nowMs, { createdMs }) => {
+  const state = reportedStateOf(task, nowMs);
+  if (state !== 'aside' && state !== 'expired') return 'keep';
+  if (task.leaseId === '') return state === 'aside' || task.expiresAtMs < createdMs ? 'keep' : task;
+  return { ...withoutLease(task), expiresAtMs: Math.max(task.expiresAtMs, task.dueMs) };
+};
+
+function cancelled(id: string, task: Task, nowMs: number, requestId?: string): ReturnType<Step> {
+  const state = stateOf(task, nowMs);
+  const mayBeAsked = id !== task.requestId || state === 'running';
+  return state === 'expired' ? 'keep' : receiptOf(task, nowMs, { state: 'cancelled', requestId, mayBeAsked });
+}
+
+function remembers(present: Entry | undefined, requestId: string): boolean {
+  return present !== undefined && addsIn(present).includes(markOf(requestId));
 }
 
 function outcomeOf(outcome: UpdateOutcome): JobOutcome {
-  if (outcome.kind !== 'changed') return outcome.kind === 'kept' ? UNMET : outcome;
-  const task = decodeTask(outcome.entry);
-  if (task?.leaseId) return { kind: 'leased', entry: outcome.entry };
-  return { kind: 'ok', isSetAside: task !== undefined && stateOf(task, outcome.entry.createdMs) === 'aside' };
+  if (outcome.kind === 'changed') return OK;
+  return outcome.kind === 'kept' ? UNMET : outcome;
+}
+
+function readingIn(cursor: string): ClockReading {
+  const [ms = 0, logical = 0] = cursor.split('.').map(Number);
+  return { ms, logical };
+}
+
+function cursorOf({ ms, logical }: ClockReading): string {
+  return `${ms}.${logical}`;
 }

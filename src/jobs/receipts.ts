@@ -1,17 +1,21 @@
 import type { Entry } from '../gossip/basics/entry.js';
 import type { NewValue } from '../gossip/wire/conditional-change.js';
+import type { OutcomeOf } from './calls.js';
 import { decodeTask, headOf, type Task, ttlOf } from './task.js';
 
-// A finished task with its own id leaves a receipt instead of a deletion. The receipt lists the calls that added the
-// last tasks with that id, so that a late copy of such a call adds nothing. The next task carries the list on.
+// A task that has ended leaves a receipt instead of a deletion if anybody may need one. The receipt has the outcome and
+// the result. It also lists the last calls that added or cancelled a task with that id, so that a late copy of such a
+// call does nothing. The next task carries the list on.
 
-/** Keeps a receipt smaller than any task, so that a full node can store it. */
+/** Keeps a receipt without a result smaller than any task, so that a full node can store it. */
 const MAX_ADDS = 16;
 /** A receipt costs a voter four times as much as a deletion, and only has to outlast a client's repeats. */
 const MAX_TTL_S = 300;
+/** Enough to reach those who wait for the task. */
+const BRIEF_TTL_S = 10;
 const FNV = { offsetBasis: 0xcbf29ce484222325n, prime: 0x100000001b3n } as const;
-/** A later release may append fields, and data after the line. */
-const HEAD = /^done1 ([\w,-]+)(?: |$)/;
+/** A later release may append fields. */
+const HEAD = /^done1 ([\w,-]+)(?: (done|cancelled) (\d{1,4}) (\d{1,10}))?(?: |$)/;
 
 /** Returns the 11 characters that stand for a request id: its 64-bit FNV-1a hash. This is part of the protocol. */
 export function markOf(requestId: string): string {
@@ -31,7 +35,34 @@ export function addsIn(entry: Entry | undefined): readonly string[] {
   return task ? addsOf(task) : (HEAD.exec(headOf(entry))?.[1]?.split(',', MAX_ADDS) ?? []);
 }
 
-export function receiptOf(task: Task, nowMs: number): NewValue {
-  const ttlSeconds = Math.min(ttlOf(task, nowMs), MAX_TTL_S);
-  return { bytes: Buffer.from(`done1 ${addsOf(task).join()}\n`), ttlSeconds, holdSeconds: 0 };
+export interface Ending {
+  readonly state: 'done' | 'cancelled';
+  readonly result?: Uint8Array | undefined;
+  /** The request id of the cancellation. */
+  readonly requestId?: string | undefined;
+  /** Whether a repeated `add` or a worker may still ask about the task. */
+  readonly mayBeAsked: boolean;
+}
+
+export function receiptOf(task: Task, nowMs: number, { state, result, requestId, mayBeAsked }: Ending): NewValue {
+  const { attempts, resultSeconds } = task;
+  const ttlSeconds = Math.max(resultSeconds || BRIEF_TTL_S, mayBeAsked ? Math.min(ttlOf(task, nowMs), MAX_TTL_S) : 0);
+  const marks = requestId ? addsOf(task).toSpliced(1, 0, markOf(requestId)).slice(0, MAX_ADDS) : addsOf(task);
+  const head = Buffer.from(`done1 ${marks.join()} ${state} ${attempts} ${resultSeconds}\n`);
+  return { bytes: result && resultSeconds > 0 ? Buffer.concat([head, result]) : head, ttlSeconds, holdSeconds: 0 };
+}
+
+interface Receipt {
+  readonly outcome: OutcomeOf<'task'>;
+  /** The end of the result TTL, if the task had one. */
+  readonly keptMs: number | undefined;
+}
+
+export function decodeReceipt(entry: Entry | undefined): Receipt | undefined {
+  const head = entry ? headOf(entry) : '';
+  const [, marks = '', state, attempts, seconds] = HEAD.exec(head) ?? [];
+  if (entry === undefined || (state !== 'done' && state !== 'cancelled')) return undefined;
+  const [[mark = ''], data] = [marks.split(',', 1), Buffer.from(entry.bytes.subarray(head.length + 1))];
+  const keptMs = seconds === '0' ? undefined : entry.createdMs + Number(seconds) * 1000;
+  return { outcome: { kind: 'task', state, attempts: Number(attempts), mark, data }, keptMs };
 }

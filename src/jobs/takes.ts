@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../gossip/ports/ports.js';
 import { ceilingMs } from '../gossip/ports/timers.js';
 import type { CallOf, JobOutcome } from './calls.js';
+import type { Waiting } from './outcomes.js';
 import type { TaskIndex } from './task-index.js';
 
 /** The pause after the coordinator had no task although this node's index shows one. Any change ends the pause. */
@@ -14,13 +15,7 @@ export interface Taken {
   readonly waitedMs: number;
 }
 
-/** A take in progress. */
-export interface Take {
-  /** Never rejects. */
-  readonly result: Promise<Taken>;
-  /** Ends the wait. If the take is asking for a task at this moment, it may still get one. */
-  stopWaiting(): void;
-}
+type Take = Waiting<Taken>;
 
 interface Worker {
   readonly call: CallOf<'take'>;
@@ -149,6 +144,7 @@ export class Takes {
     const wanted = isPaused ? 0 : this.#expectedIn(line);
     for (const worker of line.idle) {
       if (line.asking >= wanted) break;
+      if (!this.#index.isPartial && !this.#index.queue(line.queue)?.firstFor(worker.call.leaseId)) continue;
       line.idle.delete(worker);
       void this.#ask(line, worker);
     }

@@ -16,6 +16,10 @@ export interface IndexedTask extends TaskFacts {
   readonly id: string;
   /** `reserved` means that this node is voting on a lease for it. */
   state: TaskState | 'reserved';
+  /** Set while the task is a suspect that this worker process has. */
+  worker: string | undefined;
+  /** Whether a producer has asked this node to wait for the task. */
+  isAwaited: boolean;
 }
 
 interface QueueLength {
@@ -29,12 +33,37 @@ function byOrder(a: Place, b: Place): number {
   return compareReadings(a.order, b.order) || Number(a.id > b.id) - Number(a.id < b.id);
 }
 
+/** Lease ids that are the same up to `--` belong to one worker process. */
+function workerOf(leaseId: string): string | undefined {
+  const end = leaseId.indexOf('--', 8);
+  return end < 0 ? undefined : leaseId.slice(0, end);
+}
+
+/**
+ * Whether the task may be the one that kills its workers. A worker gets one suspect at a time, so that such a task can't
+ * use up its neighbours' attempts. One death isn't enough while attempts are left: it usually has another cause.
+ */
+function isSuspect({ state, leaseId, failure, attempts, maxAttempts }: IndexedTask): boolean {
+  const isRunning = state === 'running';
+  const wasLost = failure === 'worker_lost' || (leaseId !== '' && !isRunning);
+  return wasLost && attempts - Number(isRunning) >= Math.min(2, maxAttempts - 1);
+}
+
 /** The tasks of one queue, sorted by state. Every step takes logarithmic time. */
 export class QueueIndex {
   readonly tasks: Map<string, IndexedTask> = new Map();
   /** The running tasks by lease id. */
   readonly leases: Map<string, IndexedTask> = new Map();
   readonly #waiting = new BTree<IndexedTask, undefined>(undefined, byOrder);
+  /** The waiting suspects, which aren't in `#waiting`. */
+  readonly #suspects = new BTree<IndexedTask, undefined>(undefined, byOrder);
+  /** The workers that have a suspect. */
+  readonly #testing = new Set<string | undefined>();
+  /** The idle tasks whose keys outlive them, so that the store doesn't report their expiry. */
+  readonly #lasting = new BTree<IndexedTask, undefined>(
+    undefined,
+    (a, b) => a.expiresAtMs - b.expiresAtMs || byOrder(a, b),
+  );
   readonly #aside = new BTree<Place, undefined>(undefined, byOrder);
   /** The running and delayed tasks. */
   readonly #timed = new BTree<IndexedTask, undefined>(undefined, (a, b) => a.dueMs - b.dueMs || byOrder(a, b));
@@ -42,7 +71,23 @@ export class QueueIndex {
 
   /** The waiting task that is next in line. */
   get first(): IndexedTask | undefined {
-    return this.#waiting.minKey();
+    const [task, suspect] = [this.#waiting.minKey(), this.#suspects.minKey()];
+    return task && !(suspect && byOrder(suspect, task) < 0) ? task : suspect;
+  }
+
+  get isEmpty(): boolean {
+    return this.#counts.expired === this.tasks.size;
+  }
+
+  /** Returns the next task that the take may get. */
+  firstFor(leaseId: string): IndexedTask | undefined {
+    return this.#testing.size > 0 && this.#testing.has(workerOf(leaseId)) ? this.#waiting.minKey() : this.first;
+  }
+
+  reserve(leaseId: string): IndexedTask | undefined {
+    const task = this.firstFor(leaseId);
+    if (task !== undefined) this.#move(task, 'reserved', leaseId);
+    return task;
   }
 
   /** When the next lease or delay ends. */
@@ -68,14 +113,16 @@ export class QueueIndex {
   /** Moves the tasks whose lease, delay or TTL has ended. */
   advance(nowMs: number): void {
     for (let task = this.#timed.minKey(); task && task.dueMs <= nowMs; task = this.#timed.minKey())
-      this.move(task, stateOf(task, nowMs));
-    for (let task = this.first; task && task.expiresAtMs <= nowMs; task = this.first) this.move(task, 'expired');
+      this.#move(task, stateOf(task, nowMs));
+    for (let task = this.first; task && task.expiresAtMs <= nowMs; task = this.first) this.#move(task, 'expired');
+    for (let task = this.#lasting.minKey(); task && task.expiresAtMs <= nowMs; task = this.#lasting.minKey())
+      this.#move(task, 'expired');
   }
 
-  move(task: IndexedTask, state: IndexedTask['state']): void {
+  #move(task: IndexedTask, state: IndexedTask['state'], leaseId?: string): void {
     this.#unlink(task);
     task.state = state;
-    this.#link(task);
+    this.#link(task, leaseId);
   }
 
   /** Adds or replaces a task. */
@@ -92,22 +139,30 @@ export class QueueIndex {
     return this.tasks.delete(id);
   }
 
-  #link(task: IndexedTask): void {
+  #link(task: IndexedTask, leaseId = task.leaseId): void {
+    const isTaken = task.state === 'running' || task.state === 'reserved';
+    task.worker = isTaken && isSuspect(task) ? workerOf(leaseId) : undefined;
+    if (task.worker !== undefined) this.#testing.add(task.worker);
+    if (task.resultSeconds > 0 && !isTaken && task.state !== 'expired') this.#lasting.set(task, undefined);
     this.#counts[task.state]++;
     this.#treeOf(task)?.set(task, undefined);
     if (task.state === 'running') this.leases.set(task.leaseId, task);
   }
 
   #unlink(task: IndexedTask): void {
+    if (task.worker !== undefined) this.#testing.delete(task.worker);
+    if (task.resultSeconds > 0) this.#lasting.delete(task);
     this.#counts[task.state]--;
     this.#treeOf(task)?.delete(task);
     if (this.leases.get(task.leaseId) === task) this.leases.delete(task.leaseId);
   }
 
-  #treeOf({ state }: IndexedTask): Pick<BTree<IndexedTask, undefined>, 'set' | 'delete'> | undefined {
+  #treeOf(task: IndexedTask): Pick<BTree<IndexedTask, undefined>, 'set' | 'delete'> | undefined {
+    const { state } = task;
     if (state === 'running' || state === 'delayed') return this.#timed;
     if (state === 'aside') return this.#aside;
-    return state === 'waiting' ? this.#waiting : undefined;
+    if (state !== 'waiting') return undefined;
+    return isSuspect(task) ? this.#suspects : this.#waiting;
   }
 }
 
@@ -124,6 +179,7 @@ export class TaskIndex implements StoreObserver {
   readonly #store: IndexedStore;
   /** The queues that have tasks. Bounded by the storage cap. */
   readonly #queues = new Map<string, QueueIndex>();
+  readonly #names = new BTree<string, undefined>();
   readonly #expired: Counter;
   /** When the last task expires that this node's maximum TTL has cut short. */
   #cutUntilMs = 0;
@@ -142,7 +198,12 @@ export class TaskIndex implements StoreObserver {
   }
 
   get names(): Iterable<string> {
-    return this.#queues.keys();
+    return this.namesFrom('');
+  }
+
+  /** Iterates in order over the queues that have a task that hasn't expired. */
+  *namesFrom(first: string): Iterable<string> {
+    for (const name of this.#names.keys(first)) if (!this.queue(name)?.isEmpty) yield name;
   }
 
   /** What the index itself counts towards the storage cap. */
@@ -180,11 +241,29 @@ export class TaskIndex implements StoreObserver {
 
   set(name: string, id: string, task: TaskFacts): void {
     const queue = this.#queues.get(name) ?? new QueueIndex();
-    if (!queue.tasks.has(id)) this.#countBytes(bytesOf(queue, name, id));
-    this.#queues.set(name, queue);
-    const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId } = task;
-    const state = stateOf(task, this.#clock.nowMs());
-    queue.set({ id, state, order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId });
+    const former = queue.tasks.get(id);
+    if (former === undefined) this.#countBytes(bytesOf(queue, name, id));
+    if (queue.tasks.size === 0) {
+      this.#queues.set(name, queue);
+      this.#names.set(name, undefined);
+    }
+    const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId, failure, resultSeconds } = task;
+    const [state, isAwaited] = [stateOf(task, this.#clock.nowMs()), former?.isAwaited ?? false];
+    queue.set({
+      id,
+      state,
+      order,
+      attempts,
+      maxAttempts,
+      addedMs,
+      expiresAtMs,
+      dueMs,
+      leaseId,
+      failure,
+      resultSeconds,
+      worker: undefined,
+      isAwaited,
+    });
     this.onChange?.(name);
   }
 
@@ -193,7 +272,11 @@ export class TaskIndex implements StoreObserver {
     const queue = name && this.#queues.get(name.queue);
     if (name === undefined || !queue?.delete(name.id)) return;
     if (why === 'expired') this.#expired.inc();
-    if (queue.tasks.size === 0) this.#queues.delete(name.queue);
+    if (queue.tasks.size === 0) {
+      this.#queues.delete(name.queue);
+      this.#names.delete(name.queue);
+    }
+    this.onChange?.(name.queue);
     this.#countBytes(-bytesOf(queue, name.queue, name.id));
   }
 

@@ -2,7 +2,7 @@ import type { Entry } from '../gossip/basics/entry.js';
 import { RESERVED_PREFIX } from '../gossip/basics/reserved-keys.js';
 import type { ClockReading } from '../gossip/basics/version.js';
 import type { NewValue } from '../gossip/wire/conditional-change.js';
-import { isQueueName, isTaskId } from './calls.js';
+import { FAILURES, type Failure, isQueueName, isTaskId } from './calls.js';
 
 /** Everything that the cluster knows about a task. It is the value of one key. Times are local. */
 export interface Task {
@@ -22,10 +22,18 @@ export interface Task {
   readonly earlierAdds: readonly string[];
   /** Identifies the last lease. Empty if the task hasn't been taken, or was given back. */
   readonly leaseId: string;
+  /** Why the last recorded attempt failed. `withoutLease` records a lease that has run out. */
+  readonly failure: Failure | undefined;
+  /** How long the outcome is kept, or 0. */
+  readonly resultSeconds: number;
+  /** The time limit of each attempt, or 0. */
+  readonly limitSeconds: number;
+  /** When the last attempt reaches that limit. */
+  readonly limitMs: number;
   readonly data: Uint8Array;
 }
 
-export type TaskFacts = Omit<Task, 'data' | 'requestId' | 'earlierAdds'>;
+export type TaskFacts = Omit<Task, 'data' | 'requestId' | 'earlierAdds' | 'limitSeconds' | 'limitMs'>;
 
 export type TaskState = 'waiting' | 'running' | 'delayed' | 'aside' | 'expired';
 
@@ -40,6 +48,22 @@ export function stateOf(task: TaskFacts, nowMs: number): TaskState {
 /** Whether the task has no attempts left, or no time for another. */
 function isExhausted({ attempts, maxAttempts, dueMs, expiresAtMs }: TaskFacts): boolean {
   return attempts >= maxAttempts || dueMs >= expiresAtMs;
+}
+
+/** Like `stateOf`, but a task that was set aside doesn't get a second outcome when it expires. */
+export function reportedStateOf(task: TaskFacts, nowMs: number): TaskState {
+  const state = stateOf(task, nowMs);
+  if (state !== 'expired' || task.resultSeconds === 0) return state;
+  return task.attempts >= task.maxAttempts || (task.leaseId === '' && isExhausted(task)) ? 'aside' : state;
+}
+
+export function isOverLimit({ limitSeconds, limitMs }: Task, nowMs: number): boolean {
+  return limitSeconds > 0 && nowMs >= limitMs;
+}
+
+/** For a task that isn't running: records the end of its last lease, if its worker never reported. */
+export function withoutLease(task: Task): Task {
+  return task.leaseId === '' ? task : { ...task, leaseId: '', dueMs: 0, failure: 'worker_lost' };
 }
 
 export interface TaskName {
@@ -62,24 +86,31 @@ export function nameOfTask(key: string): TaskName | undefined {
 const HEAD = /^task1(?: \d{1,16}){7} [\w-]{1,64} [\w-]{0,64}(?: |$)/;
 /** The line is padded to its greatest length, so that a take needs no room on a full node. */
 export const HEAD_BYTES = 216;
+/** Extra padding for a task that has a result TTL or a time limit. */
+const OPTIONS_BYTES = 32;
 const MAX_HEAD_BYTES = 512;
 const LINE_FEED = 10;
 
 /**
  * Encodes a task as one line of fields, followed by its data. Times count from the write. A voter dates a write no
  * earlier than it happened, so a lease never ends early, whatever the clocks show.
+ *
+ * @param maxSeconds the key outlives the task by its result TTL, but only within this maximum TTL
  */
-export function encodeTask(task: Task, nowMs: number): NewValue {
-  const { order, attempts, maxAttempts, requestId, leaseId, data } = task;
+export function encodeTask(task: Task, nowMs: number, maxSeconds: number): NewValue {
+  const { order, attempts, maxAttempts, requestId, leaseId, failure, resultSeconds, limitSeconds, data } = task;
   const ageMs = Math.max(0, nowMs - task.addedMs);
   const leftMs = Math.max(0, task.expiresAtMs - nowMs);
   const waitMs = Math.max(0, task.dueMs - nowMs);
   const fields = [order.ms, order.logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId, leaseId];
   const leaseMs = leaseId === '' ? 0 : waitMs;
-  const ttlSeconds = ttlOf(task, nowMs);
+  const ttlSeconds = Math.max(ttlOf(task, nowMs), Math.min(ttlOf(task, nowMs - resultSeconds * 1000), maxSeconds));
   const holdSeconds = Math.ceil(Math.max(0, leaseMs - 1) / 1000);
-  const earlier = ` ${task.earlierAdds.join()}`.trimEnd();
-  const head = `task1 ${fields.join(' ')}${earlier}`.padEnd(HEAD_BYTES + earlier.length);
+  const earlier = task.earlierAdds.join();
+  const options =
+    resultSeconds + limitSeconds > 0 ? `${resultSeconds} ${limitSeconds} ${Math.max(0, task.limitMs - nowMs)}` : '';
+  const line = `task1 ${fields.join(' ')} ${earlier} ${failure ? FAILURES.indexOf(failure) : ''} ${options}`;
+  const head = line.padEnd(HEAD_BYTES + earlier.length + (options ? OPTIONS_BYTES : 0));
   return { bytes: Buffer.concat([Buffer.from(`${head}\n`), data]), ttlSeconds, holdSeconds };
 }
 
@@ -102,18 +133,24 @@ export function decodeTask(entry: Entry | undefined): Task | undefined {
   const { bytes, createdMs } = entry;
   const head = headOf(entry);
   if (!HEAD.test(head)) return undefined;
-  const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = '', earlier] =
-    head.split(' ', 11);
+  const fields = head.split(' ', 15);
+  const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = '', earlier] = fields;
+  const [failure, resultSeconds, limitSeconds, limitMs] = fields.slice(11);
   return {
     order: { ms: Number(ms), logical: Number(logical) },
     attempts: Number(attempts),
     maxAttempts: Number(maxAttempts),
     addedMs: createdMs - Number(ageMs),
-    expiresAtMs: createdMs + Number(leftMs),
+    // A write is dated a millisecond ahead, which must not revive an expired task.
+    expiresAtMs: createdMs + (Number(leftMs) || -1),
     dueMs: waitMs === '0' ? 0 : createdMs + Number(waitMs),
     requestId,
     earlierAdds: earlier ? earlier.split(',') : [],
     leaseId,
+    failure: failure ? FAILURES[Number(failure)] : undefined,
+    resultSeconds: Number(resultSeconds) || 0,
+    limitSeconds: Number(limitSeconds) || 0,
+    limitMs: createdMs + (Number(limitMs) || -1),
     data: bytes.subarray(head.length + 1),
   };
 }

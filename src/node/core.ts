@@ -139,7 +139,7 @@ function buildDataPlane(
     },
     transport,
     gossip,
-    jobs: new Jobs({ ...ports, store }, self, gossip, config.writeTimeoutMs),
+    jobs: new Jobs({ ...ports, store }, self, gossip, config.writeTimeoutMs, ttl.maxSeconds),
     serving: gossip.serving,
     search,
     seeds,

@@ -52,6 +52,8 @@ export interface FrameExtension {
   readonly majority?: true;
   /** In a welcome, the parent's `--max-ttl`. Earlier releases don't send it. */
   readonly maxTtlSeconds?: number;
+  /** In a welcome, the parent's protocol version, if that is 8 or more. */
+  readonly protocol?: number;
 }
 
 /** A potential parent. */

@@ -2,6 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from '../wire/conditional-change.js';
 import type { AckMessage, PutMessage } from '../wire/message.js';
+import type { Feature } from '../wire/protocol.js';
 import type { Remark } from '../wire/remarks.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
 
@@ -21,7 +22,7 @@ export type UplinkRead =
   | { readonly kind: 'unreached'; readonly answered: number; readonly needed: number };
 
 /** The parent's reply, or why there is none. Only after `unknown` may the call have run. */
-export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'overloaded' | 'unknown';
+export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'outdated' | 'overloaded' | 'unknown';
 
 /** A transient's connection to the cluster. Members don't have one, because they contact each other directly. */
 export interface Uplink {
@@ -35,8 +36,8 @@ export interface Uplink {
   read(key: string): Promise<UplinkRead>;
   /** Submits a conditional write to the cluster. Never rejects. */
   change(change: ConditionalChange): Promise<ChangeOutcome>;
-  /** Submits a call on a counter or a queue. Never rejects. */
-  job(question: QuestionOf<'job'>): Promise<UplinkJob>;
+  /** Submits a call on a counter or a queue, if the parent has the feature that it `needs`. Never rejects. */
+  job(question: QuestionOf<'job'>, needs?: Feature): Promise<UplinkJob>;
 }
 
 /** Called for each acknowledgement from a verified member. */

@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 7;
+export const PROTOCOL = 8;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -32,6 +32,8 @@ const SINCE = {
   jobs: 6,
   /** Protects a decided value only for as long as it may have a holder. */
   holds: 7,
+  /** Keeps the results, errors and time limits of tasks, and can cancel tasks. */
+  outcomes: 8,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { FAILURES } from '../../jobs/calls.js';
 import { type Infer, object, whole } from './schema-parts.js';
 
 const value = {
@@ -8,6 +9,30 @@ const value = {
 const id = z.string();
 const attempts = whole.describe('How often the task has been taken.');
 const lease = whole.describe('Seconds for which the task belongs to the caller, counted from sending the request.');
+
+const state = z.enum(['waiting', 'delayed', 'running', 'done', 'set_aside', 'cancelled', 'expired']);
+const options = {
+  result_ttl: whole.optional().describe('Seconds for which the outcome and the result are kept.'),
+  time_limit: whole.optional().describe('Seconds after which an attempt fails.'),
+};
+const error = {
+  failure: z
+    .enum(FAILURES)
+    .optional()
+    .describe("Why the last attempt failed. Only for `error` is the message the worker's."),
+  error: z.string().optional().describe('The message, if it is plain text.'),
+  error_base64: z.string().optional().describe('The message otherwise.'),
+};
+
+const taskStatus = object({
+  id,
+  state,
+  attempts,
+  ...error,
+  result: z.string().optional().describe('The result, if there is one and it is plain text.'),
+  result_base64: z.string().optional().describe('The result otherwise.'),
+});
+export type TaskStatusJson = Infer<typeof taskStatus>;
 
 const takenTask = object({
   id,
@@ -19,6 +44,7 @@ const takenTask = object({
     'The lease started at least this long after the request was sent, and ends that much later.',
   ),
   fence: whole.describe('Increases with each take of the task.'),
+  ...options,
   ...value,
 });
 export type TakenTaskJson = Infer<typeof takenTask>;
@@ -28,6 +54,7 @@ const setAsideTask = object({
   attempts,
   age: whole.describe('Seconds since the task was added.'),
   expires_in: whole.describe('Seconds until the task expires.'),
+  ...error,
   ...value,
 });
 export type SetAsideTaskJson = Infer<typeof setAsideTask>;
@@ -54,15 +81,21 @@ export const JOB_SCHEMAS = {
     id,
     added: z.boolean().describe('False if the queue still has a task with this id.'),
     ttl: whole.describe('The TTL of a new task in seconds, after the node has applied its maximum.'),
+    ...options,
   }),
   QueueTaken: object({ task: takenTask.nullable().describe('`null` if no task came in time.') }),
   QueueRenewed: object({ lease }),
   QueueDone: object({ done: z.literal(true) }),
   QueueRetried: object({
     set_aside: z.boolean().describe('True if this was the last attempt, or the delay outlasts the task.'),
+    state: state.optional(),
   }),
   QueueReleased: object({ released: z.boolean().describe('False if the take had no task.') }),
   QueueRestored: object({ restored: z.literal(true) }),
+  QueueTask: object({ task: taskStatus.nullable().describe("`null` if there is none, or its outcome isn't kept.") }),
+  QueueCancelled: object({ cancelled: z.boolean().describe('False if the queue has no task with this id.') }),
+  QueueCleared: object({ cleared: whole, next_cursor: z.string().optional().describe('Set if tasks are left.') }),
+  Queues: object({ queues: z.array(queueStats), next_cursor: z.string().optional() }),
   QueueStats: queueStats,
   QueueSetAside: object({ tasks: z.array(setAsideTask), next_cursor: z.string().optional() }),
 };

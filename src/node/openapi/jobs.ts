@@ -1,11 +1,12 @@
 import { TTL_HEADER } from '../../client/http-api.js';
-import { MAX_TASK_BYTES } from '../../jobs/calls.js';
+import { MAX_ERROR_BYTES, MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { JOB_CALLS, type JobRoute } from '../routes/job-calls.js';
 import { PARAMETERS, type ParameterName } from '../routes/job-parameters.js';
 import { type ApiOperation, json, optional, type Paths, text, withHeaders } from './elements.js';
 import type { Json } from './json.js';
 
-const LOST = text('The lease has ended. Nothing was changed.');
+const LOST = text('The lease has ended, the time limit has passed or the task was cancelled. Nothing was changed.');
+const BYTES = { content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } } };
 
 const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
   increment: {
@@ -25,7 +26,7 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
   add: {
     operationId: 'addTask',
     summary: 'Add a task to a queue',
-    requestBody: { content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } } },
+    requestBody: BYTES,
     responses: {
       200: json('The queue still has a task with this id. Nothing was added.', 'QueueAdded'),
       201: json('A majority of the voters has the task.', 'QueueAdded'),
@@ -46,13 +47,47 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
   },
   done: {
     operationId: 'finishTask',
-    summary: 'Remove a finished task',
-    responses: { 200: json('The task was removed.', 'QueueDone'), 409: LOST },
+    summary: 'Finish a task',
+    description: 'The body is the result. It is ignored unless the task has a `result_ttl`.',
+    responses: {
+      200: json('The task is done.', 'QueueDone'),
+      409: LOST,
+      413: text(`The result is larger than ${MAX_TASK_BYTES} bytes. The task was set aside.`),
+      507: text('The voters have no room for the result. The task was set aside.'),
+    },
+    requestBody: BYTES,
   },
   retry: {
     operationId: 'retryTask',
     summary: 'Return a failed task to its queue',
-    responses: { 200: json('The task was returned or set aside.', 'QueueRetried'), 409: LOST },
+    description: `The body is the error message. It is cut to ${MAX_ERROR_BYTES} bytes.`,
+    requestBody: BYTES,
+    responses: { 200: json('The attempt has ended.', 'QueueRetried'), 409: LOST },
+  },
+  postpone: {
+    operationId: 'postponeTask',
+    summary: 'Return a task without using an attempt',
+    responses: { 200: json('The lease has ended.', 'QueueRetried'), 409: LOST },
+  },
+  task: {
+    operationId: 'getQueueTask',
+    summary: "Read a task's state, or wait for its end",
+    responses: { 200: json('The state at the end of the task or the wait.', 'QueueTask') },
+  },
+  cancel: {
+    operationId: 'cancelQueueTask',
+    summary: 'Cancel a task in any state',
+    responses: { 200: json('The id is free.', 'QueueCancelled') },
+  },
+  clear: {
+    operationId: 'clearQueue',
+    summary: 'Cancel all tasks of a queue',
+    responses: { 200: json('Repeat the call with `cursor` while tasks are left.', 'QueueCleared') },
+  },
+  queues: {
+    operationId: 'listQueues',
+    summary: 'List the queues that have tasks',
+    responses: { 200: json('One page, sorted by name.', 'Queues') },
   },
   release: {
     operationId: 'releaseTask',
@@ -94,6 +129,7 @@ function described({ needs, takes, permission, ttl }: JobRoute, operation: ApiOp
     ],
     responses: {
       400: text('A parameter is missing, unknown or invalid.'),
+      501: text('Another node must be upgraded for this call.'),
       504: text('The outcome is unknown. Repeat the call with the same ids.'),
       ...(permission === 'write' && { 507: text('The voters have no room.') }),
       ...operation.responses,

@@ -2,7 +2,7 @@ import { DATA_PREFIX } from '../../client/http-api.js';
 import type { Counter, Metrics } from '../../gossip/ports/ports.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { JOB_CALLS, type JobRoute, jobAt } from './job-calls.js';
-import { KEYS_PATH, MCP_PATH, QUEUE_PREFIX, READ_PATH, WATCH_PATH } from './paths.js';
+import { KEYS_PATH, MCP_PATH, QUEUES_PATH, READ_PATH, WATCH_PATH } from './paths.js';
 import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from './value-calls.js';
 
 const METRIC = 'repram_calls_total';
@@ -97,7 +97,7 @@ function add(series: readonly Counter[] | undefined, status: number): void {
 type Group = 'reads' | 'writes' | 'counters' | 'queues';
 
 function groupOf(call: CountedCall): Group {
-  if (call.kind === 'job') return call.path.startsWith(QUEUE_PREFIX) ? 'queues' : 'counters';
+  if (call.kind === 'job') return call.path.startsWith(QUEUES_PATH) ? 'queues' : 'counters';
   return call.kind === 'change' ? 'writes' : 'reads';
 }
 

@@ -1,7 +1,8 @@
 import type { Entry } from '../../gossip/basics/entry.js';
-import type { JobOutcome, ListedTask, QueueStats } from '../../jobs/calls.js';
+import type { Failure, JobOutcome, ListedTask, OutcomeOf, QueueStats } from '../../jobs/calls.js';
+import { MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { decodeTask, nameOfTask, type Task } from '../../jobs/task.js';
-import type { QueueStatsJson, SetAsideTaskJson, TakenTaskJson } from '../api-client/job-answers.js';
+import type { QueueStatsJson, SetAsideTaskJson, TakenTaskJson, TaskStatusJson } from '../api-client/job-answers.js';
 import { retryAfterOf } from '../http/conditions.js';
 import { valueJson } from './inline-values.js';
 
@@ -22,13 +23,30 @@ export function refusal(status: number, text: string): JobAnswer {
   return { status, body: text, isJson: false, ...(status === 503 && { retryAfter: 1 }) };
 }
 
+/** Clients recognize the words "the task was cancelled" and "its time limit". */
+const LOST = {
+  ended: 'the lease has ended, so another worker may get the task',
+  cancelled: 'the task was cancelled',
+  time_limit: 'the attempt has passed its time limit',
+} as const;
+
+export const FAILURE_TEXTS: Readonly<Record<Exclude<Failure, 'error'>, string>> = {
+  no_message: 'the attempt failed, and no message was saved',
+  worker_lost: 'the worker died or hung: it did not report before its lease or time limit ended',
+  time_limit: 'the attempt passed its time limit',
+  result_too_large: `the work was done, but its result is too large: the limit is ${MAX_TASK_BYTES} bytes`,
+  storage_full: 'the work was done, but the nodes had no room for its result',
+};
+
 export function failure(
   outcome: JobOutcome,
   unknownText = 'Outcome unknown: it is safe to repeat the call',
 ): JobAnswer {
   switch (outcome.kind) {
     case 'unmet':
-      return refusal(409, 'Nothing was changed: the lease has ended, so another worker may get the task');
+      return refusal(409, `Nothing was changed: ${LOST[outcome.why ?? 'ended']}`);
+    case 'outdated':
+      return refusal(501, `Nothing was changed: ${outcome.why}; upgrade all nodes`);
     case 'declined':
       return refusal(503, `Nothing was changed: ${outcome.why}`);
     case 'undecided':
@@ -68,12 +86,41 @@ export function taskJson(entry: Entry | undefined, waitedMs: number): TakenTaskJ
     lease: leaseOf(task, entry),
     waited_ms: waitedMs,
     fence: entry.version.ms,
+    result_ttl: task.resultSeconds || undefined,
+    time_limit: task.limitSeconds || undefined,
     ...valueJson(task.data),
   };
 }
 
-export function asideJson({ id, attempts, ageMs, leftMs, data }: ListedTask): SetAsideTaskJson {
-  return { id, attempts, age: secondsOf(ageMs), expires_in: secondsOf(leftMs), ...valueJson(data) };
+function errorJson({
+  failure,
+  message,
+}: Pick<ListedTask, 'failure' | 'message'>): Pick<TaskStatusJson, 'failure' | 'error' | 'error_base64'> {
+  if (failure !== 'error') return failure ? { failure, error: FAILURE_TEXTS[failure] } : {};
+  if (message === undefined) return errorJson({ failure: 'no_message' });
+  const json = valueJson(message);
+  return 'value' in json ? { failure, error: json.value } : { failure, error_base64: json.value_base64 };
+}
+
+export function asideJson(task: ListedTask): SetAsideTaskJson {
+  const { id, attempts, ageMs, leftMs, data } = task;
+  return { id, attempts, age: secondsOf(ageMs), expires_in: secondsOf(leftMs), ...errorJson(task), ...valueJson(data) };
+}
+
+function stateJson(state: OutcomeOf<'task'>['state']): TaskStatusJson['state'] {
+  return state === 'aside' ? 'set_aside' : state;
+}
+
+export function statusJson(id: string, task: OutcomeOf<'task'>): TaskStatusJson {
+  const json = task.data?.byteLength ? valueJson(task.data) : undefined;
+  const result = json && ('value' in json ? { result: json.value } : { result_base64: json.value_base64 });
+  return { id, state: stateJson(task.state), attempts: task.attempts, ...errorJson(task), ...result };
+}
+
+/** The answer to `retry` and `postpone`. A coordinator of release 0.3 reports no state. */
+export function returnAnswer(outcome: JobOutcome): JobAnswer {
+  if (outcome.kind !== 'ok') return failure(outcome);
+  return success({ set_aside: outcome.isSetAside, state: outcome.state && stateJson(outcome.state) });
 }
 
 export function statsJson(name: string, { waiting, running, delayed, aside, oldestMs }: QueueStats): QueueStatsJson {

@@ -1,21 +1,47 @@
 import { randomUUID } from 'node:crypto';
 import { OPERATIONS } from '../../client/session-format.js';
-import { type CallOf, type JobCall, type JobOutcome, REFUSALS } from '../../jobs/calls.js';
+import { MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
+import type { TtlRange } from '../../gossip/replication/writes/receiver.js';
+import {
+  type CallOf,
+  isCursor,
+  type JobCall,
+  type JobOutcome,
+  MAX_ERROR_BYTES,
+  MAX_TASK_BYTES,
+  REFUSALS,
+} from '../../jobs/calls.js';
 import type { Taken } from '../../jobs/takes.js';
+import type { TaskName } from '../../jobs/task.js';
 import type { Permission } from '../http/client-tokens.js';
 import { percentDecode } from '../http/request-target.js';
-import { asideJson, failure, type JobAnswer, leaseJson, refusal, statsJson, success, taskJson } from './job-answers.js';
-import { type Arguments, DEFAULT_ATTEMPTS, type ParameterName, type Signature } from './job-parameters.js';
-import { INCREMENT_PATH, QUEUE_PREFIX } from './paths.js';
-import { TTL_RULES, type TtlRule } from './ttls.js';
+import {
+  asideJson,
+  FAILURE_TEXTS,
+  failure,
+  type JobAnswer,
+  leaseJson,
+  refusal,
+  returnAnswer,
+  statsJson,
+  statusJson,
+  success,
+  taskJson,
+} from './job-answers.js';
+import { type Arguments, CURSOR_FORM, DEFAULT_ATTEMPTS, type ParameterName, type Signature } from './job-parameters.js';
+import { INCREMENT_PATH, QUEUE_PREFIX, QUEUES_PATH } from './paths.js';
+import { readTtl, TTL_RULES, type TtlRule } from './ttls.js';
 
 /** What a call can use. */
 export interface JobContext {
-  readonly data: Uint8Array;
+  /** The body, or `undefined` if it is larger than a task may be. */
+  readonly data: Uint8Array | undefined;
+  readonly ttlRange: TtlRange;
   /** What the node grants under the call's `ttl` rule, or 0 if it has none. */
   readonly ttlSeconds: number;
   run(call: JobCall): Promise<JobOutcome>;
   take(call: CallOf<'take'>, waitMs: number): Promise<Taken>;
+  waitForEnd(name: TaskName, waitMs: number): Promise<JobOutcome>;
 }
 
 export interface JobRoute extends Signature {
@@ -31,7 +57,7 @@ export interface JobRoute extends Signature {
   run(args: Partial<Arguments>, context: JobContext): Promise<JobAnswer>;
 }
 
-function route<const Needs extends Signature['needs'], Takes extends Exclude<ParameterName, TtlRule['name']> = never>(
+function route<const Needs extends Signature['needs'], Takes extends ParameterName = never>(
   method: JobRoute['method'],
   path: string,
   call: Pick<JobRoute, 'code' | 'takesData' | 'ttl'> & {
@@ -54,6 +80,27 @@ const NOT_A_NUMBER = 'Nothing was changed: the value is not a whole number in de
 const BEYOND_RANGE = `Nothing was changed: a counter must stay within ±${Number.MAX_SAFE_INTEGER}`;
 const UNKNOWN_COUNT = 'Outcome unknown: the call may have counted. If you repeat it, it may count twice';
 const NOT_ASIDE = 'Nothing was changed: no task with this id is set aside';
+const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
+const BAD_CURSOR = refusal(400, `Invalid cursor: expected ${CURSOR_FORM}`);
+const LONG_ERROR = Buffer.from(`the error message was longer than ${MAX_TASK_BYTES} bytes`);
+
+/** Cuts an error message, but not within a character. */
+function messageIn(data: Uint8Array): Uint8Array | undefined {
+  let end = Math.min(data.byteLength, MAX_ERROR_BYTES);
+  while (end > 0 && ((data[end] ?? 0) & 0xc0) === 0x80) end--;
+  return end === 0 ? undefined : Buffer.from(data.subarray(0, end));
+}
+
+/** If the result can't be kept, the task is set aside. Its lease would otherwise run out, and the work would run again. */
+async function finish(call: CallOf<'done'>, { run, data }: JobContext): Promise<JobAnswer> {
+  const outcome = data && (await run(data.byteLength > 0 ? { ...call, data } : call));
+  if (outcome && outcome.kind !== 'full') return outcome.kind === 'ok' ? success({ done: true }) : failure(outcome);
+  const why = outcome ? 'storage_full' : 'result_too_large';
+  const ended = await run({ ...call, failure: why });
+  if (ended.kind !== 'ok') return failure(ended);
+  if (ended.state === 'done') return success({ done: true });
+  return refusal(outcome ? 507 : 413, `The task was set aside: ${FAILURE_TEXTS[why]}`);
+}
 
 /** The table of calls on counters and queues. HTTP, sessions and the OpenAPI description all use it. */
 export const JOB_CALLS = {
@@ -80,18 +127,37 @@ export const JOB_CALLS = {
   add: route('POST', `${QUEUE}/add`, {
     code: OPERATIONS.ADD,
     needs: ['queue'],
-    takes: ['delay', 'id', 'max_attempts', 'request_id'],
+    takes: ['delay', 'id', 'max_attempts', 'request_id', 'result_ttl', 'time_limit'],
     ttl: TTL_RULES.task,
     takesData: true,
-    async run(args, { run, data, ttlSeconds }) {
+    async run(args, { run, data, ttlSeconds, ttlRange }) {
+      if (data === undefined) return refusal(413, TOO_LARGE);
       const { queue, delay: delayMs = 0, max_attempts: maxAttempts = DEFAULT_ATTEMPTS } = args;
       const { request_id: requestId = randomUUID(), id = requestId } = args;
+      const advice = ttlSeconds === ttlRange.maxSeconds ? ", which is the node's --max-ttl" : '';
       if (delayMs >= ttlSeconds * 1000)
-        return refusal(400, `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds`);
-      const outcome = await run({ kind: 'add', queue, id, requestId, data, ttlSeconds, delayMs, maxAttempts });
+        return refusal(400, `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds${advice}`);
+      const result = readTtl(TTL_RULES.result, ttlRange, args.result_ttl ?? '', '');
+      if (!result.ok) return refusal(400, result.detail ?? 'Invalid result_ttl');
+      const limit = readTtl(TTL_RULES.attempt, ttlRange, args.time_limit ?? '', '');
+      if (!limit.ok) return refusal(400, limit.detail ?? 'Invalid time_limit');
+      const [resultSeconds, limitSeconds] = [result.value || undefined, limit.value || undefined];
+      const outcome = await run({
+        kind: 'add',
+        queue,
+        id,
+        requestId,
+        data,
+        ttlSeconds,
+        delayMs,
+        maxAttempts,
+        resultSeconds,
+        limitSeconds,
+      });
       if (outcome.kind !== 'added')
         return failure(outcome, `Outcome unknown: repeat the call with request_id=${requestId}`);
-      return success({ id, added: outcome.isNew, ttl: ttlSeconds }, outcome.isNew ? 201 : 200);
+      const json = { id, added: outcome.isNew, ttl: ttlSeconds, result_ttl: resultSeconds, time_limit: limitSeconds };
+      return success(json, outcome.isNew ? 201 : 200);
     },
   }),
   take: route('POST', `${QUEUE}/take`, {
@@ -119,18 +185,25 @@ export const JOB_CALLS = {
   done: route('POST', `${QUEUE}/done`, {
     code: OPERATIONS.DONE,
     needs: ['queue', 'id', 'lease_id'],
-    async run({ queue, id, lease_id: leaseId }, { run }) {
-      const outcome = await run({ kind: 'done', queue, id, leaseId });
-      return outcome.kind === 'ok' ? success({ done: true }) : failure(outcome);
-    },
+    takesData: true,
+    run: ({ queue, id, lease_id: leaseId }, context) => finish({ kind: 'done', queue, id, leaseId }, context),
   }),
   retry: route('POST', `${QUEUE}/retry`, {
     code: OPERATIONS.RETRY,
     needs: ['queue', 'id', 'lease_id'],
+    takes: ['delay', 'set_aside'],
+    takesData: true,
+    async run({ queue, id, lease_id: leaseId, delay = 0, set_aside: setAside }, { run, data = LONG_ERROR }) {
+      const delayMs = setAside === 'true' ? MAX_WIRE_TTL_S * 1000 : delay;
+      return returnAnswer(await run({ kind: 'retry', queue, id, leaseId, delayMs, data: messageIn(data) }));
+    },
+  }),
+  postpone: route('POST', `${QUEUE}/postpone`, {
+    code: OPERATIONS.POSTPONE,
+    needs: ['queue', 'id', 'lease_id'],
     takes: ['delay'],
     async run({ queue, id, lease_id: leaseId, delay: delayMs = 0 }, { run }) {
-      const outcome = await run({ kind: 'retry', queue, id, leaseId, delayMs });
-      return outcome.kind === 'ok' ? success({ set_aside: outcome.isSetAside }) : failure(outcome);
+      return returnAnswer(await run({ kind: 'postpone', queue, id, leaseId, delayMs }));
     },
   }),
   release: route('POST', `${QUEUE}/release`, {
@@ -151,6 +224,47 @@ export const JOB_CALLS = {
       return outcome.kind === 'ok' ? success({ restored: true }) : failure(outcome);
     },
   }),
+  task: route('GET', `${QUEUE}/task`, {
+    code: OPERATIONS.TASK,
+    needs: ['queue', 'id'],
+    takes: ['wait'],
+    async run({ queue, id, wait = 0 }, { run, waitForEnd }) {
+      const outcome = await (wait > 0 ? waitForEnd({ queue, id }, wait) : run({ kind: 'get', queue, id }));
+      if (outcome.kind === 'unmet') return success({ task: null });
+      return outcome.kind === 'task' ? success({ task: statusJson(id, outcome) }) : failure(outcome);
+    },
+  }),
+  cancel: route('POST', `${QUEUE}/cancel`, {
+    code: OPERATIONS.CANCEL,
+    needs: ['queue', 'id'],
+    takes: ['request_id'],
+    async run({ queue, id, request_id: requestId = randomUUID() }, { run }) {
+      const outcome = await run({ kind: 'cancel', queue, id, requestId });
+      if (outcome.kind === 'ok' || outcome.kind === 'unmet') return success({ cancelled: outcome.kind === 'ok' });
+      return failure(outcome, `Outcome unknown: repeat the call with request_id=${requestId}`);
+    },
+  }),
+  clear: route('POST', `${QUEUE}/clear`, {
+    code: OPERATIONS.CLEAR,
+    needs: ['queue'],
+    takes: ['cursor'],
+    async run({ queue, cursor }, { run }) {
+      if (cursor !== undefined && !isCursor(cursor)) return BAD_CURSOR;
+      const outcome = await run({ kind: 'clear', queue, cursor });
+      if (outcome.kind !== 'cleared') return failure(outcome);
+      return success({ cleared: outcome.count, next_cursor: outcome.cursor });
+    },
+  }),
+  queues: route('GET', QUEUES_PATH, {
+    code: OPERATIONS.QUEUES,
+    needs: [],
+    takes: ['prefix', 'cursor'],
+    async run({ prefix = '', cursor }, { run }) {
+      const outcome = await run({ kind: 'queues', prefix, cursor });
+      if (outcome.kind !== 'queues') return failure(outcome);
+      return success({ queues: outcome.queues.map((each) => statsJson(each.name, each)), next_cursor: outcome.cursor });
+    },
+  }),
   stats: route('GET', QUEUE, {
     code: OPERATIONS.STATS,
     needs: ['queue'],
@@ -164,6 +278,7 @@ export const JOB_CALLS = {
     needs: ['queue'],
     takes: ['cursor'],
     async run({ queue, cursor }, { run }) {
+      if (cursor !== undefined && !isCursor(cursor)) return BAD_CURSOR;
       const outcome = await run({ kind: 'aside', queue, cursor });
       if (outcome.kind !== 'aside') return failure(outcome);
       return success({ tasks: outcome.tasks.map(asideJson), next_cursor: outcome.cursor });

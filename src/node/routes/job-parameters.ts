@@ -2,7 +2,7 @@ import { MAX_WAIT_SECONDS, parseDuration } from '../../client/http-api.js';
 import { MAX_ID_BYTES, MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
 import { listed } from '../../gossip/basics/text.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
-import { isCursor, isQueueName, isRandomId, isTaskId, MAX_ATTEMPTS } from '../../jobs/calls.js';
+import { isQueueName, isRandomId, isTaskId, MAX_ATTEMPTS } from '../../jobs/calls.js';
 import { LIFETIME_FORM } from '../config/value-types.js';
 import { percentDecode } from '../http/request-target.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
@@ -36,7 +36,8 @@ function integer(about: string, min = Number.MIN_SAFE_INTEGER, max = Number.MAX_
 
 /** Stays text, because `readTtl` parses it. */
 function lifetime(about: string, { defaultSeconds }: TtlRule): Parameter<string> {
-  return text(`${about} Defaults to ${defaultSeconds} seconds. ${ABOUT_EXACT}`, LIFETIME_FORM, (given) => given !== '');
+  const fallback = defaultSeconds > 0 ? `${defaultSeconds} seconds` : 'none';
+  return text(`${about} Defaults to ${fallback}. ${ABOUT_EXACT}`, LIFETIME_FORM, (given) => given !== '');
 }
 
 /** In milliseconds. */
@@ -45,6 +46,7 @@ function duration(about: string, maxSeconds: number): Parameter<number> {
   return { about, form, parse: (given) => within(parseDuration(given), 0, maxSeconds * 1000) };
 }
 
+export const CURSOR_FORM = 'the next_cursor of the previous page';
 const RANDOM_FORM = '16 to 64 random letters, digits, - or _';
 
 /** The parameters of the calls on counters and queues. */
@@ -55,18 +57,29 @@ export const PARAMETERS = {
   initial_ttl: lifetime('The TTL of a new counter. An existing counter keeps its expiry.', TTL_RULES.counter),
   queue: text('The queue.', '1 to 128 of A-Z a-z 0-9 _ . : - that start with a letter, a digit or _', isQueueName),
   id: text('The task.', `1 to ${MAX_ID_BYTES} bytes of UTF-8 without control characters`, isTaskId),
-  request_id: text('Makes it safe to repeat the call. Use a new one for each task.', RANDOM_FORM, isRandomId),
-  ttl: lifetime('How long the task can be taken, including any delay.', TTL_RULES.task),
+  request_id: text('Makes it safe to repeat the call. Use a new one for each call.', RANDOM_FORM, isRandomId),
+  ttl: lifetime(
+    'How long the task can be taken, including any delay. The default starts after the delay.',
+    TTL_RULES.task,
+  ),
+  result_ttl: lifetime('How long the outcome and the result are kept.', TTL_RULES.result),
+  time_limit: lifetime('An attempt fails after this long.', TTL_RULES.attempt),
+  set_aside: text('Whether to set the task aside at once.', 'true or false', (given) => /^(true|false)$/.test(given)),
+  prefix: text(
+    'Only queues whose names start with this.',
+    "the start of a queue's name",
+    (given) => given === '' || isQueueName(given),
+  ),
   delay: duration('How long nobody can take the task.', MAX_WIRE_TTL_S),
   max_attempts: integer(
     `The task is set aside after this many takes. Defaults to ${DEFAULT_ATTEMPTS}.`,
     1,
     MAX_ATTEMPTS,
   ),
-  wait: duration('How long to wait for a task.', MAX_WAIT_SECONDS),
+  wait: duration('How long to wait.', MAX_WAIT_SECONDS),
   lease: lifetime('How long the task belongs to the caller from now.', TTL_RULES.lease),
   lease_id: text('Identifies one take. A take that is repeated with it gets the same task.', RANDOM_FORM, isRandomId),
-  cursor: text('Where to continue.', 'the next_cursor of the previous page', isCursor),
+  cursor: text('Where to continue.', CURSOR_FORM, isQueueName),
 };
 
 export type ParameterName = keyof typeof PARAMETERS;
@@ -75,7 +88,7 @@ export type Arguments = { [Name in ParameterName]: NonNullable<ReturnType<(typeo
 
 export interface Signature {
   /** The first is the call's subject: a counter or a queue. */
-  readonly needs: readonly ['key' | 'queue', ...ParameterName[]];
+  readonly needs: readonly [] | readonly ['key' | 'queue', ...ParameterName[]];
   readonly takes: readonly ParameterName[];
 }
 
@@ -91,7 +104,7 @@ export function parseArguments(
 ): Parsed<Partial<Arguments>> {
   const { needs, takes } = signature;
   const fields = query.split('&').filter(Boolean).map(fieldOf);
-  if (subject !== undefined) fields.unshift([needs[0], subject]);
+  if (subject !== undefined && needs[0] !== undefined) fields.unshift([needs[0], subject]);
   const names = [...needs, ...takes];
   const values: Partial<Record<ParameterName, unknown>> = {};
   for (const [given, value] of fields) {

@@ -2,7 +2,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../gossip/basics/reserved-keys.js';
 import type { Metrics } from '../../gossip/ports/ports.js';
 import { type CallOf, type JobCall, type JobOutcome, MAX_TASK_BYTES } from '../../jobs/calls.js';
+import type { Waiting } from '../../jobs/outcomes.js';
 import type { Taken } from '../../jobs/takes.js';
+import type { TaskName } from '../../jobs/task.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Core } from '../core.js';
 import type { BodyReader } from '../http/bodies.js';
@@ -11,11 +13,11 @@ import { TTL_FIELD } from '../http/plain-requests.js';
 import { markCutOff, reply, replyMethodNotAllowed, replyText } from '../http/replies.js';
 import { clientAddress } from '../http/request-admission.js';
 import { countMalformed, type RequestTarget } from '../http/request-target.js';
-import { accept } from '../text.js';
+import { accept, type Parsed } from '../text.js';
 import { type DataRoutes, replyToBadBody } from './data-routes.js';
 import { type JobAnswer, refusal } from './job-answers.js';
 import { JOB_BY_PATH, type JobRoute, jobAt } from './job-calls.js';
-import { parseArguments } from './job-parameters.js';
+import { type Arguments, parseArguments } from './job-parameters.js';
 import { readTtl } from './ttls.js';
 
 /** A call on a counter or a queue, from HTTP or a session. */
@@ -24,7 +26,8 @@ export interface JobRequest {
   readonly subject: string | undefined;
   readonly query: string;
   readonly ttlHeader?: string;
-  readonly data: Uint8Array;
+  /** `undefined` if the body was too large to read. */
+  readonly data: Uint8Array | undefined;
   /** The client's address. */
   readonly address: string;
   /** Registers a callback to run when the client disconnects. */
@@ -34,7 +37,6 @@ export interface JobRequest {
 type JobCore = Pick<Core, 'jobs' | 'serving' | 'tree' | 'ttl'>;
 type JobConfig = Pick<NodeConfig, 'trustProxy'>;
 
-const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
 
 /** Serves `JOB_CALLS`. `handle` reads an HTTP request, and sessions use `answer` directly. */
@@ -66,8 +68,7 @@ export class JobRoutes {
     const methods = call.method === 'GET' ? ['GET', 'HEAD'] : [call.method];
     if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(req, res, [...methods, 'OPTIONS'].join(', '));
     const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
-    if (!sent.ok && sent.reason === 'too-large') return replyText(req, res, 413, TOO_LARGE);
-    if (!sent.ok) return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
+    if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
     const address = clientAddress(req, this.#config.trustProxy);
     const onGone = (end: () => void): void => {
       onceHalfClosed(res, end);
@@ -77,7 +78,7 @@ export class JobRoutes {
       subject,
       query,
       ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
-      data: sent.bytes,
+      data: sent.ok ? sent.bytes : undefined,
       address,
       onGone,
     });
@@ -88,22 +89,30 @@ export class JobRoutes {
   }
 
   async answer(call: JobRoute, request: JobRequest): Promise<JobAnswer> {
-    const { subject, query, data, ttlHeader = '' } = request;
+    const { subject, query, ttlHeader = '' } = request;
+    const data = request.data && request.data.byteLength <= MAX_TASK_BYTES ? request.data : undefined;
     const args = parseArguments(call, subject, query);
-    if (!args.ok || (data.byteLength > 0 && !call.takesData)) {
+    if (!args.ok || (data?.byteLength !== 0 && !call.takesData)) {
       this.#malformed.inc();
       return refusal(400, args.ok ? NO_BODY : (args.detail ?? 'Invalid query'));
     }
-    if (data.byteLength > MAX_TASK_BYTES) return refusal(413, TOO_LARGE);
-    const ttl = call.ttl ? readTtl(call.ttl, this.#core.ttl, args.value[call.ttl.name] ?? '', ttlHeader) : accept(0);
+    const ttl = this.#ttlOf(call, args.value, ttlHeader);
     if (!ttl.ok) {
       this.#malformed.inc();
       return refusal(400, ttl.detail ?? 'Invalid ttl');
     }
     const take = (taking: CallOf<'take'>, waitMs: number): Promise<Taken> => this.#take(taking, waitMs, request);
+    const waitForEnd = (name: TaskName, waitMs: number): Promise<JobOutcome> => this.#waitForEnd(name, waitMs, request);
     this.#data.writes.begin();
     try {
-      return await call.run(args.value, { data, ttlSeconds: ttl.value, run: this.#run, take });
+      return await call.run(args.value, {
+        data,
+        ttlSeconds: ttl.value,
+        ttlRange: this.#core.ttl,
+        run: this.#run,
+        take,
+        waitForEnd,
+      });
     } finally {
       this.#data.writes.end();
     }
@@ -111,20 +120,39 @@ export class JobRoutes {
 
   readonly #run = (call: JobCall): Promise<JobOutcome> => this.#core.jobs.run(call);
 
-  /** A waiting take counts as a waiting read, so the same limits apply, and the same events end it. */
-  async #take(call: CallOf<'take'>, waitMs: number, { address, onGone }: JobRequest): Promise<Taken> {
-    const { waits } = this.#data;
-    const why = waitMs > 0 ? waits.refusalOf(address) : undefined;
-    if (why !== undefined) return { outcome: { kind: 'undecided', why }, waitedMs: 0 };
-    const { result, stopWaiting } = this.#core.jobs.takes.begin(call);
+  /** The default TTL starts after any delay. */
+  #ttlOf({ ttl }: JobRoute, args: Partial<Arguments>, header: string): Parsed<number> {
+    if (ttl === undefined) return accept(0);
+    const rule = args.delay ? { ...ttl, defaultSeconds: ttl.defaultSeconds + Math.ceil(args.delay / 1000) } : ttl;
+    return readTtl(rule, this.#core.ttl, args[ttl.name] ?? '', header);
+  }
+
+  /** A call that waits counts as a waiting read, so the same limits apply, and the same events end it. */
+  async #hold<Result>(
+    { result, stopWaiting }: Waiting<Result>,
+    waitMs: number,
+    { address, onGone }: JobRequest,
+  ): Promise<Result> {
     const onEnd = (end: () => void): void => {
       onGone(end);
       void result.then(end);
     };
     const waiter = { key: RESERVED_PREFIX, address, isReady: () => false, canFailOver: true };
-    if (waitMs > 0) await waits.hold(waiter, waitMs, onEnd);
+    if (waitMs > 0) await this.#data.waits.hold(waiter, waitMs, onEnd);
     stopWaiting();
-    const taken = await result;
+    return result;
+  }
+
+  async #waitForEnd(name: TaskName, waitMs: number, request: JobRequest): Promise<JobOutcome> {
+    const why = this.#data.waits.refusalOf(request.address);
+    if (why !== undefined) return { kind: 'undecided', why };
+    return this.#hold(this.#core.jobs.outcomes.begin(name), waitMs, request);
+  }
+
+  async #take(call: CallOf<'take'>, waitMs: number, request: JobRequest): Promise<Taken> {
+    const why = waitMs > 0 ? this.#data.waits.refusalOf(request.address) : undefined;
+    if (why !== undefined) return { outcome: { kind: 'undecided', why }, waitedMs: 0 };
+    const taken = await this.#hold(this.#core.jobs.takes.begin(call), waitMs, request);
     const unsure = taken.outcome.kind === 'empty' ? this.#whyUnsure : undefined;
     return unsure === undefined ? taken : { outcome: { kind: 'undecided', why: unsure }, waitedMs: 0 };
   }

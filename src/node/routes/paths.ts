@@ -10,6 +10,7 @@ export const KEYS_PATH = '/v1/keys';
 export const READ_PATH = '/v1/read';
 export const WATCH_PATH = '/v1/watch';
 export const INCREMENT_PATH = '/v1/increment';
+export const QUEUES_PATH = '/v1/queues';
 export const QUEUE_PREFIX = '/v1/queues/';
 export const PAGE_PATH = '/';
 export const OVERVIEW_PATH = '/v1/overview';
@@ -29,7 +30,7 @@ export const MEANT: ReadonlyMap<string, string> = new Map([
 
 /** Returns true for the paths of counters and queues. */
 export function isJobPath(path: string): boolean {
-  return path === INCREMENT_PATH || path.startsWith(QUEUE_PREFIX);
+  return path === INCREMENT_PATH || path === QUEUES_PATH || path.startsWith(QUEUE_PREFIX);
 }
 
 /** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */

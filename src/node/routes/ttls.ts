@@ -8,7 +8,7 @@ import { accept, type Parsed, quoted, refuse } from '../text.js';
 /** How one kind of call takes its TTL. */
 export interface TtlRule {
   /** The query parameter. Without it, the call reads the `X-TTL` header. */
-  readonly name: 'ttl' | 'initial_ttl' | 'lease';
+  readonly name: 'ttl' | 'initial_ttl' | 'lease' | 'result_ttl' | 'time_limit';
   readonly defaultSeconds: number;
   /** Whether `--min-ttl` applies, unless the TTL is exact. */
   readonly hasMinimum: boolean;
@@ -20,6 +20,8 @@ export const TTL_RULES = {
   counter: { name: 'initial_ttl', defaultSeconds: DEFAULT_TTL_SECONDS, hasMinimum: false },
   task: { name: 'ttl', defaultSeconds: DEFAULT_TTL_SECONDS, hasMinimum: false },
   lease: { name: 'lease', defaultSeconds: 30, hasMinimum: false },
+  result: { name: 'result_ttl', defaultSeconds: 0, hasMinimum: false },
+  attempt: { name: 'time_limit', defaultSeconds: 0, hasMinimum: false },
 } as const satisfies Record<string, TtlRule>;
 
 /** For the OpenAPI description. */

@@ -128,7 +128,7 @@ export class MemoryStore implements Store {
 
   /** Notifies `observer` of every change to a reserved key. */
   observeReserved(observer: StoreObserver): void {
-    this.#reservedObservers = [observer];
+    this.#reservedObservers = [...this.#reservedObservers, observer];
   }
 
   /** Starts freeing expired entries in the background. Reads and writes work even if this is never called. */

@@ -9,6 +9,7 @@ import type { Uplink, UplinkJob, UplinkRead, UplinkWrite } from '../../gossip/po
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
+import { type Feature, hasFeature } from '../../gossip/wire/protocol.js';
 import { type Remark, remarkIn } from '../../gossip/wire/remarks.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { QuestionOf } from '../../gossip/wire/requests.js';
@@ -76,6 +77,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #listeners: ((change: TransientChange) => void)[] = [];
   readonly #counters;
   #parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
+  #parentProtocol = 0;
   #isUsed = false;
   #hasCaughtUp = false;
   #leftBehind: number | undefined;
@@ -243,10 +245,11 @@ export class Transient implements Uplink, AttachmentListener {
     return decodeReplicaAnswer(answer.body, 'change', this.#ports.clock)?.outcome ?? { kind: 'unknown' };
   }
 
-  async job(question: QuestionOf<'job'>): Promise<UplinkJob> {
+  async job(question: QuestionOf<'job'>, needs?: Feature): Promise<UplinkJob> {
     const parent = this.#attachment.parent;
     if (parent === undefined) return 'detached';
     if (!this.#isAskable(parent.info)) return 'unsupported';
+    if (needs !== undefined && !hasFeature(this.#parentProtocol, needs)) return 'outdated';
     const { id: from, enclave } = this.#self;
     const request = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
     const { status, body } = await parent.ask('read', request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
@@ -266,6 +269,7 @@ export class Transient implements Uplink, AttachmentListener {
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
     this.#quorum.attached(info, welcome);
+    this.#parentProtocol = welcome.extension?.protocol ?? 0;
     // A parent in another enclave doesn't store this node's values.
     this.#parentMaxTtlSeconds = (this.#isAskable(info) && welcome.extension?.maxTtlSeconds) || Number.POSITIVE_INFINITY;
     this.#outbox.replicas = this.#quorum.replicas;
