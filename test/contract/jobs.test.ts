@@ -94,6 +94,27 @@ test("tasks are hidden from clients' keys", async () => {
     expect((await request('first', method, `data/${RESERVED_PREFIX}hidden/a`)).status).toBe(400);
 });
 
+test.each([
+  ['result_ttl=1m', 413, { state: 'set_aside', failure: 'result_too_large' }],
+  ['', 200, null],
+])('a result that is too large ends a task with "%s"', async (options, status, task) => {
+  const post = (path, body = undefined) => request('laptop', 'POST', `queues/large${status}/${path}`, body);
+  await post(`add?id=a&${options}`);
+  await post(`take?lease_id=${LEASE}`);
+  expect(await post(`done?id=a&lease_id=${LEASE}`, Buffer.alloc(MAX_TASK_BYTES + 1))).toMatchObject({ status });
+  expect(await request('second', 'GET', `queues/large${status}/task?id=a`)).toMatchObject({ task });
+});
+
+test('an error is cut between characters, and a delay extends the default TTL', async () => {
+  const post = (path, body = undefined) => request('second', 'POST', `queues/errors/${path}`, body);
+  expect(await post('add?delay=2h')).toMatchObject({ ttl: 3 * 3600 });
+  await post('add?id=a');
+  await post(`take?lease_id=${LEASE}`);
+  await post(`retry?id=a&lease_id=${LEASE}&set_aside=true`, '€'.repeat(2000));
+  const { task } = await request('laptop', 'GET', 'queues/errors/task?id=a&wait=1m');
+  expect(task).toEqual({ id: 'a', state: 'set_aside', attempts: 1, failure: 'error', error: '€'.repeat(341) });
+});
+
 test('a session can cancel its waiting take', async () => {
   const { ws, answers } = await openSession(running.second.port);
   const call = (id, operation, body) => ws.send(encodeCalls([[id, { operation, key: 'session', body }]]));

@@ -1,38 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { decodeTask, HEAD_BYTES, keyOfTask, nameOfTask } from '../../src/jobs/task.js';
-import { SimDisk } from './world/node.js';
-import { Site } from './world/site.js';
-
-const queue = 'jobs';
-let ids = 0;
-const newId = () => String(++ids).padStart(16, '0');
-const adding = (id, more = {}) => ({
-  ...{ kind: 'add', queue, id, requestId: newId(), data: Buffer.from(id) },
-  ...{ ttlSeconds: 3600, delayMs: 0, maxAttempts: 2, ...more },
-});
-const taking = (leaseSeconds = 10, leaseId = newId()) => ({ kind: 'take', queue, leaseId, leaseSeconds });
-const counting = (step = {}) => ({ kind: 'increment', key: 'hits', steps: [{ by: 1, ttlSeconds: 30, ...step }] });
-const taskIn = ({ entry }) => entry && { ...nameOfTask(entry.key), ...decodeTask(entry) };
-const times = (count, make) => Array.from({ length: count }, (_, index) => make(index));
-
-async function cluster(size, configOf = () => ({})) {
-  const site = new Site();
-  const machines = times(size, (index) => index + 1);
-  const disks = machines.map(() => new SimDisk());
-  const optionsOf = (machine) => ({
-    seeds: [1, 2].slice(0, size),
-    disk: disks[machine - 1],
-    config: configOf(machine),
-  });
-  const nodes = await site.startAll('n', machines, optionsOf);
-  const voters = nodes[0].core.gossip.voters.list.voters.map(({ id }) => nodes.find((node) => node.id === id));
-  const run = (call, node = nodes.at(-1)) => site.result(node.core.jobs.run(call));
-  const take = async (node = undefined) => taskIn(await run(taking(), node));
-  const asked = [];
-  site.world.observe({ asked: (_, { op }) => ['vote', 'job'].includes(op) && asked.push(op) });
-  const restart = (node) => site.start(node.id, Number(node.id.slice(1)), optionsOf(Number(node.id.slice(1))));
-  return { site, world: site.world, nodes, voters, run, take, asked, restart };
-}
+import { HEAD_BYTES, keyOfTask } from '../../src/jobs/task.js';
+import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
 
 describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {
   test('decide increments from all nodes together, and stop at the limit', async () => {
@@ -167,7 +135,9 @@ test("a worker's late calls change neither a finished task nor the next task wit
   await run({ kind: 'done', ...task });
   for (const next of [() => run(adding('a')), take, take]) {
     for (const kind of ['renew', 'retry', 'release', 'restore', 'done'])
-      expect(await run({ kind, ...task, leaseSeconds: 10, delayMs: 0 })).toMatchObject({ kind: 'unmet' });
+      expect(
+        await run({ kind, queue, id: task.id, leaseId: task.leaseId, leaseSeconds: 10, delayMs: 0 }),
+      ).toMatchObject({ kind: 'unmet' });
     await next();
   }
 });

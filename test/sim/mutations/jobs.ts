@@ -3,6 +3,7 @@ import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer
 import { Queues } from '../../../src/jobs/queues.js';
 import { Tickets } from '../../../src/jobs/tickets.js';
 import { COUNTS_ONCE } from '../scenarios/jobs/counting.js';
+import { ONE_OUTCOME } from '../scenarios/jobs/endings.js';
 import { ONE_LEASE } from '../scenarios/jobs/working.js';
 import { type Mutation, method } from './patch.js';
 
@@ -20,6 +21,17 @@ export const JOBS: readonly Mutation[] = [
     plant: method(Queues, 'run', (_, run, call) =>
       run(call.kind === 'take' ? { ...call, leaseSeconds: call.leaseSeconds - 1 } : call),
     ),
+  },
+  {
+    name: 'a-finished-task-is-cancelled',
+    caughtBy: ONE_OUTCOME,
+    scenario: 'jobs',
+    plant: method(Queues, 'run', async (_, run, call) => {
+      const outcome = await run(call);
+      return call.kind === 'cancel' && outcome.kind === 'unmet'
+        ? ({ kind: 'ok', isSetAside: false } as const)
+        : outcome;
+    }),
   },
   {
     name: 'a-restart-ends-every-lease',

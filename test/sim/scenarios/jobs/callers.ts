@@ -62,6 +62,11 @@ export class Callers {
 }
 
 async function serve({ core: { jobs }, clock }: SimNode, call: JobCall) {
+  if (call.kind === 'get' && call.isAwaited) {
+    const { result, stopWaiting } = jobs.outcomes.begin(call);
+    clock.setTimer(WAIT_MS, stopWaiting);
+    return { outcome: await result, waitedMs: 0 };
+  }
   if (call.kind !== 'take') return { outcome: await jobs.run(call), waitedMs: 0 };
   const { result, stopWaiting } = jobs.takes.begin(call);
   clock.setTimer(WAIT_MS, stopWaiting);

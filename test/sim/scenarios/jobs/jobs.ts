@@ -5,6 +5,7 @@ import { between, chance, pick } from '../random.js';
 import type { Scenario } from '../scenario.js';
 import { Callers } from './callers.js';
 import { Counting } from './counting.js';
+import { Endings } from './endings.js';
 import { outage } from './outage.js';
 import { Working } from './working.js';
 
@@ -91,6 +92,8 @@ export const jobs: Scenario = {
     for (const counter of [...counters, ...counters, ...counters]) void counter.run();
     for (let count = 0; count < 2; count++) void working.produce();
     for (const seconds of LEASES_SECONDS) void working.work(seconds);
+    const endings = new Endings(callers);
+    void endings.run();
     const load = world.fork('load');
     for (let faults = 0; faults < 4; faults++) {
       await world.run(between(rng, 500, 3000));
@@ -109,6 +112,7 @@ export const jobs: Scenario = {
       await world.run(5000);
     }
     working.isAdding = false;
+    endings.isRunning = false;
     for (const counter of counters) counter.isRunning = false;
     await world.run(10_000);
     let isOver = false;

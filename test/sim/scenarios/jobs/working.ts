@@ -122,7 +122,8 @@ export class Working {
       lease.isReleased = true;
       return void (await this.#settled({ kind: 'release', queue, leaseId }));
     }
-    if (chance(rng, 0.2)) return void (await this.#settled({ kind: 'retry', queue, id, leaseId, delayMs: 100 }));
+    if (chance(rng, 0.2))
+      return void (await this.#settled({ kind: 'retry', queue, id, leaseId, delayMs: 100, data: Buffer.from(id) }));
     const { outcome } = await this.#callers.call({ kind: 'done', queue, id, leaseId });
     lease.isDone = outcome.kind === 'ok';
     if (lease.isDone || outcome.kind === 'unknown') this.#finished.add(id);

@@ -1,0 +1,107 @@
+import { expect, test } from 'vitest';
+import { adding, cluster, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
+
+const getting = (id) => ({ kind: 'get', queue, id });
+const cancelling = (id) => ({ kind: 'cancel', queue, id, requestId: newId() });
+const ending = (kind, { id, leaseId }, text = undefined) => ({
+  kind,
+  queue,
+  id,
+  leaseId,
+  delayMs: 0,
+  leaseSeconds: 10,
+  data: text && Buffer.from(text),
+});
+const waitOn = ({ core }, id) => core.jobs.outcomes.begin({ queue, id }).result;
+const textOf = (bytes) => Buffer.from(bytes).toString();
+
+test('a wait sends nothing, and gets its result on any node even if the id is reused at once', async () => {
+  const { site, nodes, run, take, asked } = await cluster(3);
+  const child = site.start('child', 4, { seeds: [1], config: { inbound: 'false' } });
+  await site.run(3);
+  await run(adding('a', { resultSeconds: 20 }), child);
+  const waits = [...nodes, child].map((node) => waitOn(node, 'a'));
+  await site.run(1);
+  asked.length = 0;
+  await site.run(30);
+  expect(asked).toEqual([]);
+  await run(ending('done', await take(), 'result'));
+  expect(await run(adding('a'))).toMatchObject({ isNew: true });
+  expect((await site.result(Promise.all(waits))).map(({ data }) => textOf(data))).toEqual(times(4, () => 'result'));
+});
+
+test.each([20, undefined])('with a result TTL of %s, a wait sees every kind of end', async (resultSeconds) => {
+  const { site, nodes, run, take } = await cluster(3);
+  const ids = times(4, newId);
+  for (const id of ids) await run(adding(id, { requestId: id, resultSeconds, ttlSeconds: 15, maxAttempts: 1 }));
+  const waits = ids.map((id) => waitOn(nodes[1], id));
+  await run(ending('done', await take()));
+  await take();
+  await run(cancelling(ids[2]));
+  const states = ['done', 'aside', 'cancelled', 'expired'];
+  expect((await site.result(Promise.all(waits))).map(({ state }) => state)).toEqual(states);
+  await site.run(2);
+  for (const [at, id] of ids.entries()) expect((await run(getting(id))).state).toBe(resultSeconds && states[at]);
+  expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting: 0, aside: 0 });
+  expect(await run({ kind: 'queues', prefix: '' })).toMatchObject({ queues: [] });
+  await site.run(20);
+  for (const id of ids) expect(await run(getting(id))).toMatchObject({ kind: 'unmet' });
+});
+
+test('a task keeps its last error, which a former worker cannot replace', async () => {
+  const { site, run, take } = await cluster(3);
+  await run(adding('a', { maxAttempts: 3 }));
+  const lost = await take();
+  await site.run(11);
+  const second = await take();
+  expect(await run(getting('a'))).toMatchObject({ state: 'running', attempts: 2, failure: 'worker_lost' });
+  await run(ending('retry', second, 'second'));
+  await run(ending('retry', lost, 'late'));
+  await run(ending('postpone', await take()));
+  expect(textOf((await run(getting('a'))).message)).toBe('second');
+  expect(await run(ending('retry', await take(), 'third'))).toMatchObject({ state: 'aside' });
+  expect(textOf((await run({ kind: 'aside', queue })).tasks[0].message)).toBe('third');
+});
+
+test('a time limit ends renewals, and a retry after the TTL says that the task has expired', async () => {
+  const { site, run, take } = await cluster(3);
+  await run(adding('a', { limitSeconds: 3, ttlSeconds: 7, maxAttempts: 5, resultSeconds: 9 }));
+  const first = await take();
+  await site.run(2);
+  expect(await run(ending('renew', first))).toMatchObject({ kind: 'leased' });
+  await site.run(1.1);
+  for (const kind of ['renew', 'done']) expect(await run(ending(kind, first))).toMatchObject({ why: 'time_limit' });
+  await site.run(2);
+  const second = await take();
+  await site.run(3.1);
+  expect(await run(ending('retry', second))).toMatchObject({ state: 'expired' });
+  expect(await run(getting('a'))).toMatchObject({ state: 'expired', failure: 'time_limit' });
+});
+
+test('a repeated cancel leaves the next task alone, and clear empties only its queue', async () => {
+  const { site, nodes, run, take } = await cluster(3);
+  await run(adding('a'));
+  const [task, cancel] = [await take(), cancelling('a')];
+  await run(cancel);
+  expect(await run(ending('renew', task))).toMatchObject({ why: 'cancelled' });
+  await run(adding('a'));
+  expect(await run(cancel)).toMatchObject({ kind: 'ok' });
+  expect(await take()).toMatchObject({ id: 'a' });
+  await site.result(Promise.all(times(120, (at) => nodes[0].core.jobs.run(adding(`t${at}`, { delayMs: at * 9 })))));
+  await run(adding('a', { queue: 'other' }));
+  expect(await run({ kind: 'clear', queue })).toMatchObject({ count: 121 });
+  expect(await run({ kind: 'queues', prefix: '' })).toMatchObject({ queues: [{ name: 'other', waiting: 1 }] });
+});
+
+test.each([2, 5])('a task that kills its worker %i times is the only one to be set aside', async (maxAttempts) => {
+  const { site, nodes, run } = await cluster(1);
+  for (const id of ['a', 'deadly', 'b', 'c']) await run(adding(id, { maxAttempts }));
+  for (const worker of times(10, newId)) {
+    const takes = times(4, () => nodes[0].core.jobs.run(taking(1, `${worker}--${newId()}`)));
+    const tasks = (await site.result(Promise.all(takes))).map(taskIn).filter(Boolean);
+    if (!tasks.some(({ id }) => id === 'deadly')) for (const task of tasks) await run(ending('done', task));
+    await site.run(2);
+  }
+  expect(await run({ kind: 'aside', queue })).toMatchObject({ tasks: [{ id: 'deadly', failure: 'worker_lost' }] });
+  expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting: 0 });
+});
