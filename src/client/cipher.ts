@@ -16,7 +16,7 @@ const TAG_BYTES = 16;
 /** The header is the marker, the version and the secret's id. The nonce, the ciphertext and the tag follow it. */
 const HEADER_BYTES: number = ENCRYPTED_MARKER.length + 1 + ID_BYTES;
 const CIPHERTEXT_START: number = HEADER_BYTES + NONCE_BYTES;
-const OVERHEAD_BYTES: number = CIPHERTEXT_START + TAG_BYTES;
+export const OVERHEAD_BYTES: number = CIPHERTEXT_START + TAG_BYTES;
 
 /** HKDF's `info` for each thing that is derived from a secret. */
 const PURPOSES = { key: 'repram-node v1 value key', id: 'repram-node v1 secret id' } as const;

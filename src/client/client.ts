@@ -1,4 +1,13 @@
-import { bodyOf, checkOptions, checkPrefix, dataPath, type RequestBody, tagOf, waitingMs } from './arguments.js';
+import {
+  bodyOf,
+  checkOptions,
+  checkPrefix,
+  dataPath,
+  queueName,
+  type RequestBody,
+  tagOf,
+  waitingMs,
+} from './arguments.js';
 import { type ClaimCalls, claim } from './calls/claims.js';
 import { change, decided } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
@@ -17,6 +26,7 @@ import { type ClientAnswer, ReadEntry } from './entry.js';
 import { BadUsage } from './errors.js';
 import { increment } from './jobs/increment.js';
 import { MAX_ADDS, TaskQueue } from './jobs/queue.js';
+import { listQueues } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
 import { IF_ABSENT } from './session-format.js';
 import { Slots } from './slots.js';
@@ -47,7 +57,9 @@ import type {
   ListOptions,
   Presence,
   PutOptions,
+  QueueInfo,
   QueueOptions,
+  QueuesOptions,
   ReadOptions,
   ReplaceOptions,
   Repram,
@@ -329,10 +341,16 @@ export class Client implements Repram {
   }
 
   queue(name: string, options: QueueOptions = {}): TaskQueue {
-    this.#checkCall('queue', options, ['ttl', 'exactTtl', 'maxAttempts', 'lease']);
+    this.#checkCall('queue', options, ['ttl', 'exactTtl', 'maxAttempts', 'lease', 'resultTtl', 'timeLimit']);
     const shared = { nodes: this.#nodes, cipher: this.#cipher, polls: this.#polls, adds: this.#adds, warn: this.#warn };
     const context = { ...shared, ttlWarnings: this.#ttlWarnings, calls: this.#waits, leases: this.#renewals };
     return new TaskQueue(context, name, { ...options, exactTtl: this.#wantsExact(options) });
+  }
+
+  queues(options: QueuesOptions = {}): Listing<QueueInfo> {
+    this.#checkCall('queues', options, ['prefix', 'signal']);
+    if (options.prefix !== undefined && options.prefix !== '') queueName(options.prefix);
+    return listing(() => listQueues(this.#nodes, options));
   }
 
   async get(key: string, options?: ReadOptions): Promise<string | undefined> {

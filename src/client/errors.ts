@@ -146,18 +146,39 @@ export function unsendableKey(url: string): Refused {
 
 /** A node doesn't know the calls on counters and queues. Its status makes the client try the other nodes. */
 export class TooOld extends Refused {
-  constructor(url: string) {
-    super(`${url} has no counters or queues; upgrade the node to 0.3.0 or later${pathHelp(url, 404)}`, 501);
+  /** @param isRecent whether 0.3.0 lacks the call too */
+  constructor(url: string, isRecent: boolean) {
+    const text = isRecent
+      ? "doesn't know this call; upgrade the node"
+      : 'has no counters or queues; upgrade the node to 0.3.0 or later';
+    super(`${url} ${text}${pathHelp(url, 404)}`, 501);
   }
 }
+
+/** How 0.3.0 rejects the later options of queues. */
+const OPTION_UNKNOWN = /returned 400: (Unknown parameter .(result_ttl|time_limit)|This call takes no body)/;
+const OPTION_HINT = " (this node's release has no results, errors or time limits for tasks; upgrade it)";
 
 /** How earlier releases reject an exact TTL. */
 const EXACT_UNKNOWN = /returned 400: Invalid \w+ "exact:\d+"/;
 const EXACT_HINT = " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)";
 
-/** Whether the node's release lacks the call or exact TTLs. It changed nothing, and another node may be upgraded. */
+/** Whether the node's release lacks the call or an option. It changed nothing, and another node may be upgraded. */
 export function needsUpgrade(error: Error): boolean {
-  return error instanceof TooOld || (error instanceof Refused && error.message.endsWith(EXACT_HINT));
+  return (
+    error instanceof TooOld ||
+    (error instanceof Refused && [EXACT_HINT, OPTION_HINT].some((hint) => error.message.endsWith(hint)))
+  );
+}
+
+/** Whether the node, its parent or another member is too old for the call. */
+export function isOutdated(error: unknown): boolean {
+  return error instanceof Refused && (error.status === 501 || needsUpgrade(error));
+}
+
+/** Whether a node set the task aside because it couldn't keep the result. That answer is final. */
+export function wasSetAside(error: unknown): boolean {
+  return error instanceof Refused && error.isFromNode && error.message.includes('The task was set aside');
 }
 
 const NOTHING = new Uint8Array(0);
@@ -166,6 +187,7 @@ const NOTHING = new Uint8Array(0);
 export function refusalOf(who: string, status: number, body: Uint8Array, againMs: number): Refused {
   const help = status === 401 || status === 403 ? ' (set REPRAM_CLIENT_TOKEN to a valid token)' : pathHelp(who, status);
   const text = refusalText(who, status, body);
+  if (OPTION_UNKNOWN.test(text)) return new Refused(text + OPTION_HINT, status);
   return refusedWith(text + (EXACT_UNKNOWN.test(text) ? EXACT_HINT : help), status, againMs);
 }
 
@@ -206,6 +228,7 @@ function reasonOf(error: unknown): string {
 /** Whether the call is worth retrying, either on another node or later. */
 export function isPassing(error: unknown): boolean {
   if (!(error instanceof Refused)) return error instanceof NotReachable || error instanceof OutcomeUnknown;
+  if (wasSetAside(error)) return false;
   return !error.isFromNode || error.status >= 500 || [405, 408, 429].includes(error.status);
 }
 

@@ -4,8 +4,8 @@ import type { Bytes } from './types.js';
 
 /** A value or a task inside a JSON response. */
 export interface InlineValue {
-  readonly value?: string;
-  readonly value_base64?: string;
+  readonly value?: string | undefined;
+  readonly value_base64?: string | undefined;
 }
 
 /** Created lazily because some test runners define `TextDecoder` only after this module has loaded. */

@@ -63,6 +63,8 @@ const SUBJECTS = {
   value: 'stored',
   counter: 'keeps the counter',
   task: 'keeps the task',
+  result: 'keeps the outcome of the task',
+  attempt: 'lets a worker run the task',
   lease: 'leased the task',
 } as const;
 

@@ -272,15 +272,19 @@ export interface Count {
 
 /** Defaults for the calls on a `Queue`. */
 export interface QueueOptions extends TtlOptions {
-  /** How long a task can be taken. Defaults to one hour. */
+  /** How long a task can be taken. Defaults to its delay plus one hour. */
   readonly ttl?: Duration | undefined;
+  /** How long a task's outcome and result are kept for `wait` and `get`. By default, they aren't kept. */
+  readonly resultTtl?: Duration | undefined;
+  /** An attempt fails after this long. By default, there is no limit. */
+  readonly timeLimit?: Duration | undefined;
   /** A task is set aside after this many takes. Defaults to 5. */
   readonly maxAttempts?: number | undefined;
   /** How long a dead worker keeps its task. Defaults to 30 s. */
   readonly lease?: Duration | undefined;
 }
 
-export interface AddOptions extends CallOptions, TtlOptions, Pick<QueueOptions, 'ttl' | 'maxAttempts'> {
+export interface AddOptions extends CallOptions, Omit<QueueOptions, 'lease'> {
   /** Nobody gets the task for this long. Must be shorter than `ttl`. */
   readonly delay?: Duration | undefined;
   /** If the queue still has a task with this id, nothing is added. Random by default. */
@@ -293,6 +297,9 @@ export interface Added {
   readonly added: boolean;
   /** The TTL that the node applies to a new task, in seconds. */
   readonly ttl: number;
+  /** The seconds that the node granted, if you asked for them. */
+  readonly resultTtl?: number;
+  readonly timeLimit?: number;
 }
 
 export interface TakeOptions extends CallOptions, TtlOptions, Pick<QueueOptions, 'lease'> {
@@ -300,9 +307,24 @@ export interface TakeOptions extends CallOptions, TtlOptions, Pick<QueueOptions,
   readonly wait?: Duration | undefined;
 }
 
-export interface RetryOptions extends CallOptions {
+export interface PostponeOptions extends CallOptions {
   /** Nobody gets the task for this long. Defaults to 0. */
   readonly delay?: Duration | undefined;
+}
+
+export interface RetryOptions extends PostponeOptions {
+  /** Why the attempt failed: an `Error` or a text. The message is cut to 1,024 bytes, including encryption. */
+  readonly error?: unknown;
+}
+
+export interface TaskWaitOptions extends CallOptions {
+  /** How long to wait. By default, until the task ends. */
+  readonly for?: Duration | undefined;
+}
+
+export interface QueuesOptions extends CallOptions {
+  /** Only queues whose names start with this. */
+  readonly prefix?: string | undefined;
 }
 
 export interface WorkOptions extends TtlOptions, Pick<QueueOptions, 'lease'> {
@@ -323,7 +345,7 @@ export interface TaskContent extends Pick<Entry, 'bytes' | 'text' | 'json'> {
   readonly attempts: number;
 }
 
-/** A task that belongs to this worker. Its lease renews itself until you call `done` or `retry`. */
+/** A task that belongs to this worker. Its lease renews itself until you end the attempt. */
 export interface Task extends TaskContent {
   /** If this attempt fails and `attempts` has reached this number, the task is set aside. */
   readonly maxAttempts: number;
@@ -331,15 +353,44 @@ export interface Task extends TaskContent {
   readonly fence: number;
   /** The lease that the node granted, in seconds. */
   readonly lease: number;
-  /** Aborts with `ClaimLost` if the lease is lost or the client is closed. */
+  /** Whether the task was added with `resultTtl`. If not, a result is ignored. */
+  readonly wantsResult: boolean;
+  /** How long this attempt may take, in seconds. */
+  readonly timeLimit: number | undefined;
+  /** Aborts with `ClaimLost` if the lease is lost, the task is cancelled or out of time, or the client is closed. */
   readonly signal: AbortSignal;
-  /** Removes the task. Returns false if the lease was lost. */
-  done(options?: CallOptions): Promise<boolean>;
-  /** Puts the task back, or sets it aside after its last attempt. Returns false if the lease was lost. */
+  /**
+   * Finishes the task. Returns false if the lease was lost. The result is encoded like a task. If it can't be saved, the
+   * task is set aside and the call throws.
+   */
+  done(result?: unknown, options?: CallOptions): Promise<boolean>;
+  /** Puts the task back, or sets it aside after its last attempt. Returns false if it was lost or has expired. */
   retry(options?: RetryOptions): Promise<boolean>;
+  /** Like `retry`, but uses no attempt. */
+  postpone(options?: PostponeOptions): Promise<boolean>;
+  /** Like `retry`, but sets the task aside at once. */
+  setAside(error?: unknown, options?: CallOptions): Promise<boolean>;
 }
 
+/** If the worker gave no result, it is empty, and `json` returns `undefined`. */
+export type TaskResult = Pick<Entry, 'bytes' | 'text' | 'json'>;
+
+interface TaskInState<State> extends Pick<TaskContent, 'id' | 'attempts'> {
+  readonly state: State;
+  /** Why the last failed attempt failed. */
+  readonly error: string | undefined;
+  readonly result?: TaskResult;
+}
+
+export type EndedTask =
+  | (TaskInState<'done'> & { readonly result: TaskResult })
+  | TaskInState<'setAside' | 'cancelled' | 'expired'>;
+
+export type TaskStatus = EndedTask | TaskInState<'waiting' | 'delayed' | 'running'>;
+
 export interface SetAsideTask extends TaskContent {
+  /** Why the last attempt failed. */
+  readonly error: string | undefined;
   /** Seconds since the task was added. */
   readonly age: number;
   /** Seconds until the task expires. */
@@ -355,16 +406,32 @@ export interface QueueStats {
   readonly oldestAge: number | undefined;
 }
 
+export interface QueueInfo extends QueueStats {
+  readonly name: string;
+}
+
 /** Hands each task to one worker at a time, and at least once unless the task expires. */
 export interface Queue {
   readonly name: string;
   /** Adds a task of up to 60 KiB. Strings and bytes are stored unchanged, and everything else as JSON. */
   add(value: unknown, options?: AddOptions): Promise<Added>;
+  /** Returns a task's state at once, or `undefined` if there is no such task and no outcome is kept. */
+  get(id: string, options?: CallOptions): Promise<TaskStatus | undefined>;
+  /**
+   * Waits for a task's outcome. Returns `undefined` if the task hasn't ended in time. Throws `Refused` with status 404
+   * if there is no such task and no outcome is kept, so add the task with `resultTtl`.
+   */
+  wait(id: string, options?: TaskWaitOptions & { readonly for?: undefined }): Promise<EndedTask>;
+  wait(id: string, options: TaskWaitOptions): Promise<EndedTask | undefined>;
+  /** Removes a task in any state, and frees its id. Returns false if the queue has no such task. */
+  cancel(id: string, options?: CallOptions): Promise<boolean>;
+  /** Cancels all tasks, and returns their number. The number may be too low if a node fails meanwhile. */
+  clear(options?: CallOptions): Promise<number>;
   /** Takes the oldest waiting task. Returns `undefined` if none came within `wait`. */
   take(options?: TakeOptions): Promise<Task | undefined>;
   /**
-   * Calls `fn` with each task until `signal` aborts or the client is closed. If `fn` returns, the task is done. If it
-   * throws, the task is retried.
+   * Calls `fn` with each task until `signal` aborts or the client is closed. If `fn` returns, the task is done with
+   * that result. If it throws, the task is retried.
    */
   work(fn: (task: Task) => unknown, options?: WorkOptions): Promise<void>;
   stats(options?: CallOptions): Promise<QueueStats>;
@@ -418,6 +485,8 @@ export interface Repram {
   increment(key: string, options?: IncrementOptions): Promise<Count>;
   /** Returns the queue with this name: up to 128 letters, digits and `_ . : -`. It sends no request. */
   queue(name: string, options?: QueueOptions): Queue;
+  /** Lists the queues that have tasks, sorted by name. */
+  queues(options?: QueuesOptions): Listing<QueueInfo>;
 
   /** Returns the value as a string, or `undefined` if the key doesn't exist. */
   get(key: string, options?: ReadOptions): Promise<string | undefined>;

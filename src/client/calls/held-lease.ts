@@ -114,7 +114,11 @@ export class HeldLease implements Claim {
   }
 
   #lose(why: string): void {
-    if (this.#over.signal.aborted) return;
+    if (!this.#over.signal.aborted) this.abort(why);
+  }
+
+  /** For a holder that learns of the loss itself, even after `stopRenewing`. */
+  abort(why: string): void {
     this.stopRenewing();
     this.#lost.abort(new ClaimLost(`lost ${this.#leased.texts.subject}: ${why}`));
   }

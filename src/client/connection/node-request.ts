@@ -3,7 +3,7 @@ import { OPERATIONS } from '../session-format.js';
 import type { AskedTtl } from '../ttls.js';
 
 export interface NodeRequest {
-  /** The caller can do without an exact TTL, so the call spends no time on finding an upgraded node. */
+  /** The caller can do without an exact TTL or a task's error, so the call doesn't look for an upgraded node. */
   readonly hasFallback?: boolean | undefined;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
   /** Includes the query string, except the part in `job`. */

@@ -53,6 +53,15 @@ const EXPECTED = {
 const EXPECTED_OF_JOB: readonly number[] = [200, 201, 409];
 const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
 
+/** The calls on queues that 0.3.0 lacks. */
+const RECENT_JOBS: readonly number[] = [
+  OPERATIONS.POSTPONE,
+  OPERATIONS.TASK,
+  OPERATIONS.CANCEL,
+  OPERATIONS.CLEAR,
+  OPERATIONS.QUEUES,
+];
+
 /**
  * A node counts as hung after this many milliseconds without any response. The last node left to try gets longer, since
  * it may just be busy.
@@ -451,7 +460,8 @@ function leftOf({ startMs, ms }: Attempt): number {
 
 function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAnswer | Error {
   const { status, body } = response;
-  if (call.job !== undefined && status === 404 && isFromNode(response)) return new TooOld(url);
+  if (call.job !== undefined && status === 404 && isFromNode(response))
+    return new TooOld(url, RECENT_JOBS.includes(call.job.operation));
   const facts = factsIn(response.headers);
   // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
   const size = call.method === 'HEAD' ? facts.size : body.length;

@@ -1,24 +1,115 @@
 import { RESERVED_PREFIX } from '../../gossip/basics/reserved-keys.js';
-import type { Cipher } from '../cipher.js';
+import { bodyOf, type RequestBody, sizeOf } from '../arguments.js';
+import { type Cipher, OVERHEAD_BYTES } from '../cipher.js';
 import { Content } from '../entry.js';
+import { TooLarge } from '../errors.js';
 import { isEncrypted } from '../http-api.js';
 import { type InlineValue, inlineBytes } from '../json-answers.js';
-import type { TaskContent } from '../types.js';
+import type { TaskContent, TaskResult } from '../types.js';
+
+/** The nodes' limits. The first also applies to results. */
+const MAX_TASK_BYTES = 60 * 1024;
+const MAX_ERROR_BYTES = 1024;
+
+export interface ErrorJson {
+  readonly id: string;
+  /** `error` if the message is the worker's. Otherwise it is the node's, and never encrypted. */
+  readonly failure?: string;
+  readonly error?: string;
+  readonly error_base64?: string;
+}
 
 export interface TaskJson extends InlineValue {
   readonly id: string;
   readonly attempts: number;
 }
 
-/** The key that an encrypted task is bound to. It is part of the stored format, and the same in every client. */
-export function cipherKey(queue: string, id: string): string {
-  return `${RESERVED_PREFIX}${queue}/${id}`;
+type Part = 'task' | 'result' | 'error';
+
+/** The key that an encrypted part is bound to. It belongs to the stored format, and is the same in every client. */
+function cipherKey(queue: string, id: string, part: Part): string {
+  return `${RESERVED_PREFIX}${queue}/${id}${part === 'task' ? '' : `\n${part}`}`;
+}
+
+export async function encode(
+  cipher: Cipher | undefined,
+  queue: string,
+  id: string,
+  part: Part,
+  value: unknown,
+): Promise<RequestBody> {
+  const plain = await bodyOf(value);
+  return cipher === undefined ? plain : cipher.encrypt(cipherKey(queue, id, part), plain);
+}
+
+export function checkSize(part: 'task' | 'result', body: RequestBody): RequestBody {
+  const size = sizeOf(body, MAX_TASK_BYTES);
+  if (size <= MAX_TASK_BYTES) return body;
+  const advice = `Store the data under a key, and ${part === 'task' ? 'queue' : 'return'} that key`;
+  throw new TooLarge(`a ${part} must be at most ${MAX_TASK_BYTES} bytes; got ${size}. ${advice}`, 413);
+}
+
+/** Describes anything that a function can throw. It never throws itself. */
+export function messageOf(error: unknown): string {
+  try {
+    const { message } = Object(error) as { readonly message?: unknown };
+    if (typeof message === 'string' && message !== '') return message;
+    return String(error) === '[object Object]' ? String(JSON.stringify(error)) : String(error);
+  } catch {
+    return "an error that can't be shown as text";
+  }
+}
+
+/** Cuts the message before it is encrypted, because the node would cut the ciphertext. */
+export async function errorBody(
+  cipher: Cipher | undefined,
+  queue: string,
+  id: string,
+  error: unknown,
+): Promise<RequestBody | undefined> {
+  if (error === undefined || error === '') return undefined;
+  const room = new Uint8Array(MAX_ERROR_BYTES - (cipher === undefined ? 0 : OVERHEAD_BYTES));
+  const { written } = new TextEncoder().encodeInto(messageOf(error), room);
+  return encode(cipher, queue, id, 'error', room.subarray(0, written));
+}
+
+async function decode(
+  cipher: Cipher | undefined,
+  queue: string,
+  id: string,
+  part: Part,
+  json: InlineValue,
+): Promise<Content> {
+  const [name, stored] = [`${queue}/${id}`, inlineBytes(json) ?? new Uint8Array(0)];
+  const isPlain = cipher === undefined || (part === 'result' && stored.length === 0);
+  const plain = isPlain ? stored : await cipher.tryDecrypt(cipherKey(queue, id, part), stored, name);
+  return new Content(name, plain, isEncrypted(stored));
 }
 
 export async function contentOf(cipher: Cipher | undefined, queue: string, task: TaskJson): Promise<TaskContent> {
   const { id, attempts } = task;
-  const [name, stored] = [`${queue}/${id}`, inlineBytes(task) ?? new Uint8Array(0)];
-  const plain = cipher === undefined ? stored : await cipher.tryDecrypt(cipherKey(queue, id), stored, name);
-  const content = new Content(name, plain, isEncrypted(stored));
+  const content = await decode(cipher, queue, id, 'task', task);
   return { id, attempts, bytes: () => content.bytes(), text: () => content.text(), json: () => content.json() };
+}
+
+export async function resultOf(
+  cipher: Cipher | undefined,
+  queue: string,
+  id: string,
+  inline: InlineValue,
+): Promise<TaskResult> {
+  const content = await decode(cipher, queue, id, 'result', inline);
+  const json = <T>(): T => (content.bytes().length === 0 ? (undefined as T) : content.json<T>());
+  return { bytes: () => content.bytes(), text: () => content.text(), json };
+}
+
+/** If the message can't be decrypted, this returns the reason instead. */
+export async function errorOf(cipher: Cipher | undefined, queue: string, task: ErrorJson): Promise<string | undefined> {
+  if (task.failure !== 'error') return task.error;
+  const content = await decode(cipher, queue, task.id, 'error', { value: task.error, value_base64: task.error_base64 });
+  try {
+    return content.encrypted ? content.text() : new TextDecoder().decode(content.bytes());
+  } catch (error) {
+    return `the error message can't be read: ${messageOf(error)}`;
+  }
 }

@@ -1,24 +1,15 @@
-import {
-  bodyOf,
-  checkOptions,
-  delayText,
-  queueName,
-  type RequestBody,
-  sizeOf,
-  taskId,
-  waitingMs,
-  wholeNumber,
-} from '../arguments.js';
+import { checkOptions, delayText, queueName, taskId, waitingMs, wholeNumber } from '../arguments.js';
 import { listing } from '../calls/keys.js';
 import { clientClosed } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
-import { Busy, TooLarge } from '../errors.js';
+import { Busy } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
-import { askedTtl, optionalLifetime, secondsIn, wantsExact } from '../ttls.js';
+import { type AskedTtl, askedTtl, optionalLifetime, secondsIn, wantsExact } from '../ttls.js';
 import type {
   Added,
   AddOptions,
   CallOptions,
+  EndedTask,
   Listing,
   Queue,
   QueueOptions,
@@ -26,28 +17,32 @@ import type {
   SetAsideTask,
   TakeOptions,
   Task,
+  TaskStatus,
+  TaskWaitOptions,
   WorkOptions,
 } from '../types.js';
-import { cipherKey, contentOf, type TaskJson } from './content.js';
+import { checkSize, contentOf, type ErrorJson, encode, errorOf, type TaskJson } from './content.js';
+import { type Ending, type Finish, finishIn, type Loss, type Renewal, renewalIn, sendEnding } from './endings.js';
+import { statusOf, waitForEnd } from './outcomes.js';
 import { type QueueContext, queryOf, queueRequest, randomId, type Settled, settle } from './requests.js';
+import { type StatsJson, statsOf } from './stats.js';
 import { Take, type Taken, type TakeTerms } from './take.js';
-import { type Ending, HeldTask, sendEnding } from './task.js';
+import { HeldTask } from './task.js';
 import { Work } from './work.js';
 
-/** The nodes' limits. */
-const MAX_TASK_BYTES = 60 * 1024;
+/** The nodes' limit. */
 const MAX_ATTEMPTS = 1000;
 
 /** How many adds a client sends to a queue at once. A larger burst can time out on slow nodes, and repeats add load. */
 export const MAX_ADDS = 64;
 
-interface StatsJson extends Pick<QueueStats, 'waiting' | 'running' | 'delayed'> {
-  readonly set_aside: number;
-  readonly oldest_age: number | null;
+interface AddedJson extends Pick<Added, 'id' | 'added' | 'ttl'> {
+  readonly result_ttl?: number;
+  readonly time_limit?: number;
 }
 
 interface SetAsidePage {
-  readonly tasks: readonly (TaskJson & { readonly age: number; readonly expires_in: number })[];
+  readonly tasks: readonly (TaskJson & ErrorJson & { readonly age: number; readonly expires_in: number })[];
   readonly next_cursor?: string;
 }
 
@@ -56,14 +51,19 @@ export class TaskQueue implements Queue {
   readonly name: string;
   readonly #context: QueueContext;
   readonly #ttl: number | undefined;
+  readonly #resultTtl: number | undefined;
+  readonly #timeLimit: number | undefined;
   readonly #exactTtl: boolean;
   readonly #maxAttempts: number | undefined;
   readonly #lease: number | undefined;
 
-  constructor(context: QueueContext, name: string, { ttl, exactTtl = false, maxAttempts, lease }: QueueOptions) {
+  constructor(context: QueueContext, name: string, options: QueueOptions) {
+    const { ttl, resultTtl, timeLimit, exactTtl = false, maxAttempts, lease } = options;
     this.name = queueName(name);
     this.#context = context;
     this.#ttl = optionalLifetime('ttl', ttl);
+    this.#resultTtl = optionalLifetime('resultTtl', resultTtl);
+    this.#timeLimit = optionalLifetime('timeLimit', timeLimit);
     this.#exactTtl = exactTtl;
     this.#maxAttempts = wholeNumber('maxAttempts', maxAttempts, 1, MAX_ATTEMPTS);
     this.#lease = optionalLifetime('lease', lease);
@@ -75,24 +75,44 @@ export class TaskQueue implements Queue {
   }
 
   async add(value: unknown, options: AddOptions = {}): Promise<Added> {
-    this.#checkCall('add', options, ['ttl', 'exactTtl', 'delay', 'id', 'maxAttempts', 'signal']);
+    this.#checkCall('add', options, [
+      'ttl',
+      'exactTtl',
+      'delay',
+      'id',
+      'maxAttempts',
+      'resultTtl',
+      'timeLimit',
+      'signal',
+    ]);
     return this.#context.calls.finish(this.#add(value, options));
   }
 
   async #add(value: unknown, options: AddOptions): Promise<Added> {
+    const asked = (name: 'ttl' | 'resultTtl' | 'timeLimit', byDefault: number | undefined): AskedTtl =>
+      askedTtl(name, optionalLifetime(name, options[name]) ?? byDefault, wantsExact(options, this.#exactTtl));
     const parameters = {
       request_id: randomId(),
       id: options.id === undefined ? undefined : taskId(options.id),
-      ttl: askedTtl('ttl', optionalLifetime('ttl', options.ttl) ?? this.#ttl, wantsExact(options, this.#exactTtl)),
+      ttl: asked('ttl', this.#ttl),
+      result_ttl: asked('resultTtl', this.#resultTtl),
+      time_limit: asked('timeLimit', this.#timeLimit),
       delay: delayText('delay', options.delay),
       max_attempts: wholeNumber('maxAttempts', options.maxAttempts, 1, MAX_ATTEMPTS) ?? this.#maxAttempts,
     };
     const request = queueRequest('ADD', this.name, queryOf(parameters), options.signal);
-    const body = await this.#bodyOf(parameters.id ?? parameters.request_id, value);
+    const { cipher, ttlWarnings } = this.#context;
+    const body = checkSize(
+      'task',
+      await encode(cipher, this.name, parameters.id ?? parameters.request_id, 'task', value),
+    );
     const { answer } = await this.#sendInTurn({ ...request, body });
-    const { id, added, ttl } = jsonIn<Added>(answer, 'added');
-    if (added) this.#context.ttlWarnings.check('task', `${this.name}/${id}`, parameters.ttl, ttl);
-    return { id, added, ttl };
+    const { id, added, ttl, result_ttl: resultTtl, time_limit: timeLimit } = jsonIn<AddedJson>(answer, 'added');
+    const name = `${this.name}/${id}`;
+    if (added) ttlWarnings.check('task', name, parameters.ttl, ttl);
+    if (added && resultTtl) ttlWarnings.check('result', name, parameters.result_ttl, resultTtl);
+    if (added && timeLimit) ttlWarnings.check('attempt', name, parameters.time_limit, timeLimit);
+    return { id, added, ttl, ...(resultTtl && { resultTtl }), ...(timeLimit && { timeLimit }) };
   }
 
   /** The timeout restarts whenever an add succeeds, so a burst doesn't fail just because it is long. */
@@ -112,13 +132,45 @@ export class TaskQueue implements Queue {
     }
   }
 
-  async #bodyOf(id: string, value: unknown): Promise<RequestBody> {
-    const [{ cipher }, plain] = [this.#context, await bodyOf(value)];
-    const body = cipher === undefined ? plain : await cipher.encrypt(cipherKey(this.name, id), plain);
-    const size = sizeOf(body, MAX_TASK_BYTES);
-    if (size <= MAX_TASK_BYTES) return body;
-    const advice = 'Store the data under a key, and queue that key';
-    throw new TooLarge(`a task must be at most ${MAX_TASK_BYTES} bytes; got ${size}. ${advice}`, 413);
+  async get(id: string, options: CallOptions = {}): Promise<TaskStatus | undefined> {
+    this.#checkCall('get', options, ['signal']);
+    return statusOf(this.#context, { queue: this.name, id: taskId(id), signal: options.signal });
+  }
+
+  wait(id: string, options?: TaskWaitOptions & { readonly for?: undefined }): Promise<EndedTask>;
+  wait(id: string, options: TaskWaitOptions): Promise<EndedTask | undefined>;
+  async wait(id: string, options: TaskWaitOptions = {}): Promise<EndedTask | undefined> {
+    this.#checkCall('wait', options, ['for', 'signal']);
+    const [name, waitMs] = [{ queue: this.name, id: taskId(id) }, waitingMs('for', options.for)];
+    return this.#context.calls.run(options.signal, (signal) => waitForEnd(this.#context, { ...name, signal }, waitMs));
+  }
+
+  async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
+    this.#checkCall('cancel', options, ['signal']);
+    const query = queryOf({ id: taskId(id), request_id: randomId() });
+    const { answer } = await this.#settle(queueRequest('CANCEL', this.name, query, options.signal));
+    return jsonIn<{ readonly cancelled: boolean }>(answer, 'cancelled').cancelled;
+  }
+
+  async clear(options: CallOptions = {}): Promise<number> {
+    this.#checkCall('clear', options, ['signal']);
+    return this.#context.calls.finish(this.#clear(options.signal));
+  }
+
+  async #clear(signal: AbortSignal | undefined): Promise<number> {
+    let cleared = 0;
+    let cursor: string | undefined;
+    do {
+      const { answer } = await this.#settle(queueRequest('CLEAR', this.name, queryOf({ cursor }), signal));
+      const page = jsonIn<{ readonly cleared: number; readonly next_cursor?: string }>(answer, 'cleared');
+      cleared += page.cleared;
+      cursor = page.next_cursor;
+    } while (cursor);
+    return cleared;
+  }
+
+  #settle(request: NodeRequest): Promise<Settled> {
+    return this.#context.calls.finish(settle(this.#context.nodes, request));
   }
 
   async take(options: TakeOptions = {}): Promise<Task | undefined> {
@@ -126,19 +178,21 @@ export class TaskQueue implements Queue {
     return this.#context.calls.run(options.signal, (signal) => this.#hold({ ...terms, signal }));
   }
 
-  /** Like `take`, but nothing renews the lease. This and `finish` are for the MCP tools, which keep no state. */
+  /** Like `take`, but nothing renews the lease. This, `renew` and `finish` are for the stateless MCP tools. */
   async takeUnrenewed(options: TakeOptions): Promise<Taken | undefined> {
     const terms = this.#termsOf(options);
     return this.#context.calls.run(options.signal, (signal) => new Take(this.#context, { ...terms, signal }).run());
   }
 
-  /** `unsure` means that the lease has ended, perhaps through an attempt of this call whose response was lost. */
-  async finish(ending: Ending): Promise<'done' | 'queued' | 'set_aside' | 'lost' | 'unsure'> {
+  /** Returns the seconds that the node granted. */
+  async renew({ id, leaseId, lease, signal }: Renewal): Promise<number | Loss> {
+    const query = queryOf({ id: taskId(id), lease_id: leaseId, lease: this.#termsOf({ lease }).lease });
+    return renewalIn((await this.#settle(queueRequest('RENEW', this.name, query, signal))).answer);
+  }
+
+  async finish(ending: Ending): Promise<Finish> {
     taskId(ending.id);
-    const { answer, doubt } = await sendEnding(this.#context, this.name, ending);
-    if (answer.status !== 200) return doubt === undefined ? 'lost' : 'unsure';
-    if (ending.as === 'DONE') return 'done';
-    return jsonIn<{ readonly set_aside: boolean }>(answer, 'set_aside').set_aside ? 'set_aside' : 'queued';
+    return finishIn(ending, await this.#context.calls.finish(sendEnding(this.#context, this.name, ending)));
   }
 
   #termsOf(options: TakeOptions): Omit<TakeTerms, 'signal'> {
@@ -158,7 +212,7 @@ export class TaskQueue implements Queue {
     const terms = {
       ...this.#termsOf({ lease: options.lease, exactTtl: options.exactTtl }),
       waitMs: Number.POSITIVE_INFINITY,
-      failsIfBlocked: true,
+      isForWork: true,
     };
     const next = (signal: AbortSignal) => this.#context.calls.finish(this.#hold({ ...terms, signal }));
     return new Work(this.#context, this.name, next, fn, options).run(options.signal);
@@ -167,8 +221,7 @@ export class TaskQueue implements Queue {
   async stats(options: CallOptions = {}): Promise<QueueStats> {
     this.#checkCall('stats', options, ['signal']);
     const answer = await this.#context.nodes.ask(queueRequest('STATS', this.name, '', options.signal));
-    const { waiting, running, delayed, set_aside: setAside, oldest_age: age } = jsonIn<StatsJson>(answer, 'waiting');
-    return { waiting, running, delayed, setAside, oldestAge: age ?? undefined };
+    return statsOf(jsonIn<StatsJson>(answer, 'waiting'));
   }
 
   listSetAside(options: CallOptions = {}): Listing<SetAsideTask> {
@@ -182,8 +235,10 @@ export class TaskQueue implements Queue {
     do {
       const answer = await nodes.ask(queueRequest('ASIDE', this.name, queryOf({ cursor }), signal));
       const page = jsonIn<SetAsidePage>(answer, 'tasks');
-      for (const task of page.tasks)
-        yield { ...(await contentOf(cipher, this.name, task)), age: task.age, expiresIn: task.expires_in };
+      for (const task of page.tasks) {
+        const [content, error] = [await contentOf(cipher, this.name, task), await errorOf(cipher, this.name, task)];
+        yield { ...content, error, age: task.age, expiresIn: task.expires_in };
+      }
       cursor = page.next_cursor;
     } while (cursor);
   }
@@ -191,7 +246,7 @@ export class TaskQueue implements Queue {
   async restore(id: string, options: CallOptions = {}): Promise<boolean> {
     this.#checkCall('restore', options, ['signal']);
     const request = queueRequest('RESTORE', this.name, queryOf({ id: taskId(id) }), options.signal);
-    const { answer, doubt } = await this.#context.calls.finish(settle(this.#context.nodes, request));
+    const { answer, doubt } = await this.#settle(request);
     if (answer.status !== 200 && doubt !== undefined) throw doubt;
     return answer.status === 200;
   }

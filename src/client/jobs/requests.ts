@@ -4,12 +4,15 @@ import type { Closers } from '../closing.js';
 import type { JobCall, NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
-import { blocksUntil, isPassing, OutcomeUnknown } from '../errors.js';
+import { blocksUntil, isOutdated, isPassing, OutcomeUnknown, wasSetAside } from '../errors.js';
 import { randomHex } from '../secrets.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
 import { pause } from '../time.js';
 import type { TtlWarnings } from '../ttls.js';
+
+/** Long-poll duration. Proxies may close connections that stay idle for longer. */
+export const POLL_MS = 20_000;
 
 /** What queues need from their client. */
 export interface QueueContext {
@@ -47,6 +50,10 @@ const ROUTES = {
   RETRY: ['POST', '/retry'],
   RELEASE: ['POST', '/release'],
   RESTORE: ['POST', '/restore'],
+  POSTPONE: ['POST', '/postpone'],
+  CANCEL: ['POST', '/cancel'],
+  CLEAR: ['POST', '/clear'],
+  TASK: ['GET', '/task'],
   STATS: ['GET', ''],
   ASIDE: ['GET', '/set-aside'],
 } as const;
@@ -85,6 +92,7 @@ async function repeat(nodes: Nodes, request: NodeRequest, doubt: OutcomeUnknown)
       return { answer: await nodes.ask({ ...request, timeoutMs: endMs - performance.now() }), doubt };
     } catch (error) {
       request.signal?.throwIfAborted();
+      if (wasSetAside(error) || (request.hasFallback && isOutdated(error))) throw error;
       // A rejection of this attempt says nothing about the first.
       if (!isPassing(error) || blocksUntil(error, endMs)) break;
     }

@@ -2,17 +2,15 @@ import { AGAIN_MS } from '../calls/conditional.js';
 import { Lease } from '../calls/lease.js';
 import { BLOCK_POLL_MS, Busy, canWaitOut, OutcomeUnknown } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
+import { randomHex } from '../secrets.js';
 import { pause, within } from '../time.js';
 import type { AskedTtl } from '../ttls.js';
 import type { TaskContent } from '../types.js';
 import { contentOf, type TaskJson } from './content.js';
-import { type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
+import { POLL_MS, type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
 
 /** How many of a client's takes wait on the node, for each queue. The others wait in the client, which costs nothing. */
 export const MAX_POLLS = 32;
-
-/** Long-poll duration. Proxies may close connections that stay idle for longer. */
-const POLL_MS = 20_000;
 
 /** How long a take that has failed tries to release its task. After that, the lease runs out instead. */
 const RELEASE_MS = 3000;
@@ -25,6 +23,8 @@ interface TakenJson extends TaskJson {
   readonly lease: number;
   readonly max_attempts: number;
   readonly waited_ms: number;
+  readonly result_ttl?: number;
+  readonly time_limit?: number;
 }
 
 /** A task with a lease that nothing renews yet. */
@@ -36,6 +36,10 @@ export interface Taken {
   /** The length of the lease that the node granted. */
   readonly seconds: number;
   readonly lease: Lease;
+  /** In seconds. Set only if the producer wants a result. */
+  readonly resultTtl: number | undefined;
+  /** In seconds. */
+  readonly timeLimit: number | undefined;
 }
 
 export interface TakeTerms {
@@ -44,8 +48,17 @@ export interface TakeTerms {
   readonly waitMs: number;
   readonly lease: AskedTtl;
   readonly signal: AbortSignal;
-  /** For `work`, which reports a block and then takes again. */
-  readonly failsIfBlocked?: boolean;
+  /** `work` names its process in the lease id. It also reports a block instead of waiting it out. */
+  readonly isForWork?: boolean;
+}
+
+/** Created lazily, because Workers allow no random numbers while a module loads. */
+let workerId: string | undefined;
+
+/** Tells the nodes which tasks would die together, so that they can separate them after a crash. */
+function workerLeaseId(): string {
+  workerId ??= randomHex(8);
+  return `${workerId}--${randomId()}`;
 }
 
 /** One call of `take`. All its requests have the same lease id, so repeating one never takes a second task. */
@@ -53,7 +66,7 @@ export class Take {
   readonly #context: QueueContext;
   readonly #terms: TakeTerms;
   readonly #endMs: number;
-  readonly #leaseId = randomId();
+  readonly #leaseId: string;
   /** The node that got the latest request. */
   #url: string | undefined;
   /** Starts with the latest request. */
@@ -63,6 +76,7 @@ export class Take {
   constructor(context: QueueContext, terms: TakeTerms) {
     this.#context = context;
     this.#terms = terms;
+    this.#leaseId = terms.isForWork ? workerLeaseId() : randomId();
     this.#endMs = performance.now() + terms.waitMs;
   }
 
@@ -114,7 +128,7 @@ export class Take {
       try {
         return await this.#ask();
       } catch (error) {
-        if (this.#terms.failsIfBlocked || !canWaitOut(error, this.#endMs)) throw error;
+        if (this.#terms.isForWork || !canWaitOut(error, this.#endMs)) throw error;
       }
       await pause(BLOCK_POLL_MS, this.#terms.signal);
     }
@@ -137,10 +151,13 @@ export class Take {
     const [{ queue, signal }, { fence, lease: seconds }, lease] = [this.#terms, task, this.#lease];
     const content = await contentOf(this.#context.cipher, queue, task);
     signal.throwIfAborted();
-    this.#context.ttlWarnings.check('lease', `${queue}/${task.id}`, this.#terms.lease, seconds);
+    const { max_attempts: maxAttempts, result_ttl: resultTtl, time_limit: timeLimit } = task;
+    // A time limit shortens the lease, which is no cause for a warning.
+    if (timeLimit === undefined || seconds < timeLimit)
+      this.#context.ttlWarnings.check('lease', `${queue}/${task.id}`, this.#terms.lease, seconds);
     lease.startLater(task.waited_ms);
     if (lease.age() < seconds * 1000)
-      return { content, fence, maxAttempts: task.max_attempts, leaseId: this.#leaseId, seconds, lease };
+      return { content, fence, maxAttempts, resultTtl, timeLimit, leaseId: this.#leaseId, seconds, lease };
     if (++this.#late < MAX_LATE) return undefined;
     const message = `the ${seconds} s lease on a task of '${queue}' ran out before the task arrived; use a longer lease`;
     throw new Busy(message, 408, Number.POSITIVE_INFINITY);

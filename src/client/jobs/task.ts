@@ -1,24 +1,17 @@
 import { checkOptions, delayText } from '../arguments.js';
 import { HeldLease, type Leased } from '../calls/held-lease.js';
 import type { ClientAnswer } from '../entry.js';
-import { jsonIn } from '../json-answers.js';
-import type { CallOptions, RetryOptions, Task } from '../types.js';
-import { type QueueContext, queryOf, queueRequest, type Settled, settle } from './requests.js';
+import { BadUsage, TooLarge, wasSetAside } from '../errors.js';
+import { laterOn } from '../time.js';
+import type { CallOptions, Duration, PostponeOptions, RetryOptions, Task } from '../types.js';
+import { type Ending, endLease, finishIn, type Loss, renewalIn } from './endings.js';
+import { type QueueContext, queryOf, queueRequest, type Settled } from './requests.js';
 import type { Taken } from './take.js';
 
-/** How a worker ends its lease. */
-export interface Ending extends CallOptions {
-  readonly as: 'DONE' | 'RETRY';
-  readonly id: string;
-  readonly leaseId: string;
-  /** From `delayText`. */
-  readonly delay?: string | undefined;
-}
+/** Our time limit ends this much later than the node's, so that the node records it as the reason. */
+const LIMIT_MARGIN_MS = 5;
 
-export function sendEnding({ nodes, calls }: QueueContext, queue: string, ending: Ending): Promise<Settled> {
-  const { as, id, leaseId, delay, signal } = ending;
-  return calls.finish(settle(nodes, queueRequest(as, queue, queryOf({ id, lease_id: leaseId, delay }), signal)));
-}
+type OwnEnding = Omit<Ending, 'id' | 'leaseId'>;
 
 /** A task whose lease renews itself. */
 export class HeldTask implements Task {
@@ -27,6 +20,8 @@ export class HeldTask implements Task {
   readonly maxAttempts: number;
   readonly fence: number;
   readonly lease: number;
+  readonly wantsResult: boolean;
+  readonly timeLimit: number | undefined;
   readonly bytes: Task['bytes'];
   readonly text: Task['text'];
   readonly json: Task['json'];
@@ -35,6 +30,10 @@ export class HeldTask implements Task {
   readonly #leaseId: string;
   readonly #held: HeldLease;
   #isEnded = false;
+  #cancelLimit: (() => void) | undefined;
+  /** The report that the attempt has passed its time limit. Never rejects. */
+  #overrun: Promise<unknown> | undefined;
+  #atLimit: { readonly delay: Duration; notify(): void } | undefined;
 
   /** @param leaseSeconds what renewals ask for */
   constructor(context: QueueContext, queue: string, taken: Taken, leaseSeconds: number | undefined) {
@@ -44,6 +43,8 @@ export class HeldTask implements Task {
     this.maxAttempts = taken.maxAttempts;
     this.fence = fence;
     this.lease = seconds;
+    this.wantsResult = taken.resultTtl !== undefined;
+    this.timeLimit = taken.timeLimit;
     this.bytes = content.bytes;
     this.text = content.text;
     this.json = content.json;
@@ -51,43 +52,102 @@ export class HeldTask implements Task {
     this.#queue = queue;
     this.#leaseId = taken.leaseId;
     this.#held = new HeldLease(this.#leased(leaseSeconds), { version: '', ttl: seconds, fence }, lease);
+    if (this.timeLimit === undefined) return;
+    const [startMs, limitMs] = [performance.now(), this.timeLimit * 1000 + LIMIT_MARGIN_MS];
+    this.#cancelLimit = laterOn(
+      () => performance.now() - startMs,
+      limitMs,
+      () => this.#lose('time_limit'),
+    );
   }
 
   get signal(): AbortSignal {
     return this.#held.signal;
   }
 
-  /** Whether `done` or `retry` has been called, and hasn't thrown. */
+  /** Whether a call has ended the attempt, or is ending it. */
   get isEnded(): boolean {
     return this.#isEnded;
   }
 
-  async done(options: CallOptions = {}): Promise<boolean> {
+  /** For `work`: sets the retry delay after the time limit. Rejects once the node has been told of that limit. */
+  failAtLimit(delay: Duration): Promise<never> {
+    return new Promise((_, reject) => {
+      this.#atLimit = { delay, notify: () => reject(this.signal.reason) };
+    });
+  }
+
+  async done(result?: unknown, options?: CallOptions): Promise<boolean> {
+    if (options === undefined && isCallOptions(result)) return this.done(undefined, result);
     checkOptions('done', options, ['signal']);
-    return this.#end('DONE', undefined, options.signal);
+    return this.#end({ as: 'DONE', result: this.wantsResult ? result : undefined, signal: options?.signal });
   }
 
   async retry(options: RetryOptions = {}): Promise<boolean> {
-    checkOptions('retry', options, ['delay', 'signal']);
-    return this.#end('RETRY', delayText('delay', options.delay), options.signal);
+    checkOptions('retry', options, ['delay', 'error', 'signal']);
+    const { delay, error, signal } = options;
+    return this.#end({ as: 'RETRY', delay: delayText('delay', delay), error, signal });
   }
 
-  async #end(as: Ending['as'], delay: string | undefined, signal: AbortSignal | undefined): Promise<boolean> {
+  async postpone(options: PostponeOptions = {}): Promise<boolean> {
+    checkOptions('postpone', options, ['delay', 'signal']);
+    return this.#end({ as: 'POSTPONE', delay: delayText('delay', options.delay), signal: options.signal });
+  }
+
+  async setAside(error?: unknown, options: CallOptions = {}): Promise<boolean> {
+    checkOptions('setAside', options, ['signal']);
+    return this.#end({ as: 'RETRY', setAside: true, error, signal: options.signal });
+  }
+
+  /** Like `postpone` without a delay, but it works on 0.3.0 too, and never rejects. */
+  release(): Promise<void> {
+    this.#isEnded = true;
+    this.#cancelLimit?.();
+    return this.#held.release();
+  }
+
+  async #end(ending: OwnEnding): Promise<boolean> {
     if (this.#isEnded) return false;
     this.#isEnded = true;
-    if (this.signal.aborted) return false;
-    this.#held.stopRenewing();
+    this.#cancelLimit?.();
     try {
-      const ending = { as, id: this.id, leaseId: this.#leaseId, delay, signal };
-      const { answer, doubt } = await sendEnding(this.#context, this.#queue, ending);
-      if (answer.status === 200 || doubt === undefined) return answer.status === 200;
-      // Before the lease runs out, only our own earlier attempt can have ended it.
-      if (this.#held.hasRunOut) throw doubt;
-      return true;
+      if (!this.signal.aborted) return await this.#report(ending);
+      await this.#overrun;
+      return false;
     } catch (error) {
-      this.#isEnded = false;
+      // A result that can't be saved has set the task aside.
+      this.#isEnded =
+        wasSetAside(error) || (error instanceof TooLarge && error.isFromNode) || error instanceof BadUsage;
       throw error;
     }
+  }
+
+  async #report(ending: OwnEnding): Promise<boolean> {
+    this.#held.stopRenewing();
+    const settled = await this.#send(ending);
+    const finish = finishIn(ending, settled);
+    // Before the lease runs out, only our own earlier attempt can have ended it.
+    if (finish === 'unsure' && this.#held.hasRunOut) throw settled.doubt;
+    if (finish !== 'cancelled' && finish !== 'time_limit') return finish !== 'lost' && finish !== 'expired';
+    this.#lose(finish);
+    await this.#overrun;
+    return false;
+  }
+
+  #send(ending: OwnEnding): Promise<Settled> {
+    return this.#context.calls.finish(
+      endLease(this.#context, this.#queue, { ...ending, id: this.id, leaseId: this.#leaseId }),
+    );
+  }
+
+  #lose(loss: Exclude<Loss, 'lost'>): void {
+    if (loss === 'cancelled') return this.#held.abort('the task was cancelled');
+    if (this.#overrun !== undefined) return;
+    const delay = delayText('delay', this.#atLimit?.delay);
+    // If the report fails, the lease runs out a second later.
+    const report = this.signal.aborted ? undefined : this.#send({ as: 'RETRY', delay });
+    this.#overrun = Promise.allSettled([report]).then(() => this.#atLimit?.notify());
+    this.#held.abort(`the attempt passed its time limit of ${this.timeLimit} s`);
   }
 
   /** The lease id never changes, so a task needs no versions. */
@@ -102,13 +162,21 @@ export class HeldTask implements Task {
       nodes,
       closers: leases,
       renew: async (version, signal) => {
-        const answer = await ask('RENEW', { id: this.id, lease: seconds }, signal);
-        isOurs = answer.status === 200;
-        if (!isOurs) return undefined;
-        return { version, ttl: jsonIn<{ readonly lease: number }>(answer, 'lease').lease, fence: this.fence };
+        const ttl = renewalIn(await ask('RENEW', { id: this.id, lease: seconds }, signal));
+        if (typeof ttl === 'number') return { version, ttl, fence: this.fence };
+        isOurs = false;
+        if (ttl !== 'lost' && !this.#isEnded) this.#lose(ttl);
+        return undefined;
       },
       release: async (_, signal) => (await ask('RELEASE', {}, signal)).status === 200,
       ownVersion: async () => (isOurs ? '' : undefined),
     };
   }
+}
+
+/** Tells `done({ signal })` from a result, which may have a field with that name too. */
+function isCallOptions(value: unknown): value is CallOptions {
+  if (typeof value !== 'object' || value === null || !('signal' in value)) return false;
+  const { signal } = value as CallOptions;
+  return Object.keys(value).length === 1 && (signal === undefined || typeof signal?.addEventListener === 'function');
 }

@@ -1,7 +1,8 @@
 import { delayText, wholeNumber } from '../arguments.js';
 import { BadUsage, ClaimLost, isBlock, isPassing, TooOld } from '../errors.js';
-import { onAbort, pause } from '../time.js';
-import type { Task, WorkOptions } from '../types.js';
+import { keepAlive, onAbort, pause } from '../time.js';
+import type { Duration, Task, WorkOptions } from '../types.js';
+import { messageOf } from './content.js';
 import type { QueueContext } from './requests.js';
 import type { HeldTask } from './task.js';
 
@@ -33,7 +34,7 @@ export class Work {
       context.warn(
         task === undefined
           ? `cannot take a task from '${queue}', still trying: ${String(error)}`
-          : `task '${task.id}' in '${queue}' failed in attempt ${task.attempts} of ${task.maxAttempts}: ${String(error)}`,
+          : `task '${task.id}' in '${queue}' failed in attempt ${task.attempts} of ${task.maxAttempts}: ${error instanceof Error ? String(error) : messageOf(error)}`,
       );
     const { onError = warn } = options;
     if (typeof fn !== 'function') throw new BadUsage('the first argument of work must be a function that runs a task');
@@ -48,7 +49,7 @@ export class Work {
 
   async run(signal: AbortSignal | undefined): Promise<void> {
     if (signal?.aborted) return;
-    const stop = (): void => this.#stop.abort();
+    const stop = (): void => this.#stop.abort(signal?.reason);
     // `close()` doesn't wait for running tasks, because one of them may be the caller of `close()`.
     const [forget, unregister] = [onAbort(signal, stop), this.#context.calls.add(stop)];
     const ends = await Promise.allSettled(Array.from({ length: this.#concurrency }, () => this.#loop().finally(stop)));
@@ -79,21 +80,40 @@ export class Work {
   }
 
   async #runTask(task: HeldTask): Promise<void> {
+    const delay = this.#retryDelay ?? Math.min(2 ** (task.attempts - 1), MAX_RETRY_DELAY_S);
     const errors: unknown[] = [];
+    let result: unknown;
     try {
       // Throws if the task can't be decrypted. Anyone could have added such a task, so the function never sees it.
       task.bytes();
-      await this.#fn.call(undefined, task);
+      result = await (task.timeLimit === undefined ? this.#fn.call(undefined, task) : this.#callWithLimit(task, delay));
     } catch (error) {
-      errors.push(error);
+      // Stopping the worker is not the task's failure.
+      if (!task.isEnded && isCausedBy(error, this.#stop.signal)) return task.release();
+      errors.push(isCausedBy(error, task.signal) ? task.signal.reason : error);
     }
-    if (!task.isEnded) await this.#end(task, errors.length > 0).catch((error: unknown) => errors.push(error));
+    if (!task.isEnded) {
+      const ending = errors.length > 0 ? task.retry({ delay, error: errors[0] }) : finish(task, result);
+      await ending.catch((error: unknown) => errors.push(error));
+    }
     for (const error of errors) await this.#onError(error, task);
   }
 
-  async #end(task: HeldTask, hasFailed: boolean): Promise<void> {
-    if (hasFailed)
-      await task.retry({ delay: this.#retryDelay ?? Math.min(2 ** (task.attempts - 1), MAX_RETRY_DELAY_S) });
-    else if (!(await task.done())) throw new ClaimLost(`lost the lease on task '${task.id}', so it may run again`);
+  /** Stops waiting for the function at the limit. A function that hangs may leave nothing to keep the process alive. */
+  #callWithLimit(task: HeldTask, delay: Duration): Promise<unknown> {
+    const call = async (): Promise<unknown> => this.#fn.call(undefined, task);
+    return Promise.race([task.failAtLimit(delay), call()]).finally(keepAlive());
   }
+}
+
+async function finish(task: HeldTask, result: unknown): Promise<void> {
+  if (await task.done(result, {})) return;
+  throw task.signal.reason ?? new ClaimLost(`lost the lease on task '${task.id}', so it may run again`);
+}
+
+/** Node.js wraps the abort reason in an `AbortError`. */
+function isCausedBy(error: unknown, { aborted, reason }: AbortSignal): boolean {
+  if (!aborted) return false;
+  const { name, cause } = Object(error) as Partial<Error>;
+  return name === 'AbortError' && (error === reason || cause === reason);
 }

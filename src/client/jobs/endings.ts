@@ -1,0 +1,106 @@
+import { MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
+import type { RequestBody } from '../arguments.js';
+import type { ClientAnswer } from '../entry.js';
+import { isOutdated } from '../errors.js';
+import { jsonIn } from '../json-answers.js';
+import type { CallOptions } from '../types.js';
+import { checkSize, encode, errorBody, messageOf } from './content.js';
+import { type QueueContext, queryOf, queueRequest, type Settled, settle } from './requests.js';
+
+/** How a worker ends its lease. */
+export interface Ending extends CallOptions {
+  readonly as: 'DONE' | 'RETRY' | 'POSTPONE';
+  readonly id: string;
+  readonly leaseId: string;
+  /** From `delayText`. */
+  readonly delay?: string | undefined;
+  /** For `DONE`. */
+  readonly result?: unknown;
+  /** For `RETRY`. */
+  readonly error?: unknown;
+  readonly setAside?: boolean | undefined;
+}
+
+/** Why a worker no longer has its task. */
+export type Loss = 'lost' | 'cancelled' | 'time_limit';
+
+/** `unsure` means that the lease has ended, perhaps through an attempt of this call whose response was lost. */
+export type Finish = 'done' | 'queued' | 'set_aside' | 'expired' | 'unsure' | Loss;
+
+export interface Renewal extends CallOptions, Pick<Ending, 'id' | 'leaseId'> {
+  /** In seconds. */
+  readonly lease?: number | undefined;
+}
+
+/** Returns the seconds that the node granted. */
+export function renewalIn(answer: ClientAnswer): number | Loss {
+  return answer.status === 200 ? jsonIn<{ readonly lease: number }>(answer, 'lease').lease : lossIn(answer);
+}
+
+function lossIn({ bytes }: ClientAnswer): Loss {
+  const text = new TextDecoder().decode(bytes);
+  if (text.includes('the task was cancelled')) return 'cancelled';
+  return text.includes('its time limit') ? 'time_limit' : 'lost';
+}
+
+export function finishIn({ as }: Pick<Ending, 'as'>, { answer, doubt }: Settled): Finish {
+  if (answer.status !== 200) return doubt !== undefined && lossIn(answer) === 'lost' ? 'unsure' : lossIn(answer);
+  if (as === 'DONE') return 'done';
+  const json = jsonIn<{ readonly set_aside: boolean; readonly state?: string }>(answer, 'set_aside');
+  if (json.state === 'expired') return 'expired';
+  return json.set_aside ? 'set_aside' : 'queued';
+}
+
+/** Sends the ending as it is. The node judges the size of a result, because only it knows whether one is wanted. */
+export async function sendEnding(context: QueueContext, queue: string, ending: Ending): Promise<Settled> {
+  const { as, id, result, error } = ending;
+  const { cipher } = context;
+  if (as === 'DONE' && result !== undefined)
+    return send(context, queue, ending, await encode(cipher, queue, id, 'result', result));
+  return send(context, queue, ending, as === 'RETRY' ? await errorBody(cipher, queue, id, error) : undefined);
+}
+
+/** Like `sendEnding`, but also ends the lease if the result can't be encoded, or the nodes are too old for a message. */
+export async function endLease(context: QueueContext, queue: string, ending: Ending): Promise<Settled> {
+  if (ending.as === 'RETRY') return retry(context, queue, ending);
+  if (ending.result === undefined) return send(context, queue, ending);
+  let body: RequestBody;
+  try {
+    body = checkSize('result', await encode(context.cipher, queue, ending.id, 'result', ending.result));
+  } catch (cause) {
+    const error = `the work was done, but its result can't be saved: ${messageOf(cause)}`;
+    await retry(context, queue, { ...ending, as: 'RETRY', setAside: true, error });
+    throw cause;
+  }
+  return send(context, queue, ending, body);
+}
+
+/** The connections of the clients that have warned about a dropped message. */
+const warned = new WeakSet<QueueContext['nodes']>();
+
+async function retry(context: QueueContext, queue: string, ending: Ending): Promise<Settled> {
+  const body = await errorBody(context.cipher, queue, ending.id, ending.error);
+  if (body === undefined) return send(context, queue, ending);
+  try {
+    return await send(context, queue, ending, body, true);
+  } catch (error) {
+    if (!isOutdated(error)) throw error;
+  }
+  if (!warned.has(context.nodes)) context.warn("the nodes can't keep the errors of tasks; upgrade all nodes");
+  warned.add(context.nodes);
+  return send(context, queue, ending);
+}
+
+function send(
+  { nodes }: QueueContext,
+  queue: string,
+  ending: Ending,
+  body?: RequestBody,
+  hasFallback?: true,
+): Promise<Settled> {
+  const { as, id, leaseId, setAside, signal } = ending;
+  // A delay that outlasts the task sets it aside. Unlike `set_aside=true`, that works on 0.3.0 too.
+  const delay = setAside ? `${MAX_WIRE_TTL_S}s` : ending.delay;
+  const request = queueRequest(as, queue, queryOf({ id, lease_id: leaseId, delay }), signal);
+  return settle(nodes, body === undefined ? request : { ...request, body, hasFallback });
+}

@@ -1,0 +1,29 @@
+import type { Nodes } from '../connection/nodes.js';
+import { jsonIn } from '../json-answers.js';
+import { OPERATIONS } from '../session-format.js';
+import type { QueueInfo, QueueStats, QueuesOptions } from '../types.js';
+import { queryOf } from './requests.js';
+
+export interface StatsJson extends Pick<QueueInfo, 'name' | 'waiting' | 'running' | 'delayed'> {
+  readonly set_aside: number;
+  readonly oldest_age: number | null;
+}
+
+export function statsOf({ waiting, running, delayed, set_aside: setAside, oldest_age: age }: StatsJson): QueueStats {
+  return { waiting, running, delayed, setAside, oldestAge: age ?? undefined };
+}
+
+export async function* listQueues(
+  nodes: Nodes,
+  { prefix, signal }: QueuesOptions,
+): AsyncGenerator<QueueInfo, void, undefined> {
+  let cursor: string | undefined;
+  do {
+    const query = queryOf({ prefix, cursor });
+    const job = { operation: OPERATIONS.QUEUES, subject: 'queues', query: () => query };
+    const answer = await nodes.ask({ method: 'GET', path: '/v1/queues', job, signal });
+    const page = jsonIn<{ readonly queues: readonly StatsJson[]; readonly next_cursor?: string }>(answer, 'queues');
+    for (const queue of page.queues) yield { name: queue.name, ...statsOf(queue) };
+    cursor = page.next_cursor;
+  } while (cursor);
+}
