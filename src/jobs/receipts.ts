@@ -14,6 +14,7 @@ const MAX_TTL_S = 300;
 /** Enough to reach those who wait for the task. */
 const BRIEF_TTL_S = 10;
 const FNV = { offsetBasis: 0xcbf29ce484222325n, prime: 0x100000001b3n } as const;
+const TAG = Buffer.from('done1 ');
 /** A later release may append fields. */
 const HEAD = /^done1 ([\w,-]+)(?: (done|cancelled) (\d{1,4}) (\d{1,10}))?(?: |$)/;
 
@@ -22,6 +23,11 @@ export function markOf(requestId: string): string {
   let hash: bigint = FNV.offsetBasis;
   for (const byte of Buffer.from(requestId)) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * FNV.prime);
   return Buffer.from(hash.toString(16).padStart(16, '0'), 'hex').toString('base64url');
+}
+
+/** Tells a receipt from a task or an error message, cheaply enough for every write. */
+export function isReceipt({ bytes }: Entry): boolean {
+  return TAG.every((byte, at) => bytes[at] === byte);
 }
 
 function addsOf({ requestId, earlierAdds }: Task): readonly string[] {

@@ -24,6 +24,21 @@ test('a node that is full of tasks says so, and counts neither tasks nor receipt
   expect(json(await ask(port, 'GET', '/v1/overview')).calls).toMatchObject({ writes: 1, counters: 0, full: 1 });
 });
 
+test('an error counts with its task, and a result with the finished tasks', async () => {
+  const { port, client, stop } = await startTestNode();
+  onTestFinished(stop);
+  await client.create('ready', 1);
+  const post = (path: string, size = 0) => ask(port, 'POST', `/v1/queues/mail/${path}`, { body: 'x'.repeat(size) });
+  const usage = async () => json(await ask(port, 'GET', '/v1/status?verbose')).usage;
+  const lease = `lease_id=${'x'.repeat(16)}`;
+  for (const path of ['add?id=a&result_ttl=1m', `take?${lease}`]) await post(path);
+  await post(`retry?id=a&${lease}`, 10);
+  expect(await usage()).toMatchObject({ finished_tasks: 0 });
+  await post(`take?${lease}`);
+  await post(`done?id=a&${lease}`, 50_000);
+  expect(await usage()).toMatchObject({ tasks: 0, detail: expect.stringMatching(/^[^;]+ for finished tasks/) });
+});
+
 test('queues beyond the limit share one label, and an empty queue loses its label', async () => {
   const metrics = new PrometheusMetrics();
   const names = Array.from({ length: MAX_QUEUES + 2 }, (_, at) => `q${at}`);

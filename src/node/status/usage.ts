@@ -22,7 +22,7 @@ export function usageOf({ store, jobs: { index } }: Pick<DataPlane, 'store' | 'j
   const sizes: readonly (readonly [size: number, what: string])[] = [
     [bytes.values, counted(held.values, 'key')],
     [bytes.tasks, counted(total, 'task') + place],
-    [bytes.finished_tasks, 'finished tasks'],
+    [bytes.finished_tasks, 'finished tasks and their results'],
     [bytes.deletions, 'deleted and expired keys'],
     [bytes.votes, 'votes on recent changes'],
   ];

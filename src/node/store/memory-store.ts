@@ -5,7 +5,7 @@ import { compareVersions, type Version } from '../../gossip/basics/version.js';
 import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
 import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store, StoreObserver } from '../../gossip/ports/store.js';
 import { Ticker } from '../../gossip/ports/timers.js';
-import { HEAD_BYTES } from '../../jobs/task.js';
+import { isReceipt } from '../../jobs/receipts.js';
 import { ExpiredVersions, ExpiryIndex } from './expiry.js';
 import { KeyIndex } from './key-index.js';
 import { RangeIndex } from './range-index.js';
@@ -374,8 +374,8 @@ export class MemoryStore implements Store {
     const length = this.#slots.lengthOf(slot);
     const bytes = sign * footprint(this.#slots.keyLengthOf(slot), length);
     if (isReservedKey(key)) {
-      // A finished task leaves a deletion or a receipt, and both are shorter than any task.
-      this.#bytesByKind[length > HEAD_BYTES ? 'tasks' : 'finishedTasks'] += bytes;
+      const isFinished = !this.#slots.isValue(slot) || isReceipt(this.#slots.peekAt(slot, key));
+      this.#bytesByKind[isFinished ? 'finishedTasks' : 'tasks'] += bytes;
     } else if (this.#slots.isValue(slot)) {
       this.#values += sign;
       this.#bytesByKind.values += bytes;
