@@ -197,8 +197,9 @@ export class TaskIndex implements StoreObserver {
     return this.lacksTasks || this.#store.isFull || this.#clock.nowMs() < this.#cutUntilMs;
   }
 
+  /** The queue that has had tasks the longest comes first, so it keeps its place in the metrics and on the page. */
   get names(): Iterable<string> {
-    return this.namesFrom('');
+    return [...this.#queues.keys()].filter((name) => !this.queue(name)?.isEmpty);
   }
 
   /** Iterates in order over the queues that have a task that hasn't expired. */
