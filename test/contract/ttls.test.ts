@@ -75,6 +75,19 @@ describe.each(HTTP_CALLS)('$name $headers', ({ method, headers, parameter, least
   });
 });
 
+test.each(['result_ttl', 'time_limit'])('add grants its %s like any TTL', async (parameter) => {
+  for (const [ttl, expected] of [
+    ['9.2', 10],
+    ['7d', MAX],
+    ['exact:10s', 10],
+    ['exact:7d', expect.stringContaining('--max-ttl')],
+    ['0', expect.stringContaining(`Invalid ${parameter}`)],
+  ]) {
+    const { status, body } = await ask(node.port, 'POST', `/v1/queues/options/add?${parameter}=${ttl}`);
+    expect(status === 400 ? String(body) : JSON.parse(String(body))[parameter], ttl).toEqual(expected);
+  }
+});
+
 type ClientCall = (repram: Repram, key: string, ttl: number | string, options?: TtlOptions) => Promise<unknown>;
 
 /** Each returns the TTL that it got. */

@@ -45,6 +45,7 @@ import { MAX_TOKEN_SEEDS, MAX_USED_TOKENS } from '../../../src/gossip/topology/j
 import { MAX_DIFFERENCE_BYTES } from '../../../src/gossip/topology/view.js';
 import { MAX_DEPTH } from '../../../src/gossip/wire/cbor.js';
 import { MAX_DIGEST_BUCKETS } from '../../../src/gossip/wire/node-info.js';
+import { MAX_ERROR_BYTES, MAX_TASK_BYTES } from '../../../src/jobs/calls.js';
 import { MAX_KEPT_EVENTS } from '../../../src/node/events/event-log.js';
 import { MAX_UNREAD_MS } from '../../../src/node/http/answers.js';
 import { MAX_STALL_MS, MIN_PROGRESS_BYTES, SAFE_MS, SMALL_BODY_BYTES } from '../../../src/node/http/bodies.js';
@@ -104,6 +105,8 @@ type Row = readonly [name: string, ...figures: (number | string)[]];
 const LIMITS: readonly Row[] = [
   ['Value', mib(MAX_VALUE_BYTES)],
   ['Key', bytes(MAX_KEY_BYTES)],
+  ['Result of a task', kib(MAX_TASK_BYTES)],
+  ['Error of a task', bytes(MAX_ERROR_BYTES)],
   ['Requests per address', DEFAULT_RATES.clients],
   ['Metrics, admin and status requests per address', DEFAULT_RATES.operators],
   ['Different wrong tokens per address', GUESSES_PER_SECOND],
