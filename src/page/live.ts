@@ -9,6 +9,8 @@ const AFTER_EVENT_MS = 250;
 const ANSWER_MS = 5000;
 
 export interface OverviewListener {
+  /** Returns the query string for the next poll. */
+  query(): string;
   onOverview(overview: Overview): void;
   /** Called on every poll that fails because the token is missing (401) or wrong (403). */
   onLocked(status: number): void;
@@ -60,9 +62,12 @@ export class Live {
     this.#isAsking = true;
     let againMs = PERIOD_MS;
     try {
-      const response = await callNode('v1/overview', { signal: AbortSignal.timeout(ANSWER_MS) });
+      const query = this.#listener.query();
+      const response = await callNode(`v1/overview${query}`, { signal: AbortSignal.timeout(ANSWER_MS) });
       if (response.ok) {
-        this.#listener.onOverview(await response.json());
+        const overview: Overview = await response.json();
+        if (query === this.#listener.query()) this.#listener.onOverview(overview);
+        else againMs = 0;
         void this.#follow();
       } else if (response.status === 401 || response.status === 403) {
         this.#listener.onLocked(response.status);

@@ -18,7 +18,7 @@ const SIGNS = { good: '●', warn: '▲', bad: '✕' } as const;
 
 const picture = new Picture(document.querySelector('svg#ring') as SVGSVGElement);
 const table = new NodeTable(byId('nodes'), (id) => picture.point(id));
-const queues = new QueueTable();
+const queues: QueueTable = new QueueTable(() => live.askIn(0));
 const figures = new UsagePanel();
 const happenings = new Happenings(byId('events'));
 const rates = new Rates();
@@ -84,6 +84,7 @@ function draw(overview: Overview): void {
 }
 
 const live = new Live({
+  query: () => queues.query,
   onOverview(overview) {
     const isFirst = latest === undefined;
     answeredMs = Date.now();

@@ -1,28 +1,71 @@
 import type { Overview } from '../node/status/overview-json.js';
-import { byId, html, Keyed, setText } from './dom.js';
+import { byId, html, Keyed, set, setText } from './dom.js';
 import { count, duration } from './format.js';
+import { QueuePanel } from './queue-panel.js';
 
-/** Shows each queue's tasks by state. Hidden while no queue has tasks. */
+const EMPTY = { waiting: 0, running: 0, delayed: 0, set_aside: 0, oldest_age: null };
+/** The key of the panel's row. No queue can have this name. */
+const PANEL = '';
+
+/** Shows each queue's tasks by state, and a panel below the open queue. Hidden while there is no queue to show. */
 export class QueueTable {
-  readonly #rows = new Keyed(byId('queue-rows'), newRow);
+  readonly #panelRow = byId('queue-panel');
+  readonly #rows = new Keyed(byId('queue-rows'), (name) => (name === PANEL ? this.#panelRow : this.#newRow(name)));
+  readonly #refresh: () => void;
+  #overview: Partial<Overview> = {};
+  #panel: QueuePanel | undefined;
 
-  /** Behind a proxy, an earlier release may answer. It sends neither field. */
-  show({ queues = [], queues_total: total = 0 }: Partial<Overview>): void {
-    byId('queues').hidden = total === 0;
+  constructor(refresh: () => void) {
+    this.#refresh = refresh;
+  }
+
+  /** The query that adds the open queue to the overview. */
+  get query(): string {
+    return this.#panel ? `?queue=${this.#panel.name}` : '';
+  }
+
+  show(overview: Overview): void {
+    this.#overview = overview;
+    const stats = this.#draw(this.#panel?.name);
+    if (stats) this.#panel?.show(overview.queue, stats);
+  }
+
+  /** Returns the open queue's counts. That queue stays in the table after its last task has ended. */
+  #draw(open: string | undefined): Overview['queues'][number] | undefined {
+    // Behind a proxy, an earlier release may answer. It sends neither field.
+    const { queues = [], queues_total: total = 0 } = this.#overview;
+    const byName = new Map(queues.map((queue) => [queue.name, queue]));
+    if (open && !byName.has(open)) byName.set(open, { ...EMPTY, name: open });
+    byId('queues').hidden = byName.size === 0;
     setText(byId('queues-shown'), total > queues.length ? `${count(queues.length)} of ${count(total)}` : '');
-    this.#rows.show(queues, ({ name }) => name, drawRow);
+    const keys = [...byName.keys()].sort().flatMap((name) => (name === open ? [name, PANEL] : name));
+    this.#rows.show(keys, String, (row, name) => {
+      const queue = byName.get(name);
+      if (queue) drawRow(row, queue, name === open);
+    });
+    return open ? byName.get(open) : undefined;
+  }
+
+  #toggle(name: string): void {
+    const open = this.#panel?.name === name ? undefined : name;
+    this.#draw(open);
+    this.#panel = open ? new QueuePanel(open, this.#refresh) : undefined;
+    this.#refresh();
+  }
+
+  #newRow(name: string): HTMLElement {
+    const head = html('th', '', html('button', '', name));
+    head.setAttribute('scope', 'row');
+    const row = html('tr', '', head, ...['', '', '', 'set-aside', ''].map((className) => html('td', className)));
+    row.addEventListener('click', () => this.#toggle(name));
+    return row;
   }
 }
 
-function newRow(name: string): HTMLElement {
-  const head = html('th', '', name);
-  head.setAttribute('scope', 'row');
-  return html('tr', '', head, ...['', '', '', 'set-aside', ''].map((className) => html('td', className)));
-}
-
-function drawRow(row: HTMLElement, queue: Overview['queues'][number]): void {
+function drawRow(row: HTMLElement, queue: Overview['queues'][number], isOpen: boolean): void {
   const { waiting, running, delayed, set_aside: setAside, oldest_age: age } = queue;
   const texts = [...[waiting, running, delayed, setAside].map(count), age === null ? '' : duration(1000 * age)];
+  set(row.querySelector('button') as Element, { 'aria-expanded': String(isOpen) });
   row.classList.toggle('failing', setAside > 0);
   for (const [index, text] of texts.entries()) {
     const cell = row.children[index + 1];

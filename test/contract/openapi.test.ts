@@ -137,7 +137,15 @@ describe('responses match the description for', () => {
       ['busy', 503],
     ] as const) {
       answerWith(BodyReader.prototype, 'read', async () => ({ ok: false, reason }));
-      for (const id of ['putValue', 'addTask', 'readValues', 'joinCluster', 'beginMigration'])
+      for (const id of [
+        'putValue',
+        'addTask',
+        'finishTask',
+        'retryTask',
+        'readValues',
+        'joinCluster',
+        'beginMigration',
+      ])
         await api.call(scripted.port, id, status);
     }
   });
@@ -162,6 +170,23 @@ describe('responses match the description for', () => {
     for (const status of [200, 409]) await call('finishTask', status, both);
   });
 
+  test('results, errors and cancellations', async () => {
+    const [task, lease] = [{ id: 'b' }, { lease_id: 'y'.repeat(16) }];
+    const both = { ...task, ...lease };
+    await call('addTask', 201, { ...task, result_ttl: '1m', time_limit: '1m' });
+    await call('takeTask', 200, lease);
+    for (const status of [200, 409]) await call('postponeTask', status, both);
+    await call('takeTask', 200, lease);
+    await call('finishTask', 413, both, 'x'.repeat(70_000));
+    for (const id of ['listQueues', 'listSetAsideTasks']) await call(id, 200);
+    await call('getOverview', 200, { queue: 'jobs' });
+    for (const id of ['getQueueTask', 'restoreTask']) await call(id, 200, task);
+    await call('takeTask', 200, lease);
+    await call('finishTask', 200, both, 'a result');
+    for (const id of ['getQueueTask', 'cancelQueueTask']) await call(id, 200, task);
+    await call('clearQueue', 200);
+  });
+
   test('failed calls on counters and queues', async () => {
     for (const { operationId: id, method, parameters } of api.calls.filter(({ tags }) => tags.includes('Jobs'))) {
       const given = Object.fromEntries(
@@ -170,6 +195,8 @@ describe('responses match the description for', () => {
       await call(id, 400, { ...given, [parameters[0].name]: 'x'.repeat(1025) });
       answerWith(Jobs.prototype, 'run', async () => ({ kind: 'unknown' }));
       await call(id, 504, given);
+      answerWith(Jobs.prototype, 'run', async () => ({ kind: 'outdated', why: 'a member is too old' }));
+      await call(id, 501, given);
       answerWith(Jobs.prototype, 'run', async () => ({ kind: 'full' }));
       if (method === 'post') await call(id, 507, given);
     }

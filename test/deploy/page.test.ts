@@ -100,6 +100,28 @@ describe.skipIf(chromium === undefined)('the web page behind a proxy', () => {
     expect(await page.$eval('#queues', (section) => section.scrollWidth - section.clientWidth)).toBe(0);
   });
 
+  it('opens a queue, shows tasks and errors as text, and restores and cancels a task', async () => {
+    const [id, lease] = [`id=${encodeURIComponent(EVIL)}`, `lease_id=${'x'.repeat(16)}`];
+    const post = (path: string, body = '') => nodes[1]?.request(`/v1/queues/mail/${path}`, { method: 'POST', body });
+    await post(`add?${id}`, EVIL);
+    await post(`take?${lease}`);
+    await post(`retry?${id}&${lease}&set_aside=true`, EVIL + 'x'.repeat(900));
+    await shows('#queue-rows', 'mail');
+    await page.click('#queue-rows button');
+    for (const part of ['b', 'pre', '.error']) await shows(`#tasks-set_aside ${part}`, EVIL);
+    expect(await page.$eval('#queues', (section) => section.scrollWidth - section.clientWidth)).toBe(0);
+    await page.click('#tasks-set_aside button');
+    await shows('#queue-status', `Restored ${EVIL}`);
+    await post('take?lease=10m');
+    await shows('#tasks-running', EVIL);
+    page.once('dialog', (dialog) => dialog.accept());
+    await page.click('#tasks-running button');
+    await shows('#queue-status', `Cancelled ${EVIL}`);
+    await shows('#count-running', 'none');
+    expect(await page.$$('img')).toEqual([]);
+    expect(complaints).toEqual([]);
+  });
+
   it('shows a node failure live, and reconnects after its own node restarts', async () => {
     await nodes[2]?.kill();
     await shows('#findings li', `Degraded: ${EVIL} is down; writes still work`);

@@ -30,7 +30,6 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
     responses: {
       200: json('The queue still has a task with this id. Nothing was added.', 'QueueAdded'),
       201: json('A majority of the voters has the task.', 'QueueAdded'),
-      408: text('The body arrived too slowly.'),
       413: text(`The task is larger than ${MAX_TASK_BYTES} bytes.`),
     },
   },
@@ -119,7 +118,7 @@ function parameterOf(name: ParameterName, required: boolean): Json {
   return { name, ...place, required, description: `${about} Must be ${form}.`, schema };
 }
 
-function described({ needs, takes, permission, ttl }: JobRoute, operation: ApiOperation): ApiOperation {
+function described({ needs, takes, takesData, permission, ttl }: JobRoute, operation: ApiOperation): ApiOperation {
   return {
     ...operation,
     parameters: [
@@ -129,6 +128,7 @@ function described({ needs, takes, permission, ttl }: JobRoute, operation: ApiOp
     ],
     responses: {
       400: text('A parameter is missing, unknown or invalid.'),
+      ...(takesData && { 408: text('The body arrived too slowly.') }),
       501: text('Another node must be upgraded for this call.'),
       504: text('The outcome is unknown. Repeat the call with the same ids.'),
       ...(permission === 'write' && { 507: text('The voters have no room.') }),

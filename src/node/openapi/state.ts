@@ -107,6 +107,7 @@ export const STATE_PATHS: Paths = {
       summary: 'Get the data shown on the status page',
       description:
         'Data reported by other nodes may be a few seconds old. Cross-origin pages cannot read this response.',
+      parameters: [optional('query', 'queue', 'Adds the backlog and the tasks of this queue.')],
       responses: { 200: json('The cluster as this node sees it.', 'Overview') },
     },
   },

@@ -9,7 +9,10 @@ import {
   replyJson,
   replyMethodNotAllowed,
 } from '../http/replies.js';
+import type { RequestTarget } from '../http/request-target.js';
+import { Backlogs } from '../status/backlogs.js';
 import { ClusterOverview, type OverviewParts } from '../status/overview.js';
+import { queueDetails } from '../status/queue-details.js';
 import { OVERVIEW_PATH, PAGE_PATH } from './paths.js';
 
 interface PageAsset {
@@ -21,12 +24,19 @@ interface PageAsset {
 export class PageRoutes {
   readonly #parts: OverviewParts;
   readonly #startedMs: number;
+  readonly #backlogs: Backlogs;
   #page: Promise<PageAsset> | undefined;
   #overview: ClusterOverview | undefined;
 
   constructor(parts: OverviewParts) {
     this.#parts = parts;
     this.#startedMs = parts.core.clock.monotonicMs();
+    this.#backlogs = new Backlogs(parts.core.clock, parts.core.jobs.index);
+    if (!parts.config.noPage) parts.core.store.observeReserved(this.#backlogs);
+  }
+
+  close(): void {
+    this.#backlogs.stop();
   }
 
   /** The paths served in addition to the page itself. */
@@ -40,13 +50,15 @@ export class PageRoutes {
     return path === OVERVIEW_PATH || (path === PAGE_PATH && isRead(req));
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, path: string): Promise<void> {
+  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget): Promise<void> {
     if (path === PAGE_PATH) return this.#sendPage(req, res);
     // Dropping Origin suppresses the CORS headers, so cross-origin pages can't read the response.
     delete req.headers.origin;
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     this.#overview ??= new ClusterOverview(this.#parts, this.#startedMs);
-    replyJson(req, res, 200, this.#overview.current());
+    const name = new URLSearchParams(query).get('queue');
+    const queue = name ? queueDetails(this.#parts.core.jobs, this.#backlogs, name) : undefined;
+    replyJson(req, res, 200, { ...this.#overview.current(), queue });
   }
 
   async #sendPage(req: IncomingMessage, res: ServerResponse): Promise<void> {

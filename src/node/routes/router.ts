@@ -197,6 +197,7 @@ export class Router {
       close: () => {
         stream.close();
         watch.close();
+        this.#page.close();
         this.sessions.leave();
         void mcp.close();
       },
@@ -296,7 +297,7 @@ export class Router {
   }
 
   async #toControl(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
-    if (this.#page.serves(req, target.path)) await this.#page.handle(req, res, target.path);
+    if (this.#page.serves(req, target.path)) await this.#page.handle(req, res, target);
     else await this.#control.handle(req, res, target);
     this.#unread.count(res, 'clients');
   }

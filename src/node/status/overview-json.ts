@@ -1,7 +1,7 @@
 // The response of `GET /v1/overview`. The status page imports only its types, so the page doesn't bundle zod.
 import { z } from 'zod';
 import { ASSESSMENT_STATES, type Assessment } from '../../operations/assessment.js';
-import { queueStats } from '../api-client/job-answers.js';
+import { JOB_SCHEMAS, queueStats } from '../api-client/job-answers.js';
 import { type Infer, loss, storage, texts, voters, whole, zones } from '../api-client/schema-parts.js';
 
 const overviewNode = z.object({
@@ -30,6 +30,20 @@ const assessment: z.ZodType<Assessment> = z.object({
   advice: z.string().exactOptional(),
   blocked: z.object({ seconds: z.number(), keys: z.number().optional() }).exactOptional(),
 });
+
+const overviewTask = JOB_SCHEMAS.QueueSetAside.shape.tasks.element.extend({
+  size: whole.describe('The size of the task in bytes. The value has at most the first 256.'),
+});
+export type OverviewTask = Infer<typeof overviewTask>;
+
+const overviewQueue = z.object({
+  name: z.string(),
+  backlog: z.array(whole).describe('The number of waiting tasks over up to ten minutes. The last number is current.'),
+  backlog_step: whole.describe('Seconds between those numbers.'),
+  running: z.array(overviewTask).describe('The oldest 20 running tasks.'),
+  set_aside: z.array(overviewTask).describe('The oldest 20 set-aside tasks.'),
+});
+export type OverviewQueue = Infer<typeof overviewQueue>;
 
 export const overview = z.object({
   ...texts('node_id', 'version', 'network', 'enclave'),
@@ -79,6 +93,7 @@ export const overview = z.object({
     .array(queueStats)
     .describe('Up to 100 queues, by name. If there are more, those that have had tasks the longest.'),
   queues_total: whole.describe('The number of queues that have tasks on this node.'),
+  queue: overviewQueue.optional().describe("This node's copy of the queue that the request named."),
   /** All known nodes, starting with the responding node. */
   nodes: z.array(overviewNode),
 });
