@@ -1,5 +1,6 @@
 import { Command, CommanderError } from 'commander';
 import { withoutSecrets } from '../client/http-api.js';
+import { RepramError } from '../gossip/basics/error.js';
 import { VERSION } from '../node/version.js';
 import { EXIT, reportError } from './errors.js';
 import { nodeOptionsOf } from './help/help.js';
@@ -33,6 +34,27 @@ function commandFirst({ commands }: Command, args: readonly string[]): readonly 
 function namingStart(program: Command, args: readonly string[]): readonly string[] {
   const [flag] = args[0]?.split('=') ?? [];
   return nodeOptionsOf(program).some(({ long }) => long === flag) ? ['start', ...args] : args;
+}
+
+/**
+ * Adds the `--` before the command that `claim` or `work` runs, so that the command keeps its flags. Commander's
+ * `passThroughOptions` would also pass on our own options after the key or queue.
+ */
+function separatingCommand({ commands }: Command, args: readonly string[]): readonly string[] {
+  const runner = commands.find((known) => known.name() === args[0]);
+  if (runner?.registeredArguments[1]?.name() !== 'command') return args;
+  let [at, operands] = [1, 0];
+  for (; ; at++) {
+    const word = args[at];
+    if (word === undefined || word === '--') return args;
+    if (runner.options.some(({ short, long, required }) => required && [short, long].includes(word))) at++;
+    else if (!/^-\D/.test(word) && ++operands === 2) break;
+  }
+  const [ours, theirs] = [args.slice(0, at), args.slice(at)];
+  const unclear = runner.options.find(({ long }) => theirs.some((word) => word.split('=')[0] === long));
+  if (unclear === undefined) return [...ours, '--', ...theirs];
+  const advice = `put the options of ${runner.name()} first, then --, then the command`;
+  throw new RepramError('BAD_USAGE', `cannot tell if ${unclear.long} belongs to the command: ${advice}`);
 }
 
 /** Scripts run the value commands in loops, so those don't load the other commands and the node's options. */
@@ -87,7 +109,7 @@ async function runCommand(args: readonly string[], io: CliIo): Promise<number> {
   const program = await programFor(args, io, (result) => {
     code = result;
   });
-  const words = namingStart(program, commandFirst(program, args));
+  const words = separatingCommand(program, namingStart(program, commandFirst(program, args)));
   // Docker reserves exit code 2 in health checks.
   const usage = words[0] === 'healthy' ? EXIT.failure : EXIT.usage;
   try {

@@ -232,7 +232,7 @@ describe('the command line', () => {
     await expect.poll(() => node.client.queue(name).stats()).toEqual({ ...EMPTY, setAside: 1 });
     world.signal('SIGTERM');
     expect(await working).toMatchObject({ code: 0, stderr: expect.stringContaining('exited with 7') });
-    expect((await run('queue', 'set-aside', name)).stdout).toMatch(/^bad\t1\t.*\twrong\n$/);
+    expect((await run('queue', 'set-aside', name)).stdout).toMatch(/^bad\t1\t.*\twrong\tthe command exited with 7\n$/);
     for (const code of [0, 1]) expect((await run('queue', 'restore', name, 'bad')).code).toBe(code);
     expect(JSON.parse((await run('queue', 'stats', name, '--json')).stdout)).toMatchObject({
       waiting: 1,

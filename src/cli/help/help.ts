@@ -130,23 +130,29 @@ outcome is unknown. The call may have counted then.`,
 Examples:
   repram-node queue add images cat.png
   repram-node queue add reports --file order.json --id daily --delay 5m
+  repram-node queue add images dog.png --id dog --result-ttl 10m --time-limit 5m
+  repram-node queue wait images dog --for 1m
+  repram-node queue cancel images dog
+  repram-node queue ls
   repram-node queue stats reports
   repram-node queue set-aside reports --json
   repram-node queue restore reports daily
 
 There is nothing to create. A task has at most 60 KiB. If its id is still queued, "add" adds nothing and
-exits with 0. To run the tasks, see "repram-node help work".`,
+exits with 0. "wait" exits with 3 if the task was set aside, was cancelled or has expired, and with 1 if it
+is unknown or has not ended. To run the tasks, see "repram-node help work".`,
   work: `
 Examples:
   repram-node work images --concurrency 4 -- ./resize.sh
   repram-node work images -- sh -c 'echo "$REPRAM_TASK_ID: $(cat)"'
+  repram-node work mails --postpone-on 75 --set-aside-on 65,67 -- ./send.sh
 
 The command gets the task on stdin, and the variables REPRAM_TASK_ID, REPRAM_TASK_ATTEMPTS and REPRAM_FENCE.
-If it exits with 0, the task is done. Otherwise the task is retried. If the lease is lost, the command gets
-SIGTERM, then SIGKILL after 5 seconds.
+If it exits with 0, the task is done, and its stdout is the result. Otherwise the task is retried, and its error
+has the exit code and the end of stderr. A cancel, a time limit or a lost lease stops the command and its children.
 
 After SIGINT or SIGTERM, the worker lets running commands finish and exits with 0. A second signal stops them.
-Exits with 126 or 127 if the command can't be run.`,
+Interrupted tasks use no attempt. Exits with 1 if stdout is closed, and with 126 or 127 if the command can't be run.`,
   mcp: `
 Examples:
   repram-node mcp                                  # Use an embedded node

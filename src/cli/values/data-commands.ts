@@ -151,11 +151,16 @@ export async function runPut(io: CliIo, key: string, value: string | undefined, 
 }
 
 /** Warns if the node applied a different TTL than requested. */
-export async function sayLifetime(io: CliIo, asked: number | undefined, given: number | undefined): Promise<void> {
+export async function sayLifetime(
+  io: CliIo,
+  asked: number | undefined,
+  given: number | undefined,
+  what = 'TTL',
+): Promise<void> {
   if (asked === undefined || given === undefined || given === asked) return;
   const [verb, flag] =
     given > asked ? ['raised', '--min-ttl; --exact-ttl allows a shorter TTL'] : ['lowered', '--max-ttl'];
-  await say(io, `the node ${verb} the TTL from ${asked} s to ${given} s because of its ${flag}`);
+  await say(io, `the node ${verb} the ${what} from ${asked} s to ${given} s because of its ${flag}`);
 }
 
 /** A conditional `put`. It is either stored or rejected, never pending. */

@@ -1,8 +1,10 @@
 import { readableBytes } from '../../client/entry.js';
-import type { SetAsideTask } from '../../client/types.js';
+import { secretNeeded } from '../../client/errors.js';
+import { isEncrypted } from '../../client/http-api.js';
+import type { Entry, Queue, QueueStats, SetAsideTask } from '../../client/types.js';
 import { RepramError } from '../../gossip/basics/error.js';
-import { quoted } from '../../node/text.js';
-import type { ClientFlags } from '../client-options.js';
+import { printable, quoted, reasonOf } from '../../node/text.js';
+import { type ClientFlags, print as printTable } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, renderTable, say } from '../io.js';
@@ -10,8 +12,9 @@ import { readValue, sayLifetime } from './data-commands.js';
 
 /** How much of a task a table shows. */
 const PREVIEW_CHARACTERS = 60;
+const NEWLINE = 0x0a;
 
-function print(io: CliIo, flags: ClientFlags, json: object, text: string): Promise<void> {
+function print(io: CliIo, flags: ClientFlags, json: object, text: string | Uint8Array): Promise<void> {
   return io.stdout.write(flags.json ? `${JSON.stringify(json)}\n` : text);
 }
 
@@ -43,42 +46,60 @@ export interface AddFlags extends ClientFlags {
   readonly delay?: number;
   readonly id?: string;
   readonly maxAttempts?: number;
+  /** In seconds. */
+  readonly resultTtl?: number;
+  /** In seconds. */
+  readonly timeLimit?: number;
 }
 
 /** `queue add`: prints the task's id. An id that is still queued is no failure, so scripts can repeat the command. */
 export async function runAdd(io: CliIo, name: string, task: string | undefined, flags: AddFlags): Promise<number> {
-  const { ttl, delay = 0, id, maxAttempts } = flags;
+  const { ttl, delay = 0, id, maxAttempts, resultTtl, timeLimit } = flags;
   const queue = (await clusterClient(io, flags)).queue(name);
-  const result = await queue.add(await readValue(io, task, flags.file), { ttl, delay: delay / 1000, id, maxAttempts });
-  if (result.added) await sayLifetime(io, ttl, result.ttl);
-  else await say(io, `nothing was added, because the queue still has the task ${quoted(result.id)}`);
-  await print(io, flags, result, `${result.id}\n`);
+  const options = { ttl, delay: delay / 1000, id, maxAttempts, resultTtl, timeLimit };
+  const {
+    resultTtl: kept,
+    timeLimit: limit,
+    ...result
+  } = await queue.add(await readValue(io, task, flags.file), options);
+  if (result.added) {
+    await sayLifetime(io, ttl, result.ttl);
+    await sayLifetime(io, resultTtl, kept, 'result TTL');
+    await sayLifetime(io, timeLimit, limit, 'time limit');
+  } else await say(io, `nothing was added, because the queue still has the task ${quoted(result.id)}`);
+  await print(io, flags, { ...result, result_ttl: kept, time_limit: limit }, `${result.id}\n`);
   return EXIT.ok;
 }
 
 /** `queue stats`: prints the counts under the names that the HTTP API uses. */
 export async function runStats(io: CliIo, name: string, flags: ClientFlags): Promise<number> {
-  const { setAside, oldestAge, ...counts } = await (await clusterClient(io, flags)).queue(name).stats();
-  const stats = { ...counts, set_aside: setAside, oldest_age: oldestAge ?? null };
+  const stats = statsOf(await (await clusterClient(io, flags)).queue(name).stats());
   const rows = Object.entries(stats).map(([field, value]) => [field, String(value ?? '-')]);
   await print(io, flags, stats, renderTable(io.stdout, undefined, rows));
   return EXIT.ok;
 }
 
-function dataOf(task: SetAsideTask, encoding: 'utf8' | 'base64'): string | undefined {
+function statsOf({ setAside, oldestAge, ...counts }: QueueStats): object {
+  return { ...counts, set_aside: setAside, oldest_age: oldestAge ?? null };
+}
+
+function dataOf(task: Pick<Entry, 'bytes'>, encoding: 'utf8' | 'base64'): string | undefined {
   const bytes = readableBytes(task);
   return bytes && Buffer.from(bytes).toString(encoding);
 }
 
-function rowOf(task: SetAsideTask): readonly string[] {
+function previewOf(task: Pick<Entry, 'bytes'>): string {
   const text = dataOf(task, 'utf8') ?? '(cannot decrypt)';
-  const preview = text.length > PREVIEW_CHARACTERS ? `${text.slice(0, PREVIEW_CHARACTERS)}…` : text;
-  return [task.id, String(task.attempts), `${task.age}s`, `${task.expiresIn}s`, preview];
+  return text.length > PREVIEW_CHARACTERS ? `${text.slice(0, PREVIEW_CHARACTERS)}…` : text;
+}
+
+function rowOf(task: SetAsideTask): readonly string[] {
+  return [task.id, String(task.attempts), `${task.age}s`, `${task.expiresIn}s`, previewOf(task), task.error ?? '-'];
 }
 
 function jsonOf(task: SetAsideTask): object {
   const { id, attempts, age, expiresIn } = task;
-  return { id, attempts, age, expires_in: expiresIn, data: dataOf(task, 'base64') ?? null };
+  return { id, attempts, age, expires_in: expiresIn, data: dataOf(task, 'base64') ?? null, error: task.error ?? null };
 }
 
 /** `queue set-aside`: lists the tasks. With `--json`, each has its whole data as base64, like `get --json`. */
@@ -86,7 +107,9 @@ export async function runSetAside(io: CliIo, name: string, flags: ClientFlags): 
   const tasks = await (await clusterClient(io, flags)).queue(name).listSetAside();
   if (flags.json) await io.stdout.write(`${JSON.stringify({ tasks: tasks.map(jsonOf) })}\n`);
   else if (tasks.length > 0)
-    await io.stdout.write(renderTable(io.stdout, ['ID', 'ATTEMPTS', 'AGE', 'EXPIRES IN', 'TASK'], tasks.map(rowOf)));
+    await io.stdout.write(
+      renderTable(io.stdout, ['ID', 'ATTEMPTS', 'AGE', 'EXPIRES IN', 'TASK', 'ERROR'], tasks.map(rowOf)),
+    );
   return EXIT.ok;
 }
 
@@ -95,5 +118,87 @@ export async function runRestore(io: CliIo, name: string, id: string, flags: Cli
   const restored = await (await clusterClient(io, flags)).queue(name).restore(id);
   if (!restored) throw new RepramError('NOT_FOUND', `no task ${quoted(id)} is set aside in ${quoted(name)}`);
   await print(io, flags, { id, restored }, 'restored\n');
+  return EXIT.ok;
+}
+
+type Found = NonNullable<Awaited<ReturnType<Queue['get']>>>;
+
+/** Uses the HTTP API's name for the state. */
+function factsOf(task: Found): Readonly<Record<string, string | number | null>> {
+  const { id, state, attempts, error = null } = task;
+  return { id, state: state === 'setAside' ? 'set_aside' : state, attempts, error };
+}
+
+function outcomeOf(task: Found): object {
+  return { ...factsOf(task), result: (task.result && dataOf(task.result, 'base64')) ?? null };
+}
+
+/** `queue get`: describes a task in any state. With `--json`, the result is complete, as base64. */
+export async function runGetTask(io: CliIo, name: string, id: string, flags: ClientFlags): Promise<number> {
+  const task = await (await clusterClient(io, flags)).queue(name).get(id);
+  if (task === undefined) throw noTask(name, id);
+  const facts = { ...factsOf(task), result: task.result && previewOf(task.result) };
+  const rows = Object.entries(facts).map(([field, value]) => [field, String(value ?? '-')]);
+  await print(io, flags, outcomeOf(task), renderTable(io.stdout, undefined, rows));
+  return EXIT.ok;
+}
+
+function noTask(name: string, id: string): RepramError {
+  const hint = 'a task that has ended is kept only for its --result-ttl';
+  return new RepramError('NOT_FOUND', `no task ${quoted(id)} in ${quoted(name)}; ${hint}`);
+}
+
+export interface WaitFlags extends ClientFlags {
+  /** In milliseconds. Unlimited by default. */
+  readonly for?: number;
+}
+
+/** `queue wait`: prints the result unchanged, or says why there is none. */
+export async function runWaitForTask(io: CliIo, name: string, id: string, flags: WaitFlags): Promise<number> {
+  const queue = (await clusterClient(io, flags)).queue(name);
+  const task = await queue.wait(id, { for: (flags.for ?? Number.POSITIVE_INFINITY) / 1000 }).catch((error: unknown) => {
+    // The client's message names its own option.
+    throw reasonOf(error).includes('resultTtl') ? noTask(name, id) : error;
+  });
+  if (task === undefined) throw new RepramError('NOT_FOUND', `task ${quoted(id)} has not ended yet`);
+  const bytes = task.result?.bytes() ?? new Uint8Array(0);
+  if (isEncrypted(bytes)) throw secretNeeded(`${name}/${id}`);
+  await print(io, flags, outcomeOf(task), bytes);
+  // Keep the shell prompt off the result's last line.
+  if (io.stdout.isTty && !flags.json && (bytes.at(-1) ?? NEWLINE) !== NEWLINE) await io.stdout.write('\n');
+  if (task.state === 'done') return EXIT.ok;
+  const ending = { setAside: 'was set aside', cancelled: 'was cancelled', expired: 'has expired' }[task.state];
+  const error = task.error ? `; last error: ${printable(task.error)}` : '';
+  await say(io, `task ${quoted(id)} ${ending}${error}`);
+  return EXIT.taskFailed;
+}
+
+/** `queue cancel`: fails if there is nothing to cancel. */
+export async function runCancel(io: CliIo, name: string, id: string, flags: ClientFlags): Promise<number> {
+  const cancelled = await (await clusterClient(io, flags)).queue(name).cancel(id);
+  if (!cancelled) throw new RepramError('NOT_FOUND', `no task ${quoted(id)} in ${quoted(name)}; it may have ended`);
+  await print(io, flags, { id, cancelled }, 'cancelled\n');
+  return EXIT.ok;
+}
+
+/** `queue clear`: prints how many tasks it removed. */
+export async function runClear(io: CliIo, name: string, flags: ClientFlags): Promise<number> {
+  const cleared = await (await clusterClient(io, flags)).queue(name).clear();
+  await print(io, flags, { cleared }, `${cleared}\n`);
+  return EXIT.ok;
+}
+
+export interface ListFlags extends ClientFlags {
+  readonly prefix?: string;
+}
+
+/** `queue ls`: lists the queues with their counts. */
+export async function runQueues(io: CliIo, flags: ListFlags): Promise<number> {
+  const queues = await (await clusterClient(io, flags)).queues({ prefix: flags.prefix });
+  const rows = queues.map(({ name, waiting, running, delayed, setAside, oldestAge }) =>
+    [name, waiting, running, delayed, setAside, oldestAge === undefined ? '-' : `${oldestAge}s`].map(String),
+  );
+  const header = ['QUEUE', 'WAITING', 'RUNNING', 'DELAYED', 'SET ASIDE', 'OLDEST'];
+  await printTable(io, flags, { queues: queues.map(statsOf) }, header, rows, 'no queues');
   return EXIT.ok;
 }

@@ -1,6 +1,7 @@
-import type { ChildProcess } from 'node:child_process';
+import type { ChildProcess, StdioOptions } from 'node:child_process';
 import { once } from 'node:events';
 import { constants } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
 import spawn from 'cross-spawn';
 import { platformCode } from '../../node/runtime/platform-code.js';
 import { guardTree, HAS_SIGNALS, isTreeLeft, signalTree } from '../../node/runtime/process-tree.js';
@@ -8,8 +9,10 @@ import { printable, quoted, reasonOf } from '../../node/text.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 
-/** Time between SIGTERM and SIGKILL after the lease is lost, in milliseconds. */
+/** Time between SIGTERM and SIGKILL, in milliseconds. */
 const GRACE_MS = 5000;
+/** How often to check whether a stopped command's children have exited. There is no event for that. */
+const CHILDREN_POLL_MS = 50;
 
 /**
  * Signals that are forwarded to the command, besides the stop signals. By default they would kill only this process, or
@@ -36,59 +39,75 @@ const FORWARDED: readonly NodeJS.Signals[] = HAS_SIGNALS
 const NO_PROGRAM = 127;
 const NOT_RUNNABLE = 126;
 
-/**
- * Starts a command without a shell. If that fails, says why and returns the exit code.
- *
- * @param input the command's stdin. By default it inherits ours
- */
+/** Starts a command without a shell. If that fails, says why and returns the exit code. */
 export async function startCommand(
   io: CliIo,
   [program = '', ...words]: readonly string[],
   variables: Readonly<Record<string, string>>,
-  input?: Uint8Array,
+  stdio: StdioOptions = 'inherit',
 ): Promise<ChildProcess | number> {
   try {
     // Use a separate process group, so that a script is killed together with its children and gets Ctrl-C only once,
     // forwarded by us. On Windows a detached process would lose its terminal.
     const env = { ...io.env, ...variables };
-    const command = spawn(program, words, {
-      stdio: [input ? 'pipe' : 'inherit', 'inherit', 'inherit'],
-      detached: HAS_SIGNALS,
-      env,
-    });
+    const command = spawn(program, words, { stdio, detached: HAS_SIGNALS, env });
     await once(command, 'spawn');
-    // The command may exit without reading its input.
-    command.stdin?.on('error', () => undefined).end(input);
     return command;
   } catch (error) {
-    void say(io, `cannot run ${quoted(program)}: ${reasonOf(error)}`);
-    return platformCode(error) === 'ENOENT' ? NO_PROGRAM : NOT_RUNNABLE;
+    return cannotRun(io, program, error);
   }
 }
 
-/** Resolves with the command's exit code. Stops the command if its claim or task is lost, or if this process dies. */
-export async function superviseCommand(io: CliIo, command: ChildProcess, lost: AbortSignal): Promise<number> {
+/** Says why a program didn't start, and returns the exit code. */
+export function cannotRun(io: CliIo, program: string, error: unknown): number {
+  void say(io, `cannot run ${quoted(program)}: ${reasonOf(error)}`);
+  return platformCode(error) === 'ENOENT' ? NO_PROGRAM : NOT_RUNNABLE;
+}
+
+/**
+ * Resolves with the command's exit code. Stops the command if its claim or task is lost, or if this process dies. If the
+ * command fails, its children are stopped too, so that they don't run beside the next attempt.
+ *
+ * @param graceMs may shorten the time between SIGTERM and SIGKILL
+ */
+export async function superviseCommand(
+  io: CliIo,
+  command: ChildProcess,
+  lost: AbortSignal,
+  graceMs?: () => number | undefined,
+): Promise<number> {
   const dismissGuard = guardTree(command, GRACE_MS);
-  let killing: NodeJS.Timeout | undefined;
-  let killed: Promise<void> | undefined;
-  const end = (): void => {
-    void say(io, `stopping the command: ${printable(reasonOf(lost.reason))}`);
-    pressOn(io, command, 'SIGTERM');
-    killed = new Promise((resolve) => {
-      killing = setTimeout(() => resolve(pressOn(io, command, 'SIGKILL')), GRACE_MS);
-    });
+  const timers: NodeJS.Timeout[] = [];
+  let isKilled = false;
+  const kill = (): void => {
+    isKilled = true;
+    pressOn(io, command, 'SIGKILL');
   };
-  lost.addEventListener('abort', end);
-  if (lost.aborted) end();
-  const [exitCode, signal] = (await once(command, 'exit')) as [number | null, NodeJS.Signals | null];
-  // A script's child processes may outlive the script.
-  if (isTreeLeft(command)) await killed;
-  clearTimeout(killing);
-  lost.removeEventListener('abort', end);
+  const stop = (): void => {
+    if (timers.length === 0) pressOn(io, command, 'SIGTERM');
+    timers.push(setTimeout(kill, graceMs?.() ?? GRACE_MS));
+  };
+  const onLost = (): void => {
+    void say(io, `stopping the command: ${printable(reasonOf(lost.reason))}`);
+    stop();
+  };
+  lost.addEventListener('abort', onLost);
+  if (lost.aborted) onLost();
+  const code = await exitOf(command);
+  if ((code !== EXIT.ok || lost.aborted) && isTreeLeft(command)) {
+    stop();
+    while (!isKilled && isTreeLeft(command)) await sleep(CHILDREN_POLL_MS);
+  }
+  for (const timer of timers) clearTimeout(timer);
+  lost.removeEventListener('abort', onLost);
   dismissGuard();
-  const code = exitCode ?? 128 + constants.signals[signal ?? 'SIGKILL'];
   // Losing the lease is a failure, even if the command exits with 0.
   return lost.aborted ? code || EXIT.failure : code;
+}
+
+async function exitOf(command: ChildProcess): Promise<number> {
+  const [code, signal] = (await once(command, 'exit')) as [number | null, NodeJS.Signals | null];
+  return code ?? 128 + constants.signals[signal ?? 'SIGKILL'];
 }
 
 /** Forwards the `FORWARDED` signals to the commands. Returns a function that stops forwarding. */

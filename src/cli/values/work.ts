@@ -1,14 +1,23 @@
 import type { ChildProcess } from 'node:child_process';
 import { secretNeeded } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
-import type { Task } from '../../client/types.js';
+import type { HeldTask } from '../../client/jobs/task.js';
+import type { Queue, Task } from '../../client/types.js';
+import { RepramError } from '../../gossip/basics/error.js';
 import { printable, quoted, reasonOf } from '../../node/text.js';
 import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
-import { type CliIo, endOnSignal, say } from '../io.js';
+import { type CliIo, onEachSignal, SIGNAL_EXIT, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
-import { forwardSignals, startCommand, superviseCommand } from './leased-command.js';
+import { forwardSignals, superviseCommand } from './leased-command.js';
+import { startTaskCommand } from './task-command.js';
+
+const POSTPONE_MS = 10_000;
+/** Time between SIGTERM and SIGKILL at the time limit. By default, the next attempt can start after a second. */
+const OVERDUE_GRACE_MS = 500;
+/** A signal to all processes, as from systemd, can end a command just before we get it. We wait this long for it. */
+const SIGNAL_LAG_MS = 100;
 
 export interface WorkFlags extends Omit<ClientFlags, 'json'> {
   readonly concurrency?: number;
@@ -16,52 +25,171 @@ export interface WorkFlags extends Omit<ClientFlags, 'json'> {
   readonly lease?: number;
   /** In milliseconds. */
   readonly retryDelay?: number;
+  /** In milliseconds. */
+  readonly postponeDelay?: number;
+  readonly postponeOn?: readonly number[];
+  readonly setAsideOn?: readonly number[];
 }
 
-/** `work`: runs a command for each task, until a signal arrives or the command can't be started. */
-export async function runWork(
-  io: CliIo,
-  name: string,
-  words: readonly string[],
-  { concurrency, lease, retryDelay, ...flags }: WorkFlags,
-): Promise<number> {
+/** `work`: runs a command for each task, until a signal arrives, the output is closed or the command can't start. */
+export async function runWork(io: CliIo, name: string, words: readonly string[], flags: WorkFlags): Promise<number> {
+  const both = flags.postponeOn?.find((code) => flags.setAsideOn?.includes(code));
+  if (both !== undefined)
+    throw new RepramError('BAD_USAGE', `the exit code ${both} is in both --postpone-on and --set-aside-on`);
   const client = await clusterClient(io, flags, { isLasting: true });
-  /** Bounded by `concurrency`. */
-  const running = new Set<ChildProcess>();
-  let exitCode: number = EXIT.ok;
-  const { signal } = endOnSignal(io);
-  signal.addEventListener('abort', () => {
-    if (running.size > 0) void say(io, 'waiting for the running tasks; send the signal again to stop them');
-  });
-  let lastLease = lease;
-  const run = async (task: Task): Promise<void> => {
-    if (task.lease !== lastLease) void sayLifetime(io, lease, task.lease);
-    lastLease = task.lease;
-    if (isEncrypted(task.bytes())) throw secretNeeded(`${name}/${task.id}`);
-    const command = await startCommand(io, words, variablesOf(task), task.bytes());
-    if (typeof command === 'number') {
-      // Every task would fail like this. Closing returns the tasks without using an attempt.
-      exitCode = command;
-      return client.close();
+  return new CommandWorker(io, client.queue(name), words, flags).run();
+}
+
+/** The message is stored as the task's error. The log shows only the summary, because it has the stderr already. */
+class CommandFailed extends Error {
+  readonly summary: string;
+
+  constructor(code: number, stderrTail: string) {
+    const summary = `the command exited with ${code}`;
+    super(stderrTail === '' ? summary : `${summary}: ${stderrTail}`);
+    this.summary = summary;
+  }
+}
+
+/**
+ * Turns each command's exit code into the outcome of its task. The worker stops in two steps: draining takes no more
+ * tasks, and halting also stops the commands. A command that fails from then on uses no attempt.
+ */
+class CommandWorker {
+  readonly #io: CliIo;
+  readonly #queue: Queue;
+  readonly #words: readonly string[];
+  readonly #flags: WorkFlags;
+  readonly #draining = new AbortController();
+  /** These three are bounded by `concurrency`, plus the commands that are being stopped. */
+  readonly #children = new Set<ChildProcess>();
+  readonly #attempts = new Map<AbortController, Promise<unknown>>();
+  readonly #overdue = new Set<Promise<unknown>>();
+  /** Set by halting. */
+  #exitCode: number | undefined;
+  #lastLease: number | undefined;
+
+  constructor(io: CliIo, queue: Queue, words: readonly string[], flags: WorkFlags) {
+    this.#io = io;
+    this.#queue = queue;
+    this.#words = words;
+    this.#flags = flags;
+  }
+
+  async run(): Promise<number> {
+    const { concurrency, lease, retryDelay } = this.#flags;
+    onEachSignal(this.#io, (signal) => this.#onSignal(SIGNAL_EXIT[signal]));
+    const stopForwarding = forwardSignals(this.#io, this.#children);
+    try {
+      await this.#queue.work((task) => this.#track(task as HeldTask), {
+        concurrency,
+        lease,
+        retryDelay: retryDelay && retryDelay / 1000,
+        signal: this.#draining.signal,
+        onError: (error, task) => this.#report(error, task),
+      });
+    } finally {
+      // The client doesn't wait for an attempt that has passed its time limit.
+      await Promise.allSettled(this.#attempts.values());
+      stopForwarding();
     }
-    running.add(command);
-    const code = await superviseCommand(io, command, task.signal).finally(() => running.delete(command));
-    if (code !== EXIT.ok) throw new Error(`the command exited with ${code}`);
-  };
-  const onError = (error: unknown, task?: Task): void => {
+    return this.#exitCode ?? EXIT.ok;
+  }
+
+  #onSignal(code: number): void {
+    if (this.#exitCode !== undefined) this.#io.exit(code);
+    else if (this.#draining.signal.aborted) this.#halt(code, 'the worker got a second signal');
+    else if (this.#attempts.size > 0)
+      void say(this.#io, 'waiting for the running tasks; send the signal again to stop them');
+    this.#draining.abort();
+  }
+
+  #halt(code: number, reason: string): void {
+    this.#exitCode ??= code;
+    this.#draining.abort();
+    for (const stop of this.#attempts.keys()) stop.abort(new Error(reason));
+  }
+
+  #track(task: HeldTask): Promise<unknown> {
+    const stop = new AbortController();
+    const attempt: Promise<unknown> = this.#attempt(task, stop.signal).finally(() => {
+      task.signal.removeEventListener('abort', onLost);
+      this.#attempts.delete(stop);
+      this.#overdue.delete(attempt);
+    });
+    const onLost = (): void => {
+      if (isOverdue(task)) this.#overdue.add(attempt);
+      stop.abort(task.signal.reason);
+    };
+    this.#attempts.set(stop, attempt);
+    task.signal.addEventListener('abort', onLost);
+    return attempt;
+  }
+
+  /** Returns the task's result. */
+  async #attempt(task: HeldTask, stop: AbortSignal): Promise<Uint8Array | undefined> {
+    const io = this.#io;
+    this.#checkLease(task);
+    if (isEncrypted(task.bytes())) throw secretNeeded(`${this.#queue.name}/${task.id}`);
+    await Promise.allSettled(this.#overdue);
+    task.signal.throwIfAborted();
+    if (this.#draining.signal.aborted) return this.#putBack(task);
+    const command = await startTaskCommand(io, this.#words, task, () => this.#onOutputClosed());
+    if (typeof command === 'number') {
+      // Every task would fail like this.
+      this.#halt(command, 'the worker cannot start more commands');
+      return this.#putBack(task);
+    }
+    this.#children.add(command.child);
+    const graceMs = (): number | undefined => (isOverdue(task) ? OVERDUE_GRACE_MS : undefined);
+    const code = await superviseCommand(io, command.child, stop, graceMs).finally(() =>
+      this.#children.delete(command.child),
+    );
+    const { stdout, stderrTail, isLost } = await command.output();
+    task.signal.throwIfAborted();
+    if (code === EXIT.ok && (task.wantsResult || !isLost)) return stdout;
+    return stop.aborted ? this.#putBack(task) : this.#fail(task, code, new CommandFailed(code, stderrTail));
+  }
+
+  #onOutputClosed(): void {
+    if (this.#exitCode === undefined) void say(this.#io, 'stopping, because the output is closed');
+    this.#halt(EXIT.failure, 'nobody reads its output');
+  }
+
+  async #fail(task: HeldTask, code: number, error: CommandFailed): Promise<undefined> {
+    const { postponeOn, setAsideOn, postponeDelay = POSTPONE_MS } = this.#flags;
+    if (postponeOn?.includes(code)) {
+      if (await task.postpone({ delay: postponeDelay / 1000 }))
+        void say(this.#io, `task ${quoted(task.id)} asked to be postponed by ${postponeDelay / 1000} s`);
+    } else if (setAsideOn?.includes(code)) {
+      if (await task.setAside(error.message)) void say(this.#io, `set task ${quoted(task.id)} aside: ${error.summary}`);
+    } else {
+      await this.#io.pause(SIGNAL_LAG_MS, this.#draining.signal);
+      if (!this.#draining.signal.aborted) throw error;
+      await this.#putBack(task);
+    }
+  }
+
+  async #putBack(task: HeldTask): Promise<undefined> {
+    void say(this.#io, `giving task ${quoted(task.id)} back without using an attempt`);
+    await task.release();
+  }
+
+  #checkLease({ lease, timeLimit }: HeldTask): void {
+    // A time limit can shorten the lease.
+    if (lease === this.#lastLease || timeLimit !== undefined) return;
+    this.#lastLease = lease;
+    void sayLifetime(this.#io, this.#flags.lease, lease);
+  }
+
+  #report(error: unknown, task: Task | undefined): void {
     const what = task
       ? `task ${quoted(task.id)} failed in attempt ${task.attempts} of ${task.maxAttempts}`
       : 'cannot take a task, still trying';
-    if (exitCode === EXIT.ok) void say(io, `${what}: ${printable(reasonOf(error))}`);
-  };
-  const queue = client.queue(name);
-  const stopForwarding = forwardSignals(io, running);
-  await queue
-    .work(run, { concurrency, lease, retryDelay: retryDelay && retryDelay / 1000, signal, onError })
-    .finally(stopForwarding);
-  return exitCode;
+    void say(this.#io, `${what}: ${error instanceof CommandFailed ? error.summary : printable(reasonOf(error))}`);
+  }
 }
 
-function variablesOf({ id, attempts, fence }: Task): Readonly<Record<string, string>> {
-  return { REPRAM_TASK_ID: id, REPRAM_TASK_ATTEMPTS: String(attempts), REPRAM_FENCE: String(fence) };
+function isOverdue({ signal }: Task): boolean {
+  return signal.aborted && reasonOf(signal.reason).includes('time limit');
 }

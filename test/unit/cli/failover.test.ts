@@ -13,6 +13,7 @@ const CHANGES = ['nodes rm n -y', 'migrate start n m -y', 'migrate cancel m'];
 const FAILING_OVER = [
   ...['get k', 'wait k', 'exists k', 'put k v', 'rm k', 'ls', 'claim k -- true', 'increment k', 'work q -- true'],
   ...['queue add q v', 'queue stats q', 'queue set-aside q', 'queue restore q t'],
+  ...['queue get q t', 'queue wait q t', 'queue cancel q t', 'queue clear q', 'queue ls'],
   ...['status', 'peers', 'watch', 'omega show --url a,b', 'join-token', 'next'],
   ...['nodes ls', 'nodes show n', 'tasks ls', 'tasks show t', 'tasks watch', 'migrate status', 'migrate watch'],
   ...['group status', 'group plan', 'group pause', 'group resume', ...CHANGES],

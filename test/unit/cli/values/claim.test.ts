@@ -41,6 +41,12 @@ describe('claim', () => {
     expect(released).toHaveBeenCalledOnce();
   });
 
+  test('leaves the command its flags without --, and rejects those that could be ours', async () => {
+    const claim = (...words: string[]) => run({ client: giving().client }, 'claim', 'k', '-w', '0', ...words);
+    expect((await claim('/bin/sh', '-c', 'exit $#', 'sh', '-t', '1', '-V', '--', '-h')).code).toBe(5);
+    expect(await claim('true', '--ttl=5s')).toMatchObject({ code: 2, stderr: expect.stringContaining('then --') });
+  });
+
   test('warns if the node changed the TTL', async () => {
     const ran = await run({ client: giving().client }, 'claim', 'k', '--ttl', '1m', ...node(''));
     expect(ran).toMatchObject({
