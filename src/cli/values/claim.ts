@@ -7,7 +7,7 @@ import type { ClientFlags } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, type StopSignal } from '../io.js';
 import { sayLifetime } from './data-commands.js';
-import { forwardSignals, pressOn, startCommand, superviseCommand } from './leased-command.js';
+import { cannotRun, forwardSignals, pressOn, startCommand, superviseCommand } from './leased-command.js';
 
 export interface ClaimFlags extends Omit<ClientFlags, 'json'> {
   /** In seconds. */
@@ -65,5 +65,7 @@ async function run(
   if (typeof command === 'number') return command;
   onRunning(command);
   const stopForwarding = forwardSignals(io, [command]);
-  return superviseCommand(io, command, claim.signal).finally(stopForwarding);
+  return superviseCommand(io, command, claim.signal)
+    .catch((error: unknown) => cannotRun(io, words[0] ?? '', error))
+    .finally(stopForwarding);
 }

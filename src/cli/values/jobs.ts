@@ -1,7 +1,7 @@
 import { readableBytes } from '../../client/entry.js';
 import { secretNeeded } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
-import type { Entry, Queue, QueueStats, SetAsideTask } from '../../client/types.js';
+import type { Entry, QueueStats, SetAsideTask, TaskStatus } from '../../client/types.js';
 import { RepramError } from '../../gossip/basics/error.js';
 import { printable, quoted, reasonOf } from '../../node/text.js';
 import { type ClientFlags, print as printTable } from '../client-options.js';
@@ -121,15 +121,13 @@ export async function runRestore(io: CliIo, name: string, id: string, flags: Cli
   return EXIT.ok;
 }
 
-type Found = NonNullable<Awaited<ReturnType<Queue['get']>>>;
-
 /** Uses the HTTP API's name for the state. */
-function factsOf(task: Found): Readonly<Record<string, string | number | null>> {
+function factsOf(task: TaskStatus): Readonly<Record<string, string | number | null>> {
   const { id, state, attempts, error = null } = task;
   return { id, state: state === 'setAside' ? 'set_aside' : state, attempts, error };
 }
 
-function outcomeOf(task: Found): object {
+function outcomeOf(task: TaskStatus): object {
   return { ...factsOf(task), result: (task.result && dataOf(task.result, 'base64')) ?? null };
 }
 
@@ -156,7 +154,7 @@ export interface WaitFlags extends ClientFlags {
 /** `queue wait`: prints the result unchanged, or says why there is none. */
 export async function runWaitForTask(io: CliIo, name: string, id: string, flags: WaitFlags): Promise<number> {
   const queue = (await clusterClient(io, flags)).queue(name);
-  const task = await queue.wait(id, { for: (flags.for ?? Number.POSITIVE_INFINITY) / 1000 }).catch((error: unknown) => {
+  const task = await queue.wait(id, { for: flags.for && flags.for / 1000 }).catch((error: unknown) => {
     // The client's message names its own option.
     throw reasonOf(error).includes('resultTtl') ? noTask(name, id) : error;
   });

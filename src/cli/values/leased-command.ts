@@ -69,6 +69,7 @@ export function cannotRun(io: CliIo, program: string, error: unknown): number {
  * command fails, its children are stopped too, so that they don't run beside the next attempt.
  *
  * @param graceMs may shorten the time between SIGTERM and SIGKILL
+ * @throws on Windows if the program doesn't exist, which shows only when its shell exits
  */
 export async function superviseCommand(
   io: CliIo,

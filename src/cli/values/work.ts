@@ -10,7 +10,7 @@ import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, onEachSignal, SIGNAL_EXIT, say } from '../io.js';
 import { sayLifetime } from './data-commands.js';
-import { forwardSignals, superviseCommand } from './leased-command.js';
+import { cannotRun, forwardSignals, superviseCommand } from './leased-command.js';
 import { startTaskCommand } from './task-command.js';
 
 const POSTPONE_MS = 10_000;
@@ -135,20 +135,24 @@ class CommandWorker {
     task.signal.throwIfAborted();
     if (this.#draining.signal.aborted) return this.#putBack(task);
     const command = await startTaskCommand(io, this.#words, task, () => this.#onOutputClosed());
-    if (typeof command === 'number') {
-      // Every task would fail like this.
-      this.#halt(command, 'the worker cannot start more commands');
-      return this.#putBack(task);
-    }
+    if (typeof command === 'number') return this.#cannotStart(task, command);
     this.#children.add(command.child);
     const graceMs = (): number | undefined => (isOverdue(task) ? OVERDUE_GRACE_MS : undefined);
-    const code = await superviseCommand(io, command.child, stop, graceMs).finally(() =>
-      this.#children.delete(command.child),
+    const code = await superviseCommand(io, command.child, stop, graceMs).catch((error: unknown) =>
+      this.#cannotStart(task, cannotRun(io, this.#words[0] ?? '', error)),
     );
+    this.#children.delete(command.child);
+    if (code === undefined) return undefined;
     const { stdout, stderrTail, isLost } = await command.output();
     task.signal.throwIfAborted();
     if (code === EXIT.ok && (task.wantsResult || !isLost)) return stdout;
     return stop.aborted ? this.#putBack(task) : this.#fail(task, code, new CommandFailed(code, stderrTail));
+  }
+
+  /** Every task would fail like this. */
+  #cannotStart(task: HeldTask, code: number): Promise<undefined> {
+    this.#halt(code, 'the worker cannot start more commands');
+    return this.#putBack(task);
   }
 
   #onOutputClosed(): void {
