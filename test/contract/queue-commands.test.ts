@@ -104,5 +104,5 @@ test('lists and clears queues, and explains a missing outcome', async () => {
   expect((await queue('wait', 'idle', 't', '--for', '0')).stderr).toContain('has not ended');
   expect((await queue('clear', 'idle')).stdout).toBe('1\n');
   for (const call of ['get', 'wait'])
-    expect(await queue(call, 'idle', 't')).toMatchObject({ code: 1, stderr: expect.stringContaining('--result-ttl') });
+    expect(await queue(call, 'idle', 'x')).toMatchObject({ code: 1, stderr: expect.stringContaining('--result-ttl') });
 });

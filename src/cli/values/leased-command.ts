@@ -81,8 +81,8 @@ export async function superviseCommand(
   const timers: NodeJS.Timeout[] = [];
   let isKilled = false;
   const kill = (): void => {
+    if (!isKilled) pressOn(io, command, 'SIGKILL');
     isKilled = true;
-    pressOn(io, command, 'SIGKILL');
   };
   const stop = (): void => {
     if (timers.length === 0) pressOn(io, command, 'SIGTERM');
