@@ -30,6 +30,11 @@ export function duration(ms: number): string {
   return ms < 48 * HOUR ? `${Math.round(ms / HOUR)} h` : `${Math.round(ms / (24 * HOUR))} days`;
 }
 
+/** No-break spaces keep each fact on one line. */
+export function factsText(facts: readonly string[]): string {
+  return facts.map((fact) => fact.replaceAll(' ', '\u00a0')).join('\u00a0· ');
+}
+
 /** `a`, `a and b`, `a, b and c`, `a, b and 4 more`. */
 export function names(ids: readonly string[]): string {
   const shown = ids.length > 3 ? [...ids.slice(0, 2), `${ids.length - 2} more`] : ids;

@@ -5,7 +5,7 @@ import { clusterOf, type DisplayedCluster } from './cluster.js';
 import { byId, html, Keyed, set, setText } from './dom.js';
 import { Rates, UsagePanel } from './figures.js';
 import { findingsOf, type HealthFinding } from './findings.js';
-import { duration } from './format.js';
+import { duration, factsText } from './format.js';
 import { Happenings } from './happenings.js';
 import { KeyForm } from './keys.js';
 import { Live } from './live.js';
@@ -78,8 +78,7 @@ function draw(overview: Overview): void {
   const place = [kind, `enclave ${enclave}`, name === null ? `${network} network` : `cluster ${name}`];
   if (clusterId !== null) place.push(`cluster id ${clusterId}`);
   const facts = [...place, `version ${version}`, `up ${duration(uptimeMs)}`];
-  // No-break spaces keep each fact on one line.
-  setText(byId('about'), facts.map((fact) => fact.replaceAll(' ', '\u00a0')).join('\u00a0· '));
+  setText(byId('about'), factsText(facts));
   say(findingsOf(overview, cluster, rates.recent).map((found) => ({ ...found, text: names.inText(found.text) })));
 }
 

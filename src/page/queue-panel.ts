@@ -4,7 +4,7 @@ import type { QueueStatsJson } from '../node/api-client/job-answers.js';
 import type { OverviewQueue, OverviewTask } from '../node/status/overview-json.js';
 import { callNode } from './call.js';
 import { byId, html, Keyed, set, setText } from './dom.js';
-import { bytes, count, duration } from './format.js';
+import { bytes, count, duration, factsText } from './format.js';
 
 const ACTIONS = { running: ['Cancel'], set_aside: ['Restore', 'Cancel'] } as const;
 type ListName = keyof typeof ACTIONS;
@@ -83,8 +83,14 @@ function drawBacklog({ backlog, backlog_step: stepS }: OverviewQueue): void {
 function drawTask(item: HTMLElement, task: OverviewTask): void {
   const { attempts, age, size, value } = task;
   const isCut = value !== undefined && new TextEncoder().encode(value).length < size;
+  const facts = [
+    `attempt ${attempts}`,
+    `added ${duration(1000 * age)} ago`,
+    `expires in ${duration(1000 * task.expires_in)}`,
+    bytes(size),
+  ];
   const texts = [
-    `attempt ${attempts} · added ${duration(1000 * age)} ago · expires in ${duration(1000 * task.expires_in)} · ${bytes(size)}`,
+    factsText(facts),
     isCut ? `${value}…` : (value ?? decoded(task.value_base64, 'task')),
     task.failure ? `Last error: ${task.error ?? decoded(task.error_base64, 'message')}` : '',
   ];

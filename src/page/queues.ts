@@ -35,7 +35,7 @@ export class QueueTable {
     // Behind a proxy, an earlier release may answer. It sends neither field.
     const { queues = [], queues_total: total = 0 } = this.#overview;
     const byName = new Map(queues.map((queue) => [queue.name, queue]));
-    if (open && !byName.has(open)) byName.set(open, { ...EMPTY, name: open });
+    if (open && !byName.has(open)) byName.set(open, { ...(this.#overview.queue?.stats ?? EMPTY), name: open });
     byId('queues').hidden = byName.size === 0;
     setText(byId('queues-shown'), total > queues.length ? `${count(queues.length)} of ${count(total)}` : '');
     const keys = [...byName.keys()].sort().flatMap((name) => (name === open ? [name, PANEL] : name));

@@ -37,7 +37,7 @@ const overviewTask = JOB_SCHEMAS.QueueSetAside.shape.tasks.element.extend({
 export type OverviewTask = Infer<typeof overviewTask>;
 
 const overviewQueue = z.object({
-  name: z.string(),
+  stats: queueStats,
   backlog: z.array(whole).describe('The number of waiting tasks over up to ten minutes. The last number is current.'),
   backlog_step: whole.describe('Seconds between those numbers.'),
   running: z.array(overviewTask).describe('The oldest 20 running tasks.'),

@@ -1,6 +1,6 @@
 import { compareReadings } from '../../gossip/basics/version.js';
 import type { Jobs } from '../../jobs/jobs.js';
-import { asideJson } from '../routes/job-answers.js';
+import { asideJson, statsJson } from '../routes/job-answers.js';
 import { BACKLOG_STEP_S, type Backlogs } from './backlogs.js';
 import type { OverviewQueue, OverviewTask } from './overview-json.js';
 
@@ -23,7 +23,7 @@ export function queueDetails({ index, queues }: Jobs, backlogs: Backlogs, name: 
   // Every renewal changes the order of the leases.
   const running = [...(queue?.leases.values() ?? [])].sort((a, b) => compareReadings(a.order, b.order));
   return {
-    name,
+    stats: statsJson(name, index.stats(name)),
     backlog: [...backlogs.of(name), queue?.waiting ?? 0],
     backlog_step: BACKLOG_STEP_S,
     running: list('running', running),
