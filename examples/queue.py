@@ -18,6 +18,7 @@ def run(task):
     print("started", task.text(), flush=True)
     time.sleep(0.2)
     print("done", task.text(), flush=True)
+    return task.text().upper()  # The result, if the task was added with a result_ttl.
 
 
 # A real worker would stop on SIGTERM. This one stops when no work is left.

@@ -1679,7 +1679,7 @@ class Queues(unittest.TestCase):
         with connect(URLS) as client:
             task = client.queue(self.jobs.name).take()
         self.assertEqual((task.lost.is_set(), task.done()), (True, False))
-        self.assertEqual([self.jobs.take(wait=20).attempts for _ in range(2)], [2, 3])
+        self.assertEqual([self.jobs.take(wait=20).attempts for _ in range(2)], [1, 2])
 
     def test_work_ends_if_its_function_needs_asyncio(self):
         with connect(URLS) as client:
@@ -1773,7 +1773,7 @@ class AsyncQueues(unittest.IsolatedAsyncioTestCase):
         with self.assertRaises(asyncio.CancelledError):
             await work
         async with await self.jobs.take(wait=20) as task:
-            self.assertEqual(task.attempts, 2)
+            self.assertEqual(task.attempts, 1)
         self.assertEqual((await task.wait_lost(), await self.jobs.stats()), (False, EMPTY))
 
     async def test_a_cancelled_take_uses_no_attempt(self):

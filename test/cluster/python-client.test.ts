@@ -41,9 +41,15 @@ test.concurrent('the Python client counts, works on queues and reads many values
   );
 });
 
+test.concurrent('the Python client follows a task from start to finish', async ({ skip }) => {
+  skip(!hasPython, NO_PYTHON);
+  await runPythonTests('Outcomes', cluster.nodes, {}, 'test/cluster/python-outcomes.py');
+});
+
 test.concurrent('the Python client encrypts values', async ({ skip }) => {
   skip(!pythonSucceeds('import cryptography'), "Python's cryptography package is not installed");
   await runPythonTests('Encryption', cluster.nodes);
+  await runPythonTests('Encryption', cluster.nodes, {}, 'test/cluster/python-outcomes.py');
 });
 
 test.concurrent('the Python client sends a token and trusts a custom CA', async ({ skip }) => {

@@ -14,9 +14,10 @@ export async function runPythonTests(
   name: string,
   nodes: readonly TestedNode[],
   env: NodeJS.ProcessEnv = {},
+  file = 'test/cluster/python-client.py',
 ): Promise<void> {
   const NODES = JSON.stringify(nodes.map(({ url, pid }) => ({ url, pid })));
   const options = { env: { PATH: process.env['PATH'], PYTHONDONTWRITEBYTECODE: '1', ...env, NODES } };
-  const { stderr } = await promisify(execFile)(PYTHON, ['-X', 'dev', 'test/cluster/python-client.py', name], options);
+  const { stderr } = await promisify(execFile)(PYTHON, ['-X', 'dev', file, name], options);
   expect(stderr).toMatch(/\nOK\n$/);
 }

@@ -26,6 +26,7 @@ from ._errors import (
     ClientError,
     Damaged,
     Full,
+    NoSuchTask,
     NotEncrypted,
     NotReachable,
     NotReadable,
@@ -36,16 +37,17 @@ from ._errors import (
     WrongSecret,
 )
 from ._keep import Presence
+from ._outcomes import TaskResult, TaskStatus
 from ._queues import AsyncQueue, Queue
-from ._results import Added, Change, Count, Decided, Entry, KeyInfo, QueueStats, Tag, Updated, Written
+from ._results import Added, Change, Count, Decided, Entry, KeyInfo, QueueInfo, QueueStats, Tag, Updated, Written
 from ._tasks import AsyncTask, SetAsideTask, Task
 
 __all__ = [
-    "Added", "AsyncClaim", "AsyncQueue", "AsyncRepram", "AsyncTask", "BadUsage", "Busy", "Change", "Claim",
-    "ClaimLost", "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "Full", "KeyInfo", "NotEncrypted",
-    "NotReachable", "NotReadable", "OutcomeUnknown", "Presence", "Queue", "QueueStats", "Refused", "Repram",
-    "SecretNeeded", "SetAsideTask", "Tag", "Task", "TooLarge", "Updated", "Written", "WrongSecret", "connect",
-    "connect_async",
+    "Added", "AsyncClaim", "AsyncQueue", "AsyncRepram", "AsyncTask", "BadUsage", "Busy", "Change", "Claim", "ClaimLost",
+    "ClientError", "Count", "Damaged", "Decided", "Duration", "Entry", "Full", "KeyInfo", "NoSuchTask", "NotEncrypted",
+    "NotReachable", "NotReadable", "OutcomeUnknown", "Presence", "Queue", "QueueInfo", "QueueStats", "Refused",
+    "Repram", "SecretNeeded", "SetAsideTask", "Tag", "Task", "TaskResult", "TaskStatus", "TooLarge", "Updated",
+    "Written", "WrongSecret", "connect", "connect_async",
 ]  # fmt: skip
 
 # Tracebacks and pickles name an error by its public path.

@@ -14,6 +14,7 @@ from typing import (
     Callable,
     Dict,
     Iterable,
+    List,
     Literal,
     Optional,
     TypeVar,
@@ -28,9 +29,9 @@ from ._counters import increment
 from ._io import Asyncio, in_thread
 from ._keep import Keeper, Presence
 from ._listing import key_entries, key_infos, key_names
-from ._queue_calls import QueueCalls
+from ._queue_calls import QueueCalls, list_queues
 from ._queues import AsyncQueue
-from ._results import Change, Count, Decided, Entry, KeyInfo, Tag, Updated, Written
+from ._results import Change, Count, Decided, Entry, KeyInfo, QueueInfo, Tag, Updated, Written
 from ._secrets import Default, SecretOption
 from ._update import Update, Updater
 from ._values import read_many
@@ -119,10 +120,17 @@ class AsyncRepram:
         ttl: Optional[Duration] = None,
         max_attempts: Optional[int] = None,
         lease: Optional[Duration] = None,
+        result_ttl: Optional[Duration] = None,
+        time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
     ) -> AsyncQueue:
         """Sends nothing, so it needs no `await`."""
-        return AsyncQueue(QueueCalls(self._calls.exactly(exact_ttl), name, ttl, max_attempts, lease))
+        return AsyncQueue(
+            QueueCalls(self._calls.exactly(exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit)
+        )
+
+    async def queues(self, prefix: str = "") -> List[QueueInfo]:
+        return await self._calls.limited(list_queues, self._calls, prefix)
 
     async def delete(self, key: str, *, etag: Tag = "*") -> bool:
         return await self._write("delete", self._calls.delete, key, tag_of(etag))

@@ -23,7 +23,7 @@ _NONCE_BYTES = 12
 _TAG_BYTES = 16
 _HEADER_BYTES = len(MARKER) + 1 + _ID_BYTES
 _CIPHERTEXT_START = _HEADER_BYTES + _NONCE_BYTES
-_OVERHEAD_BYTES = _CIPHERTEXT_START + _TAG_BYTES
+OVERHEAD_BYTES = _CIPHERTEXT_START + _TAG_BYTES
 
 
 class Cipher:
@@ -55,7 +55,7 @@ class Cipher:
 
     def encrypt(self, key: str, plain: bytes) -> bytes:
         """Returns the bytes to store under `key`. The tag also covers the header and the key's name."""
-        max_bytes = MAX_VALUE_BYTES - _OVERHEAD_BYTES
+        max_bytes = MAX_VALUE_BYTES - OVERHEAD_BYTES
         if len(plain) > max_bytes:
             raise TooLarge(f"an encrypted value must be at most {max_bytes} bytes; got {len(plain)}", 413)
         header, nonce = self._header, secrets.token_bytes(_NONCE_BYTES)
@@ -69,7 +69,7 @@ class Cipher:
         version = stored[len(MARKER)] if len(stored) > len(MARKER) else _FORMAT_VERSION
         if version != _FORMAT_VERSION:
             raise NotReadable(f"{subject} uses encryption format {version}; upgrade this client to read it")
-        if len(stored) < _OVERHEAD_BYTES:
+        if len(stored) < OVERHEAD_BYTES:
             raise Damaged(f"{subject} is damaged: it is too short")
         header, nonce = stored[:_HEADER_BYTES], stored[_HEADER_BYTES:_CIPHERTEXT_START]
         if header not in self._aes:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from contextlib import contextmanager
 from functools import partial
-from typing import Any, Dict, Generator, Iterable, Iterator, Literal, Optional, Union, overload
+from typing import Any, Dict, Generator, Iterable, Iterator, List, Literal, Optional, Union, overload
 
 from ._arguments import TOKEN, Duration, body_of, lifetime, lifetime_or_keep, seconds_of, tag_of
 from ._calls import Calls
@@ -17,9 +17,9 @@ from ._io import iterate_blocking, run_blocking
 from ._keep import Keeper, Presence
 from ._listing import key_entries, key_infos, key_names
 from ._nodes import Nodes
-from ._queue_calls import QueueCalls
+from ._queue_calls import QueueCalls, list_queues
 from ._queues import Queue
-from ._results import Change, Count, Decided, Entry, KeyInfo, Tag, Updated, Written
+from ._results import Change, Count, Decided, Entry, KeyInfo, QueueInfo, Tag, Updated, Written
 from ._secrets import Default, SecretOption, secrets_in
 from ._update import Update, Updater
 from ._values import read_many
@@ -124,10 +124,16 @@ class Repram:
         ttl: Optional[Duration] = None,
         max_attempts: Optional[int] = None,
         lease: Optional[Duration] = None,
+        result_ttl: Optional[Duration] = None,
+        time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
     ) -> Queue:
         """Returns a queue, without sending anything. The options are defaults for its calls."""
-        return Queue(QueueCalls(self._calls.exactly(exact_ttl), name, ttl, max_attempts, lease))
+        return Queue(QueueCalls(self._calls.exactly(exact_ttl), name, ttl, max_attempts, lease, result_ttl, time_limit))
+
+    def queues(self, prefix: str = "") -> List[QueueInfo]:
+        """Returns the queues that have tasks."""
+        return run_blocking(list_queues(self._calls, prefix))
 
     def delete(self, key: str, *, etag: Tag = "*") -> bool:
         """

@@ -51,6 +51,10 @@ class ClaimLost(ClientError):
     """A claim or a task's lease was lost, and another client may hold it."""
 
 
+class NoSuchTask(ClientError, LookupError):
+    """The task to wait for doesn't exist, or its outcome isn't kept."""
+
+
 class Refused(ClientError):
     """A node, or a proxy in front of it, rejected the request."""
 

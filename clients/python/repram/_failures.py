@@ -39,6 +39,12 @@ def unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
     return fault
 
 
+def lacks_outcomes(answer: Answer) -> bool:
+    """Whether the node, or another member, is too old for a call on a queue."""
+    is_unknown = answer.status == 400 and (b"Unknown parameter" in answer.body or b"takes no body" in answer.body)
+    return answer.is_from_node and (is_unknown or answer.status in (404, 501))
+
+
 def refusal(url: str, answer: Answer) -> ClientError:
     """Converts an unexpected response to an error."""
     status, is_from_node = answer.status, answer.is_from_node

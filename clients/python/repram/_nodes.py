@@ -27,7 +27,7 @@ from ._errors import (
     is_passing,
     may_have_happened,
 )
-from ._failures import refusal, unreachable
+from ._failures import lacks_outcomes, refusal, unreachable
 from ._http import Connection
 from ._io import POLL, TICK, Limits, in_thread, run_blocking
 from ._pool import SURE, Connections
@@ -323,6 +323,10 @@ class Nodes:
         answer = await send(url, call, attempt)
         if answer.is_from_node and call.is_expected(answer):
             return answer
+        if call.needs_outcomes and lacks_outcomes(answer):
+            call.met_outdated = True
+            why = f" ({refusal(url, answer)})" if answer.status != 404 else ""
+            raise Outdated(f"{url} does not support this call or option: upgrade all nodes{why}", answer.status)
         if call.feature and answer.is_from_node and answer.status == 404:
             raise Outdated(f"{url} does not support {call.feature}: upgrade it to repram-node 0.3.0 or later", 404)
         raise refusal(url, answer)

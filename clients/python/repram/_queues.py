@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
-from typing import Callable, List, Optional, overload
+from typing import Any, Callable, List, Optional, overload
 
 from ._arguments import Duration, body_of, seconds_of
 from ._io import run_blocking
+from ._outcomes import TaskStatus
 from ._queue_calls import QueueCalls
 from ._results import Added, QueueStats
 from ._task_lease import TaskLease
 from ._tasks import AsyncTask, SetAsideTask, Task
 from ._work import Event, Work
+
+
+def _status(queue: QueueCalls, item: Any) -> Optional[TaskStatus]:
+    return None if item is None else TaskStatus(queue, item)
 
 
 class Queue:
@@ -28,13 +33,18 @@ class Queue:
         delay: Duration = 0,
         id: Optional[str] = None,
         max_attempts: Optional[int] = None,
+        result_ttl: Optional[Duration] = None,
+        time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
     ) -> Added:
         """
-        Adds a task of up to 60 KiB, encoded as for `put`. It can be taken after `delay`, until `ttl` (one hour) has
-        passed, and `max_attempts` (5) times. Nothing is added if the queue still has a task with this `id`.
+        Adds a task of up to 60 KiB, encoded as for `put`. It can be taken after `delay`, until `ttl` (the delay
+        plus one hour) has passed, and `max_attempts` (5) times. Nothing is added if the queue still has a task with
+        this `id`. The outcome is kept for `result_ttl`. An attempt fails after `time_limit`.
         """
-        return run_blocking(self._queue.exactly(exact_ttl).add(body_of(value), ttl, delay, id, max_attempts))
+        return run_blocking(
+            self._queue.exactly(exact_ttl).add(body_of(value), ttl, delay, id, max_attempts, result_ttl, time_limit)
+        )
 
     @overload
     def take(self, *, wait: None, lease: Optional[Duration] = None, exact_ttl: Optional[bool] = None) -> Task: ...
@@ -72,10 +82,28 @@ class Queue:
         is retried after `retry_delay`, which by default doubles from a second to a minute. `on_error` gets each error
         and its task, if any. By default, the `repram` logger warns. If `on_error` raises, `work` stops and raises too.
 
+        What `fn` returns is the result, if one is wanted. At a task's time limit, the worker moves on without `fn`.
+
         After `stop` is set, or after Ctrl-C, it takes no more tasks and waits for the running ones. It outlasts failed
         nodes, and raises a `ClientError` only if retrying can't help.
         """
         Work(self._queue.exactly(exact_ttl), fn, concurrency, stop, lease, retry_delay, on_error).in_threads()
+
+    def get(self, id: str) -> Optional[TaskStatus]:
+        """Returns `None` if there is no such task, or its outcome isn't kept."""
+        return _status(self._queue, run_blocking(self._queue.get(id)))
+
+    def wait(self, id: str, *, timeout: Optional[Duration] = None) -> Optional[TaskStatus]:
+        """Returns the task once it has ended, or `None` after `timeout`. Raises `NoSuchTask` if `get` finds none."""
+        return _status(self._queue, run_blocking(self._queue.wait(id, timeout)))
+
+    def cancel(self, id: str) -> bool:
+        """Ends a task in any state, and frees its id. Returns `False` if the queue has no such task."""
+        return run_blocking(self._queue.cancel(id))
+
+    def clear(self) -> int:
+        """Cancels all tasks, and returns their number."""
+        return run_blocking(self._queue.clear())
 
     def stats(self) -> QueueStats:
         return run_blocking(self._queue.stats())
@@ -105,9 +133,13 @@ class AsyncQueue:
         delay: Duration = 0,
         id: Optional[str] = None,
         max_attempts: Optional[int] = None,
+        result_ttl: Optional[Duration] = None,
+        time_limit: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
     ) -> Added:
-        return await self._limited(self._queue.exactly(exact_ttl).add, body_of(value), ttl, delay, id, max_attempts)
+        return await self._limited(
+            self._queue.exactly(exact_ttl).add, body_of(value), ttl, delay, id, max_attempts, result_ttl, time_limit
+        )
 
     @overload
     async def take(
@@ -140,9 +172,21 @@ class AsyncQueue:
     ) -> None:
         """
         `fn` and `on_error` run in the event loop, and may be coroutine functions. Setting `stop` lets the running tasks
-        finish. Cancelling the call cancels them, and gives them back to the queue.
+        finish. Cancelling the call cancels them, and gives them back without using an attempt.
         """
         await Work(self._queue.exactly(exact_ttl), fn, concurrency, stop, lease, retry_delay, on_error).in_tasks()
+
+    async def get(self, id: str) -> Optional[TaskStatus]:
+        return _status(self._queue, await self._limited(self._queue.get, id))
+
+    async def wait(self, id: str, *, timeout: Optional[Duration] = None) -> Optional[TaskStatus]:
+        return _status(self._queue, await self._queue.wait(id, timeout))
+
+    async def cancel(self, id: str) -> bool:
+        return await self._limited(self._queue.cancel, id)
+
+    async def clear(self) -> int:
+        return await self._limited(self._queue.clear)
 
     async def stats(self) -> QueueStats:
         return await self._limited(self._queue.stats)

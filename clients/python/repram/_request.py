@@ -74,6 +74,10 @@ class Call:
     """'counters' or 'queues'. The voters decide these calls, and earlier releases don't have them."""
     has_fallback: bool = False
     """The caller can do without an exact TTL, so the call spends no time on finding an upgraded node."""
+    needs_outcomes: bool = False
+    """The call uses a part of queues that release 0.3 doesn't have."""
+    met_outdated: bool = False
+    """Whether a node has rejected the call for that reason."""
     sent_to: str = ""
     sent_at: float = 0
     """Where and when the request was last sent."""
@@ -95,6 +99,8 @@ class Call:
         if self.method == "PUT":
             return answer.status in ((200, 201, 412) if self.changes else (201, 202))
         if self.method == "POST":
+            if self.feature and answer.body.startswith(b"The task was set aside"):
+                return True
             return answer.status in ((200, 201, 409) if self.feature else (200,))
         if self.method == "DELETE":
             return answer.status in (200, 404, 412)

@@ -166,6 +166,9 @@ class Added:
     """False if the queue still has a task with this id."""
     ttl: int
     """The TTL that the node applies to a new task, in seconds."""
+    result_ttl: Optional[int] = None
+    time_limit: Optional[int] = None
+    """What the node granted for these two options, in seconds."""
 
 
 @dataclass(frozen=True)
@@ -178,6 +181,13 @@ class QueueStats:
     set_aside: int
     oldest_age: Optional[int]
     """The age of the oldest waiting task in seconds, if there is one."""
+
+
+@dataclass(frozen=True)
+class QueueInfo(QueueStats):
+    """A queue in a listing."""
+
+    name: str
 
 
 # A version, or an object that has one, such as an entry or the result of a write.

@@ -5,18 +5,19 @@ from __future__ import annotations
 import json
 import secrets
 from contextlib import suppress
+from dataclasses import replace
 from math import inf
 from typing import Any, Callable, Optional, TypeVar
 
 from ._arguments import Duration, end_after, lifetime, milliseconds
-from ._calls import AGAIN
 from ._clock import now
-from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, can_wait_out, is_block, is_passing
+from ._errors import ClientError, NotReachable, OutcomeUnknown
+from ._failures import refusal
 from ._io import Asyncio, Limits, in_thread, run_blocking
 from ._lease import Lease
+from ._outcomes import Failure, error_body
 from ._queue_calls import QueueCalls
-from ._request import Call
-from ._wait import PAUSE, WAIT
+from ._request import Answer, Call
 
 _T = TypeVar("_T")
 
@@ -26,6 +27,20 @@ _GRACE = 2
 # A take fails once this many leases have run out on their way to us. Each may have cost a task an attempt.
 _MAX_LATE = 2
 
+# The delay after a failure starts at one second, and doubles with each attempt up to this many seconds.
+_MAX_RETRY_DELAY = 60
+
+OVER_LIMIT = "the attempt passed its time limit"
+_CANCELLED = "the task was cancelled"
+_ENDED = "the nodes have ended it"
+_GIVEN_BACK = "the client gave the task back"
+
+
+def _why_lost(answer: Answer) -> str:
+    if b"its time limit" in answer.body:
+        return OVER_LIMIT
+    return _CANCELLED if _CANCELLED.encode() in answer.body else _ENDED
+
 
 class TaskLease(Lease):
     """
@@ -33,13 +48,23 @@ class TaskLease(Lease):
     can't finish it, so the task goes back to the queue.
     """
 
-    def __init__(self, queue: QueueCalls, seconds: Optional[Duration]):
+    def __init__(
+        self, queue: QueueCalls, seconds: Optional[Duration], worker: str = "", retry_delay: Optional[float] = None
+    ):
         super().__init__(queue.calls)
         self.queue = queue
-        # Whether the program has called `done` or `retry`.
-        self.is_ending = False
+        # Whether the program has called `done`, `retry` or the like.
+        self.was_answered = False
+        # Whether that call reports to the nodes, so that the lease's thread must not.
+        self._is_ending = False
+        # Whether the nodes were too old for that call.
+        self.is_refused = False
+        # When the attempt passes its time limit.
+        self.limit_at = inf
+        self.retry_delay = retry_delay
+        self._is_stopping = False
         self._asked = lifetime(seconds, "lease") or queue.lease
-        self._lease_id = secrets.token_hex(16)
+        self._lease_id = (worker and f"{worker}--") + secrets.token_hex(16)
         self._task_id = ""
         # The node that last got the take.
         self._url = ""
@@ -57,13 +82,19 @@ class TaskLease(Lease):
             if item is None:
                 return None
             self._task_id = item["id"]
-            self._calls.ttl_warnings.check("lease", f"{self.queue.name}/{self._task_id}", self._asked, self.ttl)
+            if self.retry_delay is None:
+                self.retry_delay = min(2 ** (item["attempts"] - 1), _MAX_RETRY_DELAY)
+            # Counted from the answer, so that the limit has also passed on the nodes when we report it.
+            limit = item.get("time_limit", inf)
+            self.limit_at = now() + limit
+            if self.ttl < limit:
+                self._calls.ttl_warnings.check("lease", f"{self.queue.name}/{self._task_id}", self._asked, self.ttl)
             task = make(self, item)
-            self.start(task, self._end - self.ttl + self._period)
+            self.start(task, min(self._end - self.ttl + self._period, self.limit_at))
             limits.check()
             return task
         except BaseException as error:
-            self.is_ending = True
+            self._is_ending = True
             self.abandon()
             if isinstance(error, Exception) or not isinstance(limits.io, Asyncio):
                 await self._release(Limits(io=limits.io))
@@ -73,46 +104,26 @@ class TaskLease(Lease):
             raise
 
     async def _await_task(self, end: float, limits: Limits) -> Any:
-        """Fails fast if no node is reachable at the start. Later failures are retried."""
-        nodes = self._calls.nodes
-        late, has_reached_node, failing_since = 0, False, inf
-        while True:
-            began = now()
-            seconds = max(0, min(WAIT, end - began))
-            # A failover starts the wait again, so we cut it short. A last request that doesn't wait settles the take.
-            within = limits.before(end + PAUSE) if seconds else limits
+        call = self._call("take", limits)
+
+        def next_call(within: Limits, seconds: float) -> Call:
+            nonlocal call
+            self._url = call.sent_to or self._url
             call = self._call("take", within, wait=milliseconds(seconds), lease=self._calls.ttl_text(self._asked))
             call.waits = seconds
+            return call
+
+        for _ in range(_MAX_LATE):
             try:
-                item = json.loads((await nodes.ask(call)).body)["task"]
-            except Ended:
-                limits.check()
-                continue
-            except ClientError as error:
-                # A node that restarts ends the wait with 503, and then refuses connections for a while.
-                has_reached_node |= call.is_in_doubt or (call.sent_to != "" and now() >= began + PAUSE)
-                failing_since = min(failing_since, now(), began + seconds)
-                has_time = now() < max(end, failing_since + nodes.timeout)
-                may_retry = is_passing(error) and has_reached_node and has_time
-                if not (can_wait_out(error, end - now()) if is_block(error) else may_retry):
-                    raise
-                await limits.pause(min(max(AGAIN, now() - failing_since), PAUSE))
-                continue
+                item = await self.queue.poll(next_call, bool, end, limits)
             finally:
                 self._url = call.sent_to or self._url
-            has_reached_node, failing_since = True, inf
             if item is None:
-                # Don't spin if a node ends every wait early.
-                await limits.pause(min(began + AGAIN, end) - now())
-                if now() >= end:
-                    return None
-                continue
+                return None
             self._extend(item["lease"], min(now(), call.sent_at + item["waited_ms"] / 1000))
             if now() < self._end:
                 return item
-            late += 1
-            if late == _MAX_LATE:
-                raise NotReachable(f"the lease of {self.ttl} s ran out before the task arrived; use a longer lease")
+        raise NotReachable(f"the lease of {self.ttl} s ran out before the task arrived; use a longer lease")
 
     async def _release(self, limits: Limits) -> None:
         """Starts with the node that got the take, because only that node can stop it from waiting."""
@@ -122,52 +133,103 @@ class TaskLease(Lease):
             with suppress(ClientError):
                 await nodes.ask(self._call("release", limits.before(now() + _GRACE)), urls)
 
-    def _call(self, verb: str, limits: Limits, **parameters: object) -> Call:
-        return self.queue.post(verb, limits, b"", lease_id=self._lease_id, **parameters)
+    def _call(self, verb: str, limits: Limits, body: bytes = b"", /, **parameters: object) -> Call:
+        return self.queue.post(verb, limits, body, lease_id=self._lease_id, **parameters)
+
+    @property
+    def held(self) -> bool:
+        if now() >= self.limit_at and not self.is_inherited:
+            self._lose(OVER_LIMIT)
+        return super().held
+
+    def renew(self) -> float:
+        return min(super().renew(), self.limit_at)
 
     def _is_renewed(self, began: float) -> bool:
         try:
-            with self._request(Limits(self.over)) as limits:
+            with self._request(Limits(self.over, self.limit_at)) as limits:
                 call = self._call("renew", limits, id=self._task_id, lease=self.ttl)
                 answer = run_blocking(self._calls.nodes.ask(call))
         except ClientError:
             return False
         if answer.status != 200:
-            self._lose("the nodes have ended it")
+            self._lose(_why_lost(answer))
             return False
         self._extend(json.loads(answer.body)["lease"], call.sent_at)
         return True
 
+    def give_back(self) -> None:
+        """Makes the lease's thread return the task without using an attempt, because the program is stopping."""
+        self._is_stopping = True
+        self._lose(_GIVEN_BACK)
+
     def finish(self) -> None:
-        """Gives back a task that the program didn't finish. Work on it may have started, so the attempt counts."""
-        if not (self.is_ending or self.why_lost):
-            self._mark_lost("the client gave the task back")
+        """Gives back a task that the program didn't finish. The attempt counts, unless the program is stopping."""
+        if self._is_ending or self.why_lost not in ("", _GIVEN_BACK, OVER_LIMIT):
+            return
+        self._mark_lost(self.why_lost or _GIVEN_BACK)
+        if self.why_lost == OVER_LIMIT:
+            run_blocking(self._fail(Limits(), OVER_LIMIT, self.retry_delay))
+        elif self._is_stopping or self._calls.open.stop.is_set():
             with suppress(ClientError):
-                run_blocking(self._calls.nodes.ask(self._call("retry", Limits(until=now() + _GRACE), id=self._task_id)))
+                run_blocking(self.queue.settle(self._call("release", Limits(until=now() + _GRACE)), "", self._end))
+        else:
+            run_blocking(self._fail(Limits(), "the worker dropped the task, or was interrupted", 0))
+
+    async def _fail(self, limits: Limits, error: Failure, delay: Optional[float]) -> None:
+        body = error_body(self.queue, self._task_id, error)
+        with suppress(ClientError):
+            await self.queue.settle(self._last_call("retry", limits.before(now() + _GRACE), body, delay), "", 0, True)
+
+    def _last_call(self, verb: str, limits: Limits, body: bytes, delay: Optional[float]) -> Call:
+        if verb == "set_aside":
+            return self._call("retry", limits, body, id=self._task_id, set_aside="true")
+        return self._call(verb, limits, body, id=self._task_id, delay=milliseconds(delay) if delay else None)
 
     def _mark_lost(self, why: str) -> None:
         """Like `_lose`, after the renewals have stopped."""
         self.why_lost = why
         self.lost.set()
 
-    async def end(self, verb: str, delay: Optional[float] = None) -> bool:
-        """Sends `done` or `retry`. The renewals stop first, so the task returns if this call fails."""
+    async def end(self, verb: str, body: bytes = b"", delay: Optional[float] = None) -> bool:
+        """
+        Sends `done`, `retry`, `postpone` or `set_aside`. The renewals stop first, so the task returns if this fails.
+        """
         try:
+            if self._calls.open.stop.is_set() and not (self._is_ending or self.why_lost):
+                self._mark_lost(_GIVEN_BACK)
+                self.over.set()
             is_lost = self.lost.is_set()
-            self.is_ending = True
+            # The lease's thread reports a lost task.
+            self._is_ending |= not is_lost
+            self.was_answered = True
         finally:
             self.over.set()
         if is_lost or self._ended_by:
             return self._ended_by == verb
-        call = self._call(verb, self._calls.open, id=self._task_id, delay=milliseconds(delay) if delay else None)
+        # Closing the client must not cut off the report of finished work.
+        call = self._last_call(verb, replace(self._calls.open, grace=_GRACE), body, delay)
         call.is_in_doubt, self._maybe_ended_by = self._maybe_ended_by == verb, verb
         doubt = f"{verb}() may or may not have worked on {self.queue.subject_of(self._task_id)}"
-        answer = await self.queue.settle(call, doubt, self._end)
-        # While the lease lasts, only our own earlier attempt can have ended it.
-        if answer.status == 200 or (call.is_in_doubt and now() < self._end):
+        try:
+            answer = await self.queue.settle(call, doubt, self._end, verb == "retry")
+        except ClientError:
+            self.is_refused = call.met_outdated and not call.is_in_doubt
+            raise
+        if answer.status == 200:
+            self._ended_by = "expiry" if json.loads(answer.body).get("state") == "expired" else verb
+            return self._ended_by == verb
+        if answer.status != 409:
+            self._ended_by = "set_aside"
+            raise refusal(call.sent_to, answer)
+        why = _why_lost(answer)
+        if call.is_in_doubt and why == _ENDED:
+            if now() >= self._end:
+                raise OutcomeUnknown(f"{doubt}: a response was lost, and the lease has run out since")
+            # While the lease lasts, only our own earlier attempt can have ended it.
             self._ended_by = verb
             return True
-        if call.is_in_doubt:
-            raise OutcomeUnknown(f"{doubt}: a response was lost, and the lease has run out since")
-        self._mark_lost("the nodes have ended it")
+        self._mark_lost(why)
+        if why == OVER_LIMIT:
+            await self._fail(self._calls.open, why, self.retry_delay)
         return False

@@ -5,18 +5,17 @@ from __future__ import annotations
 import asyncio
 import threading
 from contextlib import suppress
-from typing import Any, Mapping, Optional
+from typing import Any, Awaitable, Mapping, Optional
 
 from ._arguments import Duration, seconds_of
 from ._errors import ClaimLost, ClientError
 from ._io import Asyncio, in_thread, run_blocking
+from ._outcomes import Failure, error_body, error_in, result_body
+from ._process import is_shutdown
 from ._queue_calls import QueueCalls
 from ._results import json_of, text_of
 from ._task_lease import TaskLease
 from ._values import bytes_in
-
-# The delay after an exception starts at one second, and doubles with each attempt up to this many seconds.
-_MAX_RETRY_DELAY = 60
 
 
 class _Content:
@@ -47,7 +46,7 @@ class _Content:
 
 
 class SetAsideTask(_Content):
-    """A task that has used all its attempts."""
+    """A task that has used all its attempts, or that a worker has set aside."""
 
     def __init__(self, queue: QueueCalls, item: Mapping[str, Any]):
         super().__init__(queue, item)
@@ -55,6 +54,8 @@ class SetAsideTask(_Content):
         """Seconds since the task was added."""
         self.expires_in: int = item["expires_in"]
         """Seconds until the task expires."""
+        self.error = error_in(queue, item)
+        """Why the last attempt failed."""
 
 
 class TakenTask(_Content):
@@ -65,6 +66,8 @@ class TakenTask(_Content):
         self.max_attempts: int = item["max_attempts"]
         self.fence: int = item["fence"]
         """Fencing number, higher for each new worker of this task."""
+        self.wants_result = "result_ttl" in item
+        """Whether the task has a `result_ttl`. If not, any result is ignored."""
         self._lease = lease
 
     @property
@@ -78,24 +81,43 @@ class TakenTask(_Content):
             why = "a forked child doesn't hold it" if self._lease.is_inherited else self._lease.why_lost
             raise ClaimLost(f"lost the lease on {self._subject}: {why}")
 
-    async def _conclude(self, error: Optional[BaseException], delay: Optional[float] = None) -> None:
+    async def _done(self, result: object) -> bool:
+        try:
+            body = result_body(self._queue, self.id, result) if self.wants_result else b""
+        except ClientError as error:
+            # Another attempt would repeat the work, and fail in the same way.
+            await self._fail("set_aside", str(error))
+            raise
+        return await self._lease.end("done", body)
+
+    async def _fail(self, verb: str, error: Failure, delay: Optional[float] = None) -> bool:
+        return await self._lease.end(verb, error_body(self._queue, self.id, error), delay)
+
+    async def _conclude(self, error: Optional[BaseException], result: object = None) -> None:
         """Ends the task after the program's work, unless the program has done so. Never hides `error`."""
         lease = self._lease
-        if lease.is_ending or lease.is_inherited:
+        if lease.is_inherited or (lease.was_answered and (error is None or not lease.is_refused)):
             return
         if error is None:
-            await lease.end("done")
+            if not await self._done(result):
+                await self._leave()
             self.check()
         elif isinstance(error, Exception):
             with suppress(ClientError):
-                await lease.end("retry", min(2 ** (self.attempts - 1), _MAX_RETRY_DELAY) if delay is None else delay)
+                if not await self._fail("retry", error, lease.retry_delay):
+                    await self._leave()
         else:
-            # The program is stopping. The lease's thread gives the task back, even if the event loop ends.
-            lease.over.set()
-            if isinstance(self._queue.calls.open.io, Asyncio):
-                await asyncio.wrap_future(in_thread(lease.join, daemon=False))
-            else:
-                lease.join()
+            if is_shutdown(error):
+                lease.give_back()
+            await self._leave()
+
+    async def _leave(self) -> None:
+        """Waits while the lease's thread gives the task back. The thread does so even if the event loop ends."""
+        self._lease.over.set()
+        if isinstance(self._queue.calls.open.io, Asyncio):
+            await asyncio.wrap_future(in_thread(self._lease.join, daemon=False))
+        else:
+            self._lease.join()
 
 
 class Task(TakenTask):
@@ -106,20 +128,31 @@ class Task(TakenTask):
 
     @property
     def lost(self) -> threading.Event:
-        """Set if the lease is lost. From then on, another worker may have the task."""
+        """Set if the lease is lost, the task is cancelled or its time limit passes. `check` says which."""
         return self._lease.lost
 
-    def done(self) -> bool:
-        """Removes the task. Returns `False`, and changes nothing, if the lease was lost."""
-        return self._end("done", None)
+    def done(self, result: object = None) -> bool:
+        """
+        Finishes the task. Returns `False`, and changes nothing, if the lease was lost. `result` is encoded as for
+        `put`. If it is wanted but can't be saved, the call sets the task aside and raises.
+        """
+        return self._end(self._done(result))
 
-    def retry(self, *, delay: Duration = 0) -> bool:
-        """Gives the task back, or sets it aside after its last attempt. Returns `False` like `done`."""
-        return self._end("retry", seconds_of("delay", delay, 0))
+    def retry(self, *, delay: Duration = 0, error: Failure = None) -> bool:
+        """Gives the task back, or sets it aside after its last attempt. Returns `False` if it was lost or expired."""
+        return self._end(self._fail("retry", error, seconds_of("delay", delay, 0)))
 
-    def _end(self, verb: str, delay: Optional[float]) -> bool:
+    def postpone(self, *, delay: Duration = 0) -> bool:
+        """Like `retry`, but uses no attempt."""
+        return self._end(self._lease.end("postpone", b"", seconds_of("delay", delay, 0)))
+
+    def set_aside(self, error: Failure = None) -> bool:
+        """Like `retry`, but sets the task aside at once."""
+        return self._end(self._fail("set_aside", error))
+
+    def _end(self, ending: Awaitable[bool]) -> bool:
         try:
-            return run_blocking(self._lease.end(verb, delay))
+            return run_blocking(ending)
         finally:
             self._lease.over.set()
 
@@ -140,11 +173,17 @@ class AsyncTask(TakenTask):
         """Waits until the lease ends. Returns `True` if it was lost, and `False` after `done` or `retry`."""
         return await self._lease.wait_lost()
 
-    async def done(self) -> bool:
-        return await self._lease.end("done")
+    async def done(self, result: object = None) -> bool:
+        return await self._done(result)
 
-    async def retry(self, *, delay: Duration = 0) -> bool:
-        return await self._lease.end("retry", seconds_of("delay", delay, 0))
+    async def retry(self, *, delay: Duration = 0, error: Failure = None) -> bool:
+        return await self._fail("retry", error, seconds_of("delay", delay, 0))
+
+    async def postpone(self, *, delay: Duration = 0) -> bool:
+        return await self._lease.end("postpone", b"", seconds_of("delay", delay, 0))
+
+    async def set_aside(self, error: Failure = None) -> bool:
+        return await self._fail("set_aside", error)
 
     async def __aenter__(self) -> AsyncTask:
         return self

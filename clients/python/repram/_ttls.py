@@ -5,9 +5,16 @@ from __future__ import annotations
 import logging
 from typing import Dict, Literal, Optional, Tuple
 
-Kind = Literal["value", "counter", "task", "lease"]
+Kind = Literal["value", "counter", "task", "lease", "result", "limit"]
 
-_SUBJECTS = {"value": "TTL of", "counter": "TTL of counter", "task": "TTL of task", "lease": "lease on task"}
+_SUBJECTS = {
+    "value": "TTL of",
+    "counter": "TTL of counter",
+    "task": "TTL of task",
+    "lease": "lease on task",
+    "result": "result TTL of task",
+    "limit": "time limit of task",
+}
 _ADVICE = {"raised": "--min-ttl; exact_ttl=True allows a shorter TTL", "cut": "--max-ttl"}
 
 # A program that computes its TTLs could otherwise get a warning for every call.

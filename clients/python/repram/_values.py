@@ -21,8 +21,8 @@ _MAX_KEYS_BYTES = 1_000_000
 _UNSUPPORTED = (403, 404, 405)
 
 
-def bytes_in(item: Mapping[str, Any]) -> bytes:
-    return str(item["value"]).encode() if "value" in item else base64.b64decode(item["value_base64"])
+def bytes_in(item: Mapping[str, Any], name: str = "value") -> bytes:
+    return str(item[name]).encode() if name in item else base64.b64decode(item.get(f"{name}_base64", ""))
 
 
 def entry_in(item: Mapping[str, Any]) -> Optional[Entry]:

@@ -6,18 +6,21 @@ import asyncio
 import inspect
 import logging
 import random
+import sys
 import threading
 import time
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from dataclasses import replace
-from typing import Any, Callable, List, Optional, Protocol, Type
+from math import inf
+from typing import Any, Callable, List, Optional, Protocol, Set, Type
 
 from ._arguments import Duration, lifetime, seconds_of, whole_number
 from ._clock import now
-from ._errors import BadUsage, ClientError, Ended, is_block, is_passing
-from ._io import POLL, Asyncio, in_thread, run_blocking
+from ._errors import BadUsage, ClaimLost, ClientError, Ended, is_block, is_passing
+from ._io import POLL, Asyncio, in_thread, is_done_within, run_blocking
+from ._process import is_shutdown, running_tasks, worker_id
 from ._queue_calls import QueueCalls
-from ._task_lease import TaskLease
+from ._task_lease import OVER_LIMIT, TaskLease
 from ._tasks import AsyncTask, TakenTask, Task
 from ._wait import PAUSE, WAIT
 
@@ -31,9 +34,10 @@ _MAX_PAUSE = 8
 _BLOCK_REPORT = 30
 
 _NEEDS_ASYNCIO = "work cannot await an async function on a blocking client; use connect_async"
+_NO_GENERATORS = "work cannot run a generator, because nothing iterates over it; use return instead of yield"
 
 
-class _NeedsAsyncio(BadUsage):
+class _CannotRun(BadUsage):
     """Ends `work`, because every other task would fail in the same way."""
 
 
@@ -84,6 +88,8 @@ class Work:
                 raise BadUsage(f"{name} must be a function; got {function!r:.100}")
             if inspect.iscoroutinefunction(function) and not self._is_async:
                 raise BadUsage(_NEEDS_ASYNCIO)
+            if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+                raise BadUsage(_NO_GENERATORS)
         if stop is not None and not hasattr(stop, "is_set"):
             raise BadUsage(f"option 'stop' must be a threading.Event or an asyncio.Event; got {stop!r:.100}")
         self._queue = queue
@@ -92,6 +98,8 @@ class Work:
         self._retry_delay = None if retry_delay is None else seconds_of("retry_delay", retry_delay, 0)
         self._halt = _Halt(stop, queue.calls.open.stop)
         self._limits = replace(queue.calls.open, stop=self._halt)
+        # At most one for each worker.
+        self._leases: Set[TaskLease] = set()
         self._report_lock = threading.Lock()
         self._quiet_until = now()
 
@@ -104,8 +112,16 @@ class Work:
             self._halt.wait(float("inf"))
         finally:
             self._halt.set()
-            for worker in workers:
-                worker.exception()
+            try:
+                for worker in workers:
+                    worker.exception()
+            finally:
+                # Tasks are left only after a second Ctrl-C.
+                leases = list(self._leases)
+                for lease in leases:
+                    lease.give_back()
+                for lease in leases:
+                    lease.join()
         for worker in workers:
             worker.result()
 
@@ -120,8 +136,9 @@ class Work:
         pause = PAUSE
         try:
             while True:
+                lease = TaskLease(self._queue, self._lease, worker_id(), self._retry_delay)
                 try:
-                    task = await TaskLease(self._queue, self._lease).take(kind, WAIT, self._limits)
+                    task = await lease.take(kind, WAIT, self._limits)
                 except ClientError as error:
                     if not is_passing(error):
                         raise
@@ -133,8 +150,12 @@ class Work:
                 pause = PAUSE
                 if task is not None:
                     await self._run(task)
+                if lease.is_inherited:
+                    return
         except Ended:
-            pass
+            # `on_error` may have used another client, which is closed.
+            if not self._halt.is_set():
+                raise
         finally:
             self._halt.set()
 
@@ -147,38 +168,88 @@ class Work:
             return True
 
     async def _run(self, task: TakenTask) -> None:
+        lease = task._lease
+        self._leases.add(lease)
+        running_tasks.add(task)
         try:
             try:
-                # Anyone could have added a task that we can't decrypt, so the function must not get it.
-                _ = task.value
-                await self._await(self._fn(task))
+                result = await self._within_limit(task)
             except BaseException as error:
-                await task._conclude(error, self._retry_delay)
-                raise
-            await task._conclude(None)
-        except _NeedsAsyncio:
+                failure = error
+            else:
+                return await task._conclude(None, result)
+            if not (isinstance(failure, Exception) or lease.is_inherited or lease.was_answered):
+                # `sys.exit` in any asyncio task ends the loop, which then cancels us. That attempt must count, or the
+                # same task could end one worker after another.
+                cause = sys.exc_info()[1] or failure
+                logging.getLogger("repram").warning("repram: %r was interrupted by %r", task, cause)
+                if not isinstance(cause, SystemExit) or is_shutdown(cause):
+                    lease.give_back()
+            await task._conclude(failure)
+            raise failure
+        except _CannotRun:
             raise
         except Exception as error:
             await self._await(self._on_error(error, task))
+        finally:
+            self._leases.discard(lease)
+            running_tasks.discard(task)
 
-    async def _await(self, returned: object) -> None:
+    async def _within_limit(self, task: TakenTask) -> object:
+        """Nothing can stop a thread, so a function with a time limit gets a thread that the worker can leave behind."""
+        end = task._lease.limit_at
+        if self._is_async:
+            return await self._await(self._call(task), end)
+        if end == inf:
+            return await self._call(task)
+        running = in_thread(lambda: run_blocking(self._call(task)))
+        while not wait([running], min(end - now(), PAUSE)).done:
+            if now() >= end:
+                raise ClaimLost(OVER_LIMIT)
+        return running.result()
+
+    async def _call(self, task: TakenTask) -> object:
+        """Runs the function to its end. Only a shutdown or a cancellation raises anything but an `Exception`."""
+        try:
+            # Anyone could have added a task that we can't decrypt, so the function must not get it.
+            _ = task.value
+            result = self._fn(task)
+            if inspect.isawaitable(result):
+                result = await (result if self._is_async else self._await(result))
+            # An async function may return a coroutine that it forgot to await.
+            while inspect.iscoroutine(result):
+                result = await result
+        except BaseException as error:
+            # Signal handlers don't run in the threads of a blocking worker.
+            is_stop = self._is_async and (isinstance(error, asyncio.CancelledError) or is_shutdown(error))
+            if isinstance(error, Exception) or is_stop or task._lease.is_inherited:
+                raise
+            raise RuntimeError(f"the function raised {error!r}") from error
+        if inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise _CannotRun(_NO_GENERATORS)
+        return result
+
+    async def _await(self, returned: object, end: float = inf) -> object:
         """Uses an asyncio task of its own, to tell a cancelled worker from a function that raises `CancelledError`."""
         if not inspect.isawaitable(returned):
-            return
+            return returned
         if not self._is_async:
             if inspect.iscoroutine(returned):
                 returned.close()
-            raise _NeedsAsyncio(_NEEDS_ASYNCIO)
+            raise _CannotRun(_NEEDS_ASYNCIO)
         running = asyncio.ensure_future(returned)
         try:
-            await asyncio.wait([running])
+            while not await is_done_within(running, end - now()):
+                if now() >= end:
+                    running.cancel()
+                    raise ClaimLost(OVER_LIMIT)
         except asyncio.CancelledError:
             running.cancel()
-            await asyncio.wait([running])
+            await is_done_within(running, end - now())
             raise
         if running.cancelled():
             raise RuntimeError("the function was cancelled")
-        running.result()
+        return running.result()
 
     def _warn(self, error: Exception, task: Optional[TakenTask]) -> None:
         what = f"cannot take a task from queue {self._queue.name!r}"

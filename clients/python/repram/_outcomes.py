@@ -1,0 +1,109 @@
+"""The results and errors of tasks: how a worker encodes them, and how a producer reads them."""
+
+from __future__ import annotations
+
+import traceback
+from typing import Any, Literal, Mapping, Optional, Union
+
+from ._arguments import body_of
+from ._cipher import OVERHEAD_BYTES
+from ._errors import BadUsage, NotReadable, SecretNeeded, TooLarge
+from ._queue_calls import MAX_TASK_BYTES, QueueCalls
+from ._results import json_of, text_of
+from ._values import bytes_in
+
+Failure = Union[BaseException, str, None]
+
+_MAX_ERROR_BYTES = 1024
+
+
+def _room(queue: QueueCalls, limit: int) -> int:
+    return limit if queue.calls.cipher is None else limit - OVERHEAD_BYTES
+
+
+def _encrypted(queue: QueueCalls, id: str, part: str, plain: bytes) -> bytes:
+    return plain and queue.calls.encrypted(f"{queue.key_of(id)}\n{part}", plain)
+
+
+def _decrypted(queue: QueueCalls, item: Mapping[str, Any], part: str) -> bytes:
+    id, stored, cipher = item["id"], bytes_in(item, part), queue.calls.cipher
+    if cipher is None or not stored:
+        return stored
+    return cipher.decrypt(f"{queue.key_of(id)}\n{part}", stored, f"the {part} of {queue.subject_of(id)}")
+
+
+def result_body(queue: QueueCalls, id: str, result: object) -> bytes:
+    room = _room(queue, MAX_TASK_BYTES)
+    too_large = f"the work was done, but its result is too large: the limit is {room} bytes"
+    try:
+        body = b"" if result is None else body_of(result)
+    except TooLarge:
+        raise TooLarge(too_large, 413) from None
+    except Exception as error:
+        raise BadUsage(f"the work was done, but its result can't be saved: {error}") from error
+    if len(body) > room:
+        raise TooLarge(too_large, 413)
+    return _encrypted(queue, id, "result", body)
+
+
+def error_body(queue: QueueCalls, id: str, error: Failure) -> bytes:
+    if isinstance(error, BaseException):
+        # Unlike `str`, this names the class, and survives a broken `__str__`.
+        error = "".join(traceback.format_exception_only(type(error), error)).strip()
+    cut = str(error or "").encode(errors="replace")[: _room(queue, _MAX_ERROR_BYTES)]
+    return _encrypted(queue, id, "error", cut.decode(errors="ignore").encode())
+
+
+def error_in(queue: QueueCalls, item: Mapping[str, Any]) -> Optional[str]:
+    """If the message can't be decrypted, returns the reason instead."""
+    if item.get("failure") != "error":
+        return item.get("error")
+    try:
+        plain = _decrypted(queue, item, "error")
+    except NotReadable as error:
+        return str(error)
+    try:
+        return text_of(f"the error of {queue.subject_of(item['id'])}", plain)
+    except NotReadable as error:
+        return str(error) if isinstance(error, SecretNeeded) else plain.decode(errors="replace")
+
+
+class TaskResult:
+    """What a worker returned. Reading it raises `NotReadable` if it can't be decrypted."""
+
+    def __init__(self, queue: QueueCalls, item: Mapping[str, Any]):
+        self._queue = queue
+        self._item = item
+        self._subject = f"the result of {queue.subject_of(item['id'])}"
+
+    def __repr__(self) -> str:
+        return f"<{self._subject}>"
+
+    @property
+    def value(self) -> bytes:
+        return _decrypted(self._queue, self._item, "result")
+
+    def text(self) -> str:
+        return text_of(self._subject, self.value)
+
+    def json(self) -> Any:
+        """Returns `None` if the result is empty."""
+        return json_of(self._subject, self.value or b"null")
+
+
+class TaskStatus:
+    """What `get` and `wait` know about a task."""
+
+    def __init__(self, queue: QueueCalls, item: Mapping[str, Any]):
+        self.id: str = item["id"]
+        self.state: Literal["waiting", "delayed", "running", "done", "set_aside", "cancelled", "expired"] = item[
+            "state"
+        ]
+        self.attempts: int = item["attempts"]
+        self.error = error_in(queue, item)
+        """Why the last failed attempt failed."""
+        self.result = TaskResult(queue, item) if self.state == "done" else None
+        """Set if the state is 'done'."""
+
+    def __repr__(self) -> str:
+        return f"TaskStatus(id={self.id!r}, state={self.state!r}, attempts={self.attempts}, error={self.error!r})"

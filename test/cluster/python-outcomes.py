@@ -1,0 +1,137 @@
+"""Tests of a task's way from start to finish in the Python client. They run like the tests in python-client.py."""
+
+import asyncio
+import importlib
+import subprocess
+import sys
+import threading
+import unittest
+
+support = importlib.import_module("python-client")
+repram, URLS = support.repram, support.URLS
+
+
+class Case(unittest.TestCase):
+    def setUp(self):
+        self.jobs = self.queue()
+
+    def queue(self, urls=URLS, **options):
+        self.client = repram.connect(urls, **options)
+        self.addCleanup(self.client.close)
+        return self.client.queue(self._testMethodName, result_ttl="1m", max_attempts=1)
+
+
+class Outcomes(Case):
+    def program(self, text):
+        start = f"import multiprocessing, os, repram, signal, sys, threading\nclient = repram.connect({URLS})\n"
+        start += f"jobs, stop = client.queue({self.jobs.name!r}), threading.Event()\n"
+        return subprocess.run([sys.executable, "-Bc", start + text], cwd=support.FOLDER, timeout=20, check=False)
+
+    def test_work_reports_whatever_its_function_does(self):
+        stop, errors = threading.Event(), []
+        functions = {
+            "KeyError: 1": lambda: {}[1],
+            "SystemExit": sys.exit,
+            "StopIteration": lambda: next(iter([])),
+            "too large": lambda: bytes(70000),
+            "can't be saved": object,
+            "time limit": stop.wait,
+        }
+        for id in functions:
+            self.jobs.add("", id=id, time_limit=1 if id == "time limit" else None)
+        self.jobs.add("", id="last")
+
+        def run(task):
+            return functions.get(task.id, lambda: [stop.set()])()
+
+        self.jobs.work(run, stop=stop, on_error=lambda _, task: errors.append(task.id))
+        self.assertEqual((errors, self.jobs.wait("last").result.json()), (list(functions), [None]))
+        for id in functions:
+            self.assertIn(id, self.jobs.get(id).error)
+
+    def test_async_work_reports_too(self):
+        async def run(task):
+            if task.id == "hangs":
+                await asyncio.Event().wait()
+            return sys.exit() if task.id == "exits" else asyncio.sleep(0, "result")
+
+        async def main():
+            async with repram.connect_async(URLS) as client:
+                jobs = client.queue(self.jobs.name, result_ttl=60, max_attempts=1)
+                await jobs.add("", id="hangs", time_limit=1)
+                for id in ("exits", "works"):
+                    await jobs.add("", id=id)
+                work = asyncio.create_task(jobs.work(run, on_error=lambda *_: None))
+                self.assertEqual((await jobs.wait("works")).result.text(), "result")
+                self.assertIn("passed its time limit", (await jobs.get("hangs")).error)
+                self.assertIn("SystemExit", (await jobs.get("exits")).error)
+                self.assertEqual(len(await client.queues(jobs.name)), 1)
+                self.assertEqual((await jobs.cancel("hangs"), await jobs.clear()), (True, 1))
+            await work
+
+        asyncio.run(main())
+
+    def test_postpones_sets_aside_and_cancels(self):
+        jobs = self.jobs
+        self.assertRaisesRegex(repram.NoSuchTask, "result_ttl", jobs.wait, "a")
+        jobs.add("", id="a", max_attempts=5)
+        self.assertEqual((jobs.take().postpone(), jobs.wait("a", timeout=0.01), jobs.get("b")), (True, None, None))
+        jobs.take().set_aside("€" * 999)
+        self.assertEqual([task.error for task in jobs.list_set_aside()], ["€" * 341])
+        jobs.restore("a")
+        with self.assertRaisesRegex(repram.ClaimLost, "cancelled"), jobs.take():
+            self.assertTrue(jobs.cancel("a"))
+        self.assertEqual(jobs.wait("a").state, "cancelled")
+        jobs.add("", delay="2h")
+        self.assertEqual((self.client.queues(jobs.name)[0].delayed, jobs.clear()), (1, 1))
+
+    def test_ignores_a_result_that_nobody_wants(self):
+        self.client.queue(self.jobs.name).add("")
+        self.assertTrue(self.jobs.take().done(object()))
+
+    def test_a_generator_finishes_no_task(self):
+        def run(_):
+            yield
+
+        self.jobs.add("", id="a")
+        for fn in (run, lambda _: run(None)):
+            self.assertRaisesRegex(repram.BadUsage, "generator", self.jobs.work, fn)
+        self.assertIn("generator", self.jobs.get("a").error)
+
+    def test_a_deploy_uses_no_attempt(self):
+        self.jobs.add("", id="a")
+        self.program("""
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+with jobs.take():
+    signal.raise_signal(signal.SIGTERM)""")
+        self.assertEqual(self.jobs.get("a").state, "waiting")
+        self.queue().work(lambda _: self.client.close(), on_error=lambda *_: None)
+        self.assertEqual(self.jobs.take().attempts, 1)
+
+    def test_a_pool_ends_despite_the_sigterm_handler(self):
+        self.jobs.add("", id="a")
+        self.program("""
+def run(_):
+    with multiprocessing.get_context("fork").Pool(2) as pool:
+        stop.set()
+        return pool.apply(signal.getsignal, [signal.SIGTERM]) == signal.SIG_DFL
+signal.signal(signal.SIGTERM, lambda *_: stop.set())
+jobs.work(run, stop=stop)""")
+        self.assertIs(self.jobs.get("a").result.json(), True)
+
+
+class Encryption(Case):
+    def test_encrypts_results_and_errors(self):
+        jobs = self.queue(secret=support.SECRET)
+        jobs.add("", id="a")
+        jobs.take().done("private")
+        jobs.add("", id="b")
+        jobs.take().retry(error="é" * 999)
+        self.assertEqual((jobs.get("a").result.text(), jobs.get("b").error), ("private", "é" * 490))
+        for other in (self.jobs, self.queue(secret=support.OTHER_SECRET)):
+            self.assertRaises(repram.NotReadable, other.get("a").result.text)
+            self.assertIn("encrypted", other.get("b").error)
+
+
+if __name__ == "__main__":
+    unittest.main()
