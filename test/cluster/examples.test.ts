@@ -76,7 +76,7 @@ test('the programs in the pages on counters and queues work', async () => {
   const outputs = programs.map(([, code = '']) => outputOf(process.execPath, '--input-type=module', '-e', code));
   expect(await Promise.all(outputs)).toEqual([
     expect.stringMatching(/^request \d of 100\n$/),
-    'https://example.com\n',
+    "{ host: 'example.com' }\n",
     '',
   ]);
   expect(await node.client.queue('pages').stats()).toEqual({ waiting: 0, running: 0, delayed: 0, setAside: 0 });

@@ -63,6 +63,62 @@ describe.each([
     expect(await repram.get(key)).toBe('6');
   });
 
+  test.each([false, createSecret()] as const)('a producer gets each result or error (%#)', async (secret) => {
+    const jobs = client({ ...options, secret }).queue(newName(), { resultTtl: 60 });
+    const runs: Record<string, (task: Task) => unknown> = {
+      json: () => ({ signal: 'green' }),
+      empty: (task) => task.done({ signal: task.signal }),
+      large: () => 'x'.repeat(70_000),
+      map: () => new Map(),
+      long: (task) => task.setAside(new Error('é'.repeat(600))),
+    };
+    void jobs.work((task) => runs[task.id]?.(task), { onError() {} });
+    const [json, empty, ...failed] = await Promise.all(
+      Object.keys(runs).map(async (id) => jobs.wait((await jobs.add('x', { id })).id)),
+    );
+    expect([json?.result?.json(), empty?.result?.text(), empty?.result?.json()]).toEqual([
+      { signal: 'green' },
+      '',
+      undefined,
+    ]);
+    const errors = [
+      expect.stringContaining('at most 61440'),
+      expect.stringContaining('Map'),
+      'é'.repeat(secret ? 490 : 512),
+    ];
+    expect(failed).toMatchObject(errors.map((error) => ({ state: 'setAside', attempts: 1, error })));
+    expect((await jobs.listSetAside()).map(({ error }) => error)).toEqual(expect.arrayContaining(errors));
+    const stranger = client({ secret: createSecret() }).queue(jobs.name);
+    expect((await stranger.get('long'))?.error).toContain("can't be read");
+  });
+
+  test('tasks can be postponed, listed, cancelled and cleared', async () => {
+    const repram = client(options);
+    const jobs = repram.queue(`${newName()}.`);
+    for (const id of 'abc') await jobs.add('x', { id });
+    expect(await jobs.wait('a', { for: '10ms' })).toBeUndefined();
+    await (await jobs.take())?.postpone({ delay: 60 });
+    expect(await jobs.get('a')).toEqual({ id: 'a', state: 'delayed', attempts: 0 });
+    expect(await (await jobs.take())?.done(new Map())).toBe(true);
+    const task = await jobs.take();
+    expect(await repram.queues({ prefix: jobs.name })).toMatchObject([{ name: jobs.name, delayed: 1, running: 1 }]);
+    expect([await jobs.cancel('c'), await jobs.cancel('c'), await task?.done()]).toEqual([true, false, false]);
+    expect(task?.signal.reason.message).toContain('cancelled');
+    expect([await jobs.clear(), await jobs.get('a')]).toEqual([1, undefined]);
+    await expect(jobs.wait('other')).rejects.toThrow('resultTtl');
+  });
+
+  test("a task that is aborted with the worker's signal uses no attempt", async () => {
+    const [jobs, stop] = [client(options).queue(newName()), new AbortController()];
+    const { id } = await jobs.add('x');
+    const run = (): void => {
+      stop.abort();
+      stop.signal.throwIfAborted();
+    };
+    await jobs.work(run, { signal: stop.signal });
+    expect(await jobs.get(id)).toMatchObject({ state: 'waiting', attempts: 0 });
+  });
+
   test('a task that throws is set aside, and the worker goes on', async () => {
     const jobs = client(options).queue(newName(), { maxAttempts: 2 });
     const [stop, seen, errors] = [new AbortController(), [] as string[], [] as unknown[]];

@@ -33,6 +33,10 @@ import { Work } from './work.js';
 /** The nodes' limit. */
 const MAX_ATTEMPTS = 1000;
 
+const DEFAULT_TTL_S = 3600;
+/** How 0.3.0 rejects a long delay. Later releases add the delay to the default TTL themselves. */
+const DELAY_BEYOND_DEFAULT = `must be shorter than the task's TTL of ${DEFAULT_TTL_S} seconds`;
+
 /** How many adds a client sends to a queue at once. A larger burst can time out on slow nodes, and repeats add load. */
 export const MAX_ADDS = 64;
 
@@ -106,7 +110,14 @@ export class TaskQueue implements Queue {
       'task',
       await encode(cipher, this.name, parameters.id ?? parameters.request_id, 'task', value),
     );
-    const { answer } = await this.#sendInTurn({ ...request, body });
+    const { answer } = await this.#sendInTurn({ ...request, body }).catch((error: unknown) => {
+      if (parameters.ttl !== undefined || !String(error).endsWith(DELAY_BEYOND_DEFAULT)) throw error;
+      const ttl = Math.ceil(waitingMs('delay', options.delay) / 1000) + DEFAULT_TTL_S;
+      return this.#sendInTurn({
+        ...queueRequest('ADD', this.name, queryOf({ ...parameters, ttl }), options.signal),
+        body,
+      });
+    });
     const { id, added, ttl, result_ttl: resultTtl, time_limit: timeLimit } = jsonIn<AddedJson>(answer, 'added');
     const name = `${this.name}/${id}`;
     if (added) ttlWarnings.check('task', name, parameters.ttl, ttl);

@@ -75,3 +75,57 @@ test('a burst of adds is sent in parts, and may take longer than the timeout', a
   await Promise.all([expect(adds).resolves.toHaveLength(260), vi.advanceTimersByTimeAsync(2100)]);
   expect(calls('/add').filter(({ ms }) => ms === 0)).toHaveLength(64);
 });
+
+const CANCELLED = 'Nothing was changed: the task was cancelled';
+
+test.each([
+  ['time limit', () => Response.json({ lease: 3, set_aside: false }), 1],
+  ['cancelled', () => new Response(CANCELLED, { status: 409 }), 0],
+])('work leaves a function that hangs at the time limit: %s', async (reason, answer, retries) => {
+  answerWith(({ path }) =>
+    path.includes('/take') ? Response.json({ task: { ...taken(0).task, time_limit: 2 } }) : answer(),
+  );
+  const stop = new AbortController();
+  const working = queue().work(() => new Promise(() => {}), {
+    signal: stop.signal,
+    onError: (error) => stop.abort(error),
+  });
+  await Promise.all([working, vi.advanceTimersByTimeAsync(2100)]);
+  expect(stop.signal.reason.message).toContain(reason);
+  expect(calls('/retry')).toHaveLength(retries);
+  expect(calls('/take')[0]?.path).toMatch(/lease_id=\w{16}--/);
+});
+
+test.each([
+  [409, CANCELLED, false],
+  [507, 'The task was set aside: no room', 'Full'],
+])('a repeated done that gets %i has not succeeded', async (status, text, expected) => {
+  answerWith(() => Response.json(taken(0)));
+  const task = await connect('http://a,http://b').queue('jobs').take();
+  answerWith(() =>
+    calls('/done').length < 2 ? new Response('unknown', { status: 504 }) : new Response(text, { status }),
+  );
+  expect([await task?.done().catch((error: Error) => error.name), calls('/done').length]).toEqual([expected, 2]);
+});
+
+test.each([
+  [400, 'This call takes no body'],
+  [501, 'upgrade all nodes'],
+])('retry leaves out the message after %i from old nodes, and warns once', async (status, text) => {
+  const retried = () =>
+    calls('/retry').length % 2 ? new Response(text, { status }) : Response.json({ set_aside: false });
+  answerWith(({ path }) => (path.includes('/take') ? Response.json(taken(0)) : retried()));
+  const onWarning = vi.fn();
+  const jobs = connect('http://a', { onWarning }).queue('jobs');
+  for (const error of ['one', 'two']) expect(await (await jobs.take())?.retry({ error })).toBe(true);
+  expect(onWarning).toHaveBeenCalledOnce();
+});
+
+test('a long delay needs no ttl on 0.3.0 either', async () => {
+  const text = "Invalid delay: must be shorter than the task's TTL of 3600 seconds";
+  answerWith(({ path }) =>
+    path.includes('ttl=10800') ? Response.json({ added: true }) : new Response(text, { status: 400 }),
+  );
+  expect(await queue().add('x', { delay: '2h' })).toMatchObject({ added: true });
+  await expect(queue().add('x', { delay: '2h', ttl: '1h' })).rejects.toThrow(text);
+});
