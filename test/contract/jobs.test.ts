@@ -163,6 +163,14 @@ describe("an agent's take over HTTP", () => {
     expect(await answer).toContain('mine');
   });
 
+  test('keeps waiting if a cancellation may come from another agent', async () => {
+    const answers = [1, 2].map(() => answerTo(take({ queue: 'twins', timeout_seconds: 300 })));
+    await waits(2);
+    await cancel(1);
+    for (const _ of answers) await request('first', 'POST', 'queues/twins/add', 'mine');
+    for (const answer of answers) expect(await answer).toContain('mine');
+  });
+
   test("is answered after a half-close if it doesn't wait", async () => {
     await request('first', 'POST', 'queues/brief/add', 'mine');
     const sent = take({ queue: 'brief' });

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startTestNode } from './support/test-node.js';
 
-test('only the tools that can overwrite or delete a value count as destructive', async () => {
+test('only the tools that can overwrite or delete a value or task count as destructive', async () => {
   const node = await startTestNode();
   onTestFinished(() => node.stop());
   const response = await fetch(`${node.url}/mcp`, {
@@ -14,6 +14,8 @@ test('only the tools that can overwrite or delete a value count as destructive',
   expect(namesOf(({ readOnlyHint, destructiveHint = true }) => !readOnlyHint && destructiveHint)).toEqual([
     'repram_store',
     'repram_delete',
+    'repram_cancel_task',
+    'repram_clear_queue',
   ]);
   expect(namesOf(({ openWorldHint = true }) => openWorldHint)).toEqual([]);
 });

@@ -182,3 +182,23 @@ test.each([
   expect(await result).toMatchObject({ isError: true, content: [{ text: expect.stringContaining('shutting down') }] });
   await client.close();
 });
+
+test.each(['legacy', 'auto'] as const)("an agent's cancellation ends only its own take: %s", async (mode) => {
+  const node = await nodes.start({});
+  const take = async (signal?: AbortSignal) => {
+    const client = new Client({ name: 'test', version: '1' }, { versionNegotiation: { mode } });
+    onTestFinished(() => client.close());
+    await client.connect(new StreamableHTTPClientTransport(new URL(`${node.url}/mcp`)));
+    return client.callTool({ name: 'repram_take_task', arguments: { queue: 'q', timeout_seconds: 50 } }, { signal });
+  };
+  const metrics = async () => (await ask(node.port, 'GET', '/v1/metrics')).body.toString();
+  const waits = (count: number) => expect.poll(metrics, { timeout: 5000 }).toContain(`\nrepram_waits ${count}\n`);
+  const cancel = new AbortController();
+  const [cancelled, patient] = [take(cancel.signal), take()];
+  await waits(2);
+  cancel.abort();
+  await expect(cancelled).rejects.toThrow();
+  await waits(1);
+  await node.client.queue('q').add('mine');
+  expect(await patient).toMatchObject({ content: [{ text: expect.stringContaining('mine') }] });
+});

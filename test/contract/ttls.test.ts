@@ -141,13 +141,16 @@ test('many warnings of one kind are limited, and hide no other kind', async () =
 
 test('every MCP tool that takes a TTL reports a change, and takes exact_ttl', async () => {
   const context = { notes: node.client, signal: new AbortController().signal };
+  let held = {};
   for (const [name, { schema, run }] of Object.entries(TOOLS)) {
     const ttl = Object.keys(schema.shape).find((argument) => /(ttl|lease)_seconds$/.test(argument));
     if (ttl === undefined) continue;
-    const known = Object.entries({ key: name, queue: 'tools', data: 'x', [ttl]: 2 * MAX });
+    const known = Object.entries({ key: name, queue: 'tools', data: 'x', ...held, [ttl]: 2 * MAX });
     const args = Object.fromEntries(known.filter(([argument]) => argument in schema.shape));
     await expect(run({ ...args, exact_ttl: true }, context), name).rejects.toThrow('--max-ttl');
-    expect(await run(args, context), name).toHaveProperty('ttl_warning');
+    const answer = await run(args, context);
+    expect(answer, name).toHaveProperty('ttl_warning');
+    if (name === 'repram_take_task') held = { id: answer.id, lease_id: answer.lease_id };
   }
 });
 

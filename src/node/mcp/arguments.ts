@@ -8,8 +8,8 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
   ['0', false],
 ]);
 
-/** The only argument that may be any JSON value, which is then stored as text. */
-const DATA = 'data';
+/** The only arguments that may be any JSON value, which is then stored as text. */
+const ANY_JSON: readonly string[] = ['data', 'result', 'error'];
 
 /**
  * Converts an argument to the JSON type of its schema, if it can mean only one thing. Returns anything else unchanged,
@@ -23,7 +23,7 @@ export function converted(name: string, value: unknown, type: unknown): unknown 
   if (type !== 'string' || typeof value === 'string' || isPlaceholder(value)) return value;
   // JSON.parse has already rounded a larger integer, so its text would differ from what the model sent.
   if (Number.isInteger(value)) return Number.isSafeInteger(value) ? String(value) : value;
-  return name === DATA ? JSON.stringify(value) : value;
+  return ANY_JSON.includes(name) ? JSON.stringify(value) : value;
 }
 
 /** A version between any quotes, which may be escaped or missing. */

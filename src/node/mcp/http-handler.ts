@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { toNodeHandler } from '@modelcontextprotocol/node';
 import { createMcpHandler } from '@modelcontextprotocol/server';
@@ -7,6 +8,9 @@ import { onceHalfClosed } from '../http/connections.js';
 import { reasonOf } from '../text.js';
 import { withoutEmptyFields } from './placeholders.js';
 import { createMcpServer } from './server.js';
+
+/** Clients repeat this header from the `initialize` response. It only tells them apart, so no node stores it. */
+const SESSION_ID = 'mcp-session-id';
 
 const ABANDONED = 'the call was cancelled, and took no task; call the tool again if you still need one';
 
@@ -20,7 +24,7 @@ interface Message {
 /** A tool call whose response is still open. */
 interface OpenCall {
   readonly id: unknown;
-  /** The client's address and token. Without sessions, clients that share both can't be told apart. */
+  /** The client's token, and its session id or else its address. */
   readonly caller: string;
   abandon(): void;
 }
@@ -69,10 +73,14 @@ export function createMcpHttp(
   return {
     answer: (req, res, message, token) => {
       const { id, method, params }: Message = Object(message);
-      const caller = `${req.socket.remoteAddress} ${token}`;
+      const caller = JSON.stringify([token, req.headers[SESSION_ID] || req.socket.remoteAddress]);
+      if (method === 'initialize') res.setHeader(SESSION_ID, randomUUID());
       // The SDK has a separate server for each request, so it can't find the call that this one cancels.
-      if (method === 'notifications/cancelled')
-        for (const call of calls.values()) if (call.id === params?.requestId && call.caller === caller) call.abandon();
+      if (method === 'notifications/cancelled') {
+        const matches = [...calls.values()].filter((call) => call.id === params?.requestId && call.caller === caller);
+        // Several matches belong to different clients without a session id.
+        if (matches.length === 1) matches[0]?.abandon();
+      }
       const abandoned = new AbortController();
       const abandon = (): void => abandoned.abort(new Error(ABANDONED));
       // A client that exits only half-closes the connection, which the SDK doesn't notice.

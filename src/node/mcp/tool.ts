@@ -57,7 +57,10 @@ export function tool<Shape extends z.ZodRawShape>(
   const isOmitted = (name: string, value: unknown): boolean =>
     value === null || (optional.includes(name) && isPlaceholder(value) && value !== meaningful[name]);
   // Some models reject a schema that contains `$schema`.
-  const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, { io: 'input' });
+  const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, {
+    io: 'input',
+    override: ({ jsonSchema }) => shorten(jsonSchema),
+  });
   const typeOf = (name: string): unknown => Object(inputSchema.properties?.[name]).type;
   const checked = (sent: Readonly<Record<string, unknown>>) => {
     const given = Object.entries(sent).filter(([name, value]) => !isOmitted(name, value));
@@ -77,6 +80,13 @@ export function tool<Shape extends z.ZodRawShape>(
   };
 }
 
+/** Drops the keywords that tell a model nothing, because it reads the schemas on every turn. Calls are still checked. */
+function shorten(schema: z.core.JSONSchema.BaseSchema): void {
+  if (isPlaceholder(schema.default)) delete schema.default;
+  if (schema.minimum === 0 || schema.minimum === Number.MIN_SAFE_INTEGER) delete schema.minimum;
+  if (schema.maximum === Number.MAX_SAFE_INTEGER) delete schema.maximum;
+}
+
 export function expiresAt(seconds: number): string {
   return new Date(Date.now() + seconds * 1000).toISOString();
 }
@@ -85,7 +95,7 @@ export function expiresAt(seconds: number): string {
 export const EXACT_TTL: z.ZodOptional<z.ZodBoolean> = z
   .boolean()
   .optional()
-  .describe('Get exactly the seconds that you ask for, even 1, or an error. By default the node applies its limits.');
+  .describe('Get exactly these seconds, or an error.');
 
 /** Part of a result that says if the node changed a TTL. */
 export function ttlWarning(

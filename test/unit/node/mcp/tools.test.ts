@@ -209,3 +209,14 @@ describe('the size of a result', () => {
     expect(sizeOf(part)).toBeLessThan(MAX_SIZE);
   });
 });
+
+test('a take ends before a client gives up on it', async () => {
+  const takeUnrenewed = vi.fn();
+  const answer = await call(
+    'repram_take_task',
+    { queue: 'q', timeout_seconds: 300 },
+    { queue: () => ({ takeUnrenewed }) },
+  );
+  expect(answer).toContain('after 50 s');
+  expect(takeUnrenewed).toHaveBeenCalledWith(expect.objectContaining({ wait: 50 }));
+});
