@@ -93,8 +93,12 @@ function previewOf(task: Pick<Entry, 'bytes'>): string {
   return text.length > PREVIEW_CHARACTERS ? `${text.slice(0, PREVIEW_CHARACTERS)}…` : text;
 }
 
+function errorLine({ error = '-' }: Pick<TaskStatus, 'error'>): string {
+  return error.replace(/\s+/g, ' ');
+}
+
 function rowOf(task: SetAsideTask): readonly string[] {
-  return [task.id, String(task.attempts), `${task.age}s`, `${task.expiresIn}s`, previewOf(task), task.error ?? '-'];
+  return [task.id, String(task.attempts), `${task.age}s`, `${task.expiresIn}s`, previewOf(task), errorLine(task)];
 }
 
 function jsonOf(task: SetAsideTask): object {
@@ -135,7 +139,7 @@ function outcomeOf(task: TaskStatus): object {
 export async function runGetTask(io: CliIo, name: string, id: string, flags: ClientFlags): Promise<number> {
   const task = await (await clusterClient(io, flags)).queue(name).get(id);
   if (task === undefined) throw noTask(name, id);
-  const facts = { ...factsOf(task), result: task.result && previewOf(task.result) };
+  const facts = { ...factsOf(task), error: errorLine(task), result: task.result && previewOf(task.result) };
   const rows = Object.entries(facts).map(([field, value]) => [field, String(value ?? '-')]);
   await print(io, flags, outcomeOf(task), renderTable(io.stdout, undefined, rows));
   return EXIT.ok;
@@ -166,7 +170,7 @@ export async function runWaitForTask(io: CliIo, name: string, id: string, flags:
   if (io.stdout.isTty && !flags.json && (bytes.at(-1) ?? NEWLINE) !== NEWLINE) await io.stdout.write('\n');
   if (task.state === 'done') return EXIT.ok;
   const ending = { setAside: 'was set aside', cancelled: 'was cancelled', expired: 'has expired' }[task.state];
-  const error = task.error ? `; last error: ${printable(task.error)}` : '';
+  const error = task.error ? `; last error: ${printable(errorLine(task))}` : '';
   await say(io, `task ${quoted(id)} ${ending}${error}`);
   return EXIT.taskFailed;
 }

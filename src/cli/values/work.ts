@@ -1,5 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
-import { secretNeeded } from '../../client/errors.js';
+import { secretNeeded, TooOld } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import type { HeldTask } from '../../client/jobs/task.js';
 import type { Queue, Task } from '../../client/types.js';
@@ -161,15 +161,25 @@ class CommandWorker {
   }
 
   async #fail(task: HeldTask, code: number, error: CommandFailed): Promise<undefined> {
-    const { postponeOn, setAsideOn, postponeDelay = POSTPONE_MS } = this.#flags;
+    const { postponeOn, setAsideOn } = this.#flags;
     if (postponeOn?.includes(code)) {
-      if (await task.postpone({ delay: postponeDelay / 1000 }))
-        void say(this.#io, `task ${quoted(task.id)} asked to be postponed by ${postponeDelay / 1000} s`);
+      await this.#postpone(task);
     } else if (setAsideOn?.includes(code)) {
       if (await task.setAside(error.message)) void say(this.#io, `set task ${quoted(task.id)} aside: ${error.summary}`);
     } else {
       await this.#io.pause(SIGNAL_LAG_MS, this.#draining.signal);
       if (!this.#draining.signal.aborted) throw error;
+      await this.#putBack(task);
+    }
+  }
+
+  async #postpone(task: HeldTask): Promise<void> {
+    const delay = (this.#flags.postponeDelay ?? POSTPONE_MS) / 1000;
+    try {
+      if (await task.postpone({ delay })) void say(this.#io, `postponed task ${quoted(task.id)} by ${delay} s`);
+    } catch (error) {
+      void say(this.#io, `cannot postpone task ${quoted(task.id)}: ${printable(reasonOf(error))}`);
+      if (error instanceof TooOld) this.#halt(EXIT.failure, 'the nodes cannot postpone tasks');
       await this.#putBack(task);
     }
   }
