@@ -1,7 +1,7 @@
 import type { Clock } from '../gossip/ports/ports.js';
 import type { UpdateOutcome } from '../gossip/voting/conditional-writer.js';
 import { type CallOf, type Failure, type JobOutcome, UNMET } from './calls.js';
-import { decodeReceipt, receiptOf } from './receipts.js';
+import { receiptOf, remembers } from './receipts.js';
 import {
   decodeTask,
   isOverLimit,
@@ -115,7 +115,10 @@ export class Attempts {
   }
 
   postpone(call: Leased, delayMs: number): Promise<JobOutcome> {
-    return this.#asWorker(call, (task, nowMs) => ({ ...returned(task, nowMs, delayMs), attempts: task.attempts - 1 }));
+    return this.#asWorker(call, (task, nowMs) => {
+      const failure = delayMs > 0 && nowMs + delayMs >= task.expiresAtMs ? 'postponed' : task.failure;
+      return { ...returned(task, nowMs, delayMs), attempts: task.attempts - 1, failure };
+    });
   }
 
   /** Undoes a take whose caller has stopped waiting. */
@@ -133,7 +136,7 @@ export class Attempts {
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
     const [task, nowMs] = [decodeTask(entryIn(outcome)), this.#clock.nowMs()];
     if (outcome.kind === 'kept') {
-      if (decodeReceipt(outcome.present)?.outcome.state === 'cancelled') return { kind: 'unmet', why: 'cancelled' };
+      if (remembers(outcome.present, call.leaseId)) return { kind: 'unmet', why: 'cancelled' };
       return task?.leaseId === call.leaseId && isOverLimit(task, nowMs) ? { kind: 'unmet', why: 'time_limit' } : UNMET;
     }
     if (task?.leaseId) return { kind: 'leased', entry: outcome.entry };

@@ -64,7 +64,7 @@ const isSeconds = between(1, MAX_WIRE_TTL_S);
 const isNatural = between(0, Number.MAX_SAFE_INTEGER);
 
 export const STATES = ['waiting', 'delayed', 'running', 'aside', 'expired', 'done', 'cancelled'] as const;
-/** Why an attempt failed. Only `error` comes with a message. */
+/** Why an attempt failed. Only `error` comes with a message. Tasks store the position, so only append. */
 export const FAILURES = [
   'error',
   'no_message',
@@ -72,6 +72,7 @@ export const FAILURES = [
   'time_limit',
   'result_too_large',
   'storage_full',
+  'postponed',
 ] as const;
 export type Failure = (typeof FAILURES)[number];
 

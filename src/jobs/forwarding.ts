@@ -86,7 +86,8 @@ export class Forwarding {
   async #askVoters(call: JobCall): Promise<JobOutcome> {
     for (const { member, instance } of this.#coordinator.candidates) {
       if (member !== undefined && this.#clock.monotonicMs() < (this.#skipped.get(member) ?? 0)) continue;
-      if (member !== undefined && !supports(member, featureFor(call) ?? 'jobs')) continue;
+      if (member !== undefined && !supports(member, call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs')))
+        continue;
       const outcome = await (member ? this.#ask(member, instance, call) : this.#coordinator.run(call));
       if (!ASK_NEXT.has(outcome.kind)) return outcome;
     }

@@ -1,4 +1,3 @@
-import type { Entry } from '../gossip/basics/entry.js';
 import { type ClockReading, compareReadings } from '../gossip/basics/version.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Update, UpdateOutcome } from '../gossip/voting/conditional-writer.js';
@@ -12,7 +11,7 @@ import {
   type QueueCall,
   UNMET,
 } from './calls.js';
-import { addsIn, decodeReceipt, markOf, receiptOf } from './receipts.js';
+import { addsIn, decodeReceipt, markOf, receiptOf, remembers } from './receipts.js';
 import { decodeTask, keyOfTask, reportedStateOf, stateOf, type Task, type TaskName, withoutLease } from './task.js';
 import type { TaskIndex } from './task-index.js';
 import { entryIn, type Step, type TaskKeys } from './task-keys.js';
@@ -218,14 +217,11 @@ const recordEnd: Step = (task, nowMs, { createdMs }) => {
   return { ...withoutLease(task), expiresAtMs: Math.max(task.expiresAtMs, task.dueMs) };
 };
 
-function cancelled(id: string, task: Task, nowMs: number, requestId?: string): ReturnType<Step> {
+function cancelled(id: string, task: Task, nowMs: number, requestId = ''): ReturnType<Step> {
   const state = stateOf(task, nowMs);
   const mayBeAsked = id !== task.requestId || state === 'running';
-  return state === 'expired' ? 'keep' : receiptOf(task, nowMs, { state: 'cancelled', requestId, mayBeAsked });
-}
-
-function remembers(present: Entry | undefined, requestId: string): boolean {
-  return present !== undefined && addsIn(present).includes(markOf(requestId));
+  const ids = [requestId, task.leaseId].filter(Boolean);
+  return state === 'expired' ? 'keep' : receiptOf(task, nowMs, { state: 'cancelled', ids, mayBeAsked });
 }
 
 function outcomeOf(outcome: UpdateOutcome): JobOutcome {

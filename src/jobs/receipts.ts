@@ -41,19 +41,25 @@ export function addsIn(entry: Entry | undefined): readonly string[] {
   return task ? addsOf(task) : (HEAD.exec(headOf(entry))?.[1]?.split(',', MAX_ADDS) ?? []);
 }
 
-export interface Ending {
+export function remembers(entry: Entry | undefined, id: string): boolean {
+  return entry !== undefined && addsIn(entry).includes(markOf(id));
+}
+
+interface Ending {
   readonly state: 'done' | 'cancelled';
   readonly result?: Uint8Array | undefined;
-  /** The request id of the cancellation. */
-  readonly requestId?: string | undefined;
+  /** The ids of the cancellation and of the lease that it ends. */
+  readonly ids?: readonly string[];
   /** Whether a repeated `add` or a worker may still ask about the task. */
   readonly mayBeAsked: boolean;
 }
 
-export function receiptOf(task: Task, nowMs: number, { state, result, requestId, mayBeAsked }: Ending): NewValue {
+export function receiptOf(task: Task, nowMs: number, { state, result, ids = [], mayBeAsked }: Ending): NewValue {
   const { attempts, resultSeconds } = task;
   const ttlSeconds = Math.max(resultSeconds || BRIEF_TTL_S, mayBeAsked ? Math.min(ttlOf(task, nowMs), MAX_TTL_S) : 0);
-  const marks = requestId ? addsOf(task).toSpliced(1, 0, markOf(requestId)).slice(0, MAX_ADDS) : addsOf(task);
+  const marks = addsOf(task)
+    .toSpliced(1, 0, ...ids.map(markOf))
+    .slice(0, MAX_ADDS);
   const head = Buffer.from(`done1 ${marks.join()} ${state} ${attempts} ${resultSeconds}\n`);
   return { bytes: result && resultSeconds > 0 ? Buffer.concat([head, result]) : head, ttlSeconds, holdSeconds: 0 };
 }

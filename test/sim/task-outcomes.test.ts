@@ -85,6 +85,7 @@ test('a repeated cancel leaves the next task alone, and clear empties only its q
   await run(cancel);
   expect(await run(ending('renew', task))).toMatchObject({ why: 'cancelled' });
   await run(adding('a'));
+  expect(await run(ending('done', task))).toMatchObject({ why: 'cancelled' });
   expect(await run(cancel)).toMatchObject({ kind: 'ok' });
   expect(await take()).toMatchObject({ id: 'a' });
   await site.result(Promise.all(times(120, (at) => nodes[0].core.jobs.run(adding(`t${at}`, { delayMs: at * 9 })))));

@@ -36,6 +36,7 @@ export const FAILURE_TEXTS: Readonly<Record<Exclude<Failure, 'error'>, string>> 
   time_limit: 'the attempt passed its time limit',
   result_too_large: `the work was done, but its result is too large: the limit is ${MAX_TASK_BYTES} bytes`,
   storage_full: 'the work was done, but the nodes had no room for its result',
+  postponed: 'the task was postponed beyond its TTL',
 };
 
 export function failure(
