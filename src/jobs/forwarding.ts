@@ -84,15 +84,15 @@ export class Forwarding {
 
   /** If no voter can coordinate, as during an upgrade, this node does. */
   async #askVoters(call: JobCall): Promise<JobOutcome> {
+    const feature = call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs');
     for (const { member, instance } of this.#coordinator.candidates) {
       if (member !== undefined && this.#clock.monotonicMs() < (this.#skipped.get(member) ?? 0)) continue;
-      if (member !== undefined && !supports(member, call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs')))
-        continue;
+      if (member !== undefined && !supports(member, feature)) continue;
       const outcome = await (member ? this.#ask(member, instance, call) : this.#coordinator.run(call));
       if (!ASK_NEXT.has(outcome.kind)) return outcome;
     }
     const outcome = await this.#coordinator.run(call);
-    return outcome.kind === 'declined' || outcome.kind === 'unsure' ? { kind: 'undecided', why: outcome.why } : outcome;
+    return asLast(outcome);
   }
 
   async #ask(member: Member, to: string, call: JobCall): Promise<JobOutcome> {
@@ -124,4 +124,8 @@ export class Forwarding {
     if (entry !== undefined) this.#gossip.writer.keep(entry);
     return Object.assign(outcome, { entry });
   }
+}
+
+function asLast(outcome: JobOutcome): JobOutcome {
+  return outcome.kind === 'declined' || outcome.kind === 'unsure' ? { kind: 'undecided', why: outcome.why } : outcome;
 }
