@@ -444,8 +444,9 @@ class Values(unittest.TestCase):
     def test_work_reports_a_block_once_even_after_another_error(self):
         down, block = repram.NotReachable("down"), repram.Busy("", 503, "this key is blocked for 60 min", True, 3600)
         errors = []
-        faults = [down] * 3 + [block] * 6 + [repram._errors.Ended()] * 3
-        with mock.patch("repram._work.TaskLease.take", side_effect=faults), mock.patch("repram._work.PAUSE", 0.001):
+        faults = [down] * 3 + [block] * 6 + [repram.BadUsage("ends the work")] * 3
+        takes = mock.patch("repram._work.TaskLease.take", side_effect=faults)
+        with takes, mock.patch("repram._work.PAUSE", 0.001), self.assertRaises(repram.BadUsage):
             connect(URLS[0]).queue("q").work(print, concurrency=3, on_error=lambda error, _: errors.append(error))
         self.assertEqual(errors.count(block), 1)
 

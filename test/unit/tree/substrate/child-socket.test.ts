@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import type { DecodedFrame } from '../../../../src/tree/frame.js';
 import { FRAME_BURST, FRAMES_PER_SECOND, MAX_HELLO_LENGTH } from '../../../../src/tree/substrate/child-socket.js';
 import { MALFORMED, UNSIGNED } from '../../../support/fake-link-substrate.js';
@@ -32,6 +33,7 @@ describe('hello', () => {
     expect(welcome?.depth).toBe(1);
     expect(welcome?.topology.map(({ id }) => id)).toEqual(['self', 'a', 'far']);
     expect(welcome?.extension).toEqual({
+      protocol: PROTOCOL,
       incarnation: SELF.incarnation,
       instance: SELF.instance,
       majority: true,
