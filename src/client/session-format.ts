@@ -74,14 +74,17 @@ export const OPERATIONS = {
   CANCEL: 23,
   CLEAR: 24,
   QUEUES: 25,
+  TURN: 26,
 } as const;
 
 /**
  * `FAILOVER` says that the client has other nodes to go to. From that call on, a node that is cut off from its cluster
  * sets `CUT_OFF_BIT` in the session's answers and ends its long polls early. Earlier releases treat it as `PLAIN`. The
  * modes can't be combined, because earlier releases would then ignore `QUORUM`.
+ *
+ * `IN_LINE` makes a change with `IF_ABSENT` fail while other claims wait for the key.
  */
-export const MODES = { PLAIN: 0, QUORUM: 1, FAILOVER: 2 } as const;
+export const MODES = { PLAIN: 0, QUORUM: 1, FAILOVER: 2, IN_LINE: 3 } as const;
 
 /** Added to an answer's status. See `MODES`. */
 export const CUT_OFF_BIT = 0x8000;

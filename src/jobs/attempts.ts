@@ -52,7 +52,9 @@ export class Attempts {
   }
 
   async #take(call: CallOf<'take'>, endMs: number): Promise<JobOutcome> {
+    let isNew = true;
     const step: Step = (task, nowMs) => {
+      isNew &&= task.leaseId !== call.leaseId;
       // A take is only repeated before its worker has started, so the time limit starts again too.
       const limitMs = nowMs + task.limitSeconds * 1000;
       if (isLeasedAs(call.leaseId, task, nowMs)) return leased({ ...task, limitMs }, call, nowMs);
@@ -65,7 +67,7 @@ export class Attempts {
       if (queue === undefined || task === undefined) return { kind: 'empty' };
       const outcome = await this.#keys.change({ queue: call.queue, id: task.id }, step, 'fenced');
       if (queue.tasks.get(task.id) === task) this.#correct(call.queue, task, outcome);
-      if (outcome.kind === 'changed') return { kind: 'leased', entry: outcome.entry };
+      if (outcome.kind === 'changed') return { kind: 'leased', isNew, entry: outcome.entry };
       if (outcome.kind !== 'kept' && !('isOneKey' in outcome)) return outcome;
     }
     return { kind: 'undecided', why: 'the coordinator is still catching up with this queue' };
@@ -114,8 +116,9 @@ export class Attempts {
     return (await this.#keys.saveMessage(call, task, call.data)) ? 'error' : 'no_message';
   }
 
-  postpone(call: Leased, delayMs: number): Promise<JobOutcome> {
-    return this.#asWorker(call, (task, nowMs) => {
+  postpone(call: Leased, delayMs: number, fence?: number): Promise<JobOutcome> {
+    return this.#asWorker(call, (task, nowMs, { version }) => {
+      if (fence !== undefined && fence !== version.ms) return 'keep';
       const failure = delayMs > 0 && nowMs + delayMs >= task.expiresAtMs ? 'postponed' : task.failure;
       return { ...returned(task, nowMs, delayMs), attempts: task.attempts - 1, failure };
     });

@@ -1,4 +1,7 @@
-import { type CallOf, type JobOutcome, MAX_CALLS, OVERLOADED } from './calls.js';
+import { type CallOf, type Increment, type JobOutcome, MAX_CALLS, OVERLOADED } from './calls.js';
+
+/** Never rejects. After `onStuck`, the key's next batch no longer waits for this one. */
+type Run = (call: CallOf<'increment'>, onStuck: () => void) => Promise<JobOutcome>;
 
 interface Waiting {
   readonly steps: CallOf<'increment'>['steps'];
@@ -10,13 +13,12 @@ interface Waiting {
  * batches its clients' increments, and the coordinator batches those batches.
  */
 export class Batches {
-  readonly #run: (call: CallOf<'increment'>) => Promise<JobOutcome>;
+  readonly #run: Run;
   /** The next batch of each key that has a running batch. Holds at most `MAX_CALLS` increments in all. */
   readonly #next = new Map<string, Waiting[]>();
   #steps = 0;
 
-  /** @param run never rejects */
-  constructor(run: (call: CallOf<'increment'>) => Promise<JobOutcome>) {
+  constructor(run: Run) {
     this.#run = run;
   }
 
@@ -34,17 +36,21 @@ export class Batches {
     this.#next.set(key, next);
     // Lets the other increments from the same message join the first batch.
     await undefined;
-    while (next.length > 0) {
-      const batch = next.splice(0);
-      const outcome = await this.#run({ kind: 'increment', key, steps: batch.flatMap(({ steps }) => steps) });
-      let end = 0;
-      for (const { steps, resolve } of batch) {
-        resolve(partOf(outcome, end, end + steps.length));
-        end += steps.length;
-      }
-      this.#steps -= end;
-    }
+    while (next.length > 0) await new Promise<void>((goOn) => void this.#decide(key, next.splice(0), goOn));
     this.#next.delete(key);
+  }
+
+  async #decide(key: string, batch: readonly Waiting[], goOn: () => void): Promise<void> {
+    const all: Increment[] = [];
+    for (const { steps } of batch) all.push(...steps);
+    const outcome = await this.#run({ kind: 'increment', key, steps: all }, goOn);
+    let end = 0;
+    for (const { steps, resolve } of batch) {
+      resolve(partOf(outcome, end, end + steps.length));
+      end += steps.length;
+    }
+    this.#steps -= end;
+    goOn();
   }
 }
 

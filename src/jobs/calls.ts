@@ -98,7 +98,8 @@ const CALLS = {
   done: { ...LEASED, data: optional(isData), failure: optional(oneOf(...FAILURES)) },
   /** `data` is the error's message. */
   retry: { ...LEASED, delayMs: isNatural, data: optional(isData) },
-  postpone: { ...LEASED, delayMs: isNatural },
+  /** With `fence`, the call does nothing if the task has been taken again, even under the same lease id. */
+  postpone: { ...LEASED, delayMs: isNatural, fence: optional(isNatural) },
   get: { queue: isQueueName, id: isTaskId, isAwaited: optional(isFlag) },
   cancel: { queue: isQueueName, id: isTaskId, requestId: isRandomId },
   clear: { queue: isQueueName, cursor: optional(isCursor) },
@@ -121,8 +122,8 @@ const OUTCOMES = {
   counted: { counts: listOf(COUNT), leftMs: isNatural },
   'not-a-number': {},
   added: { isNew: isFlag },
-  /** The task is in `entry`. */
-  leased: {},
+  /** The task is in `entry`. `isNew` is set if this very call started the lease. */
+  leased: { isNew: optional(isFlag) },
   empty: {},
   ok: { isSetAside: isFlag, state: optional(oneOf(...STATES)) },
   /**
@@ -185,6 +186,22 @@ export function featureFor(call: JobCall): Feature | undefined {
     (call.kind === 'done' && (call.data ?? call.failure)) ||
     (call.kind === 'retry' && call.data);
   return hasNewField || SINCE_OUTCOMES.has(call.kind) ? 'outcomes' : undefined;
+}
+
+/** What a node publishes about its first waiter. `by` is its instance. Without `sinceMs`, it has no waiter left. */
+const PLACE = {
+  line: (value: unknown): value is string => isText(value) && isClientKey(value.slice(1)),
+  by: isTaskId,
+  sinceMs: optional(isNatural),
+};
+export type Place = Fields<typeof PLACE>;
+
+export function isPlace(value: unknown): value is Place {
+  return fits(PLACE, value);
+}
+
+export function bytesOf(call: JobCall | JobOutcome): number {
+  return 'data' in call ? (call.data?.byteLength ?? 0) : 0;
 }
 
 export function isJobCall(call: JsonObject): call is JobCall {

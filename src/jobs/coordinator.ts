@@ -1,3 +1,4 @@
+import { majorityOf } from '../gossip/basics/majority.js';
 import { isReservedKey } from '../gossip/basics/reserved-keys.js';
 import type { Gossip } from '../gossip/gossip.js';
 import { isAvailableFor, type Member } from '../gossip/peers/member.js';
@@ -53,6 +54,8 @@ export class Coordinator {
   /** The running comparison, which all calls share. */
   #check: Promise<boolean> | undefined;
   #nextCheckMs = 0;
+  /** The monotonic time of the last call that read the index. */
+  #readMs = 0;
 
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store },
@@ -115,13 +118,22 @@ export class Coordinator {
   #takeOver(): Promise<void> {
     const place = this.candidates.findIndex(({ member }) => member === undefined);
     const situation = `${this.#gossip.voterTable.list?.number} ${place} ${this.#self.incarnation}`;
-    if (this.#takeover?.situation !== situation) this.#takeover = { situation, finished: this.#catchUp() };
+    // Calls reach a later voter only while their node avoids the first.
+    const isReturning = place !== 0 && this.#clock.monotonicMs() - this.#readMs > RECHECK_MS;
+    this.#readMs = this.#clock.monotonicMs();
+    if (isReturning || this.#takeover?.situation !== situation)
+      this.#takeover = { situation, finished: this.#catchUp() };
     return this.#takeover.finished;
   }
 
+  /** Every confirmed task is on a majority of the voters, so a silent one doesn't hold this up. */
   async #catchUp(): Promise<void> {
     const votes = this.#gossip.conditional.finishVotes(isReservedKey);
-    await within(this.#clock, Promise.all([votes, this.#compare('copy-all')]), TAKEOVER_MS);
+    let needed = majorityOf(this.#gossip.voterTable.list?.voters.length ?? 1);
+    const copied = new Promise<unknown>((resolve) => {
+      void this.#compare('copy-all', () => --needed === 0 && resolve(true)).then(resolve);
+    });
+    await within(this.#clock, Promise.all([votes, copied]), TAKEOVER_MS);
   }
 
   /** Whether this node has every task. A full node often does: it may be alone, or the others may be just as full. */
@@ -135,16 +147,19 @@ export class Coordinator {
   }
 
   /** Copies from the other running voters. Returns whether this node is now known to have all their tasks. */
-  async #compare(mode: 'copy-all' | 'stop-if-lacking'): Promise<boolean> {
+  async #compare(mode: 'copy-all' | 'stop-if-lacking', onCopied?: () => void): Promise<boolean> {
     const stop = new AbortController();
     let lacksTasks = false;
     const onUnheld = ({ key, bytes }: HeldKey): void => {
       lacksTasks ||= isReservedKey(key) && bytes > HEAD_BYTES;
       if (lacksTasks && mode === 'stop-if-lacking') stop.abort();
     };
-    const copies = this.candidates.map(
-      ({ member, instance }) => !member || this.#gossip.repair.takeFrom(member, instance, stop.signal, onUnheld),
-    );
+    const copies = this.candidates.map(async ({ member, instance }) => {
+      const isCopied = !member || (await this.#gossip.repair.takeFrom(member, instance, stop.signal, onUnheld));
+      this.#index.lacksTasks ||= lacksTasks;
+      if (isCopied) onCopied?.();
+      return isCopied;
+    });
     const isFinished = (await within(this.#clock, Promise.all(copies), TAKEOVER_MS))?.every(Boolean) ?? false;
     stop.abort();
     if (isFinished || lacksTasks) this.#index.lacksTasks = lacksTasks;

@@ -1,18 +1,20 @@
 import type { Gossip } from '../gossip/gossip.js';
 import { type Member, supports } from '../gossip/peers/member.js';
-import type { Clock, Ports } from '../gossip/ports/ports.js';
-import { backoffMs } from '../gossip/ports/timers.js';
+import type { Self } from '../gossip/peers/self.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
+import type { Ports } from '../gossip/ports/ports.js';
+import type { Store } from '../gossip/ports/store.js';
+import { backoffMs, within } from '../gossip/ports/timers.js';
 import type { Uplink } from '../gossip/ports/uplink.js';
-import type { ReplicaReply } from '../gossip/wire/requests.js';
-import { VOTE_TIMEOUT_MS } from '../gossip/wire/votes.js';
-import { featureFor, isJobOutcome, type JobCall, type JobOutcome, UNKNOWN } from './calls.js';
+import { decodeOutcomes } from './call-batch.js';
+import { type CallOf, featureFor, type JobCall, type JobOutcome, UNKNOWN } from './calls.js';
 import type { Coordinator } from './coordinator.js';
+import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js';
+import { nameOfTask } from './task.js';
 
-/** A coordinator that has declined or failed is skipped for this long. By then the failure detector has an opinion. */
-const SKIPPED_MS = 2000;
-/** A coordinator has failed once this many requests for one call got no answer. */
-const MAX_FAILURES = 2;
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
+/** A counter is shared if another node has written it within this time. */
+const SHARED_MS = 250;
 
 /** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */
 const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
@@ -38,92 +40,129 @@ const WITHOUT_REPLY = {
   unknown: UNKNOWN,
 } as const;
 
+type ForwardingPorts = Pick<Ports, 'rng'> & { readonly clock: ClusterClock; readonly store: Store };
+
+/** One call on its way through the coordinators. */
+interface Journey {
+  readonly call: JobCall;
+  readonly onSilence: (() => void) | undefined;
+  /** What a coordinator that has fallen silent may still answer. */
+  late: Promise<JobOutcome> | undefined;
+}
+
 /**
  * Brings a call to the coordinator, or to the parent if this node is attached. If that node declines, the next one is
- * asked. A call on a queue is also repeated after an unknown outcome, but an increment never is.
+ * asked. A call on a queue is also repeated after silence or an unknown outcome, but an increment never is.
  */
 export class Forwarding {
-  readonly #ports: Pick<Ports, 'clock' | 'rng'>;
-  readonly #clock: Clock;
+  readonly #ports: ForwardingPorts;
+  readonly #self: Self;
   readonly #gossip: Gossip;
   readonly #coordinator: Coordinator;
-  readonly #timeoutMs: number;
-  /** Until when each member is skipped, in monotonic time. */
-  readonly #skipped = new WeakMap<Member, number>();
-  /** The serials of the open requests, lowest first. Bounded by the number of calls. */
-  readonly #open = new Set<number>();
-  #serials = 0;
+  readonly #parts: LinkParts;
+  readonly #links = new WeakMap<Member, CoordinatorLink>();
 
-  constructor(ports: Pick<Ports, 'clock' | 'rng'>, gossip: Gossip, coordinator: Coordinator, timeoutMs: number) {
+  constructor(ports: ForwardingPorts, self: Self, gossip: Gossip, coordinator: Coordinator, timeoutMs: number) {
     this.#ports = ports;
-    this.#clock = ports.clock;
+    this.#self = self;
     this.#gossip = gossip;
     this.#coordinator = coordinator;
-    this.#timeoutMs = timeoutMs;
+    const probe = { kind: 'renew', queue: '_', id: self.instance, leaseId: '_'.repeat(16), leaseSeconds: 1 } as const;
+    this.#parts = { clock: ports.clock, client: gossip.replicaClient, timeoutMs, probe, serials: 0 };
   }
 
-  /** Never rejects. */
-  async send(call: JobCall): Promise<JobOutcome> {
-    const deadlineMs = this.#clock.monotonicMs() + this.#timeoutMs;
+  /**
+   * Never rejects.
+   *
+   * @param onSilence called if an increment has to wait for a coordinator that has fallen silent
+   */
+  async send(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
+    const { clock, rng } = this.#ports;
+    const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
+    const journey: Journey = { call, onSilence, late: undefined };
     let mayHaveRun = false;
     for (let attempt = 0; ; attempt++) {
       const { uplink } = this.#gossip;
-      const outcome = await (uplink ? this.#askParent(uplink, call) : this.#askVoters(call));
+      const outcome = await (uplink ? this.#askParent(uplink, call) : this.#askVoters(journey));
       const mayRetry = outcome.kind === 'declined' || (outcome.kind === 'unknown' && call.kind !== 'increment');
-      if (!mayRetry || this.#clock.monotonicMs() >= deadlineMs)
-        return mayHaveRun && UNCHANGED.has(outcome.kind) ? UNKNOWN : outcome;
+      if (!mayRetry || clock.monotonicMs() >= deadlineMs)
+        return mayHaveRun && UNCHANGED.has(outcome.kind) ? this.#lateOutcome(journey) : outcome;
       mayHaveRun ||= outcome.kind === 'unknown' && call.kind !== 'get';
-      await this.#clock.sleep(backoffMs(this.#ports.rng, attempt, PAUSE));
+      await clock.sleep(backoffMs(rng, attempt, PAUSE));
     }
+  }
+
+  /** A coordinator that was only slow may have done what the next one found nothing to do for. */
+  async #lateOutcome({ late }: Journey): Promise<JobOutcome> {
+    const outcome = late && (await within(this.#ports.clock, late, REPLY_MS));
+    return outcome?.kind === 'ok' ? outcome : UNKNOWN;
   }
 
   async #askParent(uplink: Uplink, call: JobCall): Promise<JobOutcome> {
     const reply = await uplink.job({ op: 'job', call }, featureFor(call));
-    return typeof reply === 'string' ? WITHOUT_REPLY[reply] : this.#outcomeIn(reply);
+    if (typeof reply === 'string') return WITHOUT_REPLY[reply];
+    const [outcome] = decodeOutcomes(reply);
+    return typeof outcome === 'object' ? this.#kept(outcome) : UNKNOWN;
   }
 
   /** If no voter can coordinate, as during an upgrade, this node does. */
-  async #askVoters(call: JobCall): Promise<JobOutcome> {
-    const feature = call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs');
-    for (const { member, instance } of this.#coordinator.candidates) {
-      if (member !== undefined && this.#clock.monotonicMs() < (this.#skipped.get(member) ?? 0)) continue;
-      if (member !== undefined && !supports(member, feature)) continue;
-      const outcome = await (member ? this.#ask(member, instance, call) : this.#coordinator.run(call));
-      if (!ASK_NEXT.has(outcome.kind)) return outcome;
+  async #askVoters(journey: Journey): Promise<JobOutcome> {
+    const { call } = journey;
+    const { candidates } = this.#coordinator;
+    const own = call.kind === 'increment' && !this.#isShared(call) && candidates.find(({ member }) => !member);
+    for (const { member, instance } of own ? [own, ...candidates] : candidates) {
+      const asked = member ? this.#ask(member, instance, journey) : this.#coordinator.run(call);
+      const outcome = asked && (await asked);
+      if (outcome && !ASK_NEXT.has(outcome.kind)) return outcome;
     }
-    const outcome = await this.#coordinator.run(call);
-    return asLast(outcome);
+    return asLast(await this.#coordinator.run(call));
   }
 
-  async #ask(member: Member, to: string, call: JobCall): Promise<JobOutcome> {
-    const serial = ++this.#serials;
-    this.#open.add(serial);
-    const outcome = await this.#poll(member, to, call, serial);
-    this.#open.delete(serial);
-    if (outcome === undefined || outcome.kind === 'declined')
-      this.#skipped.set(member, this.#clock.monotonicMs() + SKIPPED_MS);
-    return outcome ?? UNKNOWN;
+  /** A voter needs no coordinator for a counter that nobody else is using. */
+  #isShared({ key }: CallOf<'increment'>): boolean {
+    const version = this.#ports.store.lastVersion(key);
+    return (
+      version !== undefined && version.origin !== this.#self.id && this.#ports.clock.sinceMs(version.ms) < SHARED_MS
+    );
   }
 
-  /** Repeats the request until it has an outcome. Returns `undefined` if the member stops answering. */
-  async #poll(member: Member, to: string, call: JobCall, serial: number): Promise<JobOutcome | undefined> {
-    const deadlineMs = this.#clock.monotonicMs() + this.#timeoutMs + VOTE_TIMEOUT_MS;
-    for (let failures = 0; failures < MAX_FAILURES && this.#clock.monotonicMs() < deadlineMs; ) {
-      const [oldest = serial] = this.#open;
-      const question = { op: 'job', call, ticket: { to, serial, oldest } } as const;
-      const result = await this.#gossip.replicaClient.ask<'job'>(member, question, VOTE_TIMEOUT_MS);
-      if (result.kind !== 'ok' || result.answer.instance !== to) failures++;
-      else if (result.answer.outcome !== undefined) return this.#outcomeIn(result.answer);
-    }
-    return undefined;
+  /** Returns `undefined` if the member is avoided or too old for the call. */
+  #ask(member: Member, instance: string, journey: Journey): Promise<JobOutcome> | undefined {
+    const { call, onSilence } = journey;
+    const link = this.#linkTo(member, instance);
+    if (!supports(member, call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs')) || !link.check())
+      return undefined;
+    if (call.kind === 'increment') return link.ask(call, onSilence).then(this.#kept);
+    return new Promise((resolve) => {
+      const asked: Promise<JobOutcome> = link.ask(call, () => {
+        journey.late = asked;
+        if (call.kind === 'take') void asked.then((outcome) => this.#giveBack(call, outcome));
+        resolve(UNKNOWN);
+      });
+      void asked.then((outcome) => resolve(this.#kept(outcome)));
+    });
   }
 
-  /** Also stores what the call wrote, so that the client's next read on this node sees it. */
-  #outcomeIn({ outcome, entry }: ReplicaReply<'job'>): JobOutcome {
-    if (outcome === undefined || !isJobOutcome(outcome)) return UNKNOWN;
-    if (entry !== undefined) this.#gossip.writer.keep(entry);
-    return Object.assign(outcome, { entry });
+  /** Returns a task that arrived too late for its take. The fence protects a lease that a repeated take has picked up. */
+  #giveBack({ leaseId }: CallOf<'take'>, outcome: JobOutcome): void {
+    const { entry } = outcome;
+    const name = outcome.kind === 'leased' && outcome.isNew && entry && nameOfTask(entry.key);
+    if (name) void this.send({ kind: 'postpone', ...name, leaseId, delayMs: 0, fence: entry.version.ms });
   }
+
+  #linkTo(member: Member, instance: string): CoordinatorLink {
+    const known = this.#links.get(member);
+    if (known?.instance === instance) return known;
+    const link = new CoordinatorLink(this.#parts, member, instance);
+    this.#links.set(member, link);
+    return link;
+  }
+
+  /** Stores what the call wrote, so that the client's next read on this node sees it. */
+  readonly #kept = (outcome: JobOutcome): JobOutcome => {
+    if (outcome.entry !== undefined) this.#gossip.writer.keep(outcome.entry);
+    return outcome;
+  };
 }
 
 function asLast(outcome: JobOutcome): JobOutcome {

@@ -3,25 +3,28 @@ import type { Self } from '../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../gossip/peers/sender.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Ports } from '../gossip/ports/ports.js';
-import type { Store, StoreObserver } from '../gossip/ports/store.js';
+import type { StoreObserver } from '../gossip/ports/store.js';
 import { within } from '../gossip/ports/timers.js';
 import { PendingValues } from '../gossip/replication/writes/writer.js';
+import type { JsonObject } from '../gossip/wire/fields.js';
 import type { ReplicaReply, ReplicaRequest } from '../gossip/wire/requests.js';
 import { VOTE_TIMEOUT_MS } from '../gossip/wire/votes.js';
 import { Batches } from './batches.js';
-import { isJobCall, type JobCall, type JobOutcome, MAX_CALLS, OVERLOADED } from './calls.js';
+import { decodeCalls, encodeOutcomes } from './call-batch.js';
+import { bytesOf, isJobCall, isPlace, type JobCall, type JobOutcome, MAX_CALLS, OVERLOADED, UNKNOWN } from './calls.js';
+import { ClaimTurns, type TurnPorts } from './claim-turns.js';
 import { Coordinator } from './coordinator.js';
+import { REPLY_MS, SINGLE_REPLY_MS } from './coordinator-link.js';
 import { Forwarding } from './forwarding.js';
 import { Gate } from './gate.js';
+import { Lines } from './lines.js';
 import { Outcomes } from './outcomes.js';
+import { Places } from './places.js';
 import { Queues } from './queues.js';
 import { Takes } from './takes.js';
 import { type IndexedStore, TaskIndex } from './task-index.js';
 import { TaskKeys } from './task-keys.js';
 import { Tickets } from './tickets.js';
-
-/** A member gets a reply after this long even if its call is still running. Peers take a slow connection for broken. */
-const REPLY_MS = 250;
 
 const UNSUPPORTED: JobOutcome = { kind: 'declined', why: "another node doesn't support this call; upgrade all nodes" };
 
@@ -36,37 +39,49 @@ const HARMFUL_IF_LATE: ReadonlySet<JobCall['kind']> = new Set([
 ]);
 const THAWING: JobOutcome = { kind: 'declined', why: 'the node has just resumed after a pause; try again' };
 
-/** The calls that may come in any number. */
-const GATED: readonly JobCall['kind'][] = ['add', 'take', 'get', 'cancel'];
+/** The calls that may come in any number, and how many of each run at once. */
+const GATED = { add: 128, take: 128, get: 128, cancel: 128, increment: 512 } as const;
+
+interface JobsOptions {
+  readonly writeTimeoutMs: number;
+  readonly maxTtlSeconds: number;
+  /** The failure detector's timeout, which says how distant the nodes may be. */
+  readonly pingTimeoutMs: number;
+  readonly hasChildren: () => boolean;
+}
 
 export interface JobsPorts extends Ports {
   readonly clock: ClusterClock;
-  readonly store: Store & IndexedStore & { observeReserved(observer: StoreObserver): void };
+  readonly store: TurnPorts['store'] & IndexedStore & { observeReserved(observer: StoreObserver): void };
   readonly standstill?: { readonly isThawing: boolean };
 }
 
 /**
  * The entry point to counters and queues. A counter is a key, and so is each task. `Forwarding` brings a call to the
- * `Coordinator`, where `Counters` and `Queues` turn it into a conditional write.
+ * `Coordinator`, where `Counters` and `Queues` turn it into a conditional write. Workers and claims wait in `Lines`.
  */
 export class Jobs {
   readonly index: TaskIndex;
   /** Runs the takes that may wait. */
   readonly takes: Takes;
   readonly outcomes: Outcomes;
+  readonly turns: ClaimTurns;
   readonly queues: Pick<Queues, 'listed'>;
   readonly #clock: ClusterClock;
   readonly #standstill: JobsPorts['standstill'];
   readonly #coordinator: Coordinator;
   readonly #forwarding: Forwarding;
   readonly #increments: Batches;
+  readonly #places: Places;
+  readonly #lines: Lines;
   readonly #tickets: Tickets;
   readonly #values: PendingValues;
   /** The other calls never wait behind these, so that no lease is lost to a burst. */
   readonly #gates: Partial<Record<JobCall['kind'], Gate>>;
   #running = 0;
 
-  constructor(ports: JobsPorts, self: Self, gossip: Gossip, writeTimeoutMs: number, maxTtlSeconds: number) {
+  constructor(ports: JobsPorts, self: Self, gossip: Gossip, options: JobsOptions) {
+    const { writeTimeoutMs, maxTtlSeconds, pingTimeoutMs, hasChildren } = options;
     const timeoutMs = writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#clock = ports.clock;
     this.#standstill = ports.standstill;
@@ -74,34 +89,49 @@ export class Jobs {
     const queues = new Queues(ports.clock, new TaskKeys(ports, gossip.conditional, maxTtlSeconds), this.index);
     this.queues = queues;
     this.#coordinator = new Coordinator(ports, self, gossip, this.index, queues);
-    this.#forwarding = new Forwarding(ports, gossip, this.#coordinator, timeoutMs);
-    this.#increments = new Batches((call) => this.#forwarding.send(call));
+    this.#forwarding = new Forwarding(ports, self, gossip, this.#coordinator, timeoutMs);
+    this.#increments = new Batches((call, onStuck) => this.#send(call, onStuck));
     this.#tickets = new Tickets(ports.clock, self.instance);
     this.#values = new PendingValues(ports);
-    this.#gates = Object.fromEntries(GATED.map((kind) => [kind, new Gate(ports.clock, timeoutMs)]));
-    this.takes = new Takes(ports.clock, this.index, (call) => this.run(call));
+    this.#gates = Object.fromEntries(
+      Object.entries(GATED).map(([kind, most]) => [kind, new Gate(ports.clock, timeoutMs, most)]),
+    );
+    this.#places = new Places(ports, self, gossip, hasChildren);
+    this.#lines = new Lines({
+      clock: ports.clock,
+      places: this.#places,
+      instance: self.instance,
+      patienceMs: pingTimeoutMs / 10,
+    });
+    this.turns = new ClaimTurns(ports, gossip, this.#lines);
+    this.takes = new Takes(ports.clock, this.index, this.#lines, (call) => this.run(call));
     this.outcomes = new Outcomes(ports.clock, this.index, (call) => this.run(call));
-    ports.store.observeReserved(this.index);
-    ports.store.observeReserved(this.outcomes);
+    for (const observer of [this.index, this.outcomes, this.#places]) ports.store.observeReserved(observer);
     gossip.replica.onJob = (request, isAttached) => this.#receive(request, isAttached);
   }
 
   /** Runs a call of a client or an attached node. Never rejects. */
-  async run(call: JobCall): Promise<JobOutcome> {
-    if (HARMFUL_IF_LATE.has(call.kind) && this.#standstill?.isThawing) return THAWING;
+  run(call: JobCall): Promise<JobOutcome> {
+    if (HARMFUL_IF_LATE.has(call.kind) && this.#standstill?.isThawing) return Promise.resolve(THAWING);
     if (call.kind === 'increment') return this.#increments.add(call);
-    if (call.kind === 'release') await this.takes.end(call.leaseId);
-    const send = (): Promise<JobOutcome> => this.#forwarding.send(call);
-    return this.#limited(call, () => this.#gates[call.kind]?.pass(bytesOf(call), send) ?? send());
+    const run = (): Promise<JobOutcome> => this.#limited(call, () => this.#send(call));
+    return call.kind === 'release' ? this.takes.end(call.leaseId).then(run) : run();
   }
 
   stop(): void {
     this.#tickets.stop();
+    this.#lines.stop();
   }
 
+  #send(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
+    const send = (): Promise<JobOutcome> => this.#forwarding.send(call, onSilence);
+    return this.#gates[call.kind]?.pass(bytesOf(call), send) ?? send();
+  }
+
+  /** A flood of new work leaves room for the calls of workers that have a lease. */
   async #limited(call: JobCall, run: () => Promise<JobOutcome>): Promise<JobOutcome> {
-    const bytes = bytesOf(call);
-    if (this.#running >= MAX_CALLS || !this.#values.take(bytes, bytes)) return OVERLOADED;
+    const [bytes, most] = [bytesOf(call), call.kind in GATED ? MAX_CALLS : 2 * MAX_CALLS];
+    if (this.#running >= most || (bytes > 0 && !this.#values.take(bytes, bytes))) return OVERLOADED;
     this.#running++;
     const outcome = await run();
     this.#running--;
@@ -111,19 +141,32 @@ export class Jobs {
 
   async #receive(request: ReplicaRequest<'job'>, isAttached: boolean): Promise<ReplicaReply<'job'>> {
     const { call, ticket, instance, clusterMs = 0 } = request;
-    if (!isJobCall(call)) return replyOf(UNSUPPORTED);
-    if (isAttached) return replyOf(await this.run(call));
+    if (isAttached) return this.#receiveOfAttached(call);
     if (ticket === undefined || instance === undefined) return replyOf(UNSUPPORTED);
     // The sender of an old request may have moved on to another coordinator. If it hasn't, it asks again.
     if (this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'job' };
-    const run = (): Promise<JobOutcome> => this.#limited(call, () => this.#coordinator.run(call));
-    const outcome = await within(this.#clock, this.#tickets.once(instance, ticket, run), REPLY_MS);
-    return outcome === undefined ? { op: 'job' } : replyOf(outcome);
+    const [rows, { to, oldest }] = [decodeCalls(call), ticket];
+    const outcomes: (JobOutcome | undefined)[] = [];
+    const running = (rows ?? [{ serial: ticket.serial, call }]).map(async ({ serial, call: each }, at) => {
+      outcomes[at] = undefined;
+      outcomes[at] = await this.#tickets.once(instance, { to, serial, oldest }, () => this.#coordinate(each));
+    });
+    await within(this.#clock, Promise.all(running), rows ? REPLY_MS : SINGLE_REPLY_MS);
+    if (rows !== undefined) return encodeOutcomes(outcomes);
+    return outcomes[0] === undefined ? { op: 'job' } : replyOf(outcomes[0]);
   }
-}
 
-function bytesOf(call: JobCall): number {
-  return 'data' in call ? (call.data?.byteLength ?? 0) : 0;
+  async #receiveOfAttached(call: JsonObject): Promise<ReplicaReply<'job'>> {
+    if (isJobCall(call)) return replyOf(await this.run(call));
+    if (!isPlace(call)) return replyOf(UNSUPPORTED);
+    this.#places.publish(call);
+    return { op: 'job' };
+  }
+
+  #coordinate(call: JsonObject | undefined): Promise<JobOutcome> {
+    if (call === undefined || !isJobCall(call)) return Promise.resolve(call ? UNSUPPORTED : UNKNOWN);
+    return this.#limited(call, () => this.#coordinator.run(call));
+  }
 }
 
 function replyOf({ entry, ...outcome }: JobOutcome): ReplicaReply<'job'> {

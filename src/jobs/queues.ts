@@ -53,7 +53,7 @@ export class Queues {
       case 'retry':
         return this.#attempts.retry(call);
       case 'postpone':
-        return this.#attempts.postpone(call, call.delayMs);
+        return this.#attempts.postpone(call, call.delayMs, call.fence);
       case 'release':
         return this.#attempts.release(call);
       case 'restore':

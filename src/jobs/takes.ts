@@ -1,13 +1,12 @@
-import type { Clock, Timer } from '../gossip/ports/ports.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { ceilingMs } from '../gossip/ports/timers.js';
 import type { CallOf, JobOutcome } from './calls.js';
+import type { Lines, Spot, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
 import type { TaskIndex } from './task-index.js';
 
 /** The pause after the coordinator had no task although this node's index shows one. Any change ends the pause. */
 const PAUSE = { baseMs: 10, capMs: 1000 } as const;
-/** How often a line checks whether the index has become partial. One worker then keeps asking the coordinator. */
-const CHECK_MS = 1000;
 
 export interface Taken {
   readonly outcome: JobOutcome;
@@ -15,64 +14,70 @@ export interface Taken {
   readonly waitedMs: number;
 }
 
-type Take = Waiting<Taken>;
-
 interface Worker {
-  readonly call: CallOf<'take'>;
-  readonly sinceMs: number;
-  readonly resolve: (taken: Taken) => void;
   mayWait: boolean;
+  wake: (() => void) | undefined;
 }
 
-/** The takes of one queue on this node. */
-interface Line {
-  readonly queue: string;
-  /** The workers that wait for a task, longest first. */
-  readonly idle: Set<Worker>;
-  /** The number of workers that are asking the coordinator. */
-  asking: number;
+/** A queue that has waiting takes on this node. */
+interface Watched {
+  workers: number;
   /** Counts the changes of the queue. */
   changes: number;
   /** The number of empty answers since the last change. */
   misses: number;
-  /** No idle worker asks before this local time. */
+  /** No waiting take asks before this local time. */
   pausedMs: number;
-  isWakeDue: boolean;
-  timer: Timer | undefined;
 }
 
 /**
- * Lets this node's clients wait for tasks. A take asks the coordinator once. If the queue is empty, it sends nothing
- * more until this node's own index shows a task. Each waiting task then wakes one worker.
+ * Lets this node's clients wait for tasks. A take asks the coordinator once. If the queue is empty, it joins the queue's
+ * line, and asks again when this node's index shows a task and its turn has come.
  */
 export class Takes {
-  readonly #clock: Clock;
+  readonly #clock: ClusterClock;
   readonly #index: TaskIndex;
+  readonly #lines: Lines;
   readonly #send: (call: CallOf<'take'>) => Promise<JobOutcome>;
   /** Both maps are bounded by the number of takes, which the callers limit. */
-  readonly #lines = new Map<string, Line>();
-  readonly #byLease = new Map<string, Take>();
+  readonly #watched = new Map<string, Watched>();
+  readonly #byLease = new Map<string, Waiting<Taken>>();
 
-  constructor(clock: Clock, index: TaskIndex, send: (call: CallOf<'take'>) => Promise<JobOutcome>) {
+  constructor(
+    clock: ClusterClock,
+    index: TaskIndex,
+    lines: Lines,
+    send: (call: CallOf<'take'>) => Promise<JobOutcome>,
+  ) {
     this.#clock = clock;
     this.#index = index;
+    this.#lines = lines;
     this.#send = send;
     index.onChange = (queue) => this.#changed(queue);
   }
 
-  /** Starts a take that waits until it gets a task, fails or is stopped. It replaces a take with the same lease id. */
-  begin(call: CallOf<'take'>): Take {
-    const { queue, leaseId } = call;
+  /**
+   * Starts a take that waits until it gets a task, fails or is stopped. It replaces a take with the same lease id.
+   *
+   * @param mayWait called if the queue is empty
+   */
+  begin(call: CallOf<'take'>, mayWait: () => boolean = () => true): Waiting<Taken> {
+    const { leaseId } = call;
     this.#byLease.get(leaseId)?.stopWaiting();
-    const line = this.#lineOf(queue);
-    let worker: Worker;
-    const result = new Promise<Taken>((resolve) => {
-      worker = { call, sinceMs: this.#clock.monotonicMs(), resolve, mayWait: true };
-      void this.#ask(line, worker);
-    });
-    const take = { result, stopWaiting: () => this.#stop(line, worker) };
+    const [worker, startMs]: [Worker, number] = [{ mayWait: true, wake: undefined }, this.#clock.monotonicMs()];
+    const run = async (): Promise<Taken> => {
+      const outcome = await this.#send(call);
+      const waits = outcome.kind === 'empty' && worker.mayWait && mayWait();
+      const taken = waits ? await this.#wait(call, worker, startMs) : { outcome, waitedMs: 0 };
+      if (this.#byLease.get(leaseId) === take) this.#byLease.delete(leaseId);
+      return taken;
+    };
+    const stopWaiting = (): void => {
+      worker.mayWait = false;
+      worker.wake?.();
+    };
+    const take = { result: run(), stopWaiting };
     this.#byLease.set(leaseId, take);
-    void result.then(() => this.#byLease.get(leaseId) === take && this.#byLease.delete(leaseId));
     return take;
   }
 
@@ -83,78 +88,52 @@ export class Takes {
     await take?.result;
   }
 
-  #lineOf(queue: string): Line {
-    let line = this.#lines.get(queue);
-    line ??= {
-      queue,
-      idle: new Set(),
-      asking: 0,
-      changes: 0,
-      misses: 0,
-      pausedMs: 0,
-      isWakeDue: false,
-      timer: undefined,
+  async #wait(call: CallOf<'take'>, worker: Worker, startMs: number): Promise<Taken> {
+    const watched = this.#watched.get(call.queue) ?? { workers: 0, changes: 0, misses: 0, pausedMs: 0 };
+    if (watched.workers++ === 0) this.#watched.set(call.queue, watched);
+    const spot = this.#join(call, worker, watched);
+    let taken: Taken = { outcome: { kind: 'empty' }, waitedMs: 0 };
+    while (taken.outcome.kind === 'empty' && worker.mayWait) {
+      spot.waitAgain();
+      await new Promise<void>((wake) => {
+        worker.wake = wake;
+      });
+      if (!worker.mayWait) break;
+      const [{ changes }, waitedMs] = [watched, Math.floor(this.#clock.monotonicMs() - startMs)];
+      taken = { outcome: await this.#send(call), waitedMs };
+      if (taken.outcome.kind !== 'leased' && watched.changes === changes)
+        watched.pausedMs = this.#clock.nowMs() + ceilingMs(watched.misses++, PAUSE);
+    }
+    spot.leave();
+    if (--watched.workers === 0) this.#watched.delete(call.queue);
+    return taken;
+  }
+
+  /** If this node may lack tasks, one worker keeps asking the coordinator. */
+  #join({ queue, leaseId }: CallOf<'take'>, worker: Worker, watched: Watched): Spot {
+    const supply = (): Supply => {
+      if (this.#clock.nowMs() < watched.pausedMs) return { count: 0, nextMs: watched.pausedMs };
+      const tasks = this.#index.queue(queue);
+      return { count: Math.max(tasks?.waiting ?? 0, Number(this.#index.isPartial)), nextMs: tasks?.nextDueMs };
     };
-    this.#lines.set(queue, line);
-    return line;
-  }
-
-  #stop(line: Line, worker: Worker): void {
-    worker.mayWait = false;
-    if (!line.idle.delete(worker)) return;
-    worker.resolve({ outcome: { kind: 'empty' }, waitedMs: 0 });
-    this.#wakeSoon(line);
-  }
-
-  async #ask(line: Line, worker: Worker): Promise<void> {
-    const { changes } = line;
-    const waitedMs = Math.floor(this.#clock.monotonicMs() - worker.sinceMs);
-    line.asking++;
-    const outcome = await this.#send(worker.call);
-    line.asking--;
-    if (outcome.kind === 'empty' && worker.mayWait) line.idle.add(worker);
-    else worker.resolve({ outcome, waitedMs });
-    const isMiss = outcome.kind !== 'leased' && line.changes === changes && this.#expectedIn(line) > 0;
-    if (isMiss) line.pausedMs = this.#clock.nowMs() + ceilingMs(line.misses++, PAUSE);
-    this.#wakeSoon(line);
+    const call = (): boolean => {
+      const hasTask = this.#index.isPartial || this.#index.queue(queue)?.firstFor(leaseId) !== undefined;
+      if (hasTask) worker.wake?.();
+      return hasTask;
+    };
+    return this.#lines.join(lineOf(queue), supply, { sinceMs: this.#clock.clusterMs(), call });
   }
 
   #changed(queue: string): void {
-    const line = this.#lines.get(queue);
-    if (line === undefined) return;
-    line.changes++;
-    line.misses = 0;
-    line.pausedMs = 0;
-    this.#wakeSoon(line);
+    const watched = this.#watched.get(queue);
+    if (watched === undefined) return;
+    watched.changes++;
+    watched.misses = 0;
+    watched.pausedMs = 0;
+    this.#lines.get(lineOf(queue))?.changed();
   }
+}
 
-  #wakeSoon(line: Line): void {
-    if (line.isWakeDue) return;
-    line.isWakeDue = true;
-    void Promise.resolve().then(() => this.#wake(line));
-  }
-
-  #wake(line: Line): void {
-    line.isWakeDue = false;
-    line.timer?.cancel();
-    if (line.idle.size + line.asking === 0) this.#lines.delete(line.queue);
-    const nowMs = this.#clock.nowMs();
-    const isPaused = nowMs < line.pausedMs;
-    const nextMs = isPaused ? line.pausedMs : this.#index.queue(line.queue)?.nextDueMs;
-    const wanted = isPaused ? 0 : this.#expectedIn(line);
-    for (const worker of line.idle) {
-      if (line.asking >= wanted) break;
-      if (!this.#index.isPartial && !this.#index.queue(line.queue)?.firstFor(worker.call.leaseId)) continue;
-      line.idle.delete(worker);
-      void this.#ask(line, worker);
-    }
-    if (line.idle.size === 0) return;
-    const ms = nextMs === undefined ? CHECK_MS : Math.min(nextMs - nowMs, CHECK_MS);
-    line.timer = this.#clock.setTimer(ms, () => this.#wakeSoon(line));
-  }
-
-  /** Returns how many tasks the coordinator may have. */
-  #expectedIn({ queue }: Line): number {
-    return Math.max(this.#index.queue(queue)?.waiting ?? 0, this.#index.isPartial ? 1 : 0);
-  }
+function lineOf(queue: string): string {
+  return `q${queue}`;
 }

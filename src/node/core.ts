@@ -139,7 +139,12 @@ function buildDataPlane(
     },
     transport,
     gossip,
-    jobs: new Jobs({ ...ports, store }, self, gossip, config.writeTimeoutMs, ttl.maxSeconds),
+    jobs: new Jobs({ ...ports, store }, self, gossip, {
+      writeTimeoutMs: config.writeTimeoutMs,
+      maxTtlSeconds: ttl.maxSeconds,
+      pingTimeoutMs: timing.timeoutMs,
+      hasChildren: () => tree.substrate.children.length > 0,
+    }),
     serving: gossip.serving,
     search,
     seeds,

@@ -4,6 +4,9 @@
  */
 export const RESERVED_PREFIX = '\u{10ffff}queue/';
 
+/** Nodes publish their places in waiting lines under this prefix. No queue's name starts with `!`. */
+export const PLACE_PREFIX: string = `${RESERVED_PREFIX}!`;
+
 export function isReservedKey(key: string): boolean {
   return key.startsWith(RESERVED_PREFIX);
 }

@@ -76,6 +76,8 @@ export interface Store {
    * short or empty, and has a cursor to continue from.
    */
   keys(query: KeyQuery): KeyPage;
+  /** Counts the values whose keys start with the prefix, which may be reserved. */
+  countValues(prefix: string): number;
   /** Size in bytes of the largest value that still fits, for any key. */
   readonly capacity: number;
   /** Counts heap that is used outside the store towards the storage cap. A negative number gives it back. */

@@ -12,6 +12,9 @@ export interface Condition {
 /** Holds only if the key has no value. */
 export const IF_ABSENT: Condition = { ifNoneMatch: '*' };
 
+/** Like `IF_ABSENT`, but the client's node also rejects the write while other claims wait for the key. */
+export const IF_FIRST_IN_LINE: Condition = { ifNoneMatch: '*' };
+
 /** As a TTL, keeps the expiry of the value that is replaced. The write fails if the key has no value. */
 export const KEEP_TTL = 'keep';
 

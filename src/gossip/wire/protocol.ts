@@ -34,6 +34,10 @@ const SINCE = {
   holds: 7,
   /** Keeps the results, errors and time limits of tasks, and can cancel tasks. */
   outcomes: 8,
+  /** Takes many calls on counters and queues in one request. */
+  jobBatches: 8,
+  /** Publishes its attached nodes' places in waiting lines. */
+  lines: 8,
 } as const;
 
 export type Feature = keyof typeof SINCE;

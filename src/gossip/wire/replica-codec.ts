@@ -95,10 +95,15 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       call: fields.certain('call', readObject) ?? {},
       ...present({ ticket: fields.parsed('ticket', readTicket) }),
     }),
-    reply: ({ outcome, entry }) => ({ outcome, entry: entry && entryFields(entry) }),
+    reply: ({ outcome, entry, entries }) => ({
+      outcome,
+      entry: entry && entryFields(entry),
+      entries: entries?.map(entryFields),
+    }),
     readReply: (fields) => ({
       op: 'job',
       ...present({ outcome: fields.parsed('outcome', readObject), entry: fields.parsed('entry', readEntry) }),
+      ...(fields.has('entries') && { entries: readEntries(fields) }),
     }),
   },
   give: {

@@ -188,8 +188,8 @@ interface Replies {
    */
   readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly waitMs?: number };
   readonly change: { readonly outcome: ChangeOutcome };
-  /** `entry` is what the call wrote. If `outcome` is absent, the call is still running and the sender asks again. */
-  readonly job: { readonly outcome?: JsonObject; readonly entry?: Entry };
+  /** `entry` is what the call wrote, and `entries` what a batch wrote. Without `outcome`, the sender asks again. */
+  readonly job: { readonly outcome?: JsonObject; readonly entry?: Entry; readonly entries?: readonly Entry[] };
   readonly voters: {
     /** A voter has finished learning, or another node could become a voter. A node without a list has asked for one. */
     readonly isReady: boolean;

@@ -34,6 +34,8 @@ const taskStatus = object({
 });
 export type TaskStatusJson = Infer<typeof taskStatus>;
 
+const more = z.boolean().optional().describe('With a task, whether further tasks seem to be waiting.');
+
 const takenTask = object({
   id,
   attempts,
@@ -83,9 +85,14 @@ export const JOB_SCHEMAS = {
     ttl: whole.describe('The TTL of a new task in seconds, after the node has applied its maximum.'),
     ...options,
   }),
-  QueueTaken: object({ task: takenTask.nullable().describe('`null` if no task came in time.') }),
+  QueueTaken: object({ task: takenTask.nullable().describe('`null` if no task came in time.'), more }),
   QueueRenewed: object({ lease }),
-  QueueDone: object({ done: z.literal(true) }),
+  QueueDone: object({
+    done: z.literal(true),
+    task: takenTask.nullable().optional().describe('For `next`. If it is absent, repeat a take with that lease id.'),
+    more,
+  }),
+  Turn: object({ turn: z.boolean().describe('True if the caller should create the key now.') }),
   QueueRetried: object({
     set_aside: z.boolean().describe('True if this was the last attempt, or the delay outlasts the task.'),
     state: state.optional(),

@@ -23,6 +23,12 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
       504: text('The call may have counted.'),
     },
   },
+  turn: {
+    operationId: 'waitForTurn',
+    summary: 'Wait in line for a claim',
+    description: 'Answers when the key is free and the caller is first. Without `wait`, the caller leaves the line.',
+    responses: { 200: json('The turn has come, or the wait is over.', 'Turn') },
+  },
   add: {
     operationId: 'addTask',
     summary: 'Add a task to a queue',

@@ -97,7 +97,7 @@ function add(series: readonly Counter[] | undefined, status: number): void {
 type Group = 'reads' | 'writes' | 'counters' | 'queues';
 
 function groupOf(call: CountedCall): Group {
-  if (call.kind === 'job') return call.path.startsWith(QUEUES_PATH) ? 'queues' : 'counters';
+  if (call.kind === 'job' && call !== JOB_CALLS.turn) return call.path.startsWith(QUEUES_PATH) ? 'queues' : 'counters';
   return call.kind === 'change' ? 'writes' : 'reads';
 }
 

@@ -17,7 +17,7 @@ import type { Entry } from '../../gossip/basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { TtlRange } from '../../gossip/replication/writes/receiver.js';
-import { type Condition, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
+import { type Condition, IF_FIRST_IN_LINE, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../config/value-types.js';
 import type { Core } from '../core.js';
@@ -76,7 +76,7 @@ const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
 const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
 
-type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'serving' | 'tree' | 'ttl'>;
+type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs' | 'serving' | 'tree' | 'ttl'>;
 
 /**
  * Serves `VALUE_CALLS` at `/v1/data/{key}`. This is the hot path, so it uses node:http directly. The fast lane shares
@@ -156,7 +156,9 @@ export class DataRoutes {
     if (!condition.ok) return this.#refuse(req, res, condition.detail ?? 'Invalid condition');
     const ttl = ttlIn(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
     if (!ttl.ok) return this.#refuse(req, res, ttl.detail ?? 'Invalid ttl');
-    return this.writes.during(() => this.#change(req, res, call, key, ttl.value, condition.value));
+    return this.writes.during(() =>
+      this.#change(req, res, call, key, ttl.value, inLine(condition.value, target.query)),
+    );
   }
 
   #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
@@ -314,6 +316,11 @@ export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason
   if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
 }
 
+function inLine(condition: Condition | undefined, query: string): Condition | undefined {
+  const isCreation = condition?.ifNoneMatch === '*' && condition.ifMatch === undefined;
+  return isCreation && query.split('&').includes('in_line=true') ? IF_FIRST_IN_LINE : condition;
+}
+
 /** Like `readTtl`, but a write may also keep the expiry. */
 function ttlIn(
   call: ChangeCall,
@@ -414,7 +421,7 @@ export class PlainRoutes implements PlainHandler {
     const ttl = ttlIn(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
     if (!ttl.ok || !admission.admitsPlain(socket)) return false;
     access.follow(socket, token);
-    data.changes.start(call, key, body, ttl.value, fields.condition, undefined, (answer, written) => {
+    data.changes.start(call, key, body, ttl.value, inLine(fields.condition, query), undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
       this.#parts.counts.count(call, answer.status);

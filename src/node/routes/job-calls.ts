@@ -29,7 +29,7 @@ import {
   taskJson,
 } from './job-answers.js';
 import { type Arguments, CURSOR_FORM, DEFAULT_ATTEMPTS, type ParameterName, type Signature } from './job-parameters.js';
-import { INCREMENT_PATH, QUEUE_PREFIX, QUEUES_PATH } from './paths.js';
+import { INCREMENT_PATH, QUEUE_PREFIX, QUEUES_PATH, TURN_PATH } from './paths.js';
 import { readTtl, TTL_RULES, type TtlRule } from './ttls.js';
 
 /** What a call can use. */
@@ -41,6 +41,10 @@ export interface JobContext {
   readonly ttlSeconds: number;
   run(call: JobCall): Promise<JobOutcome>;
   take(call: CallOf<'take'>, waitMs: number): Promise<Taken>;
+  /** Whether this node knows of a waiting task. */
+  hasTasks(queue: string): boolean;
+  /** Returns whether the caller has its turn, or why it can't wait here. */
+  waitForTurn(key: string, requestId: string, waitMs: number, waitedMs: number): Promise<boolean | string>;
   waitForEnd(name: TaskName, waitMs: number): Promise<JobOutcome>;
 }
 
@@ -91,14 +95,14 @@ function messageIn(data: Uint8Array): Uint8Array | undefined {
   return end === 0 ? undefined : Buffer.from(data.subarray(0, end));
 }
 
-/** If the result can't be kept, the task is set aside. Its lease would otherwise run out, and the work would run again. */
-async function finish(call: CallOf<'done'>, { run, data }: JobContext): Promise<JobAnswer> {
+/** Returns the failure, if any. A task whose result can't be kept is set aside, so that the work doesn't run again. */
+async function finish(call: CallOf<'done'>, { run, data }: JobContext): Promise<JobAnswer | undefined> {
   const outcome = data && (await run(data.byteLength > 0 ? { ...call, data } : call));
-  if (outcome && outcome.kind !== 'full') return outcome.kind === 'ok' ? success({ done: true }) : failure(outcome);
+  if (outcome && outcome.kind !== 'full') return outcome.kind === 'ok' ? undefined : failure(outcome);
   const why = outcome ? 'storage_full' : 'result_too_large';
   const ended = await run({ ...call, failure: why });
   if (ended.kind !== 'ok') return failure(ended);
-  if (ended.state === 'done') return success({ done: true });
+  if (ended.state === 'done') return undefined;
   return refusal(outcome ? 507 : 413, `The task was set aside: ${FAILURE_TEXTS[why]}`);
 }
 
@@ -122,6 +126,15 @@ export const JOB_CALLS = {
         ttl: ttlSeconds,
       };
       return json.counted ? success(json) : { ...success(json, 409), retryAfter: json.expires_in };
+    },
+  }),
+  turn: route('POST', TURN_PATH, {
+    code: OPERATIONS.TURN,
+    needs: ['key'],
+    takes: ['wait', 'waited', 'request_id'],
+    async run({ key, wait = 0, waited = 0, request_id: requestId = randomUUID() }, { waitForTurn }) {
+      const turn = await waitForTurn(key, requestId, wait, waited);
+      return typeof turn === 'string' ? failure({ kind: 'undecided', why: turn }) : success({ turn });
     },
   }),
   add: route('POST', `${QUEUE}/add`, {
@@ -165,11 +178,11 @@ export const JOB_CALLS = {
     needs: ['queue'],
     takes: ['wait', 'lease_id'],
     ttl: TTL_RULES.lease,
-    async run({ queue, wait = 0, lease_id: leaseId = randomUUID() }, { take, ttlSeconds }) {
+    async run({ queue, wait = 0, lease_id: leaseId = randomUUID() }, { take, hasTasks, ttlSeconds }) {
       const { outcome, waitedMs } = await take({ kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds }, wait);
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
       if (task === undefined) return failure(outcome, `Outcome unknown: repeat the call with lease_id=${leaseId}`);
-      return success({ task });
+      return success({ task, more: task === null ? undefined : hasTasks(queue) });
     },
   }),
   renew: route('POST', `${QUEUE}/renew`, {
@@ -186,7 +199,19 @@ export const JOB_CALLS = {
     code: OPERATIONS.DONE,
     needs: ['queue', 'id', 'lease_id'],
     takesData: true,
-    run: ({ queue, id, lease_id: leaseId }, context) => finish({ kind: 'done', queue, id, leaseId }, context),
+    takes: ['next'],
+    ttl: TTL_RULES.lease,
+    async run({ queue, id, lease_id: leaseId, next }, context) {
+      if (next === leaseId) return refusal(400, 'Invalid next: must be a new lease id');
+      const finishing = finish({ kind: 'done', queue, id, leaseId }, context);
+      if (next === undefined) return (await finishing) ?? success({ done: true });
+      const { outcome } = await context.take(
+        { kind: 'take', queue, leaseId: next, leaseSeconds: context.ttlSeconds },
+        0,
+      );
+      const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, 0);
+      return (await finishing) ?? success({ done: true, task, more: task ? context.hasTasks(queue) : undefined });
+    },
   }),
   retry: route('POST', `${QUEUE}/retry`, {
     code: OPERATIONS.RETRY,

@@ -51,7 +51,7 @@ const RANDOM_FORM = '16 to 64 random letters, digits, - or _';
 
 /** The parameters of the calls on counters and queues. */
 export const PARAMETERS = {
-  key: text('The counter.', KEY_FORM, isClientKey),
+  key: text('The counter or claim.', KEY_FORM, isClientKey),
   by: integer('What to add. Defaults to 1.'),
   limit: integer('The maximum. If `by` is negative, a limit of 0 or less is the minimum.'),
   initial_ttl: lifetime('The TTL of a new counter. An existing counter keeps its expiry.', TTL_RULES.counter),
@@ -79,6 +79,8 @@ export const PARAMETERS = {
   wait: duration('How long to wait.', MAX_WAIT_SECONDS),
   lease: lifetime('How long the task belongs to the caller from now.', TTL_RULES.lease),
   lease_id: text('Identifies one take. A take that is repeated with it gets the same task.', RANDOM_FORM, isRandomId),
+  next: text('Also takes the next task, with this lease id.', RANDOM_FORM, isRandomId),
+  waited: duration('How long the caller has waited already. This keeps its place in the line.', MAX_WIRE_TTL_S),
   cursor: text('Where to continue.', CURSOR_FORM, isQueueName),
 };
 

@@ -34,6 +34,13 @@ export interface JobRequest {
   onGone(end: () => void): void;
 }
 
+interface TurnRequest {
+  readonly key: string;
+  readonly requestId: string;
+  readonly waitMs: number;
+  readonly waitedMs: number;
+}
+
 type JobCore = Pick<Core, 'jobs' | 'serving' | 'tree' | 'ttl'>;
 type JobConfig = Pick<NodeConfig, 'trustProxy'>;
 
@@ -112,6 +119,9 @@ export class JobRoutes {
         run: this.#run,
         take,
         waitForEnd,
+        hasTasks: this.#hasTasks,
+        waitForTurn: (key, requestId, waitMs, waitedMs) =>
+          this.#waitForTurn({ key, requestId, waitMs, waitedMs }, request),
       });
     } finally {
       this.#data.writes.end();
@@ -119,6 +129,8 @@ export class JobRoutes {
   }
 
   readonly #run = (call: JobCall): Promise<JobOutcome> => this.#core.jobs.run(call);
+
+  readonly #hasTasks = (queue: string): boolean => (this.#core.jobs.index.queue(queue)?.waiting ?? 0) > 0;
 
   /** The default TTL starts after any delay. */
   #ttlOf({ ttl }: JobRoute, args: Partial<Arguments>, header: string): Parsed<number> {
@@ -131,14 +143,14 @@ export class JobRoutes {
   async #hold<Result>(
     { result, stopWaiting }: Waiting<Result>,
     waitMs: number,
-    { address, onGone }: JobRequest,
+    { address, onGone }: Pick<JobRequest, 'address' | 'onGone'>,
   ): Promise<Result> {
     const onEnd = (end: () => void): void => {
       onGone(end);
       void result.then(end);
     };
     const waiter = { key: RESERVED_PREFIX, address, isReady: () => false, canFailOver: true };
-    if (waitMs > 0) await this.#data.waits.hold(waiter, waitMs, onEnd);
+    await this.#data.waits.hold(waiter, waitMs, onEnd);
     stopWaiting();
     return result;
   }
@@ -149,15 +161,35 @@ export class JobRoutes {
     return this.#hold(this.#core.jobs.outcomes.begin(name), waitMs, request);
   }
 
-  async #take(call: CallOf<'take'>, waitMs: number, request: JobRequest): Promise<Taken> {
-    const why = waitMs > 0 ? this.#data.waits.refusalOf(request.address) : undefined;
-    if (why !== undefined) return { outcome: { kind: 'undecided', why }, waitedMs: 0 };
-    const taken = await this.#hold(this.#core.jobs.takes.begin(call), waitMs, request);
-    const unsure = taken.outcome.kind === 'empty' ? this.#whyUnsure : undefined;
+  async #waitForTurn(
+    { key, requestId, waitMs, waitedMs }: TurnRequest,
+    request: JobRequest,
+  ): Promise<boolean | string> {
+    const { turns } = this.#core.jobs;
+    turns.leave(key, requestId);
+    if (waitMs === 0) return false;
+    const why = this.#data.waits.refusalOf(request.address);
+    return (
+      why ?? ((await this.#hold(turns.begin(key, requestId, waitedMs), waitMs, request)) || (this.#whyUnsure ?? false))
+    );
+  }
+
+  /** A take counts as a wait only once it has found the queue empty. */
+  async #take(call: CallOf<'take'>, waitMs: number, { address, onGone }: JobRequest): Promise<Taken> {
+    let why: string | undefined;
+    const take: Waiting<Taken> = this.#core.jobs.takes.begin(call, () => {
+      if (waitMs === 0) return false;
+      why = this.#data.waits.refusalOf(address);
+      if (why === undefined) void this.#hold(take, waitMs, { address, onGone: () => undefined });
+      return why === undefined;
+    });
+    if (waitMs > 0) onGone(take.stopWaiting);
+    const taken = await take.result;
+    const unsure = taken.outcome.kind === 'empty' ? (why ?? this.#whyUnsure) : undefined;
     return unsure === undefined ? taken : { outcome: { kind: 'undecided', why: unsure }, waitedMs: 0 };
   }
 
-  /** Why this node may not have seen a task that came. */
+  /** Why this node may not have seen a new task or a release. */
   get #whyUnsure(): string | undefined {
     if (this.#core.serving.refusal !== undefined) return 'the node is leaving the cluster';
     return this.#core.tree.isCutOff ? 'the node is cut off from its cluster' : undefined;

@@ -10,6 +10,7 @@ export const KEYS_PATH = '/v1/keys';
 export const READ_PATH = '/v1/read';
 export const WATCH_PATH = '/v1/watch';
 export const INCREMENT_PATH = '/v1/increment';
+export const TURN_PATH = '/v1/turn';
 export const QUEUES_PATH = '/v1/queues';
 export const QUEUE_PREFIX = '/v1/queues/';
 export const PAGE_PATH = '/';
@@ -28,9 +29,9 @@ export const MEANT: ReadonlyMap<string, string> = new Map([
   [`${MCP_PATH}/`, MCP_PATH],
 ]);
 
-/** Returns true for the paths of counters and queues. */
+/** Returns true for the paths of counters, queues and turns. */
 export function isJobPath(path: string): boolean {
-  return path === INCREMENT_PATH || path === QUEUES_PATH || path.startsWith(QUEUE_PREFIX);
+  return path === INCREMENT_PATH || path === TURN_PATH || path === QUEUES_PATH || path.startsWith(QUEUE_PREFIX);
 }
 
 /** Returns true if any node in the cluster can serve this path. The other paths report on this specific node. */

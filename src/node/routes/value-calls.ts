@@ -1,6 +1,12 @@
 import { OPERATIONS } from '../../client/session-format.js';
 import type { OnWritten } from '../../gossip/replication/writes/writer.js';
-import { type ChangeOutcome, type Condition, KEEP_TTL, type NewValue } from '../../gossip/wire/conditional-change.js';
+import {
+  type ChangeOutcome,
+  type Condition,
+  IF_FIRST_IN_LINE,
+  KEEP_TTL,
+  type NewValue,
+} from '../../gossip/wire/conditional-change.js';
 import type { Core } from '../core.js';
 import type { Permission } from '../http/client-tokens.js';
 import type { ChangeAnswer } from '../http/conditions.js';
@@ -8,7 +14,9 @@ import type { ChangeAnswer } from '../http/conditions.js';
 /** Seconds, or `KEEP_TTL`. */
 export type Ttl = NewValue['ttlSeconds'];
 
-export type CallCore = Pick<Core, 'store' | 'gossip'>;
+export type CallCore = Pick<Core, 'store' | 'gossip' | 'jobs'>;
+
+const OTHERS_WAIT: ChangeAnswer = { status: 412, text: Buffer.from('Precondition failed: other claims are waiting') };
 
 interface Call {
   /** The HTTP method on `/v1/data/{key}`. */
@@ -97,7 +105,8 @@ export const VALUE_CALLS = {
     statuses: [200, 201, 202, 400, 408, 412, 413, 501, 504, 507],
     takesValue: true,
     takesTtl: true,
-    run: ({ gossip }, key, value, ttl, condition, onWritten) => {
+    run: ({ gossip, jobs }, key, value, ttl, condition, onWritten) => {
+      if (condition === IF_FIRST_IN_LINE && jobs.turns.isAwaited(key)) return Promise.resolve(OTHERS_WAIT);
       if (condition !== undefined || ttl === KEEP_TTL)
         return gossip.conditional.write(key, value, ttl, condition ?? {});
       gossip.writer.begin(key, value, ttl, onWritten);
@@ -112,7 +121,11 @@ export const VALUE_CALLS = {
     statuses: [200, 400, 404, 412, 501, 504],
     takesValue: false,
     takesTtl: false,
-    run: ({ gossip }, key, _value, _ttl, condition) => gossip.conditional.delete(key, condition),
+    run: async ({ gossip, jobs }, key, _value, _ttl, condition) => {
+      const outcome = await gossip.conditional.delete(key, condition);
+      if (outcome.kind === 'deleted') jobs.turns.released(outcome.entry);
+      return outcome;
+    },
   },
 } as const satisfies Record<string, ValueCall>;
 

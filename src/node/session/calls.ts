@@ -3,7 +3,7 @@ import type { Entry } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
-import { type Condition, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
+import { type Condition, IF_FIRST_IN_LINE, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
 import type { Core } from '../core.js';
 import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
 import type { RequestAdmission } from '../http/request-admission.js';
@@ -154,7 +154,7 @@ export class SessionCalls {
       // the write reaches its quorum.
       value = 2 * body.length < body.buffer.byteLength ? Buffer.from(body) : body;
     } else {
-      const change = changeIn(body, declared);
+      const change = changeIn(call, declared);
       if (!change.ok) return session.answer(call.operation, this.#invalid(call, change.detail ?? 'Invalid condition'));
       ({ condition, value } = change.value);
     }
@@ -299,14 +299,14 @@ interface SessionChange {
 const LINE_FEED = 10;
 
 /** Parses a condition, a line feed and a value. If the call takes no value, the body is an optional condition. */
-function changeIn(body: Buffer, { takesValue }: ChangeCall): Parsed<SessionChange> {
+function changeIn({ body, isInLine }: DecodedCall, { takesValue }: ChangeCall): Parsed<SessionChange> {
   const end = takesValue ? body.indexOf(LINE_FEED) : body.length;
   if (end < 0) return refused('Invalid condition: must be followed by a line feed');
   // Copy the value, because a slice would keep the whole message in memory.
   const value = takesValue ? Buffer.from(body.subarray(end + 1)) : NO_VALUE;
   const text = body.toString('latin1', 0, end);
   if (text === '' && !takesValue) return accept({ condition: {}, value });
-  const condition = text === IF_ABSENT ? accept(NOTHING_THERE) : ifMatching(text);
+  const condition = text === IF_ABSENT ? accept(isInLine ? IF_FIRST_IN_LINE : NOTHING_THERE) : ifMatching(text);
   return condition.ok ? accept({ condition: condition.value, value }) : condition;
 }
 

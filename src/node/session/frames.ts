@@ -12,6 +12,7 @@ export interface DecodedCall {
   /** One of `OPERATIONS`, or an unknown code. */
   readonly operation: number;
   readonly isQuorum: boolean;
+  readonly isInLine: boolean;
   readonly canFailOver: boolean;
   /** `undefined` if the key is invalid. */
   readonly key: string | undefined;
@@ -46,6 +47,7 @@ export class CallReader {
       id: message.readUInt32LE(at + CALL.id),
       operation: message[at + CALL.operation] as number,
       isQuorum: message[at + CALL.mode] === MODES.QUORUM,
+      isInLine: message[at + CALL.mode] === MODES.IN_LINE,
       canFailOver: message[at + CALL.mode] === MODES.FAILOVER,
       key: keyIn(message, keyAt, bodyAt),
       ttlSeconds: message.readUInt32LE(at + CALL.ttl),

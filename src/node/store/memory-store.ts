@@ -87,7 +87,7 @@ export class MemoryStore implements Store {
   #values = 0;
   readonly #bytesByKind = { values: 0, deletions: 0, tasks: 0, finishedTasks: 0 };
   #onRelease: ((entry: Entry) => void) | undefined;
-  /** At most two: one for clients waiting for a value and one for clients watching keys. */
+  /** At most three: for clients that wait for a value, watch keys or wait for a claim. */
   #observers: readonly StoreObserver[] = [];
   #reservedObservers: readonly StoreObserver[] = [];
 
@@ -235,6 +235,11 @@ export class MemoryStore implements Store {
       keys.push(key);
     }
     return { keys };
+  }
+
+  countValues(prefix: string): number {
+    const nowMs = this.#clock.nowMs();
+    return [...this.#keys.after(prefix, undefined)].filter(([, slot]) => !this.#hasNoValue(slot, nowMs)).length;
   }
 
   /** Completes a page without scanning the reserved keys. */

@@ -1,4 +1,5 @@
 import type { Entry } from '../../basics/entry.js';
+import { PLACE_PREFIX } from '../../basics/reserved-keys.js';
 import { countsForQuorum, incarnationOf, isAvailableFor, type Member, supports } from '../../peers/member.js';
 import type { MemberTable } from '../../peers/member-table.js';
 import type { Peers } from '../../peers/peers.js';
@@ -294,7 +295,8 @@ export class HandOver {
     const { inventory } = this.#local.store;
     let count = 0;
     for (let leaf = 0; leaf < LEAVES; leaf++) count += inventory.count(leaf, what);
-    return count;
+    // Nothing is lost with a place in a waiting line.
+    return what === 'values' ? Math.max(0, count - this.#local.store.countValues(PLACE_PREFIX)) : count;
   }
 
   *#entries(): Generator<Entry, void, undefined> {

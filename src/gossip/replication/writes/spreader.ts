@@ -117,6 +117,13 @@ export class Spreader implements BatchListener {
     this.#older.send(lacking, writes);
   }
 
+  /** Sends a write at once to all members except older nodes. A large enclave gets it through the relays. */
+  rush(message: PutMessage): void {
+    const { members } = this.#place;
+    if (members.length > FULL_FAN_OUT) this.#start([{ message }], 0, members.length);
+    else this.#sendTo(members, [{ message }], members.length, 0);
+  }
+
   /** Relays writes to the part of the enclave that the sender specified. */
   passOn({ from, puts }: PutsMessage, part: Part): void {
     // The writer and this node already have the write, and so does a majority of the voters if it needs them.

@@ -154,6 +154,11 @@ export class Writer {
     this.#spreader.announce(message, lacks);
   }
 
+  /** Stores an entry that other members are waiting for, and sends it at once. Nobody waits for a quorum. */
+  rush(entry: Entry): void {
+    this.#spreader.rush(this.keep(entry));
+  }
+
   /** Sends a decision to all replicas. If there are any, the promise resolves when a quorum has it, or on failure. */
   spread(message: PutMessage): Promise<unknown> | undefined {
     if (this.#enclave.copies.length === 0) return void this.announce(message, () => true);
