@@ -8,8 +8,8 @@ import {
   tagOf,
   waitingMs,
 } from './arguments.js';
-import { type ClaimCalls, claim } from './calls/claims.js';
-import { change, decided } from './calls/conditional.js';
+import { type ClaimCalls, claim, claimUnrenewed, type UnrenewedClaim } from './calls/claims.js';
+import { type ChangeCall, change, decided } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
 import { Turns } from './calls/turns.js';
@@ -24,7 +24,7 @@ import type { NodeRequest } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { BadUsage } from './errors.js';
-import { increment } from './jobs/increment.js';
+import { increment, MAX_INCREMENTS } from './jobs/increment.js';
 import { MAX_ADDS, TaskQueue } from './jobs/queue.js';
 import { listQueues } from './jobs/stats.js';
 import { MAX_POLLS } from './jobs/take.js';
@@ -75,6 +75,8 @@ import type {
 /** Default TTL for `keep`. It matches the default minimum TTL of a node. */
 const PRESENCE_TTL_S = 300;
 
+type ClaimMarks = Pick<ChangeCall, 'isRenewal' | 'isInLine'>;
+
 /**
  * Implements the public `Repram` interface. It validates arguments and turns each method into calls to `Nodes`, which
  * handles transport and failover. Claims, conditional writes, `update`, `keep`, `wait` and `watch` have their own
@@ -97,6 +99,7 @@ export class Client implements Repram {
   readonly #renewals = new Closers();
   readonly #polls = new Slots(MAX_POLLS);
   readonly #adds = new Slots(MAX_ADDS);
+  readonly #increments = new Slots(MAX_INCREMENTS);
   #closed: Promise<void> | undefined;
 
   constructor(nodes: Nodes, warn: (message: string) => void, cipher?: Cipher, exactTtl = false) {
@@ -270,9 +273,9 @@ export class Client implements Repram {
     asked: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
-    isRenewal = false,
+    marks?: ClaimMarks,
   ): Promise<Decided | undefined> {
-    const written = await this.#decide(key, body, asked, condition, signal, isRenewal);
+    const written = await this.#decide(key, body, asked, condition, signal, marks);
     if (written !== undefined) this.#ttlWarnings.check('value', key, asked, written.ttl);
     return written;
   }
@@ -283,13 +286,13 @@ export class Client implements Repram {
     ttl: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
-    isRenewal = false,
+    marks?: ClaimMarks,
   ): Promise<Decided | undefined> {
     const path = dataPath(key);
     return decided(
       key,
       ttl,
-      await change(this.#nodes, { method: 'PUT', key, path, condition, ttl, body, signal, isRenewal }),
+      await change(this.#nodes, { method: 'PUT', key, path, condition, ttl, body, signal, ...marks }),
     );
   }
 
@@ -308,10 +311,23 @@ export class Client implements Repram {
 
   claim(key: string, options?: ClaimOptions & { readonly wait?: undefined }): Promise<Claim>;
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
-  async claim(key: string, options: ClaimOptions = {}): Promise<Claim | undefined> {
+  claim(key: string, options: ClaimOptions = {}): Promise<Claim | undefined> {
+    return this.#claim(claim, key, options);
+  }
+
+  /** Like `claim`, but nothing renews or releases the claim. This is for the stateless MCP tools. */
+  claimUnrenewed(key: string, options: ClaimOptions = {}): Promise<UnrenewedClaim | undefined> {
+    return this.#claim(claimUnrenewed, key, options);
+  }
+
+  async #claim<T>(
+    acquire: (...call: Parameters<typeof claim>) => Promise<T>,
+    key: string,
+    options: ClaimOptions,
+  ): Promise<T> {
     this.#checkCall('claim', options, ['ttl', 'exactTtl', 'wait', 'value', 'signal']);
     return this.#waits.run(options.signal, (signal) =>
-      claim(this.#claimCalls, this.#nodes, this.#turns, key, {
+      acquire(this.#claimCalls, this.#nodes, this.#turns, key, {
         ...options,
         exactTtl: this.#wantsExact(options),
         signal,
@@ -322,9 +338,10 @@ export class Client implements Repram {
   /** These calls skip `#order`, so that a renewal never waits behind the callers that want the same claim. */
   readonly #claimCalls: ClaimCalls = {
     closers: this.#renewals,
-    create: (key, value, { ttl, signal }) => this.#changeAtOnce(key, value, ttl, IF_ABSENT, signal),
+    create: async (key, value, { ttl, isInLine }) =>
+      this.#change(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, undefined, { isInLine }),
     replace: async (key, value, { ttl, etag, signal }) =>
-      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, true),
+      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, { isRenewal: true }),
     delete: (key, { etag, signal }) => this.#delete(key, tagOf(etag), signal),
     readHolder: async (key, signal) => {
       const answer = await this.#askValue('GET', key, { quorum: true, signal });
@@ -337,7 +354,7 @@ export class Client implements Repram {
     if (this.#cipher !== undefined)
       throw new BadUsage("a counter can't be encrypted, because the nodes must read it; use a client without a secret");
     const exactTtl = this.#wantsExact(options);
-    return this.#waits.finish(increment(this.#nodes, this.#ttlWarnings, key, { ...options, exactTtl }));
+    return this.#waits.finish(increment(this.#nodes, this.#increments, this.#ttlWarnings, key, options, exactTtl));
   }
 
   queue(name: string, options: QueueOptions = {}): TaskQueue {

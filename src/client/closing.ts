@@ -1,3 +1,4 @@
+import { canShareWork } from './connection/platform.js';
 import { BadUsage } from './errors.js';
 import { onAbort } from './time.js';
 
@@ -14,6 +15,8 @@ export class Closers {
   /** One entry for each running call or held lease. */
   readonly #closers = new Set<() => unknown>();
   #isClosed = false;
+  /** Shared by the calls that have no signal of their own. */
+  #closing: AbortController | undefined;
 
   get isClosed(): boolean {
     return this.#isClosed;
@@ -27,6 +30,10 @@ export class Closers {
 
   /** Runs `task` with a signal that also aborts on `closeAll`, which then waits for the task. */
   async run<T>(signal: AbortSignal | undefined, task: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    if (signal === undefined && canShareWork()) {
+      this.#closing ??= new AbortController();
+      return this.finish(task(this.#closing.signal));
+    }
     signal?.throwIfAborted();
     const controller = new AbortController();
     const running = task(controller.signal);
@@ -52,6 +59,7 @@ export class Closers {
 
   async closeAll(): Promise<void> {
     this.#isClosed = true;
+    this.#closing?.abort(clientClosed());
     await Promise.allSettled([...this.#closers].map(async (close) => close()));
   }
 }

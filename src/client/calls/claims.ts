@@ -5,7 +5,7 @@ import { OutcomeUnknown } from '../errors.js';
 import { randomHex } from '../secrets.js';
 import { later, onAbort, pause } from '../time.js';
 import { type AskedTtl, askedTtl, lifetime } from '../ttls.js';
-import type { CallOptions, Claim, ClaimOptions, Decided, DeleteOptions, Entry, ReplaceOptions } from '../types.js';
+import type { Claim, ClaimOptions, Decided, DeleteOptions, Entry, ReplaceOptions } from '../types.js';
 import { AGAIN_MS } from './conditional.js';
 import { HeldLease, type Leased } from './held-lease.js';
 import { Lease } from './lease.js';
@@ -23,7 +23,11 @@ const LEAVING_MS = 1000;
 /** The calls that claims are built from. */
 export interface ClaimCalls {
   readonly closers: Closers;
-  create(key: string, value: string, options: { readonly ttl: AskedTtl } & CallOptions): Promise<Decided | undefined>;
+  create(
+    key: string,
+    value: string,
+    options: { readonly ttl: AskedTtl; readonly isInLine: boolean },
+  ): Promise<Decided | undefined>;
   replace(key: string, value: string, options: { readonly ttl: number } & ReplaceOptions): Promise<Decided | undefined>;
   delete(key: string, options: DeleteOptions): Promise<boolean>;
   /** A quorum read. Unlike `getEntry`, it doesn't fail if it can't decrypt the value, which is then someone else's. */
@@ -43,19 +47,47 @@ interface Claimant {
   readonly text: string;
 }
 
-export async function claim(
+/** A claim that nothing renews yet. */
+interface Acquired {
+  readonly claimant: Claimant;
+  readonly written: Decided;
+  readonly lease: Lease;
+}
+
+export interface UnrenewedClaim extends Pick<Decided, 'version' | 'fence' | 'ttl'> {
+  /** The claim's value, which a renewal must write again. */
+  readonly text: string;
+}
+
+export async function claim(...call: Parameters<typeof acquire>): Promise<Claim | undefined> {
+  const acquired = await acquire(...call);
+  return acquired && hold(acquired);
+}
+
+export async function claimUnrenewed(...call: Parameters<typeof acquire>): Promise<UnrenewedClaim | undefined> {
+  const acquired = await acquire(...call);
+  if (acquired === undefined) return undefined;
+  const { version, fence, ttl } = acquired.written;
+  return { version, fence, ttl, text: acquired.claimant.text };
+}
+
+function hold({ claimant, written, lease }: Acquired): Claim {
+  return new HeldLease(leasedBy(claimant), written, lease);
+}
+
+function acquire(
   repram: ClaimCalls,
   nodes: Nodes,
   turns: Turns,
   key: string,
   { ttl = CLAIM_TTL, exactTtl = false, wait, value, signal }: ClaimOptions,
-): Promise<Claim | undefined> {
+): Promise<Acquired | undefined> {
   dataPath(key);
   const claimant = { repram, nodes, key, ttl: lifetime(ttl), exactTtl, text: textOf(value) };
   const endMs = performance.now() + waitingMs('wait', wait);
   signal?.throwIfAborted();
   return unlessAborted(
-    turns.take(key, () => take(claimant), { endMs, signal }),
+    turns.take(key, (isInLine) => take(claimant, isInLine), { endMs, signal }),
     signal,
   );
 }
@@ -70,9 +102,9 @@ function textOf(value: unknown): string {
 
 /** Rejects when `signal` aborts. If the attempt in flight then acquires the claim anyway, releases the claim. */
 function unlessAborted(
-  taking: Promise<Claim | undefined>,
+  taking: Promise<Acquired | undefined>,
   signal: AbortSignal | undefined,
-): Promise<Claim | undefined> {
+): Promise<Acquired | undefined> {
   return new Promise((resolve, reject) => {
     let isGivenUp = false;
     const forget = onAbort(signal, () => {
@@ -80,7 +112,7 @@ function unlessAborted(
       const giveUp = () => reject(signal?.reason);
       // Release before rejecting, because the program may exit as soon as the call rejects.
       later(LEAVING_MS, giveUp);
-      taking.then((taken) => taken?.release()).then(giveUp, giveUp);
+      taking.then((taken) => taken && hold(taken).release()).then(giveUp, giveUp);
     });
     taking.finally(forget).then(
       (taken) => isGivenUp || resolve(taken),
@@ -90,12 +122,12 @@ function unlessAborted(
 }
 
 /** Acquires the claim. If another client holds it, returns that holder instead. */
-async function take(claimant: Claimant): Promise<Turn<Claim>> {
+async function take(claimant: Claimant, isInLine: boolean): Promise<Turn<Acquired>> {
   const endMs = performance.now() + claimant.ttl * 1000;
   let own: Entry | undefined;
   for (;;) {
-    const outcome = await write(claimant, own);
-    if (outcome instanceof HeldLease) return { taken: outcome };
+    const outcome = await write(claimant, own, isInLine);
+    if (isAcquired(outcome)) return { taken: outcome };
     if (outcome !== undefined && performance.now() >= endMs) throw outcome;
     // The write may have succeeded after all. Its response may have been lost, or a browser or proxy may have sent the
     // request twice and shown us the rejection of the duplicate.
@@ -107,19 +139,27 @@ async function take(claimant: Claimant): Promise<Turn<Claim>> {
 }
 
 /** Makes one attempt to write the claim. Returns `OutcomeUnknown` instead of throwing it. */
-async function write(claimant: Claimant, own: Entry | undefined): Promise<HeldLease | OutcomeUnknown | undefined> {
+async function write(
+  claimant: Claimant,
+  own: Entry | undefined,
+  isInLine: boolean,
+): Promise<Acquired | OutcomeUnknown | undefined> {
   const { repram, key, ttl, text } = claimant;
   const lease = new Lease();
   try {
     const written = await (own === undefined
-      ? repram.create(key, text, { ttl: askedTtl('ttl', ttl, claimant.exactTtl) })
+      ? repram.create(key, text, { ttl: askedTtl('ttl', ttl, claimant.exactTtl), isInLine })
       : repram.replace(key, text, { ttl, etag: own }));
     const isInTime = written !== undefined && lease.age() < written.ttl * 1000;
-    return isInTime ? new HeldLease(leasedBy(claimant), written, lease) : undefined;
+    return isInTime ? { claimant, written, lease } : undefined;
   } catch (error) {
     if (error instanceof OutcomeUnknown) return error;
     throw error;
   }
+}
+
+function isAcquired(outcome: Acquired | OutcomeUnknown | undefined): outcome is Acquired {
+  return outcome !== undefined && 'written' in outcome;
 }
 
 function isOf({ text }: Claimant, entry: Entry | undefined): entry is Entry {

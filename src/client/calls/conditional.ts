@@ -26,6 +26,8 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
   readonly condition: string;
   readonly ttl?: AskedTtl;
   readonly body?: RequestBody;
+  /** Makes a create fail while other claims wait for the key. Needs a `ttl`. */
+  readonly isInLine?: boolean | undefined;
 }
 
 /**
@@ -36,13 +38,13 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
  * with `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same value.
  */
 export async function change(nodes: Nodes, given: ChangeCall): Promise<ClientAnswer> {
-  const { method, key, path, condition, ttl, body, signal, isRenewal } = given;
+  const { method, key, path, condition, ttl, body, signal, isRenewal, isInLine } = given;
   const endMs = performance.now() + nodes.timeoutMs;
   const call = {
     method,
-    path: ttl === undefined ? path : `${path}?ttl=${ttl}`,
+    path: ttl === undefined ? path : `${path}?ttl=${ttl}${isInLine ? '&in_line=true' : ''}`,
     headers: headersOf(condition),
-    value: { key, ttl, condition },
+    value: { key, ttl, condition, isInLine },
     body,
     signal,
     isRenewal,

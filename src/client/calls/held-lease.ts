@@ -41,8 +41,11 @@ export class HeldLease implements Claim {
   readonly key: string;
   readonly fence: number;
   readonly #leased: Leased;
-  readonly #lost = new AbortController();
-  readonly #over = new AbortController();
+  /** Both are created on demand. They are costly, and most tasks end before anything needs them. */
+  #lost: AbortController | undefined;
+  #over: AbortController | undefined;
+  #loss: ClaimLost | undefined;
+  #isOver = false;
   readonly #unregister: () => void;
   #version = '';
   /** The lease of the last successful write. */
@@ -62,14 +65,28 @@ export class HeldLease implements Claim {
       this.#lose('its client was closed');
       return this.release();
     });
-    keepAliveWhileAwaited(this.#lost.signal, this.#over.signal);
     this.#hold(written, lease);
   }
 
   get signal(): AbortSignal {
+    if (this.#lost === undefined) {
+      this.#lost = new AbortController();
+      keepAliveWhileAwaited(this.#lost.signal, this.#overSignal);
+    }
+    if (this.isLost) this.#lost.abort(this.#loss);
+    return this.#lost.signal;
+  }
+
+  get isLost(): boolean {
     // Check the clock too: the expiry timer is late if the event loop was blocked or the machine slept.
     if (this.#leftMs <= 0) this.#expire();
-    return this.#lost.signal;
+    return this.#loss !== undefined;
+  }
+
+  get #overSignal(): AbortSignal {
+    this.#over ??= new AbortController();
+    if (this.#isOver) this.#over.abort(OVER);
+    return this.#over.signal;
   }
 
   get ttl(): number {
@@ -100,13 +117,17 @@ export class HeldLease implements Claim {
     this.#lease = lease;
     this.#ttlMs = written.ttl * 1000;
     this.#cancelEnd();
-    if (this.#over.signal.aborted) return;
+    this.#renewAt(this.#periodMs);
+  }
+
+  /** A renewal is always due before the expiry, so this timer starts only then. */
+  #watchExpiry(): void {
+    this.#cancelEnd();
     this.#cancelEnd = laterOn(
       () => this.#ttlMs - this.#leftMs,
       this.#ttlMs,
       () => this.#expire(),
     );
-    this.#renewAt(this.#periodMs);
   }
 
   #expire(): void {
@@ -114,13 +135,14 @@ export class HeldLease implements Claim {
   }
 
   #lose(why: string): void {
-    if (!this.#over.signal.aborted) this.abort(why);
+    if (!this.#isOver) this.abort(why);
   }
 
   /** For a holder that learns of the loss itself, even after `stopRenewing`. */
   abort(why: string): void {
     this.stopRenewing();
-    this.#lost.abort(new ClaimLost(`lost ${this.#leased.texts.subject}: ${why}`));
+    this.#loss ??= new ClaimLost(`lost ${this.#leased.texts.subject}: ${why}`);
+    this.#lost?.abort(this.#loss);
   }
 
   /** For a holder that ends the lease with a request of its own. */
@@ -132,14 +154,16 @@ export class HeldLease implements Claim {
   #end(): void {
     this.#cancelEnd();
     this.#cancelRenewal();
-    this.#over.abort(OVER);
+    this.#isOver = true;
+    this.#over?.abort(OVER);
   }
 
   /** @param ageMs counted from the last successful write */
   #renewAt(ageMs: number): void {
-    if (this.#over.signal.aborted) return;
+    if (this.#isOver) return;
     const renew = (): void => {
       if (this.#leftMs <= 0) return this.#expire();
+      this.#watchExpiry();
       this.#renewal = this.#renew().catch(() => this.#renewAt(this.#lease.age() + this.#periodMs / ATTEMPTS));
     };
     // In a busy program, even a timer without a delay can take seconds.
@@ -163,7 +187,7 @@ export class HeldLease implements Claim {
   /** Rejects if the renewal should be retried. */
   async #renew(): Promise<void> {
     const lease = new Lease();
-    const written = await this.#ask(this.#over.signal, (signal) => this.#leased.renew(this.#version, signal)).catch(
+    const written = await this.#ask(this.#overSignal, (signal) => this.#leased.renew(this.#version, signal)).catch(
       () => undefined,
     );
     if (written === undefined) {

@@ -5,10 +5,21 @@ import type { ClientAnswer } from '../entry.js';
 import { blocksUntil, canWaitOut, isPassing } from '../errors.js';
 import { onAbort, pause, TimeUp, within } from '../time.js';
 import type { KeyInfo } from '../types.js';
+import { Place } from './place.js';
+
+/** If the nodes' line is missing or fails, a waiter watches the key for this long before it tries the line again. */
+const WATCHING_MS = 10_000;
+
+/** The line counts as failed after this many turns in a row that found the claim taken. A full node may lack it. */
+const MAX_LOST_TURNS = 4;
+
+/** How long a waiter that knows of no holder polls for its turn. */
+const FIRST_POLL_MS = 5000;
 
 /**
- * All waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random time of up to
- * `SPREAD_MS` and tries only if no new holder has appeared. The range doubles with each attempt, up to `MAX_SPREAD_MS`.
+ * Waiters that watch the key learn at the same moment that it is free. To avoid a stampede, each waits a random time of
+ * up to `SPREAD_MS` and tries only if no new holder has appeared. The range doubles with each attempt, up to
+ * `MAX_SPREAD_MS`.
  */
 const SPREAD_MS = 4;
 const MAX_SPREAD_MS = 80;
@@ -48,46 +59,48 @@ export interface WaitLimit {
   readonly signal: AbortSignal | undefined;
 }
 
+/** @param isInLine makes the attempt fail while other claims wait for the key */
+type Attempt<T> = (isInLine: boolean) => Promise<Turn<T>>;
+
+/** The callers of one client that want the same key. */
+interface Callers {
+  /** Resolves when the last caller is done. */
+  last: Promise<void>;
+  /** Whether the nodes answered the callers' latest request. It is pending during the very first attempt. */
+  isAnswered: boolean | Promise<boolean>;
+}
+
 /**
- * Queues the callers of one client that are waiting for claims. For each key, only the first caller in the queue polls
- * the nodes. The others wait for their turn.
+ * Queues the callers of one client that are waiting for claims. For each key, only the first caller stands in the
+ * nodes' line. The others join it later, with the time of their call.
  */
 export class Turns {
   readonly #nodes: Nodes;
-  /** For each key, a promise that resolves when its last waiter is done. The entry is then removed. */
-  readonly #last = new Map<string, Promise<void>>();
+  /** Has an entry for each key with a caller. */
+  readonly #callers = new Map<string, Callers>();
 
   constructor(nodes: Nodes) {
     this.#nodes = nodes;
   }
 
-  /**
-   * Calls `attempt` until it acquires the claim. Returns `undefined` if the deadline passes first. If the first attempt
-   * fails, the caller queues behind earlier waiters.
-   */
-  async take<T>(key: string, attempt: () => Promise<Turn<T>>, patience: WaitLimit): Promise<T | undefined> {
-    const before = this.#last.get(key) ?? Promise.resolve();
+  /** Calls `attempt` until it acquires the claim. Returns `undefined` if the deadline passes first. */
+  async take<T>(key: string, attempt: Attempt<T>, patience: WaitLimit): Promise<T | undefined> {
+    if (patience.endMs <= performance.now()) return (await attempt(false)).taken;
+    const callers = this.#callers.get(key) ?? { last: Promise.resolve(), isAnswered: true };
+    const before = this.#callers.has(key) ? callers.last : undefined;
     let end = () => {};
     const own = new Promise<void>((resolve) => {
       end = resolve;
     });
-    const last = before.then(() => own);
-    if (canShareWork()) this.#last.set(key, last);
+    const last = before?.then(() => own) ?? own;
+    callers.last = last;
+    if (canShareWork()) this.#callers.set(key, callers);
     try {
-      // Try right away, so the call fails fast if no node is reachable. Later failures are retried.
-      const first = await attempt().catch((error: unknown): Turn<T> => {
-        if (canWaitOut(error, patience.endMs)) return {};
-        throw error;
-      });
-      if (first.taken !== undefined) return first.taken;
-      await ended(before, patience);
-      return await awaitTurn(this.#nodes, key, attempt, first, patience);
-    } catch (error) {
-      if (error instanceof TimeUp) return undefined;
-      throw error;
+      const waiter = new Waiter(this.#nodes, key, attempt, patience, callers);
+      return await (before === undefined ? waiter.lead() : waiter.follow(before));
     } finally {
       end();
-      void last.then(() => this.#last.get(key) === last && this.#last.delete(key));
+      void last.then(() => callers.last === last && this.#callers.delete(key));
     }
   }
 }
@@ -102,42 +115,130 @@ function ended(before: Promise<void>, { endMs, signal }: WaitLimit): Promise<voi
   });
 }
 
-/**
- * Tries to acquire the claim whenever it appears to be free, and retries after temporary errors. If the deadline passes
- * right after an error, throws that error.
- */
-async function awaitTurn<T>(
-  nodes: Nodes,
-  key: string,
-  attempt: () => Promise<Turn<T>>,
-  first: Turn<T>,
-  { endMs, signal }: WaitLimit,
-): Promise<T | undefined> {
-  let spreadMs = SPREAD_MS;
-  let turn = first;
-  // The time of the next attempt. Errors don't postpone it, or a proxy that rejects every long poll would block all
-  // attempts.
-  let tryMs = timeToTry(first.holder, spreadMs);
-  let fault: unknown;
-  while (turn.taken === undefined && performance.now() < endMs) {
-    fault = undefined;
+/** One call that waits for a claim. It stands in the nodes' line, and watches the key instead if that fails. */
+class Waiter<T> {
+  readonly #nodes: Nodes;
+  readonly #key: string;
+  readonly #attempt: Attempt<T>;
+  readonly #patience: WaitLimit;
+  readonly #callers: Callers;
+  readonly #sinceMs = performance.now();
+  #turn: Turn<T> = {};
+  #lostTurns = 0;
+  #watchesUntilMs = Number.NEGATIVE_INFINITY;
+  #spreadMs = SPREAD_MS;
+  /** When to try next while watching. Errors don't postpone it, or a proxy that rejects long polls would block us. */
+  #tryMs = 0;
+
+  constructor(nodes: Nodes, key: string, attempt: Attempt<T>, patience: WaitLimit, callers: Callers) {
+    this.#nodes = nodes;
+    this.#key = key;
+    this.#attempt = attempt;
+    this.#patience = patience;
+    this.#callers = callers;
+  }
+
+  async lead(): Promise<T | undefined> {
+    const first = this.#tryFirst();
+    this.#callers.isAnswered = first.catch(() => false);
+    await first;
+    return this.#turn.taken ?? this.#wait();
+  }
+
+  /** Doesn't pass the earlier callers, unless their requests fail. */
+  async follow(before: Promise<void>): Promise<T | undefined> {
+    if (!(await this.#callers.isAnswered)) await this.#tryFirst();
+    if (this.#turn.taken !== undefined) return this.#turn.taken;
     try {
-      const news = await listen(nodes, key, turn.holder?.version, Math.min(tryMs, endMs), signal);
-      if (news !== undefined) {
-        turn = news;
-      } else if (performance.now() < endMs) {
-        spreadMs = Math.min(2 * spreadMs, MAX_SPREAD_MS);
-        turn = await attempt();
-      }
-      tryMs = timeToTry(turn.holder, spreadMs);
+      await ended(before, this.#patience);
+      if (performance.now() < this.#patience.endMs) return this.#wait();
     } catch (error) {
-      if (signal?.aborted || !isPassing(error) || blocksUntil(error, endMs)) throw error;
-      fault = error;
-      await pause(Math.min(2 * Math.random() * ROUND_MS, endMs - performance.now()), signal);
+      if (this.#patience.signal?.aborted) throw error;
+    }
+    // Only a node knows that the claim is still taken.
+    return (await this.#attempt(true)).taken;
+  }
+
+  /** Fails fast if no node is reachable. Returns false during a block that the caller can wait out. */
+  async #tryFirst(): Promise<boolean> {
+    try {
+      await this.#try(true);
+      return true;
+    } catch (error) {
+      if (canWaitOut(error, this.#patience.endMs)) return false;
+      throw error;
     }
   }
-  if (fault !== undefined) throw fault;
-  return turn.taken;
+
+  async #try(isInLine: boolean): Promise<void> {
+    this.#patience.signal?.throwIfAborted();
+    this.#learn(await this.#attempt(isInLine));
+  }
+
+  #learn(turn: Turn<T>): void {
+    this.#turn = turn;
+    this.#tryMs = timeToTry(turn.holder, this.#spreadMs);
+    this.#callers.isAnswered = true;
+  }
+
+  async #wait(): Promise<T | undefined> {
+    const place = new Place(this.#nodes, this.#key, this.#sinceMs);
+    try {
+      await this.#keepTrying(place);
+      return this.#turn.taken;
+    } finally {
+      if (this.#turn.taken === undefined) await place.leave();
+    }
+  }
+
+  /** Retries after temporary errors. If the deadline passes right after an error, throws that error. */
+  async #keepTrying(place: Place): Promise<void> {
+    const { endMs, signal } = this.#patience;
+    let fault: unknown;
+    while (this.#turn.taken === undefined && performance.now() < endMs) {
+      fault = undefined;
+      try {
+        await (performance.now() < this.#watchesUntilMs ? this.#watch() : this.#standInLine(place));
+      } catch (error) {
+        if (signal?.aborted || !isPassing(error) || blocksUntil(error, endMs)) throw error;
+        fault = error;
+        this.#callers.isAnswered = false;
+        await pause(Math.min(2 * Math.random() * ROUND_MS, endMs - performance.now()), signal);
+      }
+    }
+    if (fault !== undefined) throw fault;
+  }
+
+  async #standInLine(place: Place): Promise<void> {
+    const [{ endMs, signal }, startMs] = [this.#patience, performance.now()];
+    // The poll ends soon after the holder's claim could expire, because a frozen node would never tell us.
+    const dueMs = this.#turn.holder ? Math.max(this.#tryMs, startMs) + ROUND_MS : startMs + FIRST_POLL_MS;
+    const hasTurn = await place
+      .waitForTurn(Math.min(dueMs, startMs + 1000 * WAIT_S, endMs), signal)
+      .catch(() => undefined);
+    signal?.throwIfAborted();
+    if (hasTurn === undefined) return this.#startWatching();
+    await this.#try(!hasTurn);
+    if (this.#turn.taken !== undefined) return;
+    this.#lostTurns = hasTurn ? this.#lostTurns + 1 : 0;
+    if (this.#lostTurns >= MAX_LOST_TURNS) return this.#startWatching();
+    const restMs = hasTurn ? SPREAD_MS * this.#lostTurns ** 2 : ROUND_MS;
+    await pause(Math.min(startMs + restMs, endMs) - performance.now(), signal);
+  }
+
+  #startWatching(): void {
+    this.#watchesUntilMs = performance.now() + WATCHING_MS;
+  }
+
+  /** Waits for news of the key, or tries to acquire the claim if it appears to be free. */
+  async #watch(): Promise<void> {
+    const { endMs, signal } = this.#patience;
+    const news = await listen(this.#nodes, this.#key, this.#turn.holder?.version, Math.min(this.#tryMs, endMs), signal);
+    if (news !== undefined) return this.#learn(news);
+    if (performance.now() >= endMs) return;
+    this.#spreadMs = Math.min(2 * this.#spreadMs, MAX_SPREAD_MS);
+    await this.#try(false);
+  }
 }
 
 function timeToTry(holder: ClaimVersion | undefined, spreadMs: number): number {

@@ -35,13 +35,15 @@ interface ValueCall {
    * fail over to another node only if the first attempt certainly had no effect.
    */
   readonly condition?: string;
+  /** Makes a create fail while other claims wait for the key. */
+  readonly isInLine?: boolean | undefined;
 }
 
-/** A call on a counter or a queue. */
+/** A call on a counter, a queue or a claim's line. */
 export interface JobCall {
   /** One of `OPERATIONS`. */
   readonly operation: number;
-  /** The counter's key or the queue's name. */
+  /** The key, or the queue's name. */
   readonly subject: string;
   /** Called just before each request is sent, because a take's wait and lease depend on that moment. */
   query(url: string): string;
@@ -49,7 +51,7 @@ export interface JobCall {
 
 /** Whether the call ends with `OutcomeUnknown` once it may have been applied. Only its caller may repeat it. */
 export function isSentOnce({ method, value, job }: NodeRequest): boolean {
-  return job === undefined ? value?.condition !== undefined : method === 'POST';
+  return job === undefined ? value?.condition !== undefined : method === 'POST' && job.operation !== OPERATIONS.TURN;
 }
 
 /** Calls on queues can settle an unknown outcome, so they don't test a connection before they use it. */

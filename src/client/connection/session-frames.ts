@@ -6,6 +6,7 @@ export interface SessionCall {
   readonly operation: number;
   readonly key: string;
   readonly isQuorum?: boolean;
+  readonly isInLine?: boolean | undefined;
   /** Whether the client has other nodes to go to. */
   readonly canFailOver?: boolean;
   /** In seconds. 0 uses the node's default. */
@@ -28,7 +29,8 @@ export class CallBatch {
     return this.#size;
   }
 
-  add(id: number, { operation, key, isQuorum = false, canFailOver = false, ttl = 0, body = '' }: SessionCall): void {
+  add(id: number, call: SessionCall): void {
+    const { operation, key, ttl = 0, body = '' } = call;
     // A UTF-16 code unit needs at most three bytes in UTF-8.
     this.#makeRoom(CALL.headBytes + 3 * key.length + (typeof body === 'string' ? 3 : 1) * body.length);
     const at = this.#size;
@@ -38,7 +40,7 @@ export class CallBatch {
     const view = this.#view;
     view.setUint32(at + CALL.id, id, true);
     view.setUint8(at + CALL.operation, operation);
-    view.setUint8(at + CALL.mode, isQuorum ? MODES.QUORUM : canFailOver ? MODES.FAILOVER : MODES.PLAIN);
+    view.setUint8(at + CALL.mode, modeOf(call));
     view.setUint16(at + CALL.keyBytes, bodyAt - keyAt, true);
     view.setUint32(at + CALL.ttl, ttl, true);
     view.setUint32(at + CALL.bodyBytes, end - bodyAt, true);
@@ -65,6 +67,12 @@ export class CallBatch {
     this.#bytes = larger;
     this.#view = new DataView(larger.buffer);
   }
+}
+
+function modeOf({ isQuorum, isInLine, canFailOver }: SessionCall): number {
+  if (isQuorum) return MODES.QUORUM;
+  if (isInLine) return MODES.IN_LINE;
+  return canFailOver ? MODES.FAILOVER : MODES.PLAIN;
 }
 
 /** A decoded answer. The metadata fields are 0 or empty if there is no value. */

@@ -433,12 +433,12 @@ function unlessForHttp(call: NodeRequest, answer: SessionAnswer | undefined): Se
 function toldOf({ method, value, body = '' }: NodeRequest, canFailOver: boolean): SessionCall | undefined {
   if (value === undefined || method === 'POST') return undefined;
   const ttl = secondsIn(value.ttl) ?? 0;
-  const { key, isQuorum = false, known = '', waitS, condition } = value;
+  const { key, isQuorum = false, known = '', waitS, condition, isInLine } = value;
   if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
   if (value.ttl === KEEP_TTL)
     return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver }, condition ?? '', body);
   const operation = operationOf(method, value.ttl, condition);
-  if (condition !== undefined) return changeOf({ operation, key, ttl, canFailOver }, condition, body);
+  if (condition !== undefined) return changeOf({ operation, key, ttl, canFailOver, isInLine }, condition, body);
   if (waitS !== undefined) return { operation: OPERATIONS.WAIT, key, canFailOver, ttl: waitS, body: known };
   const told = method === 'PUT' ? shortBody(body) : known;
   return told === undefined ? undefined : { operation, key, ttl, isQuorum, canFailOver, body: told };

@@ -1,11 +1,12 @@
 import { MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
 import type { RequestBody } from '../arguments.js';
 import type { ClientAnswer } from '../entry.js';
-import { isOutdated } from '../errors.js';
+import { isOutdated, Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import type { CallOptions } from '../types.js';
 import { checkSize, encode, errorBody, messageOf } from './content.js';
 import { type QueueContext, queryOf, queueRequest, type Settled, settle } from './requests.js';
+import type { Take } from './take.js';
 
 /** How a worker ends its lease. */
 export interface Ending extends CallOptions {
@@ -16,6 +17,8 @@ export interface Ending extends CallOptions {
   readonly delay?: string | undefined;
   /** For `DONE`. */
   readonly result?: unknown;
+  /** For `DONE`: a take that travels in the same request. */
+  readonly next?: Take | undefined;
   /** For `RETRY`. */
   readonly error?: unknown;
   readonly setAside?: boolean | undefined;
@@ -91,7 +94,7 @@ async function retry(context: QueueContext, queue: string, ending: Ending): Prom
   return send(context, queue, ending);
 }
 
-function send(
+async function send(
   { nodes }: QueueContext,
   queue: string,
   ending: Ending,
@@ -101,6 +104,17 @@ function send(
   const { as, id, leaseId, setAside, signal } = ending;
   // A delay that outlasts the task sets it aside. Unlike `set_aside=true`, that works on 0.3.0 too.
   const delay = setAside ? `${MAX_WIRE_TTL_S}s` : ending.delay;
-  const request = queueRequest(as, queue, queryOf({ id, lease_id: leaseId, delay }), signal);
-  return settle(nodes, body === undefined ? request : { ...request, body, hasFallback });
+  const query = queryOf({ id, lease_id: leaseId, delay });
+  const next = as === 'DONE' ? ending.next : undefined;
+  const head = queueRequest(as, queue, next ? (url) => query + next.queryForDone(url) : query, signal);
+  const request = body === undefined ? head : { ...head, body, hasFallback };
+  try {
+    const settled = await settle(nodes, request);
+    next?.readDone(settled.answer);
+    return settled;
+  } catch (error) {
+    // 0.3.0 rejects the take, which only the first request carries.
+    if (next !== undefined && error instanceof Refused && error.status === 400) return settle(nodes, request);
+    throw error;
+  }
 }

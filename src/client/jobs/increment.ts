@@ -1,10 +1,23 @@
 import { dataPath, wholeNumber } from '../arguments.js';
+import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
+import type { ClientAnswer } from '../entry.js';
+import { Busy } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { OPERATIONS } from '../session-format.js';
+import type { Slots } from '../slots.js';
 import { askedTtl, secondsIn, type TtlWarnings } from '../ttls.js';
 import type { Count, IncrementOptions } from '../types.js';
 import { queryOf } from './requests.js';
+
+/**
+ * How many increments a client sends at once. The others wait in the client, where a timeout leaves no doubt about
+ * their outcome. This also leaves room for renewals in a session.
+ */
+export const MAX_INCREMENTS = 512;
+
+/** All keys share one line. */
+const LINE = '';
 
 interface CountJson {
   readonly counted: boolean;
@@ -17,18 +30,20 @@ interface CountJson {
 /** Unlike other writes, increments don't take turns: the node decides those that arrive together in one write. */
 export async function increment(
   nodes: Nodes,
+  slots: Slots,
   warnings: TtlWarnings,
   key: string,
   options: IncrementOptions,
+  exactTtl: boolean,
 ): Promise<Count> {
   dataPath(key);
-  const asked = askedTtl('initialTtl', options.initialTtl, options.exactTtl === true);
+  const asked = askedTtl('initialTtl', options.initialTtl, exactTtl);
   const query = queryOf({
     by: wholeNumber('by', options.by),
     limit: wholeNumber('limit', options.limit),
     initial_ttl: asked,
   });
-  const answer = await nodes.ask({
+  const answer = await sendInTurn(nodes, slots, {
     method: 'POST',
     path: `/v1/increment?key=${encodeURIComponent(key)}`,
     job: { operation: OPERATIONS.INCREMENT, subject: key, query: () => query },
@@ -38,4 +53,26 @@ export async function increment(
   if (asked === undefined || ttl === undefined || ttl === secondsIn(asked)) return { counted, value, expiresIn };
   warnings.check('counter', key, asked, ttl);
   return { counted, value, expiresIn, adjustedTtl: ttl };
+}
+
+/** The timeout restarts whenever an increment succeeds. New calls are rejected while the line is a timeout behind. */
+async function sendInTurn(nodes: Nodes, slots: Slots, request: NodeRequest): Promise<ClientAnswer> {
+  if (slots.longestWaitMs(LINE) > nodes.timeoutMs) throw notSent(request);
+  const startMs = performance.now();
+  const free = slots.take(LINE);
+  const line = free ?? (await slots.wait(LINE, request.signal));
+  try {
+    if (free === undefined && performance.now() - Math.max(startMs, line.movedMs) >= nodes.timeoutMs)
+      throw notSent(request);
+    const answer = await nodes.ask(request);
+    line.movedMs = performance.now();
+    return answer;
+  } finally {
+    slots.release(LINE);
+  }
+}
+
+function notSent({ job }: NodeRequest): Busy {
+  const message = `did not increment '${job?.subject}': this client's earlier increments did not succeed in time`;
+  return new Busy(message, 408, Number.POSITIVE_INFINITY);
 }

@@ -110,7 +110,7 @@ export class TaskQueue implements Queue {
       'task',
       await encode(cipher, this.name, parameters.id ?? parameters.request_id, 'task', value),
     );
-    const { answer } = await this.#sendInTurn({ ...request, body }).catch((error: unknown) => {
+    const { answer } = await this.#sendInTurn({ body, ...request }).catch((error: unknown) => {
       if (parameters.ttl !== undefined || !String(error).endsWith(DELAY_BEYOND_DEFAULT)) throw error;
       const ttl = Math.ceil(waitingMs('delay', options.delay) / 1000) + DEFAULT_TTL_S;
       return this.#sendInTurn({
@@ -186,13 +186,13 @@ export class TaskQueue implements Queue {
 
   async take(options: TakeOptions = {}): Promise<Task | undefined> {
     const terms = this.#termsOf(options);
-    return this.#context.calls.run(options.signal, (signal) => this.#hold({ ...terms, signal }));
+    return this.#context.calls.run(options.signal, (signal) => this.#hold({ signal, ...terms }));
   }
 
   /** Like `take`, but nothing renews the lease. This, `renew` and `finish` are for the stateless MCP tools. */
   async takeUnrenewed(options: TakeOptions): Promise<Taken | undefined> {
     const terms = this.#termsOf(options);
-    return this.#context.calls.run(options.signal, (signal) => new Take(this.#context, { ...terms, signal }).run());
+    return this.#context.calls.run(options.signal, (signal) => new Take(this.#context, { signal, ...terms }).run());
   }
 
   /** Returns the seconds that the node granted. */
@@ -220,13 +220,8 @@ export class TaskQueue implements Queue {
 
   async work(fn: (task: Task) => unknown, options: WorkOptions = {}): Promise<void> {
     this.#checkCall('work', options, ['concurrency', 'signal', 'lease', 'exactTtl', 'retryDelay', 'onError']);
-    const terms = {
-      ...this.#termsOf({ lease: options.lease, exactTtl: options.exactTtl }),
-      waitMs: Number.POSITIVE_INFINITY,
-      isForWork: true,
-    };
-    const next = (signal: AbortSignal) => this.#context.calls.finish(this.#hold({ ...terms, signal }));
-    return new Work(this.#context, this.name, next, fn, options).run(options.signal);
+    const { lease } = this.#termsOf({ lease: options.lease, exactTtl: options.exactTtl });
+    return new Work(this.#context, this.name, lease, fn, options).run(options.signal);
   }
 
   async stats(options: CallOptions = {}): Promise<QueueStats> {

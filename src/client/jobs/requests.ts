@@ -36,7 +36,8 @@ export function randomId(): string {
 
 export function queryOf(parameters: Readonly<Record<string, string | number | undefined>>): string {
   let query = '';
-  for (const [name, value] of Object.entries(parameters)) {
+  for (const name in parameters) {
+    const value = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
     if (value !== undefined) query += `${query && '&'}${name}=${encodeURIComponent(value)}`;
   }
   return query;

@@ -1,5 +1,6 @@
 import { AGAIN_MS } from '../calls/conditional.js';
 import { Lease } from '../calls/lease.js';
+import type { ClientAnswer } from '../entry.js';
 import { BLOCK_POLL_MS, Busy, canWaitOut, OutcomeUnknown } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { randomHex } from '../secrets.js';
@@ -27,6 +28,11 @@ interface TakenJson extends TaskJson {
   readonly time_limit?: number;
 }
 
+interface TakeJson {
+  readonly task: TakenJson | null;
+  readonly more?: boolean;
+}
+
 /** A task with a lease that nothing renews yet. */
 export interface Taken {
   readonly content: TaskContent;
@@ -40,6 +46,8 @@ export interface Taken {
   readonly resultTtl: number | undefined;
   /** In seconds. */
   readonly timeLimit: number | undefined;
+  /** Whether further tasks were waiting. 0.3.0 doesn't say, and can't take a task in `done` either. */
+  readonly hasMore: boolean | undefined;
 }
 
 export interface TakeTerms {
@@ -70,14 +78,38 @@ export class Take {
   /** The node that got the latest request. */
   #url: string | undefined;
   /** Starts with the latest request. */
-  #lease = new Lease();
+  #lease: Lease | undefined;
   #late = 0;
+  #hasMore: boolean | undefined;
+  /** Whether a `done` has asked for this take's task, and what it got if that is known. */
+  #isInDone = false;
+  #brought: TakenJson | null | undefined;
 
   constructor(context: QueueContext, terms: TakeTerms) {
     this.#context = context;
     this.#terms = terms;
     this.#leaseId = terms.isForWork ? workerLeaseId() : randomId();
     this.#endMs = performance.now() + terms.waitMs;
+  }
+
+  /** Returns what a `done` adds to its query to take the task. Its repeats add nothing, and `run` asks instead. */
+  queryForDone(url: string): string {
+    if (this.#isInDone || this.#terms.signal.aborted) return '';
+    this.#isInDone = true;
+    this.#sendingTo(url);
+    return `&${queryOf({ next: this.#leaseId, lease: this.#terms.lease })}`;
+  }
+
+  readDone(answer: ClientAnswer): void {
+    if (answer.status !== 200) return;
+    const { task, more } = jsonIn<Partial<TakeJson> & { readonly done: true }>(answer, 'done');
+    this.#brought = task;
+    this.#hasMore = more;
+  }
+
+  #sendingTo(url: string): void {
+    this.#url = url;
+    this.#lease = new Lease();
   }
 
   async run(): Promise<Taken | undefined> {
@@ -87,7 +119,7 @@ export class Take {
       return await this.#poll();
     } catch (error) {
       // Release before rejecting, because the program may exit as soon as the call rejects.
-      if (signal.aborted || error instanceof OutcomeUnknown || this.#late > 0) await this.#release();
+      if (signal.aborted || error instanceof OutcomeUnknown || this.#late > 0 || this.#isInDone) await this.release();
       throw error;
     } finally {
       if (hasSlot) polls.release(queue);
@@ -112,13 +144,15 @@ export class Take {
 
   async #poll(): Promise<Taken | undefined> {
     for (;;) {
-      const task = await this.#askAfterBlock();
+      const task = this.#brought === undefined ? await this.#askAfterBlock() : this.#brought;
+      const lease = this.#lease as Lease;
+      this.#brought = undefined;
       if (task !== null) {
-        const taken = await this.#accept(task);
+        const taken = await this.#accept(task, lease);
         if (taken !== undefined) return taken;
       } else {
         if (this.#leftMs === 0) return undefined;
-        await pause(Math.min(this.#leftMs, AGAIN_MS - this.#lease.age()), this.#terms.signal);
+        await pause(Math.min(this.#leftMs, AGAIN_MS - lease.age()), this.#terms.signal);
       }
     }
   }
@@ -137,18 +171,19 @@ export class Take {
   async #ask(): Promise<TakenJson | null> {
     const { queue, lease, signal } = this.#terms;
     const query = (url: string): string => {
-      this.#url = url;
-      this.#lease = new Lease();
+      this.#sendingTo(url);
       return queryOf({ wait: `${Math.min(this.#leftMs, POLL_MS)}ms`, lease, lease_id: this.#leaseId });
     };
     const [request, waitsMs] = [queueRequest('TAKE', queue, query, signal), Math.min(this.#leftMs, POLL_MS)];
     const { answer } = await settle(this.#context.nodes, waitsMs > 0 ? { ...request, waitsMs } : request);
-    return jsonIn<{ readonly task: TakenJson | null }>(answer, 'task').task;
+    const { task, more } = jsonIn<TakeJson>(answer, 'task');
+    this.#hasMore = more;
+    return task;
   }
 
   /** Returns `undefined` if the lease has already run out. Asking again then renews it, or gets another task. */
-  async #accept(task: TakenJson): Promise<Taken | undefined> {
-    const [{ queue, signal }, { fence, lease: seconds }, lease] = [this.#terms, task, this.#lease];
+  async #accept(task: TakenJson, lease: Lease): Promise<Taken | undefined> {
+    const [{ queue, signal }, { fence, lease: seconds }, hasMore] = [this.#terms, task, this.#hasMore];
     const content = await contentOf(this.#context.cipher, queue, task);
     signal.throwIfAborted();
     const { max_attempts: maxAttempts, result_ttl: resultTtl, time_limit: timeLimit } = task;
@@ -157,13 +192,14 @@ export class Take {
       this.#context.ttlWarnings.check('lease', `${queue}/${task.id}`, this.#terms.lease, seconds);
     lease.startLater(task.waited_ms);
     if (lease.age() < seconds * 1000)
-      return { content, fence, maxAttempts, resultTtl, timeLimit, leaseId: this.#leaseId, seconds, lease };
+      return { content, fence, maxAttempts, resultTtl, timeLimit, leaseId: this.#leaseId, seconds, lease, hasMore };
     if (++this.#late < MAX_LATE) return undefined;
     const message = `the ${seconds} s lease on a task of '${queue}' ran out before the task arrived; use a longer lease`;
     throw new Busy(message, 408, Number.POSITIVE_INFINITY);
   }
 
-  async #release(): Promise<void> {
+  /** Puts back any task that this take got. Never rejects. */
+  async release(): Promise<void> {
     if (this.#url === undefined) return;
     const { nodes } = this.#context;
     // Any node can return the task, but only the node that has the take can end its wait.

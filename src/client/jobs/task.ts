@@ -6,7 +6,7 @@ import { laterOn } from '../time.js';
 import type { CallOptions, Duration, PostponeOptions, RetryOptions, Task } from '../types.js';
 import { type Ending, endLease, finishIn, type Loss, renewalIn } from './endings.js';
 import { type QueueContext, queryOf, queueRequest, type Settled } from './requests.js';
-import type { Taken } from './take.js';
+import type { Take, Taken } from './take.js';
 
 /** Our time limit ends this much later than the node's, so that the node records it as the reason. */
 const LIMIT_MARGIN_MS = 5;
@@ -83,6 +83,11 @@ export class HeldTask implements Task {
     return this.#end({ as: 'DONE', result: this.wantsResult ? result : undefined, signal: options?.signal });
   }
 
+  /** For `work`: like `done`, but the same request asks for the task of `next`. */
+  doneAndTake(result: unknown, next: Take | undefined): Promise<boolean> {
+    return this.#end({ as: 'DONE', result: this.wantsResult ? result : undefined, next });
+  }
+
   async retry(options: RetryOptions = {}): Promise<boolean> {
     checkOptions('retry', options, ['delay', 'error', 'signal']);
     const { delay, error, signal } = options;
@@ -111,7 +116,7 @@ export class HeldTask implements Task {
     this.#isEnded = true;
     this.#cancelLimit?.();
     try {
-      if (!this.signal.aborted) return await this.#report(ending);
+      if (!this.#held.isLost) return await this.#report(ending);
       await this.#overrun;
       return false;
     } catch (error) {
@@ -136,7 +141,7 @@ export class HeldTask implements Task {
 
   #send(ending: OwnEnding): Promise<Settled> {
     return this.#context.calls.finish(
-      endLease(this.#context, this.#queue, { ...ending, id: this.id, leaseId: this.#leaseId }),
+      endLease(this.#context, this.#queue, { id: this.id, leaseId: this.#leaseId, ...ending }),
     );
   }
 
@@ -145,7 +150,7 @@ export class HeldTask implements Task {
     if (this.#overrun !== undefined) return;
     const delay = delayText('delay', this.#atLimit?.delay);
     // If the report fails, the lease runs out a second later.
-    const report = this.signal.aborted ? undefined : this.#send({ as: 'RETRY', delay });
+    const report = this.#held.isLost ? undefined : this.#send({ as: 'RETRY', delay });
     this.#overrun = Promise.allSettled([report]).then(() => this.#atLimit?.notify());
     this.#held.abort(`the attempt passed its time limit of ${this.timeLimit} s`);
   }

@@ -1,10 +1,12 @@
 import { delayText, wholeNumber } from '../arguments.js';
 import { BadUsage, ClaimLost, isBlock, isPassing, TooOld } from '../errors.js';
 import { keepAlive, onAbort, pause } from '../time.js';
+import { type AskedTtl, secondsIn } from '../ttls.js';
 import type { Duration, Task, WorkOptions } from '../types.js';
 import { messageOf } from './content.js';
 import type { QueueContext } from './requests.js';
-import type { HeldTask } from './task.js';
+import { Take } from './take.js';
+import { HeldTask } from './task.js';
 
 const MAX_CONCURRENCY = 10_000;
 const MAX_RETRY_DELAY_S = 60;
@@ -14,22 +16,37 @@ const REST_MS = 1000;
 /** A block can last for hours, so it is reported only this often. */
 const BLOCK_REPORT_MS = 30_000;
 
-/** Waits for a task without a time limit. */
-type NextTask = (signal: AbortSignal) => Promise<HeldTask | undefined>;
-
-/** One call of `work`: several loops that each take a task, run it and report the result. */
+/**
+ * One call of `work`. Each slot takes a task, runs it and reports the result. Only one idle slot waits on the node, so
+ * that workers take turns. While more tasks are waiting, each task that arrives starts two idle slots, and a slot takes
+ * its next task in the request that finishes the last.
+ */
 export class Work {
   readonly #context: QueueContext;
-  readonly #next: NextTask;
+  readonly #queue: string;
+  readonly #lease: AskedTtl;
   readonly #fn: (task: Task) => unknown;
   readonly #concurrency: number;
   readonly #retryDelay: string | undefined;
   readonly #onError: (error: unknown, task?: Task) => unknown;
   readonly #stop = new AbortController();
-  /** When each kind of failed take was last reported. All loops fail together, and one report is enough. */
+  /** When each kind of failed take was last reported. Slots fail together, and one report is enough. */
   readonly #reportedMs = { block: Number.NEGATIVE_INFINITY, other: Number.NEGATIVE_INFINITY };
+  /** The slots that are taking or running a task. */
+  #busySlots = 0;
+  #hasWaitingTake = false;
+  /** What the latest take said. See `Taken`. */
+  #hasMore: boolean | undefined = false;
+  #failure: { readonly error: unknown } | undefined;
+  #onEnd = (): void => {};
 
-  constructor(context: QueueContext, queue: string, next: NextTask, fn: (task: Task) => unknown, options: WorkOptions) {
+  constructor(
+    context: QueueContext,
+    queue: string,
+    lease: AskedTtl,
+    fn: (task: Task) => unknown,
+    options: WorkOptions,
+  ) {
     const warn = (error: unknown, task?: Task): void =>
       context.warn(
         task === undefined
@@ -40,7 +57,8 @@ export class Work {
     if (typeof fn !== 'function') throw new BadUsage('the first argument of work must be a function that runs a task');
     if (typeof onError !== 'function') throw new BadUsage("option 'onError' must be a function");
     this.#context = context;
-    this.#next = next;
+    this.#queue = queue;
+    this.#lease = lease;
     this.#fn = fn;
     this.#concurrency = wholeNumber('concurrency', options.concurrency, 1, MAX_CONCURRENCY) ?? 1;
     this.#retryDelay = delayText('retryDelay', options.retryDelay);
@@ -52,24 +70,70 @@ export class Work {
     const stop = (): void => this.#stop.abort(signal?.reason);
     // `close()` doesn't wait for running tasks, because one of them may be the caller of `close()`.
     const [forget, unregister] = [onAbort(signal, stop), this.#context.calls.add(stop)];
-    const ends = await Promise.allSettled(Array.from({ length: this.#concurrency }, () => this.#loop().finally(stop)));
+    await new Promise<void>((resolve) => {
+      this.#onEnd = resolve;
+      this.#startSlot();
+    });
     forget();
     unregister();
-    for (const end of ends) if (end.status === 'rejected') throw end.reason;
+    if (this.#failure !== undefined) throw this.#failure.error;
   }
 
-  async #loop(): Promise<void> {
-    const { signal } = this.#stop;
-    while (!signal.aborted) {
-      const task = await this.#next(signal).catch((error: unknown) => this.#rest(error));
-      if (task !== undefined) await this.#runTask(task);
+  get #needsTake(): boolean {
+    return !this.#stop.signal.aborted && (!this.#hasWaitingTake || this.#hasMore !== false);
+  }
+
+  #startSlot(): void {
+    if (this.#busySlots < this.#concurrency && this.#needsTake) void this.#runSlot();
+  }
+
+  async #runSlot(): Promise<void> {
+    this.#busySlots++;
+    try {
+      while (this.#needsTake) {
+        let task = await this.#take();
+        while (task !== undefined) {
+          this.#startSlot();
+          this.#startSlot();
+          task = await this.#runTask(task);
+        }
+      }
+    } catch (error) {
+      this.#failure ??= { error };
+      this.#stop.abort();
     }
+    if (--this.#busySlots === 0) this.#onEnd();
+  }
+
+  /** Waits for a task, unless another slot already does. */
+  async #take(): Promise<HeldTask | undefined> {
+    const waits = !this.#hasWaitingTake;
+    this.#hasWaitingTake = true;
+    try {
+      return await this.#context.calls.finish(this.#hold(this.#newTake(waits ? Number.POSITIVE_INFINITY : 0)));
+    } catch (error) {
+      return await this.#rest(error);
+    } finally {
+      if (waits) this.#hasWaitingTake = false;
+    }
+  }
+
+  #newTake(waitMs: number): Take {
+    const { signal } = this.#stop;
+    return new Take(this.#context, { queue: this.#queue, waitMs, lease: this.#lease, signal, isForWork: true });
+  }
+
+  async #hold(take: Take): Promise<HeldTask | undefined> {
+    const taken = await take.run();
+    this.#hasMore = taken === undefined ? false : taken.hasMore;
+    return taken && new HeldTask(this.#context, this.#queue, taken, secondsIn(this.#lease));
   }
 
   /** Pauses after a failed take. Throws the error if retrying can't help. */
   async #rest(error: unknown): Promise<undefined> {
     const { signal } = this.#stop;
     if (signal.aborted) return;
+    this.#hasMore = false;
     if (!isPassing(error) || error instanceof TooOld) throw error;
     const kind = isBlock(error) ? 'block' : 'other';
     if (performance.now() - this.#reportedMs[kind] >= (kind === 'block' ? BLOCK_REPORT_MS : REST_MS)) {
@@ -79,7 +143,8 @@ export class Work {
     await pause(REST_MS, signal).catch(() => undefined);
   }
 
-  async #runTask(task: HeldTask): Promise<void> {
+  /** Returns the slot's next task if finishing this one brought it. */
+  async #runTask(task: HeldTask): Promise<HeldTask | undefined> {
     const delay = this.#retryDelay ?? Math.min(2 ** (task.attempts - 1), MAX_RETRY_DELAY_S);
     const errors: unknown[] = [];
     let result: unknown;
@@ -89,14 +154,31 @@ export class Work {
       result = await (task.timeLimit === undefined ? this.#fn.call(undefined, task) : this.#callWithLimit(task, delay));
     } catch (error) {
       // Stopping the worker is not the task's failure.
-      if (!task.isEnded && isCausedBy(error, this.#stop.signal)) return task.release();
+      if (!task.isEnded && isCausedBy(error, this.#stop.signal)) return void (await task.release());
       errors.push(isCausedBy(error, task.signal) ? task.signal.reason : error);
     }
-    if (!task.isEnded) {
-      const ending = errors.length > 0 ? task.retry({ delay, error: errors[0] }) : finish(task, result);
-      await ending.catch((error: unknown) => errors.push(error));
+    let next: HeldTask | undefined;
+    if (!task.isEnded && errors.length === 0) {
+      next = await this.#context.calls.finish(this.#finish(task, result, errors));
+    } else if (!task.isEnded) {
+      await task.retry({ delay, error: errors[0] }).catch((error: unknown) => errors.push(error));
     }
     for (const error of errors) await this.#onError(error, task);
+    return next;
+  }
+
+  /** Adds a failure to `errors`. It then returns no next task, because the slot isn't free until `onError` returns. */
+  async #finish(task: HeldTask, result: unknown, errors: unknown[]): Promise<HeldTask | undefined> {
+    const next = this.#hasMore && !this.#stop.signal.aborted ? this.#newTake(0) : undefined;
+    try {
+      // If the take fails, the slot's next take reports why.
+      if (await task.doneAndTake(result, next)) return next && (await this.#hold(next).catch(() => undefined));
+      errors.push(task.signal.reason ?? new ClaimLost(`lost the lease on task '${task.id}', so it may run again`));
+    } catch (error) {
+      errors.push(error);
+    }
+    await next?.release();
+    return undefined;
   }
 
   /** Stops waiting for the function at the limit. A function that hangs may leave nothing to keep the process alive. */
@@ -104,11 +186,6 @@ export class Work {
     const call = async (): Promise<unknown> => this.#fn.call(undefined, task);
     return Promise.race([task.failAtLimit(delay), call()]).finally(keepAlive());
   }
-}
-
-async function finish(task: HeldTask, result: unknown): Promise<void> {
-  if (await task.done(result, {})) return;
-  throw task.signal.reason ?? new ClaimLost(`lost the lease on task '${task.id}', so it may run again`);
 }
 
 /** Node.js wraps the abort reason in an `AbortError`. */

@@ -1,0 +1,61 @@
+import type { NodeRequest } from '../connection/node-request.js';
+import type { Nodes } from '../connection/nodes.js';
+import { queryOf, randomId } from '../jobs/requests.js';
+import { jsonIn } from '../json-answers.js';
+import { OPERATIONS } from '../session-format.js';
+import { within } from '../time.js';
+
+/** How long a node has to answer, beyond the wait. A claim can do without the line, so this is short. */
+const ANSWER_MS = 500;
+
+/** A waiting claim's place in the line that the nodes keep. */
+export class Place {
+  readonly #nodes: Nodes;
+  readonly #key: string;
+  readonly #sinceMs: number;
+  readonly #id = randomId();
+  /** The node that may still have our poll or our turn. */
+  #url: string | undefined;
+
+  /** @param sinceMs when the claim was called, which keeps its place across polls and nodes */
+  constructor(nodes: Nodes, key: string, sinceMs: number) {
+    this.#nodes = nodes;
+    this.#key = key;
+    this.#sinceMs = sinceMs;
+  }
+
+  /** Returns true once the key looks free and we are first, or false at `endMs`. */
+  async waitForTurn(endMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const waitsMs = Math.max(1, endMs - performance.now());
+    const answer = await within(waitsMs + ANSWER_MS, signal, (limited) =>
+      this.#nodes.ask({ ...this.#request(endMs), waitsMs, signal: limited }),
+    );
+    const { turn } = jsonIn<{ readonly turn: boolean }>(answer, 'turn');
+    if (!turn) this.#url = undefined;
+    return turn;
+  }
+
+  /** Never rejects, because the node soon passes a waiter that doesn't use its turn. */
+  async leave(): Promise<void> {
+    if (this.#url !== undefined) await this.#nodes.ask(this.#request(0), [this.#url]).catch(() => undefined);
+    this.#url = undefined;
+  }
+
+  #request(endMs: number): NodeRequest {
+    const query = (url: string): string => {
+      this.#url = url;
+      const nowMs = performance.now();
+      return queryOf({ wait: duration(endMs - nowMs), waited: duration(nowMs - this.#sinceMs), request_id: this.#id });
+    };
+    return {
+      method: 'POST',
+      path: `/v1/turn?key=${encodeURIComponent(this.#key)}`,
+      job: { operation: OPERATIONS.TURN, subject: this.#key, query },
+      timeoutMs: ANSWER_MS,
+    };
+  }
+}
+
+function duration(ms: number): string {
+  return `${Math.max(0, Math.ceil(ms))}ms`;
+}
