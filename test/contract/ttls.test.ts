@@ -20,11 +20,13 @@ beforeAll(async () => {
 afterAll(() => node.stop());
 
 /** Returns a target for a call on a new counter or queue, with whatever the call needs. */
-async function jobTarget({ path, needs }: JobRoute): Promise<string> {
+async function jobTarget({ path, needs, takes }: JobRoute): Promise<string> {
   const name = randomUUID();
   if (needs[0] === 'queue') await node.client.queue(name).add('x', { id: name });
   if (needs.includes('lease_id')) await ask(node.port, 'POST', `/v1/queues/${name}/take?lease=9&lease_id=${name}`);
-  return `${path.replace('{queue}', name)}?${needs.map((need) => (need === 'queue' ? '' : `${need}=${name}&`)).join('')}`;
+  const next = takes.includes('next') ? `next=${randomUUID()}&` : '';
+  if (next) await node.client.queue(name).add('y');
+  return `${path.replace('{queue}', name)}?${next}${needs.map((need) => (need === 'queue' ? '' : `${need}=${name}&`)).join('')}`;
 }
 
 const HTTP_CALLS = [
@@ -151,6 +153,7 @@ test('every MCP tool that takes a TTL reports a change, and takes exact_ttl', as
     const answer = await run(args, context);
     expect(answer, name).toHaveProperty('ttl_warning');
     if (name === 'repram_take_task') held = { id: answer.id, lease_id: answer.lease_id };
+    if (name === 'repram_lock') held = { key: name, lock_id: answer.lock_id };
   }
 });
 

@@ -12,7 +12,7 @@ import { createMcpServer } from './server.js';
 /** Clients repeat this header from the `initialize` response. It only tells them apart, so no node stores it. */
 const SESSION_ID = 'mcp-session-id';
 
-const ABANDONED = 'the call was cancelled, and took no task; call the tool again if you still need one';
+const ABANDONED = 'the call was cancelled, and took no task or lock; call the tool again if you still need one';
 
 /** The fields of a JSON-RPC message that are read before the SDK has checked it. */
 interface Message {

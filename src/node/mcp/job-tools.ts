@@ -9,20 +9,10 @@ import type { Finish } from '../../client/jobs/endings.js';
 import { MAX_ATTEMPTS } from '../../jobs/calls.js';
 import { MAX_VALUES, shownData } from './many-values.js';
 import { PART_BYTES } from './parts.js';
-import { EXACT_TTL, expiresAt, type Tool, type ToolAnswer, type ToolContext, tool, ttlWarning } from './tool.js';
-
-/** An agent can't renew its lease, and may think for minutes. */
-const DEFAULT_LEASE_S = 600;
-
-/** Some clients give up after 60 s without telling us. A take that still waited then would hold the next task. */
-const MAX_TAKE_WAIT_S = 50;
+import { DEFAULT_LEASE_S, MAX_TAKE_WAIT_S, seconds, EXACT_TTL, expiresAt, type Tool, type ToolAnswer, type ToolContext, tool, ttlWarning } from './tool.js';
 
 const queue = z.string();
 const id = z.string();
-
-function seconds(description: string): z.ZodDefault<z.ZodCoercedNumber> {
-  return z.coerce.number().min(0).default(0).describe(description);
-}
 
 function flag(description: string): z.ZodDefault<z.ZodBoolean> {
   return z.boolean().default(false).describe(description);

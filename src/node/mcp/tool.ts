@@ -19,7 +19,7 @@ export type ToolAnswer = Readonly<Record<string, unknown>> | string;
  * What a tool does to the data. Agents may ask their user before they run a tool that destroys.
  *
  * - `reads`: changes nothing.
- * - `advances`: counts, or moves a task to its next state.
+ * - `advances`: counts, uses a lock, or moves a task to its next state.
  * - `destroys`: may overwrite or delete what somebody else has stored.
  */
 type Effect = 'reads' | 'advances' | 'destroys';
@@ -85,6 +85,16 @@ function shorten(schema: z.core.JSONSchema.BaseSchema): void {
   if (isPlaceholder(schema.default)) delete schema.default;
   if (schema.minimum === 0 || schema.minimum === Number.MIN_SAFE_INTEGER) delete schema.minimum;
   if (schema.maximum === Number.MAX_SAFE_INTEGER) delete schema.maximum;
+}
+
+/** An agent may think for minutes before it renews a lease or a lock. */
+export const DEFAULT_LEASE_S = 600;
+
+/** Some clients give up after 60 s without telling us. A call that still waited then would hold a task or a lock. */
+export const MAX_TAKE_WAIT_S = 50;
+
+export function seconds(description: string): z.ZodDefault<z.ZodCoercedNumber> {
+  return z.coerce.number().min(0).default(0).describe(description);
 }
 
 export function expiresAt(seconds: number): string {

@@ -4,6 +4,7 @@ import { DEFAULT_TTL_SECONDS, isEncrypted, MAX_WAIT_SECONDS, SECRET_VARIABLE } f
 import type { Decided, Entry } from '../../client/index.js';
 import { versionOf } from './arguments.js';
 import { JOB_TOOLS } from './job-tools.js';
+import { LOCK_TOOLS } from './lock-tools.js';
 import { MAX_SHOWN_BYTES, MAX_VALUES, readMany } from './many-values.js';
 import { PART_BYTES, partOf } from './parts.js';
 import { EXACT_TTL, expiresAt, type Tool, type ToolAnswer, type ToolContext, tool, ttlWarning } from './tool.js';
@@ -218,4 +219,5 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     },
   ),
   ...JOB_TOOLS,
+  ...LOCK_TOOLS,
 };

@@ -53,7 +53,7 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
   done: {
     operationId: 'finishTask',
     summary: 'Finish a task',
-    description: 'The body is the result. It is ignored unless the task has a `result_ttl`.',
+    description: 'The body is the result. It is ignored unless the task has a `result_ttl`. ' + 'If a call with `next` fails or its answer lacks `task`, repeat the take with that lease id, or release it.',
     responses: {
       200: json('The task is done.', 'QueueDone'),
       409: LOST,

@@ -122,6 +122,7 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
       KEY,
       optional('query', 'ttl', ttl),
       optional('header', TTL_HEADER, 'Alternative to the `ttl` parameter.'),
+      optional('query', 'in_line', 'With `If-None-Match: *`, also return 412 if others wait for their turn.', FLAG),
       ...CONDITIONS,
     ],
     requestBody: {
