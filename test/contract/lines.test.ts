@@ -49,13 +49,18 @@ describe.each([
   async function job(name: keyof typeof JOB_CALLS, key: string, query: string) {
     const { path, code } = JOB_CALLS[name];
     const target = `${path.replace('{queue}', key)}?${query}${name === 'turn' ? `&key=${key}` : ''}`;
-    const { status, body } = await (headers ? ask(node.port, 'POST', target, { headers, body: '' }) : inSession({ operation: code, key, body: query }));
+    const { status, body } = await (headers
+      ? ask(node.port, 'POST', target, { headers, body: '' })
+      : inSession({ operation: code, key, body: query }));
     return status === 200 ? JSON.parse(Buffer.from(body).toString()) : status;
   }
 
   async function create(key: string, isInLine: boolean): Promise<number> {
     const { status } = await (headers
-      ? ask(node.port, 'PUT', `/v1/data/${key}${isInLine ? '?in_line=true' : ''}`, { headers: [...headers, 'If-None-Match: *'], body: 'x' })
+      ? ask(node.port, 'PUT', `/v1/data/${key}${isInLine ? '?in_line=true' : ''}`, {
+          headers: [...headers, 'If-None-Match: *'],
+          body: 'x',
+        })
       : inSession({ operation: OPERATIONS.CHANGE, key, isInLine, body: `${IF_ABSENT}\nx` }));
     return status;
   }
@@ -111,7 +116,9 @@ describe("an agent's lock", () => {
     await using other = connect(node.url);
     await node.client.create(key, 1);
     const { lock_id } = await call('lock', { key, timeout_seconds: 0.2 });
-    const later = await queued(() => kind === 'agent' ? call('lock', { key, timeout_seconds: 30 }) : other.claim(key));
+    const later = await queued(() =>
+      kind === 'agent' ? call('lock', { key, timeout_seconds: 30 }) : other.claim(key),
+    );
     const again = await queued(() => call('lock', { key, lock_id, timeout_seconds: 30 }));
     await node.client.delete(key);
     expect(await again.answer).toMatchObject({ locked: true, lock_id: lock_id.split('.')[0] });

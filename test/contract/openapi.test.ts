@@ -182,7 +182,7 @@ describe('responses match the description for', () => {
     await call('getOverview', 200, { queue: 'jobs' });
     for (const id of ['getQueueTask', 'restoreTask']) await call(id, 200, task);
     await call('takeTask', 200, lease);
-    await call('finishTask', 200, both, 'a result');
+    await call('finishTask', 200, { ...both, next: 'z'.repeat(16) }, 'a result');
     for (const id of ['getQueueTask', 'cancelQueueTask']) await call(id, 200, task);
     await call('clearQueue', 200);
   });
@@ -193,6 +193,11 @@ describe('responses match the description for', () => {
         parameters.filter((each) => each.required).map(({ name }) => [name, 'x'.repeat(16)]),
       );
       await call(id, 400, { ...given, [parameters[0].name]: 'x'.repeat(1025) });
+      if (id === 'waitForTurn') {
+        // It asks no other node, so it has none of the failures below.
+        await call(id, 200, given);
+        continue;
+      }
       answerWith(Jobs.prototype, 'run', async () => ({ kind: 'unknown' }));
       await call(id, 504, given);
       answerWith(Jobs.prototype, 'run', async () => ({ kind: 'outdated', why: 'a member is too old' }));

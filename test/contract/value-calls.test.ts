@@ -151,7 +151,16 @@ test.each(Object.entries(TOOLS))('the MCP tool %s is counted through its calls',
   vi.spyOn(ConditionalWriter.prototype, 'make').mockResolvedValue({ kind: 'unmet' });
   vi.spyOn(Jobs.prototype, 'run').mockResolvedValue({ kind: 'full' });
   onTestFinished(() => void vi.restoreAllMocks());
-  const all = { key: 'k', keys: ['k'], data: 'x', queue: 'q', id: 'a', lease_id: 'x'.repeat(16), lock_id: 'x'.repeat(16), timeout_seconds: 0 };
+  const all = {
+    key: 'k',
+    keys: ['k'],
+    data: 'x',
+    queue: 'q',
+    id: 'a',
+    lease_id: 'x'.repeat(16),
+    lock_id: 'x'.repeat(16),
+    timeout_seconds: 0,
+  };
   const args = Object.fromEntries(Object.entries(all).filter(([argument]) => argument in schema.shape));
   const counted = await countedDuring(() => callTool(name, args, TOKENS.write));
   expect(counted).not.toEqual([]);

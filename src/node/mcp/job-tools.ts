@@ -9,7 +9,18 @@ import type { Finish } from '../../client/jobs/endings.js';
 import { MAX_ATTEMPTS } from '../../jobs/calls.js';
 import { MAX_VALUES, shownData } from './many-values.js';
 import { PART_BYTES } from './parts.js';
-import { DEFAULT_LEASE_S, MAX_TAKE_WAIT_S, seconds, EXACT_TTL, expiresAt, type Tool, type ToolAnswer, type ToolContext, tool, ttlWarning } from './tool.js';
+import {
+  DEFAULT_LEASE_S,
+  EXACT_TTL,
+  expiresAt,
+  MAX_TAKE_WAIT_S,
+  seconds,
+  type Tool,
+  type ToolAnswer,
+  type ToolContext,
+  tool,
+  ttlWarning,
+} from './tool.js';
 
 const queue = z.string();
 const id = z.string();

@@ -2,7 +2,17 @@ import { createHash, randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import { NotReadable } from '../../client/errors.js';
 import type { Decided, Entry } from '../../client/index.js';
-import { DEFAULT_LEASE_S, EXACT_TTL, expiresAt, MAX_TAKE_WAIT_S, seconds, type Tool, type ToolContext, tool, ttlWarning } from './tool.js';
+import {
+  DEFAULT_LEASE_S,
+  EXACT_TTL,
+  expiresAt,
+  MAX_TAKE_WAIT_S,
+  seconds,
+  type Tool,
+  type ToolContext,
+  tool,
+  ttlWarning,
+} from './tool.js';
 
 /** A random id. While the agent waits, the time of its arrival follows, so that no node has to remember its place. */
 const LOCK_ID = /^([\w-]{16,64})(?:\.(\d{13}))?$/;
@@ -42,7 +52,11 @@ async function ownEntry({ key, mark }: Lock, { notes, signal }: ToolContext): Pr
 }
 
 /** Changes the lock only if the agent holds it. Tries again if another call of the agent has renewed it meanwhile. */
-async function changeOwn<T>(lock: Lock, context: ToolContext, change: (own: Entry) => Promise<T>): Promise<T | undefined> {
+async function changeOwn<T>(
+  lock: Lock,
+  context: ToolContext,
+  change: (own: Entry) => Promise<T>,
+): Promise<T | undefined> {
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const own = await ownEntry(lock, context);
     const changed = own && (await change(own));
@@ -78,12 +92,18 @@ const takeLock = tool(
     const wait = Math.min(timeout_seconds, MAX_TAKE_WAIT_S);
     const signal = wait > 0 && abandoned ? AbortSignal.any([cancelled, abandoned]) : cancelled;
     // An earlier call with this id may get the lock before this call waits, or while it does.
-    const resume = async (): Promise<Decided | undefined> => lock_id === undefined ? undefined : renew(lock, terms, { notes, signal });
+    const resume = async (): Promise<Decided | undefined> =>
+      lock_id === undefined ? undefined : renew(lock, terms, { notes, signal });
     const held =
       (await resume()) ??
-      (await notes.claimUnrenewed(key, { ...terms, wait, value: lock.mark, signal }, Math.max(0, Date.now() - lock.sinceMs))) ??
+      (await notes.claimUnrenewed(
+        key,
+        { ...terms, wait, value: lock.mark, signal },
+        Math.max(0, Date.now() - lock.sinceMs),
+      )) ??
       (await resume());
-    if (held !== undefined) return { locked: true, lock_id: lock.id, fence: held.fence, ...expiryOf(terms.ttl, held.ttl) };
+    if (held !== undefined)
+      return { locked: true, lock_id: lock.id, fence: held.fence, ...expiryOf(terms.ttl, held.ttl) };
     return {
       locked: false,
       lock_id: `${lock.id}.${lock.sinceMs}`,
@@ -95,11 +115,16 @@ const takeLock = tool(
 /** A lock is a claim that the agent renews itself. The tools keep no state, so each call may go to another node. */
 export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
   repram_lock: { ...takeLock, endsAtShutdown: true },
-  repram_renew_lock: tool('advances', "Restart your lock's TTL.", { ...HELD, ...TERMS },
+  repram_renew_lock: tool(
+    'advances',
+    "Restart your lock's TTL.",
+    { ...HELD, ...TERMS },
     async ({ key, lock_id, ttl_seconds, exact_ttl: exactTtl }, context) => {
       const ttl = Math.ceil(ttl_seconds) || DEFAULT_LEASE_S;
       const held = await renew(lockOf(key, lock_id), { ttl, exactTtl }, context);
-      return held ? { renewed: true, ...expiryOf(ttl, held.ttl) } : { renewed: false, reason: `${NOT_HELD}. Stop the work that it protects` };
+      return held
+        ? { renewed: true, ...expiryOf(ttl, held.ttl) }
+        : { renewed: false, reason: `${NOT_HELD}. Stop the work that it protects` };
     },
   ),
   repram_unlock: tool('advances', 'Release your lock.', HELD, async ({ key, lock_id }, context) => {

@@ -53,7 +53,9 @@ const OPERATIONS: Readonly<Record<keyof typeof JOB_CALLS, ApiOperation>> = {
   done: {
     operationId: 'finishTask',
     summary: 'Finish a task',
-    description: 'The body is the result. It is ignored unless the task has a `result_ttl`. ' + 'If a call with `next` fails or its answer lacks `task`, repeat the take with that lease id, or release it.',
+    description:
+      'The body is the result. It is ignored unless the task has a `result_ttl`. ' +
+      'If a call with `next` fails or its answer lacks `task`, repeat the take with that lease id, or release it.',
     responses: {
       200: json('The task is done.', 'QueueDone'),
       409: LOST,
@@ -124,7 +126,10 @@ function parameterOf(name: ParameterName, required: boolean): Json {
   return { name, ...place, required, description: `${about} Must be ${form}.`, schema };
 }
 
-function described({ needs, takes, takesData, permission, ttl }: JobRoute, operation: ApiOperation): ApiOperation {
+function described(
+  { path, needs, takes, takesData, permission, ttl }: JobRoute,
+  operation: ApiOperation,
+): ApiOperation {
   return {
     ...operation,
     parameters: [
@@ -135,9 +140,12 @@ function described({ needs, takes, takesData, permission, ttl }: JobRoute, opera
     responses: {
       400: text('A parameter is missing, unknown or invalid.'),
       ...(takesData && { 408: text('The body arrived too slowly.') }),
-      501: text('Another node must be upgraded for this call.'),
-      504: text('The outcome is unknown. Repeat the call with the same ids.'),
-      ...(permission === 'write' && { 507: text('The voters have no room.') }),
+      // A turn involves no voters.
+      ...(path !== JOB_CALLS.turn.path && {
+        501: text('Another node must be upgraded for this call.'),
+        504: text('The outcome is unknown. Repeat the call with the same ids.'),
+        ...(permission === 'write' && { 507: text('The voters have no room.') }),
+      }),
       ...operation.responses,
     },
   };
