@@ -315,20 +315,26 @@ export class Client implements Repram {
     return this.#claim(claim, key, options);
   }
 
-  /** Like `claim`, but nothing renews or releases the claim. This is for the stateless MCP tools. */
-  claimUnrenewed(key: string, options: ClaimOptions = {}): Promise<UnrenewedClaim | undefined> {
-    return this.#claim(claimUnrenewed, key, options);
+  /**
+   * Like `claim`, but nothing renews or releases the claim. This is for the stateless MCP tools.
+   *
+   * @param waitedMs how long the caller has waited in earlier calls
+   */
+  claimUnrenewed(key: string, options: ClaimOptions = {}, waitedMs = 0): Promise<UnrenewedClaim | undefined> {
+    return this.#claim(claimUnrenewed, key, options, waitedMs);
   }
 
   async #claim<T>(
     acquire: (...call: Parameters<typeof claim>) => Promise<T>,
     key: string,
     options: ClaimOptions,
+    waitedMs = 0,
   ): Promise<T> {
     this.#checkCall('claim', options, ['ttl', 'exactTtl', 'wait', 'value', 'signal']);
     return this.#waits.run(options.signal, (signal) =>
       acquire(this.#claimCalls, this.#nodes, this.#turns, key, {
         ...options,
+        waitedMs,
         exactTtl: this.#wantsExact(options),
         signal,
       }),

@@ -80,14 +80,21 @@ function acquire(
   nodes: Nodes,
   turns: Turns,
   key: string,
-  { ttl = CLAIM_TTL, exactTtl = false, wait, value, signal }: ClaimOptions,
+  {
+    ttl = CLAIM_TTL,
+    exactTtl = false,
+    wait,
+    value,
+    signal,
+    waitedMs = 0,
+  }: ClaimOptions & { readonly waitedMs?: number },
 ): Promise<Acquired | undefined> {
   dataPath(key);
   const claimant = { repram, nodes, key, ttl: lifetime(ttl), exactTtl, text: textOf(value) };
   const endMs = performance.now() + waitingMs('wait', wait);
   signal?.throwIfAborted();
   return unlessAborted(
-    turns.take(key, (isInLine) => take(claimant, isInLine), { endMs, signal }),
+    turns.take(key, (isInLine) => take(claimant, isInLine), { endMs, signal, waitedMs }),
     signal,
   );
 }

@@ -54,6 +54,8 @@ export interface Turn<T> {
 }
 
 export interface WaitLimit {
+  /** How long the caller has waited in earlier calls. */
+  readonly waitedMs?: number;
   /** Deadline on the monotonic clock. */
   readonly endMs: number;
   readonly signal: AbortSignal | undefined;
@@ -86,6 +88,9 @@ export class Turns {
   /** Calls `attempt` until it acquires the claim. Returns `undefined` if the deadline passes first. */
   async take<T>(key: string, attempt: Attempt<T>, patience: WaitLimit): Promise<T | undefined> {
     if (patience.endMs <= performance.now()) return (await attempt(false)).taken;
+    // A caller that returns may be ahead of the local callers, so the node must place it.
+    if (patience.waitedMs)
+      return new Waiter(this.#nodes, key, attempt, patience, { last: Promise.resolve(), isAnswered: true }).lead();
     const callers = this.#callers.get(key) ?? { last: Promise.resolve(), isAnswered: true };
     const before = this.#callers.has(key) ? callers.last : undefined;
     let end = () => {};
@@ -182,7 +187,7 @@ class Waiter<T> {
   }
 
   async #wait(): Promise<T | undefined> {
-    const place = new Place(this.#nodes, this.#key, this.#sinceMs);
+    const place = new Place(this.#nodes, this.#key, this.#sinceMs - (this.#patience.waitedMs ?? 0));
     try {
       await this.#keepTrying(place);
       return this.#turn.taken;
