@@ -109,7 +109,7 @@ export class Forwarding {
   async #askVoters(journey: Journey): Promise<JobOutcome> {
     const { call } = journey;
     const { candidates } = this.#coordinator;
-    const own = call.kind === 'increment' && !this.#isShared(call) && candidates.find(({ member }) => !member);
+    const own = call.kind === 'increment' && !this.#isShared(call, candidates.length) && candidates.find(({ member }) => !member);
     for (const { member, instance } of own ? [own, ...candidates] : candidates) {
       const asked = member ? this.#ask(member, instance, journey) : this.#coordinator.run(call);
       const outcome = asked && (await asked);
@@ -119,11 +119,12 @@ export class Forwarding {
   }
 
   /** A voter needs no coordinator for a counter that nobody else is using. */
-  #isShared({ key }: CallOf<'increment'>): boolean {
+  #isShared({ key, steps }: CallOf<'increment'>, voters: number): boolean {
     const version = this.#ports.store.lastVersion(key);
-    return (
-      version !== undefined && version.origin !== this.#self.id && this.#ports.clock.sinceMs(version.ms) < SHARED_MS
-    );
+    if (version?.origin === this.#self.id) return false;
+    // A burst often reaches all nodes at once, and a race among many voters costs more than the hop.
+    if (steps.length > 1 && voters > 3) return true;
+    return version !== undefined && this.#ports.clock.sinceMs(version.ms) < SHARED_MS;
   }
 
   /** Returns `undefined` if the member is avoided or too old for the call. */

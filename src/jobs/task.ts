@@ -83,7 +83,7 @@ export function nameOfTask(key: string): TaskName | undefined {
 }
 
 /** A later release may append fields. */
-const HEAD = /^task1(?: \d{1,16}){7} [\w-]{1,64} [\w-]{0,64}(?: |$)/;
+const HEAD = new RegExp(`^task1${' (\\d{1,16})'.repeat(7)} ([\\w-]{1,64}) ([\\w-]{0,64})${'(?: ([^ ]*))?'.repeat(5)}(?: |$)`);
 /** The line is padded to its greatest length, so that a take needs no room on a full node. */
 export const HEAD_BYTES = 216;
 /** Extra padding for a task that has a result TTL or a time limit. */
@@ -111,7 +111,9 @@ export function encodeTask(task: Task, nowMs: number, maxSeconds: number): NewVa
     resultSeconds + limitSeconds > 0 ? `${resultSeconds} ${limitSeconds} ${Math.max(0, task.limitMs - nowMs)}` : '';
   const line = `task1 ${fields.join(' ')} ${earlier} ${failure ? FAILURES.indexOf(failure) : ''} ${options}`;
   const head = line.padEnd(HEAD_BYTES + earlier.length + (options ? OPTIONS_BYTES : 0));
-  return { bytes: Buffer.concat([Buffer.from(`${head}\n`), data]), ttlSeconds, holdSeconds };
+  const bytes = Buffer.allocUnsafe(head.length + 1 + data.byteLength);
+  bytes.set(data, bytes.write(`${head}\n`, 'latin1'));
+  return { bytes, ttlSeconds, holdSeconds };
 }
 
 /** Returns the seconds until both the task's TTL and its lease have ended. */
@@ -132,8 +134,8 @@ export function decodeTask(entry: Entry | undefined): Task | undefined {
   if (entry === undefined) return undefined;
   const { bytes, createdMs } = entry;
   const head = headOf(entry);
-  if (!HEAD.test(head)) return undefined;
-  const fields = head.split(' ', 15);
+  const fields = HEAD.exec(head);
+  if (fields === null) return undefined;
   const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = '', earlier] = fields;
   const [failure, resultSeconds, limitSeconds, limitMs] = fields.slice(11);
   return {

@@ -58,6 +58,10 @@ export class Acceptor {
     return true;
   }
 
+  isSaved(step: VoteStep): boolean {
+    return this.#standing.mayVote && this.#memory.covers(this.#toSave([step]));
+  }
+
   /** Records a decision that this node has proposed. */
   commit(step: VoteStep): void {
     this.#registers.commit(step);

@@ -383,7 +383,7 @@ class ProposalState {
     if (ttlSeconds === undefined || this.isOpen) return step;
     const expiresAtMs = this.#ports.clock.nowMs() + ttlSeconds * 1000;
     const decided = { version: ballot, former: [], ttlSeconds, holdSeconds, expiresAtMs, untilMs: expiresAtMs };
-    return { ...step, decided };
+    return { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue, decided };
   }
 
   /**

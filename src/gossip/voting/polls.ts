@@ -224,13 +224,13 @@ export class Polls {
   }
 
   /**
-   * Whether this voter and one other are half of the list. A sole voter sends no messages, so it has no round to save.
-   * Two of four voters could elect the next list with a tie-breaker, without seeing an offer between the other two.
+   * Whether this voter and one other are half of the list. Two of four voters could elect the next list with a
+   * tie-breaker, without seeing an offer between the other two.
    */
   get takesOffers(): boolean {
     const { list, mayUseList } = this.#voters;
     if (list === undefined || !mayUseList || !this.#peers.voters.allSupport('offers')) return false;
-    return list.voters.length > 1 && electorsOf(list).length <= 4 && isIn(list.voters, this.#peers.self);
+    return electorsOf(list).length <= 4 && isIn(list.voters, this.#peers.self);
   }
 
   /**
@@ -240,6 +240,9 @@ export class Polls {
   offer(step: VoteStep): Promise<OfferOutcome> | undefined {
     const { list, acceptor } = this.#voters;
     if (list === undefined || !this.takesOffers) return undefined;
+    // A sole voter's own promise is the whole first round. A `prepare` would also find out if its disk has failed.
+    if (list.voters.length === 1)
+      return acceptor.isSaved(step) && acceptor.vouch(step) ? this.ask({ ...step, kind: 'accept' }) : undefined;
     const links = askingOrder(this.#linksOf(list));
     const [others, needed] = [links.filter((link) => this.#isAvailable(link)), majorityOf(links.length)];
     if (others.length < needed - 1 || !acceptor.vouch(step)) return undefined;
@@ -316,5 +319,10 @@ const NO_BYTES = new Uint8Array(0);
 
 /** Returns the voters in list order. But this node goes first, because it needs no round trip, and silent ones last. */
 function askingOrder(links: readonly VoterLink[]): readonly VoterLink[] {
-  return links.toSorted((a, b) => Number(b.isSelf) - Number(a.isSelf) || Number(a.isSilent) - Number(b.isSilent));
+  const [prompt, silent]: [VoterLink[], VoterLink[]] = [[], []];
+  for (const link of links) {
+    if (link.isSelf) prompt.unshift(link);
+    else (link.isSilent ? silent : prompt).push(link);
+  }
+  return silent.length === 0 ? prompt : prompt.concat(silent);
 }

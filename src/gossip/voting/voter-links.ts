@@ -26,7 +26,7 @@ export interface VotersView {
   readonly mayUseList: boolean;
   /** How long this node must still wait for old claims to expire before it votes. */
   readonly waitMs: number;
-  readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'commit'>;
+  readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'commit'>;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>): Promise<ReplicaAnswer<'vote'> | undefined>;
   /** Called when a voter reports a different list. */

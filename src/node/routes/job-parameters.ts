@@ -113,7 +113,7 @@ export function parseArguments(
     const name = names.find((known) => known === given);
     if (name === undefined)
       return refuse(`Unknown parameter ${quoted(given)}: this call takes ${listed(names, names.length)}`);
-    if (name in values) return refuse(`Invalid ${name}: must be given only once`);
+    if (values[name] !== undefined) return refuse(`Invalid ${name}: must be given only once`);
     if (value === undefined) return refuse(`Invalid ${name}: must be percent-encoded UTF-8`);
     values[name] = PARAMETERS[name].parse(value);
     if (values[name] === undefined)
@@ -127,5 +127,9 @@ export function parseArguments(
 
 function fieldOf(field: string): readonly [name: string, value: string | undefined] {
   const at = field.indexOf('=');
-  return at < 0 ? [field, ''] : [field.slice(0, at), percentDecode(field.slice(at + 1).replaceAll('+', ' '))];
+  return at < 0 ? [field, ''] : [field.slice(0, at), decoded(field.slice(at + 1))];
+}
+
+function decoded(value: string): string | undefined {
+  return /[%+]/.test(value) ? percentDecode(value.replaceAll('+', ' ')) : value;
 }
