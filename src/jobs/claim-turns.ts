@@ -1,10 +1,10 @@
 import type { Entry } from '../gossip/basics/entry.js';
-import type { Gossip } from '../gossip/gossip.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Timer } from '../gossip/ports/ports.js';
 import type { Store, StoreObserver } from '../gossip/ports/store.js';
 import type { Lines, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
+import { CLAIM_LINE, type Places } from './places.js';
 
 /** How long a client has to use its turn. That is all that a waiter costs if it has gone without a word. */
 const TURN_MS = 500;
@@ -17,7 +17,7 @@ export interface TurnPorts {
 /** Tells the clients that wait for a claim when to try, one at a time. It never writes a claim itself. */
 export class ClaimTurns implements StoreObserver {
   readonly #ports: TurnPorts;
-  readonly #gossip: Gossip;
+  readonly #places: Places;
   readonly #lines: Lines;
   /** What ends each wait, by request id and key. Bounded by the number of waits, which the callers limit. */
   readonly #waits = new Map<string, () => void>();
@@ -25,9 +25,9 @@ export class ClaimTurns implements StoreObserver {
   readonly #turns = new Map<string, () => void>();
   #stopObserving: (() => void) | undefined;
 
-  constructor(ports: TurnPorts, gossip: Gossip, lines: Lines) {
+  constructor(ports: TurnPorts, places: Places, lines: Lines) {
     this.#ports = ports;
-    this.#gossip = gossip;
+    this.#places = places;
     this.#lines = lines;
   }
 
@@ -71,8 +71,7 @@ export class ClaimTurns implements StoreObserver {
 
   /** Under load, a deletion waits for company before it goes to the other nodes. A waiter there needs it now. */
   released(deletion: Entry): void {
-    if (!this.#gossip.uplink && this.#lines.get(lineOf(deletion.key))?.hasOtherNodes)
-      this.#gossip.writer.rush(deletion);
+    if (this.#lines.get(lineOf(deletion.key))?.hasOtherNodes) this.#places.rush(deletion);
   }
 
   stored({ key }: Entry): void {
@@ -91,5 +90,5 @@ export class ClaimTurns implements StoreObserver {
 }
 
 function lineOf(key: string): string {
-  return `k${key}`;
+  return CLAIM_LINE + key;
 }

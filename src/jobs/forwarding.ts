@@ -109,7 +109,8 @@ export class Forwarding {
   async #askVoters(journey: Journey): Promise<JobOutcome> {
     const { call } = journey;
     const { candidates } = this.#coordinator;
-    const own = call.kind === 'increment' && !this.#isShared(call, candidates.length) && candidates.find(({ member }) => !member);
+    const own =
+      call.kind === 'increment' && !this.#isShared(call, candidates.length) && candidates.find(({ member }) => !member);
     for (const { member, instance } of own ? [own, ...candidates] : candidates) {
       const asked = member ? this.#ask(member, instance, journey) : this.#coordinator.run(call);
       const outcome = asked && (await asked);

@@ -103,7 +103,7 @@ export class Jobs {
       instance: self.instance,
       patienceMs: pingTimeoutMs / 10,
     });
-    this.turns = new ClaimTurns(ports, gossip, this.#lines);
+    this.turns = new ClaimTurns(ports, this.#places, this.#lines);
     this.takes = new Takes(ports.clock, this.index, this.#lines, (call) => this.run(call));
     this.outcomes = new Outcomes(ports.clock, this.index, (call) => this.run(call));
     for (const observer of [this.index, this.outcomes, this.#places]) ports.store.observeReserved(observer);

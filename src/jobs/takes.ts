@@ -3,6 +3,7 @@ import { ceilingMs } from '../gossip/ports/timers.js';
 import type { CallOf, JobOutcome } from './calls.js';
 import type { Lines, Spot, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
+import { QUEUE_LINE } from './places.js';
 import type { TaskIndex } from './task-index.js';
 
 /** The pause after the coordinator had no task although this node's index shows one. Any change ends the pause. */
@@ -135,5 +136,5 @@ export class Takes {
 }
 
 function lineOf(queue: string): string {
-  return `q${queue}`;
+  return QUEUE_LINE + queue;
 }

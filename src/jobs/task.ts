@@ -83,7 +83,9 @@ export function nameOfTask(key: string): TaskName | undefined {
 }
 
 /** A later release may append fields. */
-const HEAD = new RegExp(`^task1${' (\\d{1,16})'.repeat(7)} ([\\w-]{1,64}) ([\\w-]{0,64})${'(?: ([^ ]*))?'.repeat(5)}(?: |$)`);
+const HEAD = new RegExp(
+  `^task1${' (\\d{1,16})'.repeat(7)} ([\\w-]{1,64}) ([\\w-]{0,64})${'(?: ([^ ]*))?'.repeat(5)}(?: |$)`,
+);
 /** The line is padded to its greatest length, so that a take needs no room on a full node. */
 export const HEAD_BYTES = 216;
 /** Extra padding for a task that has a result TTL or a time limit. */

@@ -117,11 +117,12 @@ export class Spreader implements BatchListener {
     this.#older.send(lacking, writes);
   }
 
-  /** Sends a write at once to all members except older nodes. A large enclave gets it through the relays. */
-  rush(message: PutMessage): void {
+  /** Sends a write at once, except to older nodes. In a large enclave, the members that don't wait get it later. */
+  rush(message: PutMessage, waits: (id: string) => boolean): void {
     const { members } = this.#place;
-    if (members.length > FULL_FAN_OUT) this.#start([{ message }], 0, members.length);
-    else this.#sendTo(members, [{ message }], members.length, 0);
+    const direct = members.length > FULL_FAN_OUT ? members.filter(({ id }) => waits(id)) : members;
+    this.#sendTo(direct, [{ message }], direct.length, 0);
+    if (direct.length < members.length) this.#start([{ message }], 0);
   }
 
   /** Relays writes to the part of the enclave that the sender specified. */

@@ -1,0 +1,137 @@
+import { describe, expect, test } from 'vitest';
+import { PLACE_PREFIX } from '../../src/gossip/basics/reserved-keys.js';
+import { IF_ABSENT } from '../../src/gossip/wire/conditional-change.js';
+import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
+
+const claim = ({ core }, ttl = 30) => core.gossip.conditional.write('lock', Buffer.from('x'), ttl, IF_ABSENT);
+const release = async ({ core }) => core.jobs.turns.released((await core.gossip.conditional.delete('lock')).entry);
+const turnOn = ({ core }, waitedMs = 0) => core.jobs.turns.begin('lock', newId(), waitedMs).result;
+
+async function withChild(size) {
+  const parts = await cluster(size);
+  const child = parts.site.start('child', size + 1, { seeds: [1], config: { inbound: 'false' } });
+  await parts.site.run(3);
+  return { ...parts, all: [...parts.nodes, child] };
+}
+
+describe.each([1, 3, 5, 12])('%i nodes and an attached one', (size) => {
+  test('wake one waiter per release, in order of arrival, even if some are slow', async () => {
+    const { site, all } = await withChild(size);
+    await site.result(claim(all[0]));
+    await site.run(0.3);
+    const served = [];
+    for (let index = 0; index < 40; index++) {
+      const node = all[(index * index + (index >> 1)) % all.length];
+      void turnOn(node).then(async () => {
+        await node.clock.sleep(index % 7 === 0 ? 200 : 1);
+        served.push(`${index} ${(await claim(node)).kind}`);
+        await release(node);
+      });
+      await site.run(0.02);
+    }
+    await site.run(0.3);
+    expect(all.every(({ core }) => core.jobs.turns.isAwaited('lock'))).toBe(true);
+    await site.result(release(all[0]));
+    await site.run(8);
+    expect(served).toEqual(times(40, (index) => `${index} written`));
+    expect(all.map(({ core }) => core.store.countValues(PLACE_PREFIX))).toEqual(all.map(() => 0));
+  });
+
+  test('share a steady flow of tasks equally', async () => {
+    const { site, all, run } = await withChild(size);
+    const counts = all.map(() => 0);
+    all.forEach(async ({ core }, at) => {
+      while ((await core.jobs.takes.begin(taking(50)).result).outcome.entry) counts[at]++;
+    });
+    for (let index = 0; index < 3 * all.length; index++) {
+      await site.run(0.2);
+      await run(adding(`t${index}`));
+    }
+    await site.run(1);
+    expect(counts).toEqual(all.map(() => 3));
+  });
+});
+
+test.each([
+  ['a client that has gone', 600, () => undefined],
+  ['a frozen node', 100, (world, node) => world.stall(node, 5000)],
+])('%s holds up the line for under %i ms', async (_, mostMs, fault) => {
+  const { site, world, voters } = await cluster(3);
+  await site.result(claim(voters[0]));
+  await site.run(0.1);
+  const [second] = [turnOn(voters[1]), turnOn(voters[2], 1000)];
+  await site.run(0.1);
+  fault(world, voters[2]);
+  const sinceMs = world.elapsedMs;
+  await site.result(Promise.all([release(voters[0]), second]));
+  expect(world.elapsedMs - sinceMs).toBeGreaterThan(40);
+  expect(world.elapsedMs - sinceMs).toBeLessThan(mostMs);
+});
+
+test('a waiter gets its turn when a claim expires', async () => {
+  const { site, world, nodes } = await cluster(3);
+  await site.result(claim(nodes[0], 2));
+  const sinceMs = world.elapsedMs;
+  await site.result(turnOn(nodes[0]));
+  expect(world.elapsedMs - sinceMs).toBeCloseTo(2000, -2);
+});
+
+describe.each([3, 5])('on %i nodes', (size) => {
+  test('queues and new increments pause for under 250 ms when the coordinator freezes', async () => {
+    const { site, world, voters, run, take } = await cluster(size);
+    await run(adding('a'));
+    await run(counting(), voters[0]);
+    await site.run(0.05);
+    world.stall(voters[0], 5000);
+    const [sinceMs, { jobs }] = [world.elapsedMs, voters[2].core];
+    void jobs.run(counting());
+    await site.run(0.001);
+    const counted = jobs.run(counting());
+    expect(await take(voters[2])).toMatchObject({ id: 'a' });
+    expect(await site.result(counted)).toMatchObject({ counts: [{ value: 2 }] });
+    expect(world.elapsedMs - sinceMs).toBeLessThan(250);
+  });
+
+  test('a coordinator that was only slow keeps no task from its workers', async () => {
+    const { site, world, voters, run, take } = await cluster(size);
+    for (const id of ['a', 'b']) await run(adding(id));
+    await site.run(0.1);
+    world.stall(voters[0], 600);
+    const { id, leaseId } = await take(voters[2]);
+    await run({ kind: 'done', queue, id, leaseId }, voters[2]);
+    await site.run(2);
+    expect(await take(voters[2])).toMatchObject({ id: 'b', attempts: 1 });
+  });
+
+  test('a busy counter has no unknown outcome when its window starts again', async () => {
+    const { site, world, nodes } = await cluster(size);
+    const [kinds, endMs] = [new Set(), world.elapsedMs + 2200];
+    const count = async ({ core, clock }) => {
+      while (world.elapsedMs < endMs) {
+        kinds.add((await core.jobs.run(counting({ ttlSeconds: 1 }))).kind);
+        await clock.sleep(3);
+      }
+    };
+    await site.result(Promise.all(nodes.map(count)));
+    expect([...kinds]).toEqual(['counted']);
+  });
+});
+
+test('a flood is refused or done, and a renewal passes it', async () => {
+  const { site, nodes, run, take } = await cluster(3);
+  await run(adding('a'));
+  const [{ id, leaseId }, { jobs }] = [await take(), nodes[2].core];
+  const kinds = [];
+  const flood = times(10_100, (at) => jobs.run({ ...counting(), key: `k${at}` }).then(({ kind }) => kinds.push(kind)));
+  expect(await run({ kind: 'renew', queue, id, leaseId, leaseSeconds: 10 })).toMatchObject({ kind: 'leased' });
+  expect(kinds.length).toBeLessThan(5000);
+  await site.result(Promise.all(flood));
+  expect([...new Set(kinds)]).toEqual(['overloaded', 'counted']);
+});
+
+test('large tasks that are taken together all arrive', async () => {
+  const { site, voters, run } = await cluster(3);
+  for (let at = 0; at < 8; at++) await run(adding(`t${at}`, { data: Buffer.alloc(60_000) }));
+  const tasks = await site.result(Promise.all(times(8, () => voters[2].core.jobs.run(taking()))));
+  expect(tasks.map((outcome) => taskIn(outcome).id)).toEqual(times(8, (at) => `t${at}`));
+});
