@@ -456,6 +456,8 @@ class Values(unittest.TestCase):
         def respond(method, path):
             if "/health" in path or "/release" in path:
                 return 200, {}, "{}"
+            if "/turn" in path:
+                return 200, {}, '{"turn": true}'
             return (404, {}, "") if method == "GET" else answers.pop()
 
         with served(stand_in(respond)) as url:
@@ -688,12 +690,13 @@ class Forks(unittest.TestCase):
             import os, threading, repram
             client, queued = repram.connect(), threading.Event()
             held = client.claim("fork queue")
-            repram._claims._await_turn = lambda *_: queued.set() or threading.Event().wait()
+            repram._claims._POLLERS = 1
+            repram._claims._Waiter.wait = lambda *_: queued.set() or threading.Event().wait()
             threading.Thread(target=client.claim, args=("fork queue",), daemon=True).start()
             queued.wait()
             async def my_turn(*_):
                 return "my turn"
-            repram._claims._await_turn = my_turn
+            repram._claims._Waiter.wait = my_turn
             if os.fork() == 0:
                 print(client.claim("fork queue", wait=5))
             else:

@@ -46,6 +46,11 @@ test.concurrent('the Python client follows a task from start to finish', async (
   await runPythonTests('Outcomes', cluster.nodes, {}, 'test/cluster/python-outcomes.py');
 });
 
+test.concurrent('the Python client waits in line for claims and tasks', async ({ skip }) => {
+  skip(!hasPython, NO_PYTHON);
+  await runPythonTests('Lines', cluster.nodes, {}, 'test/cluster/python-lines.py');
+});
+
 test.concurrent('the Python client encrypts values', async ({ skip }) => {
   skip(!pythonSucceeds('import cryptography'), "Python's cryptography package is not installed");
   await runPythonTests('Encryption', cluster.nodes);

@@ -172,9 +172,17 @@ class Calls:
         return None if answer.status == 404 else answer.entry(key)
 
     async def write(
-        self, key: str, body: bytes, ttl: AskedTtl, condition: Mapping[str, str], limits: Optional[Limits] = None
+        self,
+        key: str,
+        body: bytes,
+        ttl: AskedTtl,
+        condition: Mapping[str, str],
+        limits: Optional[Limits] = None,
+        in_line: bool = False,
     ) -> Optional[Decided]:
         path = path_of(key) + ("" if ttl is None else f"?ttl={self.ttl_text(ttl)}")
+        if in_line:
+            path += ("?" if ttl is None else "&") + "in_line=true"
         stored = self.encrypted(key, body)
         try:
             answer = await self._change(Call("PUT", path, limits or self.open, condition, stored, changes=key))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import random
 import secrets
 import threading
@@ -10,12 +11,13 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Optional, Tuple, Union
 
-from ._arguments import Duration, body_of, end_after, lifetime, path_of
+from ._arguments import Duration, body_of, end_after, is_zero, lifetime, milliseconds, path_of
 from ._calls import AGAIN, Calls
 from ._clock import now
-from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, blocks_for, can_wait_out, is_passing
-from ._io import Asyncio, Limits, in_thread, run_blocking
+from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, Refused, blocks_for, can_wait_out, is_passing
+from ._io import POLL, TICK, Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
+from ._listing import with_query
 from ._renewal import Handle
 from ._request import Call
 from ._results import Decided, Entry
@@ -25,9 +27,19 @@ from ._wait import PAUSE, WAIT
 # Otherwise the key would stay taken for a whole TTL.
 _GRACE = 2
 
-# All waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random time of up to
-# `_SPREAD` seconds and tries only if no new holder has appeared. The range doubles with each attempt, up to
-# `_MAX_SPREAD`.
+# How many of a client's callers wait on the nodes for one key. The second is already in line when the first is served.
+_POLLERS = 2
+
+# The longest poll for a turn if there are other nodes, in seconds. A node that hangs or is cut off gives no turns.
+_FAILOVER_WAIT = 5
+
+# A waiter does without the line for a while after this many failed polls, or after one of these statuses.
+_MAX_FAILURES = 3
+_NO_LINE = (400, 403, 404, 405)
+
+# Without a line, all waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random
+# time of up to `_SPREAD` seconds and tries only if no new holder has appeared. The range doubles with each attempt, up
+# to `_MAX_SPREAD`.
 _SPREAD = 0.004
 _MAX_SPREAD = 0.08
 
@@ -133,62 +145,116 @@ def lease_for(calls: Calls, key: str, value: object) -> ClaimLease:
 async def acquire(calls: Calls, lease: ClaimLease, ttl: Duration, wait: Optional[Duration]) -> Optional[Claim]:
     """After any exception, the caller must abandon the lease."""
     end, seconds = end_after("wait", wait), lifetime(ttl) or 0
+    waiter = _Waiter(calls, lease, seconds, end)
     # Try right away, so the call fails fast if no node is reachable. Later failures are retried.
     try:
-        turn = await _take(calls, lease, seconds)
+        found = await _take(calls, lease, seconds, in_line=not is_zero(wait))
     except ClientError as error:
         if not can_wait_out(error, end - now()):
             raise
-        turn = None
-    if isinstance(turn, Claim):
-        return turn
-    # Of this client's callers that want the claim, only the first asks the nodes.
-    line = calls.line("claim", lease.key)
+        found = None
+    if isinstance(found, Claim):
+        return found
+    line = calls.line("claim", lease.key, _POLLERS)
     try:
         await line.enter(calls.open.before(end))
     except Ended:
         calls.open.check()
         return None
     try:
-        return await _await_turn(calls, lease, seconds, turn, end)
+        return await waiter.wait(found)
     finally:
         line.leave()
 
 
-async def _await_turn(
-    calls: Calls, lease: ClaimLease, ttl: int, holder: Optional[Entry], end: float
-) -> Optional[Claim]:
-    """
-    Tries to acquire the claim whenever it appears to be free. Retries after errors, but raises an error that occurs
-    once the deadline has passed.
-    """
-    turn: Union[Claim, Entry, None] = holder
-    spread = _SPREAD
-    while not isinstance(turn, Claim):
-        if now() >= end:
-            return None
+class _Waiter:
+    """One call that waits for a claim. It waits in the nodes' line, or watches the key if the line isn't available."""
+
+    def __init__(self, calls: Calls, lease: ClaimLease, ttl: int, end: float):
+        self._calls = calls
+        self._lease = lease
+        self._ttl = ttl
+        self._end = end
+        self._arrived = now()
+        self._request_id = secrets.token_hex(16)
+        self._failures = 0
+        self._watches_until = self._arrived
+        self._spread = self._backoff = _SPREAD
+
+    async def wait(self, found: Union[Claim, Entry, None]) -> Optional[Claim]:
+        """Retries after errors, but raises an error that occurs once the deadline has passed."""
+        while not isinstance(found, Claim):
+            if now() >= self._end:
+                return None
+            try:
+                found = await (self._watch(found) if now() < self._watches_until else self._stand_in_line(found))
+            except ClientError as error:
+                if not is_passing(error) or now() >= self._end or blocks_for(error, self._end - now()):
+                    raise
+                await self._pause(2 * random.random() * PAUSE)
+        return found
+
+    async def _pause(self, seconds: float) -> None:
+        await self._calls.open.pause(min(seconds, self._end - now()))
+
+    async def _stand_in_line(self, holder: Optional[Entry]) -> Union[Claim, Entry, None]:
+        began = now()
         try:
-            patience = random.random() * (spread if turn is None else _GONE) + (turn.expires_in if turn else 0)
-            is_news, holder = await _listen(calls, lease.key, turn, min(end, now() + patience))
-            if is_news:
-                turn = holder
-            elif now() < end:
-                spread = min(2 * spread, _MAX_SPREAD)
-                turn = await _take(calls, lease, ttl)
+            has_turn = await self._poll()
         except ClientError as error:
-            if not is_passing(error) or now() >= end or blocks_for(error, end - now()):
+            self._calls.open.check()
+            if isinstance(error, Ended):
+                return holder
+            self._failures += 1
+            if self._failures < _MAX_FAILURES and not (isinstance(error, Refused) and error.status in _NO_LINE):
                 raise
-            await calls.open.pause(min(2 * random.random() * PAUSE, end - now()))
-    return turn
+            self._watches_until = now() + WAIT
+            return holder
+        self._failures = 0
+        found = await _take(self._calls, self._lease, self._ttl, in_line=not has_turn)
+        if isinstance(found, Claim) or (found and found.version) != (holder and holder.version):
+            self._backoff = _SPREAD
+        else:
+            # A full node may lack the claim, and then gives one useless turn after another.
+            self._backoff = min(2 * self._backoff, TICK)
+            await self._pause(began + self._backoff - now())
+        return found
+
+    async def _poll(self) -> bool:
+        """Returns whether it is our turn. A poll that we stop closes its connection, and so leaves the line."""
+        nodes = self._calls.nodes
+        longest = min(self._ttl, _FAILOVER_WAIT) if nodes.can_fail_over else WAIT
+        seconds = min(longest, max(0, self._end - now()) + POLL)
+        path = with_query(
+            "/v1/turn",
+            key=self._lease.key,
+            wait=milliseconds(seconds),
+            waited=milliseconds(now() - self._arrived),
+            request_id=self._request_id,
+        )
+        answer = await nodes.ask(Call("POST", path, self._calls.open.before(self._end), body=b"", waits=seconds))
+        return bool(json.loads(answer.body)["turn"])
+
+    async def _watch(self, holder: Optional[Entry]) -> Union[Claim, Entry, None]:
+        """Tries to acquire the claim if it appears to be free."""
+        patience = holder.expires_in + random.random() * _GONE if holder else random.random() * self._spread
+        is_news, holder = await _listen(self._calls, self._lease.key, holder, min(self._end, now() + patience))
+        if is_news or now() >= self._end:
+            return holder
+        self._spread = min(2 * self._spread, _MAX_SPREAD)
+        return await _take(self._calls, self._lease, self._ttl, in_line=False)
 
 
-async def _take(calls: Calls, lease: ClaimLease, ttl: int) -> Union[Claim, Entry, None]:
-    """Acquires the claim. If that fails, returns the current holder's entry, or `None` if there is no holder."""
+async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
+    """
+    Acquires the claim. If that fails, returns the current holder's entry, or `None` if there is no holder.
+    With `in_line`, it also fails if others are waiting.
+    """
     calls.open.check()
     if isinstance(calls.open.io, Asyncio):
-        return await _take_in_thread(calls, lease, ttl)
+        return await _take_in_thread(calls, lease, ttl, in_line)
     try:
-        return await _write_claim(calls, lease, ttl)
+        return await _write_claim(calls, lease, ttl, in_line)
     except Ended:
         # The call was cancelled, but its write may have been applied.
         limits = Limits(until=now() + _GRACE)
@@ -199,10 +265,10 @@ async def _take(calls: Calls, lease: ClaimLease, ttl: int) -> Union[Claim, Entry
         raise
 
 
-async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int) -> Union[Claim, Entry, None]:
+async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     """If the task is cancelled, the thread still learns the outcome, even if the event loop has ended by then."""
     blocking = calls.under(Limits())
-    taking = in_thread(lambda: run_blocking(_take(blocking, lease, ttl)))
+    taking = in_thread(lambda: run_blocking(_take(blocking, lease, ttl, in_line)))
     try:
         await calls.open.io.result_of(asyncio.wrap_future(taking), calls.open)
         calls.open.check()
@@ -214,14 +280,16 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int) -> Union[Cl
         raise
 
 
-async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int) -> Union[Claim, Entry, None]:
+async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
     end = now() + ttl
     condition = {"If-None-Match": "*"}
     while True:
         fault: Optional[OutcomeUnknown] = None
         began = now()
         try:
-            written = await calls.write(lease.key, lease.text, ttl, condition, replace(calls.open, grace=_GRACE))
+            written = await calls.write(
+                lease.key, lease.text, ttl, condition, replace(calls.open, grace=_GRACE), in_line
+            )
             # The program may be exiting, and then Python 3.12 can't start the renewal thread.
             calls.open.check()
             if written is not None and now() < began + written.ttl:

@@ -33,7 +33,7 @@ class Line:
         self.yielding: Optional[Turn] = None
         # See `Turn.hand_on`.
         self.handed: Optional[SharedRead] = None
-        self._free = size
+        self._size = self._free = size
         # When each call started to wait, and the future that wakes it.
         self._waiting: Deque[Tuple[float, Any]] = deque()
         self._lock = threading.Lock()
@@ -71,7 +71,7 @@ class Line:
                 if not turn.cancelled():
                     turn.set_result(None)
                     return
-            self._free += 1
+            self._free = min(self._free + 1, self._size)
 
 
 class Turn:

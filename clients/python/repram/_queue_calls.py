@@ -197,8 +197,8 @@ class QueueCalls:
         self, call_for: Callable[[Limits, float], Call], accepts: Callable[[Any], bool], end: float, limits: Limits
     ) -> Any:
         """
-        Sends long polls, and returns the first task that it `accepts`, or `None` at `end`. Fails fast if no node is
-        reachable at the start. Later failures are retried.
+        Sends long polls, and returns the first response whose task it `accepts`, or `None` at `end`. Fails fast if no
+        node is reachable at the start. Later failures are retried.
         """
         nodes = self.calls.nodes
         has_reached_node, failing_since = False, inf
@@ -209,7 +209,7 @@ class QueueCalls:
             within = limits.before(end + PAUSE) if seconds else limits
             call = call_for(within, seconds)
             try:
-                item = json.loads((await nodes.ask(call)).body)["task"]
+                response = json.loads((await nodes.ask(call)).body)
             except Ended:
                 limits.check()
                 continue
@@ -224,8 +224,8 @@ class QueueCalls:
                 await limits.pause(min(max(AGAIN, now() - failing_since), PAUSE))
                 continue
             has_reached_node, failing_since = True, inf
-            if accepts(item):
-                return item
+            if accepts(response["task"]):
+                return response
             # Don't spin if a node ends every wait early.
             await limits.pause(min(began + AGAIN, end) - now())
             if now() >= end:
@@ -248,9 +248,9 @@ class QueueCalls:
                 )
             return item["state"] not in ("waiting", "delayed", "running")
 
-        return await self.poll(
-            partial(self._status_call, id), has_ended, end_after("timeout", timeout), self.calls.open
-        )
+        end = end_after("timeout", timeout)
+        response = await self.poll(partial(self._status_call, id), has_ended, end, self.calls.open)
+        return None if response is None else response["task"]
 
     async def cancel(self, id: str) -> bool:
         utf8("id", id)

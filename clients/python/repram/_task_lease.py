@@ -15,6 +15,7 @@ from ._errors import ClientError, NotReachable, OutcomeUnknown
 from ._failures import refusal
 from ._io import Asyncio, Limits, in_thread, run_blocking
 from ._lease import Lease
+from ._listing import with_query
 from ._outcomes import Failure, error_body
 from ._queue_calls import QueueCalls
 from ._request import Answer, Call
@@ -62,6 +63,12 @@ class TaskLease(Lease):
         # When the attempt passes its time limit.
         self.limit_at = inf
         self.retry_delay = retry_delay
+        # Whether further tasks were waiting behind this one. Release 0.3 doesn't say.
+        self.more: Optional[bool] = False
+        # The take that `done` starts in the same request. Its owner must `take` or `cancel` it if it `is_started`.
+        self.next: Optional[TaskLease] = None
+        # The task that came with the previous task's `done`.
+        self._delivered: Any = None
         self._is_stopping = False
         self._asked = lifetime(seconds, "lease") or queue.lease
         self._lease_id = (worker and f"{worker}--") + secrets.token_hex(16)
@@ -94,16 +101,51 @@ class TaskLease(Lease):
             limits.check()
             return task
         except BaseException as error:
-            self._is_ending = True
-            self.abandon()
-            if isinstance(error, Exception) or not isinstance(limits.io, Asyncio):
-                await self._release(Limits(io=limits.io))
-            else:
-                # Cancelling ends a call at once. The program doesn't exit before this thread has ended.
-                in_thread(lambda: run_blocking(self._release(Limits())), daemon=False)
+            await self.cancel(error)
             raise
 
+    @property
+    def is_started(self) -> bool:
+        """Whether the nodes may have leased a task to this take."""
+        return self._url != ""
+
+    async def cancel(self, cause: BaseException) -> None:
+        """Gives back any task that the take got, without using an attempt."""
+        self._is_ending = True
+        self.abandon()
+        io = self._calls.open.io
+        if isinstance(cause, Exception) or not isinstance(io, Asyncio):
+            await self._release(Limits(io=io))
+        else:
+            # Cancelling ends a call at once. The program doesn't exit before this thread has ended.
+            in_thread(lambda: run_blocking(self._release(Limits())), daemon=False)
+
+    def _receive(self, response: Any, call: Call) -> Any:
+        item, self.more = response["task"], response.get("more")
+        self._extend(item["lease"], min(now(), call.sent_at + item["waited_ms"] / 1000))
+        return item
+
+    async def _start_with(self, done: Call) -> Optional[Answer]:
+        """Sends another task's `done` together with this take. Returns `None` if `done` must be repeated alone."""
+        query = with_query("", next=self._lease_id, lease=self._calls.ttl_text(self._asked))
+        call = replace(done, path=f"{done.path}&{query[1:]}")
+        try:
+            answer = await self._calls.nodes.ask(call)
+        except ClientError:
+            return None
+        finally:
+            self._url = done.sent_to = call.sent_to
+            done.is_in_doubt = call.is_in_doubt
+        response = json.loads(answer.body) if answer.status == 200 else {}
+        if response.get("task"):
+            self._delivered = self._receive(response, call)
+        elif "task" in response and not call.is_in_doubt:
+            self._url = ""
+        return answer
+
     async def _await_task(self, end: float, limits: Limits) -> Any:
+        if self._delivered is not None and now() < self._end:
+            return self._delivered
         call = self._call("take", limits)
 
         def next_call(within: Limits, seconds: float) -> Call:
@@ -115,12 +157,12 @@ class TaskLease(Lease):
 
         for _ in range(_MAX_LATE):
             try:
-                item = await self.queue.poll(next_call, bool, end, limits)
+                response = await self.queue.poll(next_call, bool, end, limits)
             finally:
                 self._url = call.sent_to or self._url
-            if item is None:
+            if response is None:
                 return None
-            self._extend(item["lease"], min(now(), call.sent_at + item["waited_ms"] / 1000))
+            item = self._receive(response, call)
             if now() < self._end:
                 return item
         raise NotReachable(f"the lease of {self.ttl} s ran out before the task arrived; use a longer lease")
@@ -212,7 +254,8 @@ class TaskLease(Lease):
         call.is_in_doubt, self._maybe_ended_by = self._maybe_ended_by == verb, verb
         doubt = f"{verb}() may or may not have worked on {self.queue.subject_of(self._task_id)}"
         try:
-            answer = await self.queue.settle(call, doubt, self._end, verb == "retry")
+            answer = await self.next._start_with(call) if self.next and verb == "done" else None
+            answer = answer or await self.queue.settle(call, doubt, self._end, verb == "retry")
         except ClientError:
             self.is_refused = call.met_outdated and not call.is_in_doubt
             raise

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import logging
+import os
 import random
 import sys
 import threading
@@ -18,6 +19,7 @@ from ._arguments import Duration, lifetime, seconds_of, whole_number
 from ._clock import now
 from ._errors import BadUsage, ClaimLost, ClientError, Ended, is_block, is_passing
 from ._io import POLL, Asyncio, in_thread, is_done_within, run_blocking
+from ._lines import Line
 from ._process import is_shutdown, running_tasks, worker_id
 from ._queue_calls import QueueCalls
 from ._task_lease import OVER_LIMIT, TaskLease
@@ -68,7 +70,12 @@ class _Halt:
 
 
 class Work:
-    """One call of `work`. Each worker takes and runs one task at a time. If one worker ends, they all stop."""
+    """
+    One call of `work`. Each worker takes and runs one task at a time. If one worker ends, they all stop.
+
+    Only one idle worker waits on the nodes, so programs share a queue evenly. While further tasks are waiting, each
+    take wakes two idle workers, and a worker that finishes a task takes its next in the same request.
+    """
 
     def __init__(
         self,
@@ -100,6 +107,12 @@ class Work:
         self._limits = replace(queue.calls.open, stop=self._halt)
         # At most one for each worker.
         self._leases: Set[TaskLease] = set()
+        # Idle workers sleep in `enter`, and each `leave` wakes one.
+        self._idle = Line(2)
+        # Held by the worker whose take may wait.
+        self._waiting = threading.Lock()
+        # `TaskLease.more` of the latest take.
+        self._more: Optional[bool] = False
         self._report_lock = threading.Lock()
         self._quiet_until = now()
 
@@ -132,32 +145,83 @@ class Work:
             if outcome is not None:
                 raise outcome
 
+    def _new_lease(self) -> TaskLease:
+        return TaskLease(self._queue, self._lease, worker_id(), self._retry_delay)
+
     async def _worker(self, kind: Type[TakenTask]) -> None:
-        pause = PAUSE
+        task, pid = None, os.getpid()
         try:
             while True:
-                lease = TaskLease(self._queue, self._lease, worker_id(), self._retry_delay)
-                try:
-                    task = await lease.take(kind, WAIT, self._limits)
-                except ClientError as error:
-                    if not is_passing(error):
-                        raise
-                    if not is_block(error) or self._may_report_block():
-                        await self._await(self._on_error(error, None))
-                    await self._limits.pause(pause * random.uniform(0.5, 1.5))
-                    pause = PAUSE if is_block(error) else min(2 * pause, _MAX_PAUSE)
-                    continue
-                pause = PAUSE
-                if task is not None:
-                    await self._run(task)
-                if lease.is_inherited:
+                task = task or await self._find_task(kind)
+                await self._run(task)
+                if task._lease.is_inherited:
                     return
+                following, task._lease.next = task._lease.next, None
+                task = None
+                if following is not None and following.is_started:
+                    task = await self._take_now(kind, following)
+                elif following is not None:
+                    self._more = False
         except Ended:
             # `on_error` may have used another client, which is closed.
             if not self._halt.is_set():
                 raise
         finally:
             self._halt.set()
+            # A forked child may have inherited the line's lock while it was taken.
+            if os.getpid() == pid:
+                self._idle.leave()
+
+    async def _find_task(self, kind: Type[TakenTask]) -> TakenTask:
+        while not self._waiting.acquire(blocking=False):
+            if self._more is not False and (task := await self._take_now(kind, self._new_lease())):
+                return task
+            await self._idle.enter(self._limits)
+            self._limits.check()
+        try:
+            task = await self._wait_for_task(kind)
+        finally:
+            self._waiting.release()
+        self._wake(1 if self._more is False else 2)
+        return task
+
+    async def _wait_for_task(self, kind: Type[TakenTask]) -> TakenTask:
+        pause = PAUSE
+        while True:
+            try:
+                if task := await self._take(kind, self._new_lease(), WAIT):
+                    return task
+                pause = PAUSE
+            except ClientError as error:
+                await self._report(error)
+                await self._limits.pause(pause * random.uniform(0.5, 1.5))
+                pause = PAUSE if is_block(error) else min(2 * pause, _MAX_PAUSE)
+
+    async def _take_now(self, kind: Type[TakenTask], lease: TaskLease) -> Optional[TakenTask]:
+        try:
+            task = await self._take(kind, lease, 0)
+        except ClientError as error:
+            await self._report(error)
+            return None
+        self._wake(0 if lease.more is False else 2)
+        return task
+
+    async def _take(self, kind: Type[TakenTask], lease: TaskLease, seconds: float) -> Optional[TakenTask]:
+        try:
+            return await lease.take(kind, seconds, self._limits)
+        finally:
+            self._more = lease.more
+
+    def _wake(self, count: int) -> None:
+        for _ in range(count):
+            self._idle.leave()
+
+    async def _report(self, error: ClientError) -> None:
+        """Reports a failed take, or raises if retrying can't help."""
+        if not is_passing(error):
+            raise error
+        if not is_block(error) or self._may_report_block():
+            await self._await(self._on_error(error, None))
 
     def _may_report_block(self) -> bool:
         """All workers run into the same block, and one report is enough."""
@@ -177,7 +241,7 @@ class Work:
             except BaseException as error:
                 failure = error
             else:
-                return await task._conclude(None, result)
+                return await self._finish(task, result)
             if not (isinstance(failure, Exception) or lease.is_inherited or lease.was_answered):
                 # `sys.exit` in any asyncio task ends the loop, which then cancels us. That attempt must count, or the
                 # same task could end one worker after another.
@@ -194,6 +258,19 @@ class Work:
         finally:
             self._leases.discard(lease)
             running_tasks.discard(task)
+
+    async def _finish(self, task: TakenTask, result: object) -> None:
+        lease = task._lease
+        if self._more and not (self._halt.is_set() or lease.was_answered):
+            lease.next = self._new_lease()
+        try:
+            await task._conclude(None, result)
+        except BaseException as error:
+            # The next task must not wait for `on_error`, which may be slow or may end the worker.
+            following, lease.next = lease.next, None
+            if following is not None:
+                await following.cancel(error)
+            raise
 
     async def _within_limit(self, task: TakenTask) -> object:
         """Nothing can stop a thread, so a function with a time limit gets a thread that the worker can leave behind."""
