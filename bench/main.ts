@@ -20,6 +20,7 @@ import {
 import { compareBuilds } from './release/comparison.js';
 import { COMPARED, comparison, findInstalled, findSystems, tolerant } from './rivals/comparison.js';
 import { systemOf } from './rivals/session.js';
+import { versionOf } from './rivals/system.js';
 import type { TakeTurns } from './rivals/targets.js';
 
 const EXIT_OK = 0;
@@ -61,14 +62,14 @@ async function measureTargets(options: BenchmarkOptions, report: BenchReport): P
   const targets = targetsOf(options);
   const against = options.against === undefined ? [] : [systemOf(kindOf(options.against))];
   if (targets.length > 0) introduce(options.targets.runs, PLAIN_SOCKETS);
-  for (const { id, rivals, run } of targets) {
+  for (const { id, rivals, programs = [], run } of targets) {
     const { systems, missing } = findInstalled(rivals);
     try {
       report.add(await run([...systems, ...against], options.targets, report.takeTurns));
     } catch (error) {
       report.fail(id, error);
     }
-    reportMissing(missing);
+    reportMissing([...missing, ...programs.filter((program) => versionOf(program) === undefined)]);
   }
 }
 
@@ -134,7 +135,7 @@ async function main(args: readonly string[]): Promise<number> {
 
 function listOf({ rivals }: BenchmarkOptions): string {
   if (rivals) return `${COMPARED.join('\n')}\n`;
-  return [...SIDE_BY_SIDE, ...MEASUREMENTS].map(({ id, title }) => `${id.padEnd(10)}${title}\n`).join('');
+  return [...SIDE_BY_SIDE, ...MEASUREMENTS].map(({ id, title }) => `${id.padEnd(12)}${title}\n`).join('');
 }
 
 await runTool(main);

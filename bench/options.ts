@@ -4,6 +4,7 @@ import { commandOf, PLACEHOLDERS } from '../scripts/live-wire-compat/cluster/nod
 import { attached } from './attached.js';
 import { locks, warming } from './clients/locks.js';
 import { CLIENT_TARGETS } from './clients/targets.js';
+import { CONTENTION } from './contention/contention.js';
 import { enclave } from './enclave.js';
 import { encryption } from './encryption.js';
 import { jobs } from './jobs/jobs.js';
@@ -37,10 +38,11 @@ export function measurementsOf(names: readonly string[]): readonly Measurement[]
   return names.length === 0 ? MEASUREMENTS : MEASUREMENTS.filter(({ id }) => names.includes(id));
 }
 
-const TARGETS: readonly TargetMeasurement[] = [...CLIENT_TARGETS, locks, jobs, ...RAW_TARGETS];
+const TARGETS: readonly TargetMeasurement[] = [...CLIENT_TARGETS, locks, jobs, ...CONTENTION, ...RAW_TARGETS];
 
 /** Selects all measurements that have a target. */
 const ALL_TARGETS = 'targets';
+const ALL_CONTENTION = 'contention';
 
 /** The measurements in which all systems run side by side. Those without a target run only if named. */
 export const SIDE_BY_SIDE: readonly TargetMeasurement[] = [...TARGETS, sizes, warming];
@@ -48,7 +50,8 @@ export const SIDE_BY_SIDE: readonly TargetMeasurement[] = [...TARGETS, sizes, wa
 /** With `--against`, they run only if named, because other implementations may not support conditional writes. */
 export function targetsOf({ only, against }: BenchmarkOptions): readonly TargetMeasurement[] {
   const wantsAll = only.includes(ALL_TARGETS) || (only.length === 0 && against === undefined);
-  return SIDE_BY_SIDE.filter((one) => only.includes(one.id) || (wantsAll && TARGETS.includes(one)));
+  const grouped = [...(wantsAll ? TARGETS : []), ...(only.includes(ALL_CONTENTION) ? CONTENTION : [])];
+  return SIDE_BY_SIDE.filter((one) => only.includes(one.id) || grouped.includes(one));
 }
 
 const GENERATORS = ['auto', 'autocannon', 'wrk'] as const;
@@ -163,7 +166,7 @@ function defaultsOf({ quick, rivals }: Modes): Defaults {
 
 /** The names that `--only` accepts. */
 function allowedNames({ rivals }: Modes): readonly string[] {
-  return rivals ? COMPARED : [ALL_TARGETS, ...[...SIDE_BY_SIDE, ...MEASUREMENTS].map(({ id }) => id)];
+  return rivals ? COMPARED : [ALL_TARGETS, ALL_CONTENTION, ...[...SIDE_BY_SIDE, ...MEASUREMENTS].map(({ id }) => id)];
 }
 
 function checkCommand(template: string): void {
@@ -207,6 +210,8 @@ Usage: npm run bench -- [options]
 First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run beside NATS and Redis, if nats-server and redis-server are
 installed. python needs redis-py (set PYTHON to pick the interpreter), and token and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
 sizes and warming run only if named, and have the same defaults as the targets.
+--only ${ALL_CONTENTION} selects ${CONTENTION.map(({ id }) => id).join(', ')}.
+These also use BullMQ and etcd. handover and flood take half of --runs, and the last three take a third.
 
   --against REVISION      Build this git revision, and compare idle nodes, reads, writes, locks, counters and queues.
                           Takes about ten minutes on Linux, and exits with 1 if a cost has grown by more than the noise
@@ -238,6 +243,7 @@ sizes and warming run only if named, and have the same defaults as the targets.
 
 Examples
   npm run bench -- --only ${ALL_TARGETS}
+  npm run bench -- --only ${ALL_CONTENTION} --runs 5 --json contention.json
   npm run bench -- --quick
   npm run bench -- --only put,get --runs 9 --json put-get.json
   npm run bench -- --against ./repram

@@ -2,8 +2,10 @@
 
 /** Passed to a client program as a JSON argument. */
 export interface ClientSetup {
-  readonly system: 'repram' | 'nats' | 'redis';
+  readonly system: 'repram' | 'nats' | 'redis' | 'etcd';
   readonly ports: readonly number[];
+  /** The servers' process ids, in the order of `ports`. */
+  readonly pids?: readonly number[] | undefined;
   /** Set if the servers need TLS and a token. */
   readonly secure?: { readonly token: string; readonly caFile: string } | undefined;
 }
@@ -18,6 +20,23 @@ export interface ClientOrder {
   readonly count: number;
   /** Stops after this time, even if keys are left. JavaScript only. */
   readonly seconds?: number;
+}
+
+/** An order for `contention/client.ts`. */
+export interface ContentionOrder {
+  readonly load:
+    | 'queue'
+    | 'workers'
+    | 'turns'
+    | 'quickTurns'
+    | 'handover'
+    | 'counters'
+    | 'flood'
+    | 'stall'
+    | 'freeze'
+    | 'kill';
+  /** Multiplies the length of the turn. */
+  readonly scale: number;
 }
 
 /** An order for `jobs/client.ts`. */

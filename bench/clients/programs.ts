@@ -2,10 +2,10 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { EXISTING_KEYS, NewKeys } from '../keys.js';
-import type { MeasurementPlan, MeasurementResult, Subject } from '../measurement.js';
+import type { MeasurementPlan, MeasurementResult, Sample, Subject } from '../measurement.js';
 import { bound } from '../rivals/system.js';
 import { type TakeTurns, type TargetConditions, warmUp } from '../rivals/targets.js';
-import type { ClientOrder, ClientSetup, JobOrder } from './orders.js';
+import type { ClientOrder, ClientSetup, ContentionOrder, JobOrder } from './orders.js';
 import type { UsePorts } from './servers.js';
 
 /** A client program and the servers that it talks to. */
@@ -25,6 +25,7 @@ export interface CallRow extends Pick<ClientOrder, 'call' | 'atOnce'> {
 export interface RunningProgram extends Subject {
   readonly newKeys: NewKeys;
   rateOf(order: ClientOrder): Promise<number>;
+  sample(order: ContentionOrder): Promise<Sample>;
   measure(order: JobOrder): Promise<number>;
 }
 
@@ -66,21 +67,24 @@ export function withRunning<T>(
   use: (running: readonly RunningProgram[]) => Promise<T>,
 ): Promise<T> {
   if (program === undefined) return use([]);
-  return program.withServers(async (ports) => {
+  return program.withServers(async (ports, processes) => {
+    const pids = processes?.map(({ pid }) => pid);
     const { label, template, command, setup } = program;
-    const [file = '', ...args] = bound([...command, JSON.stringify({ ...setup, ports })]);
+    const [file = '', ...args] = bound([...command, JSON.stringify({ ...setup, ports, pids })]);
     const env = { ...process.env, NODE_EXTRA_CA_CERTS: setup.secure?.caFile, PYTHONDONTWRITEBYTECODE: '1' };
     const child = spawn(file, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     child.stdin.on('error', () => undefined);
-    const ask = async (order: ClientOrder | JobOrder): Promise<number> => {
+    const send = async (order: object): Promise<string> => {
       child.stdin.write(`${JSON.stringify(order)}\n`);
       const { done, value } = await lines.next();
       if (done) throw new Error(`the client of ${label} has exited`);
-      return Number(value);
+      return value;
     };
+    const ask = async (order: ClientOrder | JobOrder): Promise<number> => Number(await send(order));
+    const sample = async (order: ContentionOrder): Promise<Sample> => JSON.parse(await send(order)) as Sample;
     try {
-      const own = { label, template, newKeys: new NewKeys(loads), rateOf: ask, measure: ask };
+      const own = { label, template, newKeys: new NewKeys(loads), rateOf: ask, measure: ask, sample };
       return await withRunning(others, loads, (running) => use([own, ...running]));
     } finally {
       child.kill('SIGKILL');

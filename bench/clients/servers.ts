@@ -9,7 +9,7 @@ import { CLI, freePorts } from '../../scripts/lib/node-process.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { createHttpRequest } from '../../src/node/api-client/http.js';
 import { configOf, nats } from '../rivals/nats.js';
-import { SERVERS, withProcesses } from '../rivals/system.js';
+import { SERVERS, type Servers, withProcesses } from '../rivals/system.js';
 
 export interface Credentials {
   readonly token: string;
@@ -18,7 +18,7 @@ export interface Credentials {
   readonly key: string;
 }
 
-export type UsePorts<T> = (ports: readonly number[]) => Promise<T>;
+export type UsePorts<T> = (ports: readonly number[], processes?: Servers['processes']) => Promise<T>;
 
 /** All servers share one certificate, since they share an address. */
 export function withCredentials<T>(use: (credentials: Credentials) => Promise<T>): Promise<T> {
@@ -68,7 +68,7 @@ export async function withOurNodes<T>(count: number, { token, tls, folder }: Nod
   return withProcesses(
     commands,
     () => allPass(ports, isReady),
-    () => use(ports),
+    (processes) => use(ports, processes),
   );
 }
 
@@ -87,7 +87,7 @@ export function withNats<T>(secure: Credentials | undefined, use: UsePorts<T>): 
     return withProcesses(
       commands,
       () => allPass(ports, isListening),
-      () => use(ports),
+      (processes) => use(ports, processes),
     );
   });
 }
@@ -99,6 +99,6 @@ export function isListening(port: number): Promise<boolean> {
   });
 }
 
-async function allPass(ports: readonly number[], check: (port: number) => Promise<boolean>): Promise<boolean> {
+export async function allPass(ports: readonly number[], check: (port: number) => Promise<boolean>): Promise<boolean> {
   return (await Promise.all(ports.map(check))).every(Boolean);
 }

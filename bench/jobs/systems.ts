@@ -83,6 +83,7 @@ async function redis([primary]: readonly number[]): Promise<JobClient> {
 
 /** Connects one client after another, because the first creates what the others use. */
 export async function connectAll({ system, ports }: ClientSetup, count: number): Promise<readonly JobClient[]> {
+  if (system === 'etcd') throw new TypeError('etcd has no queues');
   const clients: JobClient[] = [];
   while (clients.length < count) clients.push(await { repram, nats, redis }[system](ports, clients.length));
   return clients;

@@ -52,7 +52,7 @@ export const redis: System = {
 };
 
 /** The first server is the primary. */
-function withRedis<T>(count: number, use: (servers: Servers) => Promise<T>): Promise<T> {
+export function withRedis<T>(count: number, use: (servers: Servers) => Promise<T>): Promise<T> {
   return withFolder(async (folder) => {
     const ports = await freePorts(count);
     const [port = 0] = ports;

@@ -31,6 +31,8 @@ export interface TargetMeasurement {
   readonly id: string;
   readonly title: string;
   readonly rivals: readonly System[];
+  /** Other servers that `run` starts if they are installed. */
+  readonly programs?: readonly string[];
   run(systems: readonly System[], conditions: TargetConditions, takeTurns: TakeTurns): Promise<MeasurementResult>;
 }
 

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { PauseRecord } from '../../bench/contention/pauses.js';
 import { EXISTING_KEYS, MAX_NEW_KEYS, NewKeys, shareOf } from '../../bench/keys.js';
 import { renderTable, runInTurn } from '../../bench/measurement.js';
 import { hasAnyGrown, type Pair, renderCosts, verdictOn } from '../../bench/release/verdict.js';
 import { type CreateAnswer, timesOf } from '../../bench/rivals/race.js';
+import { OutcomeUnknown } from '../../src/client/errors.js';
 
 describe('benchmark keys', () => {
   it('are distinct, 15 bytes long and unsorted', () => {
@@ -16,6 +18,21 @@ describe('benchmark keys', () => {
 
   it('stay within the limit, however long the loads are', () => {
     expect(15 * new NewKeys(15).take(1e9).count).toBeLessThanOrEqual(MAX_NEW_KEYS);
+  });
+});
+
+describe('benchmark pauses', () => {
+  it('last from one success to the next, and ignore what ended before the failure', () => {
+    const record = new PauseRecord();
+    record.add(0, 900, new Error('early'));
+    record.add(900, 990);
+    record.failureMs = 1000;
+    record.add(995, 1001);
+    record.add(1020, 1100, new OutcomeUnknown('lost'));
+    record.add(1100, 1200, new Error('refused'));
+    expect(record.hasRecovered).toBe(false);
+    record.add(1250, 1301);
+    expect(record).toMatchObject({ pauseMs: 300, slowestMs: 100, unknown: 1, failed: 1, hasRecovered: true });
   });
 });
 

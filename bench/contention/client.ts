@@ -1,0 +1,95 @@
+// The client program of `--only contention`. It answers each `ContentionOrder` with a sample.
+import { createInterface } from 'node:readline';
+import type { Repram } from '../../src/client/types.js';
+import type { ClientSetup, ContentionOrder } from '../clients/orders.js';
+import { connectAll, connectRepram } from '../jobs/systems.js';
+import type { Sample } from '../measurement.js';
+import { connectLocks, shareLock } from './locks.js';
+import { jobPause, lockPause } from './pauses.js';
+import { AT_ONCE, bullQueue, natsQueue, onNewKeys, queueRates, repramQueue } from './rates.js';
+
+/** `scale` is the value of `--seconds` or `--warm-up`. */
+type Turn = (scale: number) => Promise<Sample>;
+
+const CLIENTS = 8;
+/** Seconds. Writes and counters last equally long. */
+const TTL = 600;
+
+const setup = JSON.parse(process.argv[2] ?? '') as ClientSetup;
+const { system, ports } = setup;
+
+function connectOurs(count: number): Promise<readonly Repram[]> {
+  return Promise.all(Array.from({ length: count }, (_, at) => connectRepram(ports, at)));
+}
+
+/** Each turn uses the next node, because the coordinator answers faster than the others. */
+async function rotating(turn: (client: Repram, scale: number) => Promise<Sample>): Promise<Turn> {
+  const clients = await connectOurs(ports.length);
+  let turns = 0;
+  return (scale) => turn(clients[turns++ % clients.length] as Repram, scale);
+}
+
+function increments(client: Repram, callers: number, seconds: number): ReturnType<typeof onNewKeys> {
+  return onNewKeys(callers, seconds, (key) => client.increment(key, { initialTtl: TTL }));
+}
+
+/** Each load connects once, and returns the function that runs a turn. */
+const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
+  async queue() {
+    const tasks = 3000;
+    if (system === 'repram')
+      return rotating((client, scale) => queueRates(repramQueue([client], AT_ONCE), tasks * scale));
+    const queue = await bullQueue(ports[0] as number);
+    return (scale) => queueRates(queue, tasks * scale);
+  },
+  async workers() {
+    const queue =
+      system === 'repram' ? repramQueue(await connectOurs(CLIENTS), 1) : natsQueue(await connectAll(setup, CLIENTS));
+    return (scale) => queueRates(queue, 1000 * scale);
+  },
+  async turns() {
+    const clients = await connectLocks(setup, CLIENTS);
+    return (scale) => shareLock(clients, 5, scale);
+  },
+  async quickTurns() {
+    const clients = await connectLocks(setup, CLIENTS);
+    return (scale) => shareLock(clients, 0, scale);
+  },
+  // Each waiter has its own client, because the callers of one client could wait without asking a node.
+  async handover() {
+    const clients = await connectLocks(setup, 500);
+    return async (scale) => {
+      const msWith = async (count: number): Promise<number> => {
+        const { turns = 0 } = await shareLock(clients.slice(0, count), 0, scale);
+        if (turns === 0) throw new Error(`no handover in ${scale} s with ${count} waiters`);
+        return 1000 / turns;
+      };
+      const [few, many] = [await msWith(CLIENTS), await msWith(clients.length)];
+      return { few, many, ratio: many / few };
+    };
+  },
+  counters: () =>
+    rotating(async (client, scale) => {
+      const writes = await onNewKeys(AT_ONCE, scale / 2, (key) => client.put(key, '1', { ttl: TTL }));
+      const { rate, unknown, failed } = await increments(client, AT_ONCE, scale / 2);
+      return { writes: writes.rate, rate, ratio: rate / writes.rate, unknown, failed: failed + writes.failed };
+    }),
+  flood: () =>
+    rotating(async (client, scale) => {
+      const [few, many] = [await increments(client, 1000, 2 * scale), await increments(client, 8000, 5 * scale)];
+      const [unknown, failed] = [few.unknown + many.unknown, few.failed + many.failed];
+      return { few: few.rate, many: many.rate, ratio: many.rate / few.rate, unknown, failed };
+    }),
+  freeze: async () => (scale) => lockPause(setup, 3 * scale, 'freeze'),
+  kill: async () => (scale) => lockPause(setup, 3 * scale, 'kill'),
+  stall: async () => (scale) => jobPause(setup, 3 * scale),
+};
+
+const connected = new Map<string, Turn>();
+for await (const line of createInterface({ input: process.stdin })) {
+  const { load, scale } = JSON.parse(line) as ContentionOrder;
+  const turn = connected.get(load) ?? (await LOADS[load]());
+  connected.set(load, turn);
+  process.stdout.write(`${JSON.stringify(await turn(scale))}\n`);
+}
+process.exit();

@@ -1,0 +1,178 @@
+// Locks, counters and queues with many callers or a failing node, beside the tool that people pick for each job.
+import { fileURLToPath } from 'node:url';
+import { withFolder } from '../../scripts/lib/folder.js';
+import type { ClientSetup, ContentionOrder } from '../clients/orders.js';
+import { type Program, type RunningProgram, withRunning } from '../clients/programs.js';
+import { withNats, withOurNodes } from '../clients/servers.js';
+import type { Figure, Sample, Subject } from '../measurement.js';
+import { nats } from '../rivals/nats.js';
+import { redis, withRedis } from '../rivals/redis.js';
+import { SERVERS, versionOf } from '../rivals/system.js';
+import { type TargetMeasurement, warmUp } from '../rivals/targets.js';
+import { ETCD, withEtcd } from './etcd.js';
+
+const CLIENT = [process.execPath, fileURLToPath(new URL('./client.js', import.meta.url))];
+
+function programOf(
+  { label, template }: Subject,
+  system: ClientSetup['system'],
+  withServers: Program['withServers'],
+): Program {
+  return { label, template, command: CLIENT, setup: { system }, withServers };
+}
+
+const RIVALS = {
+  bull: programOf({ ...redis, label: 'BullMQ 5, Redis' }, 'redis', (use) => withRedis(1, ({ ports }) => use(ports))),
+  nats: programOf(nats, 'nats', (use) => withNats(undefined, use)),
+  etcd: programOf({ label: ETCD, template: ETCD }, 'etcd', withEtcd),
+};
+
+interface Part extends Pick<ContentionOrder, 'load'> {
+  readonly id?: string;
+  readonly title: string;
+  readonly figures: readonly Figure[];
+  readonly nodes?: number;
+  readonly rivals?: readonly Program[];
+  /** The uncounted turns. By default, the load itself runs once for each server. */
+  readonly warmUps?: readonly ContentionOrder['load'][];
+  /** Takes half as many turns. */
+  readonly isSlow?: boolean;
+  /** Each turn needs new servers, so it takes a third as many. */
+  readonly breaksServers?: boolean;
+}
+
+function measurementOf(part: Part): TargetMeasurement {
+  const { load, id = load, title, figures, nodes = SERVERS, rivals = [], warmUps = [load, load, load] } = part;
+  return {
+    id,
+    title,
+    rivals: [],
+    programs: rivals.map(({ template }) => template),
+    run([ours], { runs, loadSeconds, warmUpSeconds }, takeTurns) {
+      const programs = [
+        programOf(ours as Subject, 'repram', (use) => withFolder((folder) => withOurNodes(nodes, { folder }, use))),
+        ...rivals.flatMap((rival) => {
+          const version = versionOf(rival.template);
+          return version === undefined ? [] : [{ ...rival, label: `${rival.label} ${version}` }];
+        }),
+      ];
+      const planOf = (order: ContentionOrder) => ({
+        id,
+        title,
+        figures,
+        run: ({ sample }: RunningProgram) => sample(order),
+      });
+      const plan = planOf({ load, scale: loadSeconds });
+      if (part.breaksServers) {
+        const run = (program: Program): Promise<Sample> =>
+          withRunning([program], 1, ([running]) => plan.run(running as RunningProgram));
+        return takeTurns({ ...plan, run }, programs, Math.ceil(runs / 3));
+      }
+      return withRunning(programs, 1, async (running) => {
+        for (const first of warmUps) await takeTurns(warmUp(planOf({ load: first, scale: warmUpSeconds })), running, 1);
+        return takeTurns(plan, running, part.isSlow ? Math.ceil(runs / 2) : runs);
+      });
+    },
+  };
+}
+
+function higher(id: string, title: string, unit: Figure['unit'], target?: string): Figure {
+  return { id, title, unit, better: 'higher', ...(target && { target }) };
+}
+
+function lower(...args: Parameters<typeof higher>): Figure {
+  return { ...higher(...args), better: 'lower' };
+}
+
+function failures(prefix: string, target?: string): readonly Figure[] {
+  return [
+    lower(`${prefix}unknown`, '  unknown outcomes', '', target),
+    lower(`${prefix}failed`, '  other failures', ''),
+  ];
+}
+
+function pause(id: string, title: string, target: string): readonly Figure[] {
+  return [
+    lower(`${id}.pauseMs`, title, 'ms', target),
+    lower(`${id}.slowestMs`, '  slowest call', 'ms'),
+    ...failures(`${id}.`),
+  ];
+}
+
+function queuePart(nodes: number, title: string, work: number, add: number): Part {
+  const figures = [
+    higher('work', 'work with a concurrency of 64', '/s', `≥ ${work}× BullMQ`),
+    higher('add', 'add, 64 at a time', '/s', `≥ ${add}× BullMQ`),
+  ];
+  return { id: `queue${nodes}`, load: 'queue', title, nodes, rivals: [RIVALS.bull], figures };
+}
+
+function lockPausePart(load: 'freeze' | 'kill', title: string): Part {
+  const figures = pause(load, 'longest pause, with a new lock every 10 ms', '< 100');
+  return { load, title, rivals: [RIVALS.etcd, RIVALS.nats], breaksServers: true, figures };
+}
+
+const PARTS: readonly Part[] = [
+  queuePart(1, 'A queue on one node', 0.75, 0.75),
+  queuePart(SERVERS, 'A queue on three nodes', 0.33, 0.5),
+  {
+    load: 'workers',
+    title: 'Eight workers with one slot each',
+    rivals: [RIVALS.nats],
+    figures: [higher('work', 'finished tasks', '/s', '≥ 1× NATS')],
+  },
+  {
+    load: 'turns',
+    title: 'Eight clients hold one lock for 5 ms each',
+    rivals: [RIVALS.etcd],
+    warmUps: ['quickTurns', 'quickTurns'],
+    figures: [higher('turns', 'turns', '/s', '≥ 1× etcd'), higher('fairness', "  a client's fewest ÷ most", '')],
+  },
+  {
+    load: 'handover',
+    title: 'Handing a lock to the next client',
+    warmUps: ['quickTurns', 'quickTurns'],
+    isSlow: true,
+    figures: [
+      lower('few', 'with eight waiters', 'ms'),
+      lower('many', 'with 500 waiters', 'ms'),
+      lower('ratio', '  ÷ with eight', '', '≤ 2'),
+    ],
+  },
+  {
+    load: 'counters',
+    title: 'New keys, 64 at a time',
+    figures: [
+      higher('writes', 'plain writes', '/s'),
+      higher('rate', 'increments', '/s'),
+      higher('ratio', '  ÷ plain writes', '', '≥ 0.6'),
+      ...failures(''),
+    ],
+  },
+  {
+    load: 'flood',
+    title: 'A flood of increments on new keys',
+    warmUps: ['counters', 'counters', 'counters'],
+    isSlow: true,
+    figures: [
+      higher('few', '1,000 callers', '/s'),
+      higher('many', '8,000 callers', '/s'),
+      higher('ratio', '  ÷ 1,000 callers', '', '≥ 0.8'),
+      ...failures('', '0'),
+    ],
+  },
+  {
+    load: 'stall',
+    title: 'Longest pause when the coordinator freezes',
+    breaksServers: true,
+    figures: [
+      ...pause('queue', 'a queue: add, take and finish, one caller', '≤ 250'),
+      ...pause('ownCounter', 'a counter used through one node, one caller', '≤ 250'),
+      ...pause('sharedCounter', 'a counter shared by two nodes, a new call every 10 ms', '≤ 250'),
+    ],
+  },
+  lockPausePart('freeze', 'Locks when the leader or first voter freezes'),
+  lockPausePart('kill', 'Locks when the leader or first voter is killed'),
+];
+
+export const CONTENTION: readonly TargetMeasurement[] = PARTS.map(measurementOf);

@@ -1,0 +1,103 @@
+// The rates of queues and of counters on new keys.
+import { concurrently } from '../../scripts/lib/concurrently.js';
+import { eventually } from '../../scripts/lib/node-process.js';
+import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
+import { OutcomeUnknown } from '../../src/client/errors.js';
+import type { Repram } from '../../src/client/types.js';
+import { msOf } from '../jobs/own-loads.js';
+import { type JobClient, NAME, TASK } from '../jobs/systems.js';
+import type { Sample } from '../measurement.js';
+
+export const AT_ONCE = 64;
+
+export interface MeasuredQueue {
+  add(): Promise<unknown>;
+  /** Returns the milliseconds until the server has confirmed `count` tasks as done. */
+  work(count: number): Promise<number>;
+}
+
+/** Each client runs one worker. */
+export function repramQueue(clients: readonly Repram[], concurrency: number): MeasuredQueue {
+  const first = (clients[0] as Repram).queue(NAME);
+  return {
+    add: () => first.add(TASK),
+    async work(count) {
+      const stop = new AbortController();
+      let left = count;
+      const handle = (): void => {
+        if (--left === 0) stop.abort();
+      };
+      const options = { concurrency, signal: stop.signal };
+      const ms = await msOf(() => Promise.all(clients.map((client) => client.queue(NAME).work(handle, options))));
+      await eventually(async () => {
+        const { waiting, running, delayed } = await first.stats();
+        return waiting + running + delayed === 0;
+      }, 'the queue to be empty');
+      return ms;
+    },
+  };
+}
+
+/** Connecting and closing the worker aren't timed. */
+export async function bullQueue(port: number): Promise<MeasuredQueue> {
+  const { Queue, Worker } = await import('bullmq');
+  const connection = { host: LOOPBACK, port };
+  const queue = new Queue(NAME, { connection, defaultJobOptions: { removeOnComplete: true } });
+  return {
+    add: () => queue.add(NAME, TASK),
+    async work(count) {
+      const worker = new Worker(NAME, async () => undefined, { connection, concurrency: AT_ONCE, autorun: false });
+      await worker.waitUntilReady();
+      let left = count;
+      const run = (): Promise<void> =>
+        new Promise((resolve, reject) => {
+          worker.on('completed', () => --left === 0 && resolve()).on('error', reject);
+          worker.run().catch(reject);
+        });
+      const ms = await msOf(run);
+      await worker.close();
+      return ms;
+    },
+  };
+}
+
+/** Each client fetches one task at a time, and waits until its acknowledgement is confirmed. */
+export function natsQueue(clients: readonly JobClient[]): MeasuredQueue {
+  return {
+    add: () => (clients[0] as JobClient).add(),
+    work(count) {
+      let left = count;
+      const run = async (client: JobClient): Promise<void> => {
+        while (left-- > 0) if (!(await client.finishOne())) throw new Error('the task was not finished');
+      };
+      return msOf(() => Promise.all(clients.map(run)));
+    },
+  };
+}
+
+export async function queueRates(queue: MeasuredQueue, count: number): Promise<Sample> {
+  const addMs = await msOf(() => concurrently(count, AT_ONCE, async () => void (await queue.add())));
+  return { add: (1000 * count) / addMs, work: (1000 * count) / (await queue.work(count)) };
+}
+
+let keys = 0;
+
+/** Only successful calls count for the rate. The time includes waiting for the last calls. */
+export async function onNewKeys(
+  callers: number,
+  seconds: number,
+  call: (key: string) => Promise<unknown>,
+): Promise<Record<'rate' | 'unknown' | 'failed', number>> {
+  let [done, unknown, failed] = [0, 0, 0];
+  const endMs = performance.now() + 1000 * seconds;
+  const run = async (): Promise<void> => {
+    while (performance.now() < endMs) {
+      await call(`key-${keys++}`).then(
+        () => done++,
+        (error) => (error instanceof OutcomeUnknown ? unknown++ : failed++),
+      );
+    }
+  };
+  const ms = await msOf(() => concurrently(callers, callers, run));
+  return { rate: (1000 * done) / ms, unknown, failed };
+}
