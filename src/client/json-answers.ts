@@ -10,6 +10,7 @@ export interface InlineValue {
 
 /** Created lazily because some test runners define `TextDecoder` only after this module has loaded. */
 let decoder: InstanceType<typeof TextDecoder> | undefined;
+let encoder: InstanceType<typeof TextEncoder> | undefined;
 
 /** @param field a field that every such response has */
 export function jsonIn<T extends object>({ status, bytes }: ClientAnswer, field: keyof T & string): T {
@@ -23,7 +24,8 @@ export function jsonIn<T extends object>({ status, bytes }: ClientAnswer, field:
 
 /** Returns `undefined` if the node left the value out. */
 export function inlineBytes({ value, value_base64: base64 }: InlineValue): Bytes | undefined {
-  if (value !== undefined) return new TextEncoder().encode(value);
+  encoder ??= new TextEncoder();
+  if (value !== undefined) return encoder.encode(value);
   if (base64 === undefined) return undefined;
   const binary = atob(base64);
   return new Uint8Array(binary.length).map((_, at) => binary.charCodeAt(at));

@@ -112,9 +112,8 @@ describe('a claim', () => {
       await claim.release();
     };
     const all = Promise.all(Array.from({ length: 10 }).map(work));
-    // Each waiter has made one attempt and looked up the holder. The first waiter now waits for the release, and the
-    // others queue behind it.
-    await expect.poll(() => node.calls.length).toBe(21);
+    // Only the first waiter sends requests. This node has no line, so the waiter watches the key.
+    await expect.poll(() => node.calls).toEqual(['PUT name', 'GET name', 'GET name']);
     await first.release();
     await all;
     expect(served).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);

@@ -10,8 +10,8 @@ import { Place } from './place.js';
 /** If the nodes' line is missing or fails, a waiter watches the key for this long before it tries the line again. */
 const WATCHING_MS = 10_000;
 
-/** The line counts as failed after this many turns in a row that found the claim taken. A full node may lack it. */
-const MAX_LOST_TURNS = 4;
+/** The line counts as failed after this many polls in a row that woke us in vain. A full node may lack the claim. */
+const MAX_MISSES = 4;
 
 /** How long a waiter that knows of no holder polls for its turn. */
 const FIRST_POLL_MS = 5000;
@@ -129,7 +129,7 @@ class Waiter<T> {
   readonly #callers: Callers;
   readonly #sinceMs = performance.now();
   #turn: Turn<T> = {};
-  #lostTurns = 0;
+  #misses = 0;
   #watchesUntilMs = Number.NEGATIVE_INFINITY;
   #spreadMs = SPREAD_MS;
   /** When to try next while watching. Errors don't postpone it, or a proxy that rejects long polls would block us. */
@@ -218,16 +218,15 @@ class Waiter<T> {
     const [{ endMs, signal }, startMs] = [this.#patience, performance.now()];
     // The poll ends soon after the holder's claim could expire, because a frozen node would never tell us.
     const dueMs = this.#turn.holder ? Math.max(this.#tryMs, startMs) + ROUND_MS : startMs + FIRST_POLL_MS;
-    const hasTurn = await place
-      .waitForTurn(Math.min(dueMs, startMs + 1000 * WAIT_S, endMs), signal)
-      .catch(() => undefined);
+    const untilMs = Math.min(dueMs, startMs + 1000 * WAIT_S, endMs);
+    const hasTurn = await place.waitForTurn(untilMs, signal).catch(() => undefined);
     signal?.throwIfAborted();
     if (hasTurn === undefined) return this.#startWatching();
     await this.#try(!hasTurn);
     if (this.#turn.taken !== undefined) return;
-    this.#lostTurns = hasTurn ? this.#lostTurns + 1 : 0;
-    if (this.#lostTurns >= MAX_LOST_TURNS) return this.#startWatching();
-    const restMs = hasTurn ? SPREAD_MS * this.#lostTurns ** 2 : ROUND_MS;
+    this.#misses = hasTurn || performance.now() < untilMs ? this.#misses + 1 : 0;
+    if (this.#misses >= MAX_MISSES) return this.#startWatching();
+    const restMs = SPREAD_MS * this.#misses ** 2;
     await pause(Math.min(startMs + restMs, endMs) - performance.now(), signal);
   }
 

@@ -291,8 +291,17 @@ export class Sessions {
    * Sends a call over a session. Returns `undefined` if the call should use HTTP instead. Rejects like `Session.ask`.
    * Also rejects if the session closes after a conditional write was sent, since the write may have been applied.
    */
-  async ask(url: string, call: NodeRequest, ms: number, canFailOver: boolean): Promise<SessionAnswer | undefined> {
+  ask(url: string, call: NodeRequest, ms: number, canFailOver: boolean): Promise<SessionAnswer | undefined> {
     if (call.job !== undefined) return this.#askJob(url, call, call.job, ms, canFailOver);
+    return this.#askValue(url, call, ms, canFailOver);
+  }
+
+  async #askValue(
+    url: string,
+    call: NodeRequest,
+    ms: number,
+    canFailOver: boolean,
+  ): Promise<SessionAnswer | undefined> {
     const told = toldOf(call, canFailOver);
     if (told === undefined) return undefined;
     if (told.operation === OPERATIONS.WAIT) return this.hold(url, told, call.signal);
