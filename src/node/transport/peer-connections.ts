@@ -5,6 +5,7 @@ import type { Duplex } from 'node:stream';
 import { formatHostPort, type Seed } from '../../gossip/basics/address.js';
 import type { AnswerTimeout, SendOutcome } from '../../gossip/ports/transport.js';
 import { NO_PROGRESS_MS, PROGRESS_HEADER } from '../envelope/transfers.js';
+import { queueMicrotask } from '../runtime/real-time.js';
 import { certificateFault, isTlsFault } from '../tls/certificate-faults.js';
 import { connectOptions, type DialTls, mayDial } from './dialing.js';
 import {
@@ -17,10 +18,16 @@ import {
   type PeerRequest,
   type PeerResult,
 } from './peer-link.js';
+import { SendWindow } from './send-window.js';
 
 const IDLE_TIMEOUT_MS = 60_000;
 /** Timeout for a TLS handshake, in milliseconds. The handshake may outlive the request that started it. */
 const HANDSHAKE_TIMEOUT_MS = 5000;
+/**
+ * Maximum TLS handshakes in progress on the bulk lane. A busy node accepts only one connection per event loop turn. If
+ * its peers opened all their connections at once, the handshakes would time out in its backlog and start again forever.
+ */
+export const MAX_HANDSHAKES = 2;
 
 /** A response is aborted if its body is more than this many bytes longer than the caller wants to keep. */
 const MAX_DISCARDED_BYTES: number = 64 * 1024;
@@ -45,6 +52,8 @@ export class PeerConnections implements PeerLink {
    */
   readonly #states = new WeakMap<Socket, 'opening' | 'open' | 'ending'>();
   readonly #maxBytes: number;
+  /** With TLS, bulk requests wait here, because an agent would open a connection for each. */
+  readonly #window = new SendWindow(() => this.#hasBulkRoom());
   #bytes = 0;
   #closed = false;
 
@@ -67,11 +76,31 @@ export class PeerConnections implements PeerLink {
   post(post: PeerRequest, keepBytes = 0): Promise<PeerResult> {
     if (this.#closed || post.signal?.aborted) return Promise.resolve({ failure: { kind: 'aborted' } });
     if (this.#host === undefined) return Promise.resolve({ failure: { kind: 'refused', unreachable: true } });
-    const { size } = this.#exchanges;
-    const bytes = post.body.byteLength;
-    if (size >= MAX_QUEUED_REQUESTS || (size > 0 && this.#bytes + bytes > this.#maxBytes)) {
+    const size = this.#exchanges.size + this.#window.size;
+    const bytes = this.#bytes + this.#window.bytes + post.body.byteLength;
+    if (size >= MAX_QUEUED_REQUESTS || (size > 0 && bytes > this.#maxBytes)) {
       return Promise.resolve({ failure: { kind: 'overflow' } });
     }
+    if (this.#tls === undefined || post.lane !== 'bulk') return this.#send(post, keepBytes);
+    return this.#window.post(post, (later) => this.#send(later, keepBytes));
+  }
+
+  /** Whether a bulk request would get an idle connection, or may open a new one. */
+  #hasBulkRoom(): boolean {
+    const { sockets, freeSockets } = this.#agentOf('bulk');
+    if (Object.values(freeSockets).some((idle) => idle?.some(({ destroyed }) => !destroyed))) return true;
+    const busy = Object.values(sockets).flatMap((some) => some ?? []);
+    const opening = busy.filter((socket) => (this.#states.get(socket) ?? 'opening') === 'opening');
+    return busy.length < LANE_CONNECTIONS.bulk && opening.length < MAX_HANDSHAKES;
+  }
+
+  /** Deferred, so that the agent has updated its pool first. */
+  readonly #advance = (): void => {
+    if (this.#window.size > 0) queueMicrotask(() => this.#window.advance());
+  };
+
+  #send(post: PeerRequest, keepBytes: number): Promise<PeerResult> {
+    const bytes = post.body.byteLength;
     let opened: ClientRequest;
     try {
       opened = this.#open(post);
@@ -87,6 +116,7 @@ export class PeerConnections implements PeerLink {
       const release = (): void => {
         this.#exchanges.delete(exchange);
         this.#bytes -= bytes;
+        this.#advance();
       };
       const exchange = new PeerExchange(opened, post, keepBytes, { isShakingHands, settle: resolve, release });
       this.#exchanges.add(exchange);
@@ -95,6 +125,7 @@ export class PeerConnections implements PeerLink {
 
   close(): void {
     this.#closed = true;
+    this.#window.close();
     for (const exchange of this.#exchanges) exchange.giveUp({ kind: 'aborted' });
     for (const agent of this.#agents.values()) agent.destroy();
   }
@@ -148,6 +179,7 @@ export class PeerConnections implements PeerLink {
     };
     socket.once(this.#tls === undefined ? 'connect' : 'secureConnect', () => void this.#states.set(socket, 'open'));
     socket.once('agentRemove', () => void this.#states.set(socket, 'ending'));
+    for (const event of ['secureConnect', 'agentRemove', 'close']) socket.once(event, this.#advance);
     socket.once('end', end);
     socket.once('error', (error) => {
       if (this.#states.get(socket) === 'opening') this.#tls?.dialFailed(this.#address, error);
