@@ -172,8 +172,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reaches a peer, but values do not get through"
           description: >-
-            Small messages pass while repair or forwarding keeps timing out, so replicas may differ. The network may be
-            dropping large packets: check the MTU of the path, such as a VPN or tunnel. /v1/status names the peers.
+            Small messages pass while repair or forwarding keeps timing out, so replicas may differ. /v1/status names the
+            peers and the likely cause: an overloaded node, or a path that drops large packets (MTU).
 
       - alert: RepramClaimsBlocked
         expr: repram_claims_blocked_seconds{job="repram"} > 0

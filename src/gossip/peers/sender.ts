@@ -161,7 +161,9 @@ export class Sender {
   async once(member: Member, message: Message, timeoutMs: number): Promise<SendOutcome> {
     const { address } = member;
     this.#sent[message.type].inc();
+    const probedMs = message.type === 'PING' ? this.#ports.clock.monotonicMs() : undefined;
     const outcome = await this.#ports.transport.send(address, message, timeoutMs);
+    if (probedMs !== undefined) this.#stalls.probed(member.id, this.#ports.clock.monotonicMs() - probedMs, timeoutMs);
     // Clock skew must not make a member look dead, so a `stale` response to a PING counts as a sign of life. Other
     // messages don't name their receiver, so the response could come from any process at that address.
     const isThere = outcome.kind === 'stale' && message.type === 'PING';

@@ -11,7 +11,13 @@ export const FORGOTTEN_AFTER_MS = 120_000;
 /** Smaller writes fit in one packet on any path, so their failure says nothing about the MTU. */
 const MIN_WRITE_BYTES = 1024;
 
-const ADVICE = 'the network may be dropping large packets: check the MTU of the path, such as a VPN or tunnel';
+/** A probe is slow if it takes more than this share of its timeout. */
+const SLOW_PROBE_SHARE = 1 / 4;
+/** Overload is the likely cause if this share of the probes is slow. A lost large packet delays only the odd probe. */
+const OVERLOAD_SHARE = 1 / 3;
+
+const LOAD_ADVICE = 'small messages are slow too: check the CPU and network load of both nodes';
+const MTU_ADVICE = 'the network may be dropping large packets: check the MTU of the path, such as a VPN or tunnel';
 
 /** Whether a transfer stopped moving. The receiver answers 408 if it is the first to notice. */
 export function hasStalled(outcome: SendOutcome | ReplicaOutcome): boolean {
@@ -25,11 +31,19 @@ interface Failures {
   /** The size of the smallest write that failed, or Infinity if only repair failed. */
   bytes: number;
   isStalled: boolean;
+  /** The number of probes since the first failure. */
+  probes: number;
+  slowProbes: number;
+}
+
+function adviceOn({ probes, slowProbes }: Failures): string {
+  return slowProbes > 0 && slowProbes >= OVERLOAD_SHARE * probes ? LOAD_ADVICE : MTU_ADVICE;
 }
 
 /**
  * Detects peers that answer small messages while transfers to or from them keep timing out. The failure detector
- * can't see this, because its probes are small. The usual cause is a path that silently drops large packets.
+ * can't see this, because its probes are small. If the probes are fast, the usual cause is a path that silently drops
+ * large packets. If they are slow, a node or the path is overloaded.
  *
  * Only a lack of progress counts. A slow transfer doesn't time out, and a full peer answers.
  */
@@ -44,7 +58,7 @@ export class Stalls {
     this.#log = log;
     metrics.gauge(
       'repram_peers_stalled',
-      'Peers that answer small messages while repair or forwarding keeps timing out. Check the MTU.',
+      'Peers that answer small messages while repair or forwarding keeps timing out. Check the load and the MTU.',
       () => this.peers.length,
     );
   }
@@ -55,9 +69,22 @@ export class Stalls {
 
   /** Describes the stalled paths for an operator. `undefined` if there are none. */
   get report(): string | undefined {
-    const { peers } = this;
-    if (peers.length === 0) return undefined;
-    return `transfers to or from ${listed(peers)} keep timing out although small messages pass; ${ADVICE}`;
+    const reports = [MTU_ADVICE, LOAD_ADVICE].flatMap((advice) => {
+      const peers = [...this.#failures]
+        .filter(([peer, failures]) => this.#recent(peer)?.isStalled && adviceOn(failures) === advice)
+        .map(([peer]) => peer);
+      if (peers.length === 0) return [];
+      return `transfers to or from ${listed(peers)} keep timing out although small messages pass; ${advice}`;
+    });
+    return reports.join('; ') || undefined;
+  }
+
+  /** Records how long a probe took, whether or not it was answered. */
+  probed(peer: string, elapsedMs: number, timeoutMs: number): void {
+    const failures = this.#recent(peer);
+    if (failures === undefined) return;
+    failures.probes++;
+    if (elapsedMs > SLOW_PROBE_SHARE * timeoutMs) failures.slowProbes++;
   }
 
   /**
@@ -75,14 +102,23 @@ export class Stalls {
   /** Records a failed transfer with a peer that is known to answer small messages. */
   failed(peer: string, bytes: number = Number.POSITIVE_INFINITY): void {
     const nowMs = this.#clock.monotonicMs();
-    const failures = this.#recent(peer) ?? { firstMs: nowMs, lastMs: nowMs, count: 0, bytes, isStalled: false };
+    const failures = this.#recent(peer) ?? {
+      firstMs: nowMs,
+      lastMs: nowMs,
+      count: 0,
+      bytes,
+      isStalled: false,
+      probes: 0,
+      slowProbes: 0,
+    };
     this.#failures.set(peer, failures);
     failures.count++;
     failures.lastMs = nowMs;
     failures.bytes = Math.min(failures.bytes, bytes);
     if (failures.isStalled || failures.count < MIN_FAILURES || nowMs - failures.firstMs < STALLED_AFTER_MS) return;
     failures.isStalled = true;
-    this.#log.warn(`transfers keep timing out although small messages pass, so replicas may differ; ${ADVICE}`, {
+    const advice = adviceOn(failures);
+    this.#log.warn(`transfers keep timing out although small messages pass, so replicas may differ; ${advice}`, {
       peer,
     });
   }

@@ -75,6 +75,19 @@ describe('a member that answers probes', () => {
     expect(stalled()).toEqual(['a']);
   });
 
+  it.each([
+    ['the load if most probes are slow', [400, 400, 1], 'CPU', 0],
+    ['the MTU if only the odd probe is slow', [400, 1, 1, 1, 1], 'MTU', 1],
+  ])('is reported with advice on %s', async (_, delays, advice, mtuWarnings) => {
+    const { stalls } = bench.gossip.repair;
+    fate = { kind: 'timeout' };
+    await run(2, 4000);
+    for (const ms of delays) stalls.probed('a', ms, 500);
+    await run(20, 4000);
+    expect(stalls.report?.match(/CPU|MTU/g)).toEqual([advice]);
+    expect(warnings()).toHaveLength(mtuWarnings);
+  });
+
   it('is no longer reported if nothing has failed for a while', async () => {
     fate = { kind: 'timeout' };
     await run(20, 4000);
