@@ -8,7 +8,7 @@ import {
   tagOf,
   waitingMs,
 } from './arguments.js';
-import { type ClaimCalls, claim, claimUnrenewed, type UnrenewedClaim } from './calls/claims.js';
+import { type ClaimCalls, claim, claimUnrenewed, OTHERS_WAIT, type UnrenewedClaim } from './calls/claims.js';
 import { type ChangeCall, change, decided } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
@@ -75,7 +75,7 @@ import type {
 /** Default TTL for `keep`. It matches the default minimum TTL of a node. */
 const PRESENCE_TTL_S = 300;
 
-type ClaimMarks = Pick<ChangeCall, 'isRenewal' | 'isInLine'>;
+type ClaimMarks = Pick<ChangeCall, 'isRenewal'>;
 
 /**
  * Implements the public `Repram` interface. It validates arguments and turns each method into calls to `Nodes`, which
@@ -344,8 +344,15 @@ export class Client implements Repram {
   /** These calls skip `#order`, so that a renewal never waits behind the callers that want the same claim. */
   readonly #claimCalls: ClaimCalls = {
     closers: this.#renewals,
-    create: async (key, value, { ttl, isInLine }) =>
-      this.#change(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, undefined, { isInLine }),
+    create: async (key, value, { ttl, isInLine }) => {
+      const [path, body] = [dataPath(key), await this.#bodyOf(key, value)];
+      const answer = await change(this.#nodes, { method: 'PUT', key, path, condition: IF_ABSENT, ttl, body, isInLine });
+      // Any other 412 describes the value that is in the way.
+      if (isInLine && answer.status === 412 && !answer.facts.version) return OTHERS_WAIT;
+      const written = decided(key, ttl, answer);
+      if (written !== undefined) this.#ttlWarnings.check('value', key, ttl, written.ttl);
+      return written;
+    },
     replace: async (key, value, { ttl, etag, signal }) =>
       this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, { isRenewal: true }),
     delete: (key, { etag, signal }) => this.#delete(key, tagOf(etag), signal),

@@ -101,6 +101,7 @@ export class Gossip {
   /** Handles requests from other replicas. */
   readonly replica: ReplicaHandler;
   /** Sends requests to other replicas. */
+  readonly polls: Pick<Voting['polls'], 'hurryCommits'>;
   readonly replicaClient: ReplicaClient;
   /** Set once this node has given up its membership. */
   uplink: Uplink | undefined;
@@ -177,6 +178,7 @@ export class Gossip {
     });
     this.conditional = voting.writer;
     this.voters = voting.keeper;
+    this.polls = voting.polls;
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair);
     this.replication = options.replication;
     this.voterTable = peers.voters;

@@ -31,8 +31,11 @@ export class ClaimTurns implements StoreObserver {
     this.#lines = lines;
   }
 
-  isAwaited(key: string): boolean {
-    return this.#lines.get(lineOf(key))?.hasWaiters ?? false;
+  /** Whether a new claim must join the line. One that holds the key already has only been sent twice. */
+  mustWait(key: string, claim: Uint8Array): boolean {
+    if (!this.#lines.get(lineOf(key))?.hasWaiters) return false;
+    const held = this.#ports.store.get(key);
+    return held === undefined || Buffer.compare(held.bytes, claim) !== 0;
   }
 
   /** The result is true if the caller has its turn. The wait replaces an earlier one with the same request id. */

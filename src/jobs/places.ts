@@ -57,20 +57,25 @@ export class Places implements StoreObserver {
     const [version, createdMs] = [clock.version(this.#self.id, store.lastVersion(key)), clock.nowMs()];
     // A node must not learn that it is next before it learns that the claim is taken.
     const claim = line.startsWith(CLAIM_LINE) ? store.get(line.slice(CLAIM_LINE.length)) : undefined;
-    if (claim && !isShareable(claim.version) && claim.bytes.byteLength <= LARGE_VALUE_BYTES) this.rush(claim);
-    this.rush({
+    if (claim !== undefined) this.rush(claim);
+    const entry = {
       key,
       bytes: Buffer.from(text),
       createdMs,
       ttlSeconds,
       expiresAtMs: createdMs + ttlSeconds * 1000,
       version,
-    });
+    };
+    this.#gossip.writer.rush(entry, (id) => this.#origins.has(id), true);
   }
 
-  /** Sends an entry at once to the members that have waiters. */
+  /** Brings a claim or its deletion at once to the members that have waiters. Voters get it with its commit. */
   rush(entry: Entry): void {
-    if (!this.#gossip.uplink) this.#gossip.writer.rush(entry, (id) => this.#origins.has(id));
+    const { uplink, polls, writer, voterTable } = this.#gossip;
+    if (uplink || isShareable(entry.version) || entry.bytes.byteLength > LARGE_VALUE_BYTES) return;
+    polls.hurryCommits();
+    const isVoter = (id: string): boolean => voterTable.list?.voters.some((voter) => voter.id === id) ?? false;
+    writer.rush(entry, (id) => this.#origins.has(id) && !isVoter(id), false);
   }
 
   stored({ key, bytes, version: { origin } }: Entry): void {

@@ -30,7 +30,7 @@ describe.each([1, 3, 5, 12])('%i nodes and an attached one', (size) => {
       await site.run(0.02);
     }
     await site.run(0.3);
-    expect(all.every(({ core }) => core.jobs.turns.isAwaited('lock'))).toBe(true);
+    expect(all.every(({ core }) => core.jobs.turns.mustWait('lock', Buffer.from('new')))).toBe(true);
     await site.result(release(all[0]));
     await site.run(8);
     expect(served).toEqual(times(40, (index) => `${index} written`));
@@ -115,6 +115,17 @@ describe.each([3, 5])('on %i nodes', (size) => {
     await site.result(Promise.all(nodes.map(count)));
     expect([...kinds]).toEqual(['counted']);
   });
+});
+
+test('two competing voters do not wait for a frozen third', async () => {
+  const { site, world, voters } = await cluster(3);
+  world.stall(voters[0], 5000);
+  const sinceMs = world.elapsedMs;
+  const write = async ({ core }) => {
+    for (let count = 0; count < 20; count++) await core.gossip.conditional.write('hot', Buffer.from('x'), 30, {});
+  };
+  await site.result(Promise.all(voters.slice(1).map(write)));
+  expect(world.elapsedMs - sinceMs).toBeLessThan(500);
 });
 
 test('a flood is refused or done, and a renewal passes it', async () => {

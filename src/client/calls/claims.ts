@@ -20,6 +20,8 @@ const CLAIM_TTL = '15s';
 /** Maximum time an aborted `claim()` call waits to release a claim it has just acquired, in milliseconds. */
 const LEAVING_MS = 1000;
 
+export const OTHERS_WAIT = 'others-wait';
+
 /** The calls that claims are built from. */
 export interface ClaimCalls {
   readonly closers: Closers;
@@ -27,7 +29,7 @@ export interface ClaimCalls {
     key: string,
     value: string,
     options: { readonly ttl: AskedTtl; readonly isInLine: boolean },
-  ): Promise<Decided | undefined>;
+  ): Promise<Decided | typeof OTHERS_WAIT | undefined>;
   replace(key: string, value: string, options: { readonly ttl: number } & ReplaceOptions): Promise<Decided | undefined>;
   delete(key: string, options: DeleteOptions): Promise<boolean>;
   /** A quorum read. Unlike `getEntry`, it doesn't fail if it can't decrypt the value, which is then someone else's. */
@@ -132,17 +134,22 @@ function unlessAborted(
 async function take(claimant: Claimant, isInLine: boolean): Promise<Turn<Acquired>> {
   const endMs = performance.now() + claimant.ttl * 1000;
   let own: Entry | undefined;
-  for (;;) {
-    const outcome = await write(claimant, own, isInLine);
+  for (let isMarked = isInLine; ; isMarked = false) {
+    const outcome = await write(claimant, own, isMarked);
+    if (outcome === OTHERS_WAIT) return {};
     if (isAcquired(outcome)) return { taken: outcome };
     if (outcome !== undefined && performance.now() >= endMs) throw outcome;
     // The write may have succeeded after all. Its response may have been lost, or a browser or proxy may have sent the
     // request twice and shown us the rejection of the duplicate.
     const there = await claimant.repram.readHolder(claimant.key);
-    own = isOf(claimant, there) ? there : undefined;
-    if (own === undefined && (there !== undefined || outcome === undefined)) return { holder: there && knownOf(there) };
+    own = ownOf(claimant, there);
+    if (own === undefined && (there !== undefined || outcome === undefined)) return heldBy(there);
     if (outcome !== undefined) await pause(AGAIN_MS, undefined);
   }
+}
+
+function heldBy(entry: Entry | undefined): Turn<Acquired> {
+  return { holder: entry && knownOf(entry) };
 }
 
 /** Makes one attempt to write the claim. Returns `OutcomeUnknown` instead of throwing it. */
@@ -150,13 +157,14 @@ async function write(
   claimant: Claimant,
   own: Entry | undefined,
   isInLine: boolean,
-): Promise<Acquired | OutcomeUnknown | undefined> {
+): Promise<Acquired | OutcomeUnknown | typeof OTHERS_WAIT | undefined> {
   const { repram, key, ttl, text } = claimant;
   const lease = new Lease();
   try {
     const written = await (own === undefined
       ? repram.create(key, text, { ttl: askedTtl('ttl', ttl, claimant.exactTtl), isInLine })
       : repram.replace(key, text, { ttl, etag: own }));
+    if (written === OTHERS_WAIT) return written;
     const isInTime = written !== undefined && lease.age() < written.ttl * 1000;
     return isInTime ? { claimant, written, lease } : undefined;
   } catch (error) {
@@ -169,8 +177,8 @@ function isAcquired(outcome: Acquired | OutcomeUnknown | undefined): outcome is 
   return outcome !== undefined && 'written' in outcome;
 }
 
-function isOf({ text }: Claimant, entry: Entry | undefined): entry is Entry {
-  return entry !== undefined && new TextDecoder().decode(entry.bytes()) === text;
+function ownOf({ text }: Claimant, entry: Entry | undefined): Entry | undefined {
+  return entry && new TextDecoder().decode(entry.bytes()) === text ? entry : undefined;
 }
 
 function leasedBy(claimant: Claimant): Leased {
@@ -184,7 +192,7 @@ function leasedBy(claimant: Claimant): Leased {
     release: (etag, signal) => repram.delete(key, { etag, signal }),
     ownVersion: async (signal) => {
       const there = await repram.readHolder(key, signal);
-      return isOf(claimant, there) ? there.version : undefined;
+      return ownOf(claimant, there)?.version;
     },
   };
 }

@@ -90,6 +90,12 @@ class Poll implements Asking {
     return this.#waiting > 0 && this.#links.length - this.#waiting >= this.#rules.needed;
   }
 
+  /** After a refusal, a new ballot is faster than waiting for a voter that may be frozen. */
+  get #isStuck(): boolean {
+    if (this.#promised === undefined || this.#asked < this.#links.length) return false;
+    return this.#votes + this.#pending.filter((link) => !link.isSilent).length < this.#rules.needed;
+  }
+
   get #votes(): number {
     return this.#told.length + this.holders.length;
   }
@@ -106,11 +112,12 @@ class Poll implements Asking {
     else if (this.#votes + open < needed && !(this.#isMinorityWaiting && open > 0)) this.#end(this.#failure);
     while (!this.isOver && (this.#isLate || this.#votes + this.#pending.length < needed)) {
       const link = this.#links[this.#asked];
-      if (link === undefined) return;
+      if (link === undefined) break;
       this.#asked++;
       this.#pending.push(link);
       link.ask(this);
     }
+    if (this.#isStuck) this.#end(this.#failure);
   }
 
   /** Called when `LATE_MS` has passed without a result. */
@@ -280,6 +287,10 @@ export class Polls {
     );
     for (const link of told) link.ask({ step: holders.includes(link) ? short : whole, isOver: false, add });
     return told.map(({ voter }) => voter.id);
+  }
+
+  hurryCommits(): void {
+    for (const link of this.#links) link.hurry?.();
   }
 
   #isAvailable({ voter }: VoterLink): boolean {

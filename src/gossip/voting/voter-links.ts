@@ -56,6 +56,8 @@ export interface VoterLink {
   ask(poll: Asking): void;
   /** Called if the voter is slow to answer. */
   markSilent(): void;
+  /** Sends the commits that are waiting for company. */
+  hurry?(): void;
 }
 
 /** Casts this node's own votes. */
@@ -131,6 +133,10 @@ export class RemoteLink implements VoterLink {
     if (poll.step.kind === 'commit') return this.#commitSoon();
     this.#hasVotes = true;
     this.#arm();
+  }
+
+  hurry(): void {
+    if (this.#committing !== undefined) void this.#flush();
   }
 
   /** Nobody waits for a commit, so a message without votes doesn't hold up the next round. */

@@ -38,7 +38,7 @@ export class Voting {
   readonly decider: Decider;
   /** Stores decisions and sends them to the replicas. Set once the write path exists, which needs the voters too. */
   replicas: Pick<Writer, 'keep' | 'spread' | 'announce'> | undefined;
-  readonly #polls: Polls;
+  readonly polls: Polls;
 
   constructor(
     ports: GossipPorts,
@@ -60,9 +60,9 @@ export class Voting {
       options.hashOf,
     );
     this.keeper = new VoterKeeper(ports, peers, client, this.voters, belonging.isFirstRun);
-    this.#polls = new Polls(ports.clock, peers, this.voters);
+    this.polls = new Polls(ports.clock, peers, this.voters);
     const proposing = { clock: ports.clock, rng: ports.rng, registers: this.registers };
-    this.decider = new Decider(proposing, peers.self, this.#polls, options.timeoutMs, (entry, vote) =>
+    this.decider = new Decider(proposing, peers.self, this.polls, options.timeoutMs, (entry, vote) =>
       this.#share(entry, vote),
     );
     this.voters.acceptor.onCommitted = (entry) => this.registers.moveToStore(entry, () => this.replicas?.keep(entry));
@@ -88,7 +88,7 @@ export class Voting {
     const message = this.registers.moveToStore(entry, () => replicas.keep(entry));
     if (this.voters.list?.voters.length === 1) return replicas.spread(message);
     const resend = (missed: string): void => replicas.announce(message, (id) => id === missed);
-    const told = vote ? this.#polls.commit(vote.step, vote.holders, resend) : [];
+    const told = vote ? this.polls.commit(vote.step, vote.holders, resend) : [];
     replicas.announce(message, (id) => !told.includes(id));
     return undefined;
   }

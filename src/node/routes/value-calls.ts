@@ -106,7 +106,7 @@ export const VALUE_CALLS = {
     takesValue: true,
     takesTtl: true,
     run: ({ gossip, jobs }, key, value, ttl, condition, onWritten) => {
-      if (condition === IF_FIRST_IN_LINE && jobs.turns.isAwaited(key)) return Promise.resolve(OTHERS_WAIT);
+      if (condition === IF_FIRST_IN_LINE && jobs.turns.mustWait(key, value)) return Promise.resolve(OTHERS_WAIT);
       if (condition !== undefined || ttl === KEEP_TTL)
         return gossip.conditional.write(key, value, ttl, condition ?? {});
       gossip.writer.begin(key, value, ttl, onWritten);

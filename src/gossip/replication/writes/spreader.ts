@@ -117,12 +117,16 @@ export class Spreader implements BatchListener {
     this.#older.send(lacking, writes);
   }
 
-  /** Sends a write at once, except to older nodes. In a large enclave, the members that don't wait get it later. */
-  rush(message: PutMessage, waits: (id: string) => boolean): void {
+  /**
+   * Sends a write at once to the members that wait for it.
+   *
+   * @param isNew true if the other members need it too. In a large enclave, they get it through the relays
+   */
+  rush(message: PutMessage, waits: (id: string) => boolean, isNew: boolean): void {
     const { members } = this.#place;
-    const direct = members.length > FULL_FAN_OUT ? members.filter(({ id }) => waits(id)) : members;
+    const direct = isNew && members.length <= FULL_FAN_OUT ? members : members.filter(({ id }) => waits(id));
     this.#sendTo(direct, [{ message }], direct.length, 0);
-    if (direct.length < members.length) this.#start([{ message }], 0);
+    if (isNew && direct.length < members.length) this.#start([{ message }], 0);
   }
 
   /** Relays writes to the part of the enclave that the sender specified. */

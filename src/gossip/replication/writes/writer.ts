@@ -155,8 +155,8 @@ export class Writer {
   }
 
   /** Stores an entry that other members are waiting for, and sends it at once. Nobody waits for a quorum. */
-  rush(entry: Entry, waits: (id: string) => boolean): void {
-    this.#spreader.rush(this.keep(entry), waits);
+  rush(entry: Entry, waits: (id: string) => boolean, isNew: boolean): void {
+    this.#spreader.rush(this.keep(entry), waits, isNew);
   }
 
   /** Sends a decision to all replicas. If there are any, the promise resolves when a quorum has it, or on failure. */
