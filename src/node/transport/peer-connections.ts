@@ -109,16 +109,17 @@ export class PeerConnections implements PeerLink {
     }
     this.#bytes += bytes;
     return new Promise((resolve) => {
-      const isShakingHands = (): boolean => {
+      const isCostly = (): boolean => {
         const { socket } = opened;
-        return socket !== null && !socket.connecting && this.#states.get(socket) === 'opening';
+        if (socket === null || socket.connecting) return false;
+        return this.#states.get(socket) === 'opening' || (this.#tls !== undefined && post.lane === 'bulk');
       };
       const release = (): void => {
         this.#exchanges.delete(exchange);
         this.#bytes -= bytes;
         this.#advance();
       };
-      const exchange = new PeerExchange(opened, post, keepBytes, { isShakingHands, settle: resolve, release });
+      const exchange = new PeerExchange(opened, post, keepBytes, { isCostly, settle: resolve, release });
       this.#exchanges.add(exchange);
     });
   }
@@ -208,8 +209,8 @@ class RenewingAgent extends TlsAgent {
 }
 
 interface ExchangeOwner {
-  /** Whether the TCP connection is established but the TLS handshake is still in progress. */
-  isShakingHands(): boolean;
+  /** Whether the connection has cost the peer a TLS handshake, and isn't needed for probes or repair. */
+  isCostly(): boolean;
   /** Delivers the result. */
   settle(result: PeerResult): void;
   /** Called when the connection is done with the request, which may be after `settle`. */
@@ -290,15 +291,15 @@ class PeerExchange {
   }
 
   /**
-   * Handles a timeout. A TLS handshake in progress is left running for the next request. Otherwise every request to a
-   * busy peer would start a new one.
+   * Handles a timeout. A costly connection is left open for a while, so that the next request can use it. Otherwise
+   * every request to a busy peer would start a new handshake.
    */
   #late(timeoutMs: number): void {
     const opened = this.#request;
     // A repair request that never left the queue says nothing about the path: earlier transfers hold the connections.
     if (this.#isRepair && opened.socket === null) return this.giveUp({ kind: 'overflow' });
     const leftMs = HANDSHAKE_TIMEOUT_MS - timeoutMs;
-    if (!opened.shouldKeepAlive || leftMs <= 0 || !this.#owner.isShakingHands())
+    if (!opened.shouldKeepAlive || leftMs <= 0 || !this.#owner.isCostly())
       return this.giveUp({ kind: 'timeout' });
     this.#finish({ failure: { kind: 'timeout' } });
     const timer = setTimeout(() => opened.destroy(), leftMs).unref();
