@@ -100,8 +100,8 @@ export class Gossip {
   readonly older: OlderNodes;
   /** Handles requests from other replicas. */
   readonly replica: ReplicaHandler;
-  /** Sends requests to other replicas. */
   readonly polls: Pick<Voting['polls'], 'hurryCommits'>;
+  /** Sends requests to other replicas. */
   readonly replicaClient: ReplicaClient;
   /** Set once this node has given up its membership. */
   uplink: Uplink | undefined;

@@ -86,13 +86,13 @@ export class Attempts {
   }
 
   renew(call: CallOf<'renew'>): Promise<JobOutcome> {
-    return this.#asWorker(call, (task, nowMs) => leased(task, call, nowMs));
+    return this.#report(call, (task, nowMs) => leased(task, call, nowMs));
   }
 
   done(call: CallOf<'done'>): Promise<JobOutcome> {
     const { queue, id, data: result, failure } = call;
     const isAwaited = this.#index.queue(queue)?.tasks.get(id)?.isAwaited;
-    return this.#asWorker(call, (task, nowMs) => {
+    return this.#report(call, (task, nowMs) => {
       const [wantsResult, hasOwnId] = [task.resultSeconds > 0, id !== task.requestId];
       if (failure && wantsResult) return { ...returned(task, nowMs, Number.POSITIVE_INFINITY), failure };
       if (!(wantsResult || hasOwnId || isAwaited)) return 'nothing';
@@ -107,7 +107,7 @@ export class Attempts {
       ...returned(task, nowMs, call.delayMs),
       failure: isOverLimit(task, nowMs) ? 'time_limit' : failure,
     });
-    return this.#asWorker(call, step, true);
+    return this.#report(call, step, true);
   }
 
   async #saveMessage(call: CallOf<'retry'>): Promise<Failure> {
@@ -128,6 +128,16 @@ export class Attempts {
   release({ queue, leaseId }: CallOf<'release'>): JobOutcome | Promise<JobOutcome> {
     const id = this.#index.queue(queue)?.leases.get(leaseId)?.id;
     return id === undefined ? UNMET : this.postpone({ queue, id, leaseId }, 0);
+  }
+
+  /** A worker that reports on its task can't have the other tasks that its take has leased. So they go back. */
+  async #report(call: Leased, step: Step, mayBeLate = false): Promise<JobOutcome> {
+    const { queue, leaseId } = call;
+    const twins = this.#index.queue(queue)?.twinsOf(call.id, leaseId) ?? [];
+    const outcome = await this.#asWorker(call, step, mayBeLate);
+    if (outcome.kind === 'ok' || outcome.kind === 'leased')
+      for (const { id } of twins) await this.postpone({ queue, id, leaseId }, 0);
+    return outcome;
   }
 
   /** Applies the step only while the caller has the lease. */

@@ -135,6 +135,8 @@ export class Forwarding {
     if (!supports(member, call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs')) || !link.check())
       return undefined;
     if (call.kind === 'increment') return link.ask(call, onSilence).then(this.#kept);
+    // Release 0.3 doesn't say enough about a late task to give it back.
+    if (call.kind === 'take' && !supports(member, 'jobBatches')) return link.ask(call).then(this.#kept);
     return new Promise((resolve) => {
       const asked: Promise<JobOutcome> = link.ask(call, () => {
         journey.late = asked;

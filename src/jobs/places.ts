@@ -57,7 +57,8 @@ export class Places implements StoreObserver {
     const [version, createdMs] = [clock.version(this.#self.id, store.lastVersion(key)), clock.nowMs()];
     // A node must not learn that it is next before it learns that the claim is taken.
     const claim = line.startsWith(CLAIM_LINE) ? store.get(line.slice(CLAIM_LINE.length)) : undefined;
-    if (claim !== undefined) this.rush(claim);
+    if (claim && !isShareable(claim.version) && claim.bytes.byteLength <= LARGE_VALUE_BYTES)
+      this.#gossip.writer.rush(claim, (id) => this.#origins.has(id), false);
     const entry = {
       key,
       bytes: Buffer.from(text),
@@ -69,10 +70,10 @@ export class Places implements StoreObserver {
     this.#gossip.writer.rush(entry, (id) => this.#origins.has(id), true);
   }
 
-  /** Brings a claim or its deletion at once to the members that have waiters. Voters get it with its commit. */
+  /** Brings a claim's deletion at once to the members that have waiters. Voters get it with its commit. */
   rush(entry: Entry): void {
     const { uplink, polls, writer, voterTable } = this.#gossip;
-    if (uplink || isShareable(entry.version) || entry.bytes.byteLength > LARGE_VALUE_BYTES) return;
+    if (uplink) return;
     polls.hurryCommits();
     const isVoter = (id: string): boolean => voterTable.list?.voters.some((voter) => voter.id === id) ?? false;
     writer.rush(entry, (id) => this.#origins.has(id) && !isVoter(id), false);

@@ -54,6 +54,8 @@ export class QueueIndex {
   readonly tasks: Map<string, IndexedTask> = new Map();
   /** The running tasks by lease id. */
   readonly leases: Map<string, IndexedTask> = new Map();
+  /** The running tasks that a later task with the same lease id has replaced in `leases`. */
+  readonly #displaced = new Set<IndexedTask>();
   readonly #waiting = new BTree<IndexedTask, undefined>(undefined, byOrder);
   /** The waiting suspects, which aren't in `#waiting`. */
   readonly #suspects = new BTree<IndexedTask, undefined>(undefined, byOrder);
@@ -82,6 +84,13 @@ export class QueueIndex {
   /** Returns the next task that the take may get. */
   firstFor(leaseId: string): IndexedTask | undefined {
     return this.#testing.size > 0 && this.#testing.has(workerOf(leaseId)) ? this.#waiting.minKey() : this.first;
+  }
+
+  /** Returns the other tasks that run under a lease id. Two coordinators may each have served the same take. */
+  twinsOf(id: string, leaseId: string): readonly IndexedTask[] {
+    return [...this.#displaced, this.leases.get(leaseId)].filter(
+      (task): task is IndexedTask => task?.leaseId === leaseId && task.id !== id,
+    );
   }
 
   reserve(leaseId: string): IndexedTask | undefined {
@@ -146,7 +155,10 @@ export class QueueIndex {
     if (task.resultSeconds > 0 && !isTaken && task.state !== 'expired') this.#lasting.set(task, undefined);
     this.#counts[task.state]++;
     this.#treeOf(task)?.set(task, undefined);
-    if (task.state === 'running') this.leases.set(task.leaseId, task);
+    if (task.state !== 'running') return;
+    const twin = this.leases.get(task.leaseId);
+    if (twin !== undefined) this.#displaced.add(twin);
+    this.leases.set(task.leaseId, task);
   }
 
   #unlink(task: IndexedTask): void {
@@ -154,6 +166,7 @@ export class QueueIndex {
     if (task.resultSeconds > 0) this.#lasting.delete(task);
     this.#counts[task.state]--;
     this.#treeOf(task)?.delete(task);
+    this.#displaced.delete(task);
     if (this.leases.get(task.leaseId) === task) this.leases.delete(task.leaseId);
   }
 

@@ -103,6 +103,32 @@ describe.each([3, 5])('on %i nodes', (size) => {
     expect(await take(voters[2])).toMatchObject({ id: 'b', attempts: 1 });
   });
 
+  test('short freezes leave no task leased to nobody', async () => {
+    const { site, world, voters, run } = await cluster(size);
+    const [ran, rng] = [[], world.fork('freezes')];
+    for (const { core, clock } of [...voters, ...voters]) {
+      const settle = (call) =>
+        core.jobs.run(call).then((outcome) => (outcome.kind === 'unknown' ? settle(call) : outcome));
+      void (async () => {
+        for (;;) {
+          const task = taskIn(await settle(taking(55)));
+          await clock.sleep(40);
+          if (task) ran.push(task.id);
+          if (task) await settle({ kind: 'done', queue, id: task.id, leaseId: task.leaseId });
+        }
+      })();
+    }
+    for (let round = 0; round < 20; round++) {
+      for (let at = 0; at < 10; at++) void voters[at % size].core.jobs.run(adding(`t${round}.${at}`));
+      await site.run(0.04 * rng.next());
+      world.stall(voters[round % 3 === 2 ? 1 : 0], 100 + 500 * rng.next());
+      await site.run(0.2 + 0.5 * rng.next());
+    }
+    await site.run(4);
+    expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting: 0, running: 0 });
+    expect(ran.length).toBe(200);
+  });
+
   test('a busy counter has no unknown outcome when its window starts again', async () => {
     const { site, world, nodes } = await cluster(size);
     const [kinds, endMs] = [new Set(), world.elapsedMs + 2200];
