@@ -51,6 +51,7 @@ describe('session calls', () => {
         id,
         ...call,
         canFailOver: false,
+        isInLine: false,
         ttlSeconds,
         key: text === '' ? undefined : text,
         body: hex(Buffer.from(body)),
