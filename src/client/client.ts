@@ -324,6 +324,11 @@ export class Client implements Repram {
     return this.#claim(claimUnrenewed, key, options, waitedMs);
   }
 
+  /** Requests `/v1/status`. Not public: the MCP server reads its token's scope from it. */
+  askStatus(signal: AbortSignal): ReturnType<Nodes['ask']> {
+    return this.#nodes.ask({ method: 'GET', path: '/v1/status', signal });
+  }
+
   async #claim<T>(
     acquire: (...call: Parameters<typeof claim>) => Promise<T>,
     key: string,

@@ -1,6 +1,6 @@
 import type { Clock } from '../gossip/ports/ports.js';
 import type { UpdateOutcome } from '../gossip/voting/conditional-writer.js';
-import { type CallOf, type Failure, type JobOutcome, UNMET } from './calls.js';
+import { type CallOf, type Failure, type JobOutcome, leaseOf, UNMET } from './calls.js';
 import { receiptOf, remembers } from './receipts.js';
 import {
   decodeTask,
@@ -44,10 +44,11 @@ export class Attempts {
   async take(call: CallOf<'take'>): Promise<JobOutcome> {
     const endMs = this.#clock.monotonicMs() + TAKE_MS;
     const take = (): Promise<JobOutcome> => this.#take(call, endMs);
-    const turn = this.#taking.get(call.leaseId)?.then(take) ?? take();
-    this.#taking.set(call.leaseId, turn);
+    const lease = leaseOf(call);
+    const turn = this.#taking.get(lease)?.then(take) ?? take();
+    this.#taking.set(lease, turn);
     const outcome = await turn;
-    if (this.#taking.get(call.leaseId) === turn) this.#taking.delete(call.leaseId);
+    if (this.#taking.get(lease) === turn) this.#taking.delete(lease);
     return outcome;
   }
 

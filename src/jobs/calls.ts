@@ -211,3 +211,8 @@ export function isJobCall(call: JsonObject): call is JobCall {
 export function isJobOutcome(outcome: JsonObject): outcome is JobOutcome {
   return fits(OUTCOME_SHAPES.get(outcome['kind']), outcome);
 }
+
+/** Identifies a take. Clients choose lease ids, so one must never affect a take on another queue. */
+export function leaseOf({ queue, leaseId }: CallOf<'take' | 'release'>): string {
+  return `${queue} ${leaseId}`;
+}

@@ -115,7 +115,7 @@ export class Jobs {
     if (HARMFUL_IF_LATE.has(call.kind) && this.#standstill?.isThawing) return Promise.resolve(THAWING);
     if (call.kind === 'increment') return this.#increments.add(call);
     const run = (): Promise<JobOutcome> => this.#limited(call, () => this.#send(call));
-    return call.kind === 'release' ? this.takes.end(call.leaseId).then(run) : run();
+    return call.kind === 'release' ? this.takes.end(call).then(run) : run();
   }
 
   stop(): void {

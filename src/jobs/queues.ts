@@ -17,7 +17,7 @@ import type { TaskIndex } from './task-index.js';
 import { entryIn, type Step, type TaskKeys } from './task-keys.js';
 
 /** Maximum number of tasks or queues on a page. The tasks' data and errors may also take at most `MAX_TASK_BYTES`. */
-const PAGE = 100;
+export const PAGE = 100;
 /** `clear` cancels a page of tasks at a time, and returns a cursor after this long. */
 const CLEAR_MS = 1000;
 

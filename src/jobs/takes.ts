@@ -1,6 +1,6 @@
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { ceilingMs } from '../gossip/ports/timers.js';
-import type { CallOf, JobOutcome } from './calls.js';
+import { type CallOf, type JobOutcome, leaseOf } from './calls.js';
 import type { Lines, Spot, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
 import { QUEUE_LINE } from './places.js';
@@ -58,19 +58,19 @@ export class Takes {
   }
 
   /**
-   * Starts a take that waits until it gets a task, fails or is stopped. It replaces a take with the same lease id.
+   * Starts a take that waits until it gets a task, fails or is stopped. It replaces the queue's take with that lease id.
    *
    * @param mayWait called if the queue is empty
    */
   begin(call: CallOf<'take'>, mayWait: () => boolean = () => true): Waiting<Taken> {
-    const { leaseId } = call;
-    this.#byLease.get(leaseId)?.stopWaiting();
+    const lease = leaseOf(call);
+    this.#byLease.get(lease)?.stopWaiting();
     const [worker, startMs]: [Worker, number] = [{ mayWait: true, wake: undefined }, this.#clock.monotonicMs()];
     const run = async (): Promise<Taken> => {
       const outcome = await this.#send(call);
       const waits = outcome.kind === 'empty' && worker.mayWait && mayWait();
       const taken = waits ? await this.#wait(call, worker, startMs) : { outcome, waitedMs: 0 };
-      if (this.#byLease.get(leaseId) === take) this.#byLease.delete(leaseId);
+      if (this.#byLease.get(lease) === take) this.#byLease.delete(lease);
       return taken;
     };
     const stopWaiting = (): void => {
@@ -78,13 +78,13 @@ export class Takes {
       worker.wake?.();
     };
     const take = { result: run(), stopWaiting };
-    this.#byLease.set(leaseId, take);
+    this.#byLease.set(lease, take);
     return take;
   }
 
   /** Stops the take with this lease id, and resolves when it has ended. */
-  async end(leaseId: string): Promise<void> {
-    const take = this.#byLease.get(leaseId);
+  async end(call: CallOf<'release'>): Promise<void> {
+    const take = this.#byLease.get(leaseOf(call));
     take?.stopWaiting();
     await take?.result;
   }

@@ -284,18 +284,19 @@ function assemble(
     return drainAndStop(parts, leftMs, onStep).finally(() => dataDir?.close());
   });
   core.operations.stopBy((onStep) => void stop.begin(onStep));
-  const clientWith = (secret: ConnectOptions['secret']): Repram =>
+  const clientWith = (secret: ConnectOptions['secret'], token = clientTokens.own): Repram =>
     connect(ownUrl(config, port), {
       secret,
       onWarning: (message) => ports.log.warn(message),
-      token: clientTokens.own,
+      token,
       WebSocket: OwnSocket,
       fetch: ownFetch(ownUrl(config, port)),
     });
   const ownClient = (secret: ConnectOptions['secret']): Repram => clients.add(clientWith(secret));
-  // `/mcp` gets its own client, because a program may close the other. With a secret, it would decrypt values for
+  // `/mcp` gets a client for each caller's token. With a secret, they would decrypt values for
   // anyone who can reach the node.
-  const [client, notes] = [lazy(() => ownClient(false)), lazy(() => clientWith(false))];
+  const notes = (token: string | undefined): Repram => clientWith(false, token);
+  const client = lazy(() => ownClient(false));
   const router = new Router({ ...ports, clientTokens, askNode, notes }, config, self, core, events, omega);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
     started: core.gossip.belonging.released,

@@ -1,14 +1,17 @@
 import { serveStdio } from '@modelcontextprotocol/server/stdio';
+import type { Client } from '../../client/client.js';
+import { jsonIn } from '../../client/json-answers.js';
 import { createAgent, fetchOver } from '../../node/api-client/http.js';
 import { hasRootListSource, hasSeeds } from '../../node/config/checks.js';
 import { type ConfigResult, resolveConfig } from '../../node/config/resolve.js';
+import type { Prefixes } from '../../node/config/scope.js';
 import type { ConfigInput } from '../../node/config/sources.js';
 import type { OptionValues } from '../../node/config/value-types.js';
 import { URL_VARIABLE, variableText } from '../../node/config/variables.js';
 import { createMcpServer, type NotesAccess } from '../../node/mcp/server.js';
 import { ownUrl } from '../../node/own-url.js';
 import { readTextFile } from '../../node/text.js';
-import { secretsOf } from '../client-options.js';
+import { clientTokenOf, secretsOf } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT, reportError } from '../errors.js';
 import { type CliIo, endSoon } from '../io.js';
@@ -47,7 +50,8 @@ async function run(io: CliIo, flags: StartFlags, nodeFlags: ConfigInput['flags']
   const isEncrypted = secret !== false;
   if (urls) {
     const notes = await clusterClient(io, { timeout: TIMEOUT_MS }, { secret, isLasting: true });
-    await Promise.race([firstSignal(io), serve(io, { notes, isEncrypted })]);
+    const askScope = async (): Promise<Prefixes | undefined> => (clientTokenOf(io) ? scopeOf(notes) : undefined);
+    await Promise.race([firstSignal(io), serve(io, { notes, isEncrypted, scope: await askScope(), askScope })]);
     return EXIT.ok;
   }
   const config = configOf({ flags: nodeFlags, env: io.env, readFile: readTextFile });
@@ -97,4 +101,17 @@ async function serve(io: CliIo, access: NotesAccess): Promise<void> {
   const server = serveStdio(() => createMcpServer(access), { transport });
   await transport.ended;
   await server.close();
+}
+
+/** The server must start even if no node answers. */
+const SCOPE_WITHIN_MS = 3000;
+
+/** Returns `undefined` if the token has no scope, or no node says so. A rejected call still names the prefixes. */
+async function scopeOf(notes: Client): Promise<Prefixes | undefined> {
+  try {
+    return jsonIn<{ readonly scope: Prefixes }>(await notes.askStatus(AbortSignal.timeout(SCOPE_WITHIN_MS)), 'scope')
+      .scope;
+  } catch {
+    return undefined;
+  }
 }

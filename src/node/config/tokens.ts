@@ -1,5 +1,8 @@
 import { BEARER_TOKEN } from '../../client/http-api.js';
+import { isClientKey } from '../../gossip/wire/fields.js';
+import { isQueueName } from '../../jobs/calls.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
+import { Scope } from './scope.js';
 import { pastedWith } from './text-types.js';
 import type { ValueType } from './value-types.js';
 
@@ -27,12 +30,15 @@ export interface ClientToken {
   readonly name: string;
   readonly token: string;
   readonly mayWrite: boolean;
+  /** Absent if the token reaches every key and queue. */
+  readonly scope?: Scope;
 }
 
 /** Maximum number of client tokens. Each request is compared against all of them. */
 export const MAX_CLIENT_TOKENS = 100;
 
-const FORM = 'each line must be "TOKEN NAME read" or "TOKEN NAME read,write"';
+const FORM =
+  'each line must be "TOKEN NAME read" or "TOKEN NAME read,write", optionally followed by keys=PREFIX or queues=PREFIX';
 /**
  * Token names are limited to 30 characters, which is shorter than a typical token. If someone swaps the name and token
  * columns, the line is rejected and the token isn't printed as a name.
@@ -54,7 +60,12 @@ export function parseClientTokens(text: string): Parsed<readonly ClientToken[]> 
     if (content === '') continue;
     const parsed = parseLine(content);
     if (!parsed.ok) return refuse(`line ${index + 1}: ${parsed.detail}`);
-    const { token, name } = parsed.value;
+    const { token, name, scope } = parsed.value;
+    // Cutting `keys=a#b` down to `keys=a` would widen the token.
+    if (scope && /^[^#]*[^\s#]#/.test(line))
+      return refuse(
+        `line ${index + 1}: invalid scope for ${quoted(name)}: a prefix cannot contain #; put a space before a comment`,
+      );
     const former = tokens.get(token);
     if (former !== undefined)
       return refuse(`line ${index + 1}: duplicate token, already used by ${quoted(former.name)}`);
@@ -68,15 +79,33 @@ export function parseClientTokens(text: string): Parsed<readonly ClientToken[]> 
 }
 
 function parseLine(line: string): Parsed<ClientToken> {
-  const [first = '', name = '', ...rights] = line.split(/\s+/);
+  const [first = '', name = '', ...words] = line.split(/\s+/);
   const token = bearerToken.parse(first);
   if (!token.ok) {
     const why = token.detail === undefined ? '' : `: ${token.detail}`;
     return refuse(`invalid token${why}; expected ${bearerToken.allowed}; ${FORM}`);
   }
   if (!NAME.test(name)) return refuse(`invalid name; expected 1 to 30 letters, digits or - . _ @; ${FORM}`);
-  const mayWrite = RIGHTS.get(rights.join(''));
-  return mayWrite === undefined
-    ? refuse(`invalid permissions for ${quoted(name)}; ${FORM}`)
-    : accept({ token: token.value, name, mayWrite });
+  const scopeAt = words.findIndex((word) => word.includes('='));
+  const mayWrite = RIGHTS.get((scopeAt < 0 ? words : words.slice(0, scopeAt)).join(''));
+  if (mayWrite === undefined) return refuse(`invalid permissions for ${quoted(name)}; ${FORM}`);
+  if (scopeAt < 0) return accept({ token: token.value, name, mayWrite });
+  const scope = parseScope(words.slice(scopeAt));
+  return scope.ok
+    ? accept({ token: token.value, name, mayWrite, scope: scope.value })
+    : refuse(`invalid scope for ${quoted(name)}: ${scope.detail}`);
+}
+
+function parseScope(words: readonly string[]): Parsed<Scope> {
+  const prefixes = { keys: [] as string[], queues: [] as string[] };
+  for (const word of words) {
+    const [, kind, prefix = ''] = /^(\w+)=(.*)$/.exec(word) ?? [];
+    if (kind !== 'keys' && kind !== 'queues') return refuse('expected keys=PREFIX or queues=PREFIX');
+    if (prefix === '') return refuse(`${kind}= needs a prefix`);
+    if (/[*,"']/.test(prefix))
+      return refuse(`a prefix cannot contain *, commas or quotes; repeat ${kind}= for each prefix`);
+    if (!(kind === 'keys' ? isClientKey : isQueueName)(prefix)) return refuse(`no ${kind} can start with this prefix`);
+    prefixes[kind].push(prefix);
+  }
+  return accept(new Scope(prefixes));
 }

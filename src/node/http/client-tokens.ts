@@ -4,6 +4,7 @@ import { Ticker } from '../../gossip/ports/timers.js';
 import type { FileRead, Files } from '../../omega/ports.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
+import { Scope } from '../config/scope.js';
 import { type ClientToken, parseClientTokens } from '../config/tokens.js';
 import { flagOf } from '../config/value-types.js';
 import { nodeTokensOf } from '../envelope/authentication.js';
@@ -27,6 +28,7 @@ export type Permission = 'read' | 'write';
 export interface TokenHolder {
   readonly name: string;
   readonly may: 'ask' | Permission;
+  readonly scope: Scope;
 }
 
 interface TokenEntry extends TokenHolder {
@@ -74,8 +76,10 @@ export class ClientTokens {
     this.#path = clientTokensFile;
     this.#files = files;
     this.#lasting = [
-      { name: 'this process', may: 'write', digest: digestOf(this.own) },
-      ...nodeTokensOf(config).map((token) => ({ name: 'nodes', may: 'ask', digest: digestOf(token) }) as const),
+      { name: 'this process', may: 'write', scope: Scope.ALL, digest: digestOf(this.own) },
+      ...nodeTokensOf(config).map(
+        (token) => ({ name: 'nodes', may: 'ask', scope: Scope.ALL, digest: digestOf(token) }) as const,
+      ),
     ];
     const single = clientTokensFile === undefined && clientToken !== undefined;
     this.#take(single ? [{ name: 'client', token: clientToken, mayWrite: true }] : []);
@@ -123,8 +127,8 @@ export class ClientTokens {
   }
 
   #take(tokens: readonly ClientToken[]): void {
-    const entryOf = ({ name, token, mayWrite }: ClientToken): TokenEntry => {
-      return { name, may: mayWrite ? 'write' : 'read', digest: digestOf(token) };
+    const entryOf = ({ name, token, mayWrite, scope = Scope.ALL }: ClientToken): TokenEntry => {
+      return { name, may: mayWrite ? 'write' : 'read', scope, digest: digestOf(token) };
     };
     this.#entries = [...this.#lasting, ...tokens.map(entryOf)];
     this.onChange?.();

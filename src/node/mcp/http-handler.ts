@@ -2,12 +2,11 @@ import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { toNodeHandler } from '@modelcontextprotocol/node';
 import { createMcpHandler } from '@modelcontextprotocol/server';
-import type { Repram } from '../../client/index.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import { onceHalfClosed } from '../http/connections.js';
 import { reasonOf } from '../text.js';
 import { withoutEmptyFields } from './placeholders.js';
-import { createMcpServer } from './server.js';
+import { createMcpServer, type NotesAccess } from './server.js';
 
 /** Clients repeat this header from the `initialize` response. It only tells them apart, so no node stores it. */
 const SESSION_ID = 'mcp-session-id';
@@ -29,6 +28,9 @@ interface OpenCall {
   abandon(): void;
 }
 
+/** What depends on the caller's token. */
+export type McpCaller = Pick<NotesAccess, 'notes' | 'scope' | 'refusalOf'>;
+
 /** Handles MCP requests over the Streamable HTTP transport. */
 export interface McpHttp {
   /** @param message the parsed request body */
@@ -40,12 +42,10 @@ export interface McpHttp {
 /**
  * Creates a stateless handler that offers the same tools for every protocol version.
  *
- * @param refusalOf returns why a token may not read or write, or `undefined` if it may
  * @param stopping ends the calls that only read
  */
 export function createMcpHttp(
-  notes: Repram,
-  refusalOf: (token: string | undefined, isReadOnly: boolean) => string | undefined,
+  callerOf: (token: string | undefined) => McpCaller,
   log: Log,
   stopping: AbortSignal,
   onRejected: (status: number) => void,
@@ -53,8 +53,7 @@ export function createMcpHttp(
   const handler = createMcpHandler(
     ({ authInfo }) =>
       createMcpServer({
-        notes,
-        refusalOf: (isReadOnly) => refusalOf(authInfo?.token || undefined, isReadOnly),
+        ...callerOf(authInfo?.token || undefined),
         stopping,
         onRejected,
         abandoned: authInfo?.extra?.['abandoned'] as AbortSignal | undefined,

@@ -9,6 +9,7 @@ import { z } from 'zod';
 import type { Client } from '../../client/client.js';
 import { BadUsage, ClientError } from '../../client/errors.js';
 import type { Repram } from '../../client/index.js';
+import { describeScope, type Prefixes } from '../config/scope.js';
 import { reasonOf } from '../text.js';
 import { VERSION } from '../version.js';
 import type { Tool, ToolAnswer } from './tool.js';
@@ -40,6 +41,10 @@ export interface NotesAccess {
   readonly notes: Repram | Promise<Repram>;
   /** Resolves when this node has received the data from other nodes. Read-only tools wait for this. */
   readonly complete?: Promise<void> | undefined;
+  /** The prefixes that the caller's token is limited to. */
+  readonly scope?: Prefixes | undefined;
+  /** Looks them up again, for a server that may outlive a change of the token. */
+  readonly askScope?: () => Promise<Prefixes | undefined>;
   /** Whether `notes` has a secret. */
   readonly isEncrypted?: boolean;
   /** Returns why the caller may not use a tool, or `undefined` if it may. */
@@ -55,18 +60,21 @@ export interface NotesAccess {
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
 export function createMcpServer(access: NotesAccess): Server {
   const { notes, complete, isEncrypted = false, refusalOf, onRejected, stopping, abandoned } = access;
+  const { scope, askScope } = access;
+  const limits = scope ? ` Your token may use ${describeScope(scope)}.` : '';
+  const keyPrefix = async (): Promise<string> => ((await askScope?.()) ?? scope)?.keys[0] ?? '';
   const server = new Server(
     { name: 'repram', version: VERSION },
     {
       capabilities: { tools: {} },
-      instructions: INSTRUCTIONS,
+      instructions: INSTRUCTIONS + limits,
       // The validator is only used for form input, which we never request. The default one would make up half of the
       // bundle.
       jsonSchemaValidator: { getValidator: () => () => ({ valid: false, data: undefined, errorMessage: '' }) },
     },
   );
   server.setRequestHandler('tools/list', () => ({
-    tools: Object.entries(TOOLS).map(([name, tool]) => infoOf(name, tool, isEncrypted)),
+    tools: Object.entries(TOOLS).map(([name, tool]) => infoOf(name, tool, isEncrypted, limits)),
   }));
   server.setRequestHandler('tools/call', async ({ params }, { mcpReq }) => {
     const tool = Object.hasOwn(TOOLS, params.name) ? TOOLS[params.name] : undefined;
@@ -96,7 +104,7 @@ export function createMcpServer(access: NotesAccess): Server {
       if (refusal !== undefined) throw new Error(refusal);
       const signal = AbortSignal.any([mcpReq.signal, read.signal]);
       // `connect` always returns a `Client`. The tools need a few of its methods that aren't public.
-      const context = { notes: (await notes) as Client, signal, abandoned };
+      const context = { notes: (await notes) as Client, signal, abandoned, keyPrefix };
       if (tool.isReadOnly) await complete;
       return resultOf(await tool.run(params.arguments ?? {}, context));
     } catch (error) {
@@ -114,11 +122,12 @@ function infoOf(
   name: string,
   { description, inputSchema, isReadOnly, isDestructive }: Tool,
   isEncrypted: boolean,
+  limits: string,
 ): ToolInfo {
   return {
     name,
     description:
-      name === 'repram_store' ? `${description} ${PRIVACY[isEncrypted ? 'encrypted' : 'plain']}` : description,
+      name === 'repram_store' ? `${description} ${PRIVACY[isEncrypted ? 'encrypted' : 'plain']}${limits}` : description,
     inputSchema: inputSchema as ToolInfo['inputSchema'],
     // MCP assumes that a tool is destructive and reaches the open world, unless it says otherwise.
     annotations: {

@@ -6,6 +6,8 @@ import { isPlaceholder } from './placeholders.js';
 
 export interface ToolContext {
   readonly notes: Client;
+  /** What a generated key starts with, so that the caller's token may use it. */
+  readonly keyPrefix?: () => Promise<string>;
   /** Aborts when the caller cancels the call. */
   readonly signal: AbortSignal;
   /** Aborts when the caller has probably stopped listening. It may be wrong, so most tools ignore it. */

@@ -22,6 +22,10 @@ const LARGE_VALUES: string = `Values over ${MAX_SHOWN_BYTES} bytes are left out:
 const key: z.ZodString = z.string();
 const offset = z.coerce.number().int().min(0).default(0).describe('next_offset from the previous part.');
 
+async function newKey(keyPrefix: ToolContext['keyPrefix']): Promise<string> {
+  return ((await keyPrefix?.()) ?? '') + randomUUID();
+}
+
 function readingOf(entry: Entry, from = 0): ToolAnswer {
   if (isEncrypted(entry.bytes())) {
     throw new Error(
@@ -100,12 +104,12 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     },
     async (
       { data, ttl_seconds, key: given, only_if_absent, only_if_version, keep_expiry, exact_ttl },
-      { notes, signal },
+      { notes, signal, keyPrefix },
     ) => {
       const etag = versionOf('only_if_version', only_if_version);
       if (keep_expiry && etag === undefined) throw new Error('keep_expiry requires only_if_version');
       if (given === undefined && etag !== undefined) throw new Error('only_if_version requires key');
-      const key = given ?? randomUUID();
+      const key = given ?? (await newKey(keyPrefix));
       // The string "0" is not a placeholder, but is converted to 0.
       const asked = Math.ceil(ttl_seconds) || DEFAULT_TTL_SECONDS;
       const options = { ttl: asked, exactTtl: exact_ttl, signal };

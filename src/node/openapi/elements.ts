@@ -106,7 +106,7 @@ export type RefusalName = keyof typeof REFUSALS;
 /** Error responses shared by many routes. */
 export const REFUSALS = {
   Unauthorized: text('The node requires a token, and none was sent.', 'WWW-Authenticate'),
-  Forbidden: text('The token is invalid or does not allow this operation.'),
+  Forbidden: text('The token is invalid or does not allow this operation or name.'),
   TooManyRequests: text('Too many requests from this address.', 'Retry-After'),
   Unavailable: text('The node is busy, shutting down or removed. Retry, or use another node.', 'Retry-After'),
   Moved: text(

@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { DATA_PREFIX, HEALTH_PATH } from '../../client/http-api.js';
 import type { NodeConfig } from '../config/node-config.js';
+import { Scope } from '../config/scope.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../envelope/paths.js';
 import { type AccessRefusal, shownToken, unauthorized } from '../http/admin-access.js';
 import type { ClientTokens, Permission, TokenHolder } from '../http/client-tokens.js';
@@ -10,7 +11,7 @@ import { onceClosed } from '../http/connections.js';
 import { isRead, replyText } from '../http/replies.js';
 import { quoted } from '../text.js';
 import { MCP_PATH, METRICS_PATH, PAGE_PATH, READ_PATH } from './paths.js';
-import { CALL_BY_METHOD } from './value-calls.js';
+import { CALL_BY_METHOD, type ValueCall } from './value-calls.js';
 
 /**
  * Paths that need no token because they reveal nothing about the cluster. These are the health check, the status page
@@ -29,6 +30,11 @@ function permissionFor(req: IncomingMessage, path: string): Permission {
   return isRead(req) || path === READ_PATH || path === MCP_PATH ? 'read' : 'write';
 }
 
+/** Stands for every client if no token is needed. */
+const ANYONE: TokenHolder = { name: 'anyone', may: 'write', scope: Scope.ALL };
+
+const NOBODY: TokenHolder = { name: 'nobody', may: 'ask', scope: new Scope({ keys: [], queues: [] }) };
+
 /** Authorizes client requests by their bearer token. Peer and admin routes have their own checks. */
 export class ClientAccess {
   /** Called after the set of valid tokens has changed. */
@@ -40,7 +46,7 @@ export class ClientAccess {
    * Open responses, or their connections in the fast lane, and the token each was authorized with. Bounded by the number
    * of connections.
    */
-  readonly #answers = new Map<ServerResponse | Socket, string>();
+  readonly #answers = new Map<ServerResponse | Socket, { readonly token: string; readonly holder: TokenHolder }>();
   /** The last valid token of each connection, so that it isn't hashed again. Cleared when the tokens change. */
   #proven = new WeakMap<Socket, { readonly token: Uint8Array; readonly holder: TokenHolder }>();
 
@@ -50,23 +56,40 @@ export class ClientAccess {
     tokens.onChange = () => this.#endWithdrawn();
   }
 
-  /** Whether `admit` would allow a call that needs this permission. */
-  allows(socket: Socket, token: string | undefined, permission: Permission): boolean {
-    return this.refusalOf(token, permission, undefined, socket) === undefined;
+  /** Whether the router would allow this call on this key. */
+  allows(socket: Socket, token: string | undefined, call: ValueCall, key: string): boolean {
+    const holder = this.holderOf(token, socket);
+    return refusalFor(holder, call.permission) === undefined && holder.scope.refusalOf(call, key) === undefined;
   }
 
-  /** Returns true if the request is allowed. Otherwise sends the error response and returns false. */
-  admit(req: IncomingMessage, res: ServerResponse, path: string): boolean {
-    if (!this.#tokens.areNeeded || this.#openPaths.has(path)) return true;
+  /**
+   * Returns the token's scope if it has the permission. Otherwise sends the error response. The route checks the name
+   * once it has decoded it, so a name outside the scope never counts as a guessed token.
+   */
+  admit(req: IncomingMessage, res: ServerResponse, path: string): Scope | undefined {
+    if (!this.#tokens.areNeeded || this.#openPaths.has(path)) return Scope.ALL;
     const token = shownToken(req);
     const refusal = this.refusalOf(token, permissionFor(req, path), path, req.socket);
     if (refusal !== undefined) {
       replyText(req, res, refusal.status, refusal.text, refusal.headers);
-      return false;
+      return undefined;
     }
-    this.follow(res, token);
+    this.follow(res, token, req.socket);
     onceClosed(res, () => this.unfollow(res));
-    return true;
+    return this.holderOf(token, req.socket).scope;
+  }
+
+  /** The holder of a missing or invalid token may do nothing. */
+  holderOf(token: string | undefined, socket?: Socket): TokenHolder {
+    if (!this.#tokens.areNeeded) return ANYONE;
+    if (token === undefined) return NOBODY;
+    return (socket === undefined ? this.#tokens.holderOf(token) : this.#holderAt(socket, token)) ?? NOBODY;
+  }
+
+  /** Whether the token has been revoked, or has lost anything that `former` could do. */
+  isNarrowed(token: string | undefined, former: TokenHolder): boolean {
+    const { may, scope } = this.holderOf(token);
+    return (may !== former.may && may !== 'write') || !scope.covers(former.scope);
   }
 
   /** Changes whenever the set of valid tokens changes. */
@@ -83,17 +106,13 @@ export class ClientAccess {
   ): AccessRefusal | undefined {
     if (!this.#tokens.areNeeded) return undefined;
     if (token === undefined) return unauthorized('Client token required: send it as Authorization: Bearer TOKEN');
-    const holder = socket === undefined ? this.#tokens.holderOf(token) : this.#holderAt(socket, token);
-    if (holder === undefined) return forbidden('Invalid or revoked client token');
-    if (holder.may === 'ask' && path !== TOPOLOGY_PATH)
-      return forbidden(`A node’s token is only valid for ${TOPOLOGY_PATH}`);
-    if (holder.may === 'write' || permission === 'read') return undefined;
-    return forbidden(`The client token of ${quoted(holder.name)} is read-only`);
+    return refusalFor(this.holderOf(token, socket), permission, path);
   }
 
-  /** Destroys `answer` if the token is revoked before `unfollow` is called. */
-  follow(answer: ServerResponse | Socket, token: string | undefined): void {
-    if (this.#tokens.areNeeded && token !== undefined) this.#answers.set(answer, token);
+  /** Destroys `answer` if the token is revoked or narrowed before `unfollow` is called. */
+  follow(answer: ServerResponse | Socket, token: string | undefined, socket: Socket): void {
+    if (this.#tokens.areNeeded && token !== undefined)
+      this.#answers.set(answer, { token, holder: this.holderOf(token, socket) });
   }
 
   unfollow(answer: ServerResponse | Socket): void {
@@ -111,13 +130,21 @@ export class ClientAccess {
     return holder;
   }
 
-  /** Closes responses whose token was revoked. A stream would otherwise stay open forever. */
+  /** Closes responses whose token was revoked or narrowed. A stream would otherwise stay open forever. */
   #endWithdrawn(): void {
     this.#revision++;
     this.#proven = new WeakMap();
-    for (const [res, token] of this.#answers) if (this.#tokens.holderOf(token) === undefined) res.destroy();
+    for (const [res, { token, holder }] of this.#answers) if (this.isNarrowed(token, holder)) res.destroy();
     this.onChange?.();
   }
+}
+
+function refusalFor(holder: TokenHolder, permission: Permission, path?: string): AccessRefusal | undefined {
+  if (holder === NOBODY) return forbidden('Invalid or revoked client token');
+  if (holder.may === 'ask' && path !== TOPOLOGY_PATH)
+    return forbidden(`A node’s token is only valid for ${TOPOLOGY_PATH}`);
+  if (holder.may === 'write' || permission === 'read') return undefined;
+  return forbidden(`The client token of ${quoted(holder.name)} is read-only`);
 }
 
 function forbidden(text: string): AccessRefusal {

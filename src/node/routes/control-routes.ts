@@ -8,6 +8,7 @@ import type { AskNode } from '../../operations/node-answer.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
 import type { Topology, TopologyPeer } from '../api-client/answers.js';
 import type { NodeConfig } from '../config/node-config.js';
+import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../envelope/paths.js';
 import {
@@ -22,15 +23,22 @@ import {
 import { rateLimitFor } from '../http/request-admission.js';
 import type { RequestTarget } from '../http/request-target.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
-import { askOthers, type ClusterView, viewOf } from '../status/cluster-view.js';
+import { askOthers, type ClusterView, viewFor } from '../status/cluster-view.js';
+import { metricsFor } from '../status/queue-gauges.js';
 import { problemsOf, readinessOf } from '../status/readiness.js';
 import { parentJson, statusOf, storageOf } from '../status/status-fields.js';
 import { Survey } from '../status/survey.js';
+import { reportFor } from '../status/usage.js';
 import { LIVE_PATH, METRICS_PATH, OPENAPI_PATH, STATUS_PATH } from './paths.js';
 
 const JSON_TYPE: RawHeaders = ['Content-Type', 'application/json'];
 
-export type Handler = (req: IncomingMessage, res: ServerResponse, target: RequestTarget) => void | Promise<void>;
+export type Handler = (
+  req: IncomingMessage,
+  res: ServerResponse,
+  target: RequestTarget,
+  scope: Scope,
+) => void | Promise<void>;
 
 export interface ControlRoutes {
   /** The paths available to clients and supervisors. */
@@ -61,23 +69,23 @@ export function controlRoutes(
 
   const survey = new Survey(clock, askNode);
   // The view waits for the other nodes, so it is only made on request. Health checks need a prompt answer.
-  const surveyed = async (): Promise<ClusterView> => {
+  const surveyed = async (scope: Scope): Promise<ClusterView> => {
     askOthers(core, survey);
     await survey.answered();
-    return viewOf(core, problemsOf(core), survey);
+    return viewFor(scope, core, survey);
   };
-  const topologyOf = ({ query }: RequestTarget): Topology => {
+  const topologyOf = ({ query }: RequestTarget, scope: Scope): Topology => {
     const known =
       tree.role === 'substrate'
         ? { peers: topology(gossip, isVerbose(query)), dead: deadOf(gossip), voters: votersOf(gossip) }
         : { peers: parentCandidates(tree) };
-    const own = { storage: storageOf(core.store), ...problemsOf(core) };
+    const own = { storage: storageOf(core.store), ...reportFor(scope, problemsOf(core)) };
     return { node_id: nodeId, enclave, ...known, ...treeTopology(tree), ...own };
   };
   const json =
-    (body: (target: RequestTarget) => object): Handler =>
-    (req, res, target) =>
-      reply(req, res, 200, Buffer.from(JSON.stringify(body(target))), JSON_TYPE);
+    (body: (target: RequestTarget, scope: Scope) => object): Handler =>
+    (req, res, target, scope) =>
+      reply(req, res, 200, Buffer.from(JSON.stringify(body(target, scope))), JSON_TYPE);
   // A proxy that doesn't forward upgrades turns a WebSocket handshake into a plain GET request.
   const upgradeRequired: Handler = (req, res) => replyText(req, res, 426, 'Upgrade required: WebSocket', TO_WEBSOCKET);
 
@@ -93,18 +101,18 @@ export function controlRoutes(
     [HEALTH_PATH, json(health)],
     [
       STATUS_PATH,
-      async (req, res, target) => {
-        const view = isVerbose(target.query) ? await surveyed() : undefined;
+      async (req, res, target, scope) => {
+        const view = isVerbose(target.query) ? await surveyed(scope) : undefined;
         const uptimeMs = clock.monotonicMs() - startedMs;
-        const status = statusOf({ core, uptimeMs, rateLimit: rateLimitFor(req, config), omega, view });
-        return json(() => ({ ...health(), ...status }))(req, res, target);
+        const status = statusOf({ core, scope, uptimeMs, rateLimit: rateLimitFor(req, config), omega, view });
+        return json(() => ({ ...health(), ...status }))(req, res, target, scope);
       },
     ],
     [TOPOLOGY_PATH, json(topologyOf)],
     [
       METRICS_PATH,
-      async (req, res) => {
-        const text = await metrics.text();
+      async (req, res, _target, scope) => {
+        const text = metricsFor(scope, await metrics.text());
         reply(req, res, 200, Buffer.from(text), ['Content-Type', metrics.contentType]);
       },
     ],
@@ -112,12 +120,12 @@ export function controlRoutes(
   ]);
   const paths = [...routes.keys()];
   for (const path of [TREE_PATH, MUX_PATH]) routes.set(path, upgradeRequired);
-  const handle: Handler = (req, res, target) => {
+  const handle: Handler = (req, res, target, scope) => {
     // RFC 3986 section 3.3 doesn't allow backslashes in a path, and some clients treat them as slashes.
     if (target.path.includes('\\')) return replyText(req, res, 400, 'Bad request');
     const handler = routes.get(decodedPath(target.path));
     if (handler === undefined) return replyText(req, res, 404, 'Not found');
-    return isRead(req) ? handler(req, res, target) : replyMethodNotAllowed(req, res, READ_METHODS);
+    return isRead(req) ? handler(req, res, target, scope) : replyMethodNotAllowed(req, res, READ_METHODS);
   };
   return { paths, handle };
 }

@@ -19,6 +19,7 @@ import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { TtlRange } from '../../gossip/replication/writes/receiver.js';
 import { type Condition, IF_FIRST_IN_LINE, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
+import type { Scope } from '../config/scope.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../config/value-types.js';
 import type { Core } from '../core.js';
 import type { AnswerWriter, UnreadAnswers } from '../http/answers.js';
@@ -140,12 +141,14 @@ export class DataRoutes {
     return ['ETag', tag, CREATED_AT_HEADER, created, ORIGINAL_TTL_HEADER, ttl, REMAINING_TTL_HEADER, remaining];
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
+  async handle(req: IncomingMessage, res: ServerResponse, target: RequestTarget, scope: Scope): Promise<void> {
     const found = keyOf(res, target);
     if (!found.ok) return this.#refuse(req, res, found.detail ?? 'Invalid key');
     const key = found.value;
     const call = CALL_BY_METHOD.get(req.method ?? '');
     if (call === undefined) return replyMethodNotAllowed(req, res, ALLOW);
+    const outside = scope.refusalOf(call, key);
+    if (outside !== undefined) return replyText(req, res, 403, outside);
     if (call.kind === 'read') {
       if (target.query !== '') return this.#readWithQuery(req, res, key, target);
       return this.#answer(req, res, this.#core.store.get(key));
@@ -370,14 +373,14 @@ export class PlainRoutes implements PlainHandler {
     const call = CALL_BY_METHOD.get(method);
     if (call === undefined || !fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
     const { core, access } = this.#parts;
-    if (core.serving.refusal !== undefined || !access.allows(socket, request.token, call.permission)) return false;
+    if (core.serving.refusal !== undefined) return false;
     const target = parseTarget(url);
     if (target === undefined) return false;
     const path = target.path.slice(DATA_PREFIX.length);
     // A read doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
     // `percentDecode`.
     const key = call.kind === 'read' && !path.includes('%') ? path : percentDecode(path);
-    if (!isClientKey(key)) return false;
+    if (!isClientKey(key) || !access.allows(socket, request.token, call, key)) return false;
     if (call.kind === 'change')
       return call.takesValue && this.#write(call, key, target.query, request, body, socket, onAnswer);
     const isRead = call.sendsValue && target.query === '' && body.length === 0 && fields.condition === undefined;
@@ -420,7 +423,7 @@ export class PlainRoutes implements PlainHandler {
     const { fields, token } = request;
     const ttl = ttlIn(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
     if (!ttl.ok || !admission.admitsPlain(socket)) return false;
-    access.follow(socket, token);
+    access.follow(socket, token, socket);
     data.changes.start(call, key, body, ttl.value, inLine(fields.condition, query), undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));

@@ -9,10 +9,13 @@ import {
   type JobOutcome,
   MAX_ERROR_BYTES,
   MAX_TASK_BYTES,
+  type OutcomeOf,
   REFUSALS,
 } from '../../jobs/calls.js';
+import { PAGE } from '../../jobs/queues.js';
 import type { Taken } from '../../jobs/takes.js';
 import type { TaskName } from '../../jobs/task.js';
+import type { Scope } from '../config/scope.js';
 import type { Permission } from '../http/client-tokens.js';
 import { percentDecode } from '../http/request-target.js';
 import {
@@ -36,6 +39,7 @@ import { readTtl, TTL_RULES, type TtlRule } from './ttls.js';
 export interface JobContext {
   /** The body, or `undefined` if it is larger than a task may be. */
   readonly data: Uint8Array | undefined;
+  readonly scope: Scope;
   readonly ttlRange: TtlRange;
   /** What the node grants under the call's `ttl` rule, or 0 if it has none. */
   readonly ttlSeconds: number;
@@ -56,6 +60,8 @@ export interface JobRoute extends Signature {
   /** The session code, from `OPERATIONS`. */
   readonly code: number;
   readonly permission: Permission;
+  /** What the token's scope is checked against: the call's subject, or else its `prefix`. */
+  readonly names: 'key' | 'queue' | 'queue-prefix';
   readonly takesData?: true;
   readonly ttl?: TtlRule;
   run(args: Partial<Arguments>, context: JobContext): Promise<JobAnswer>;
@@ -65,6 +71,7 @@ function route<const Needs extends Signature['needs'], Takes extends ParameterNa
   method: JobRoute['method'],
   path: string,
   call: Pick<JobRoute, 'code' | 'takesData' | 'ttl'> & {
+    readonly names: JobRoute['names'] & (Needs extends readonly [] ? 'queue-prefix' : Needs[0]);
     readonly needs: Needs;
     readonly takes?: readonly Takes[];
     run(
@@ -106,10 +113,28 @@ async function finish(call: CallOf<'done'>, { run, data }: JobContext): Promise<
   return refusal(outcome ? 507 : 413, `The task was set aside: ${FAILURE_TEXTS[why]}`);
 }
 
+/** Fills one page from each prefix in turn. */
+async function queuesUnder(
+  prefixes: readonly string[],
+  cursor: string | undefined,
+  run: JobContext['run'],
+): Promise<JobOutcome> {
+  const queues: OutcomeOf<'queues'>['queues'][number][] = [];
+  for (const prefix of prefixes) {
+    const outcome = await run({ kind: 'queues', prefix, cursor });
+    if (outcome.kind !== 'queues') return outcome;
+    queues.push(...outcome.queues);
+    const next = queues[PAGE]?.name ?? outcome.cursor;
+    if (next !== undefined) return { kind: 'queues', queues: queues.slice(0, PAGE), cursor: next };
+  }
+  return { kind: 'queues', queues };
+}
+
 /** The table of calls on counters and queues. HTTP, sessions and the OpenAPI description all use it. */
 export const JOB_CALLS = {
   increment: route('POST', INCREMENT_PATH, {
     code: OPERATIONS.INCREMENT,
+    names: 'key',
     needs: ['key'],
     takes: ['by', 'limit'],
     ttl: TTL_RULES.counter,
@@ -130,6 +155,7 @@ export const JOB_CALLS = {
   }),
   turn: route('POST', TURN_PATH, {
     code: OPERATIONS.TURN,
+    names: 'key',
     needs: ['key'],
     takes: ['wait', 'waited', 'request_id'],
     async run({ key, wait = 0, waited = 0, request_id: requestId = randomUUID() }, { waitForTurn }) {
@@ -139,6 +165,7 @@ export const JOB_CALLS = {
   }),
   add: route('POST', `${QUEUE}/add`, {
     code: OPERATIONS.ADD,
+    names: 'queue',
     needs: ['queue'],
     takes: ['delay', 'id', 'max_attempts', 'request_id', 'result_ttl', 'time_limit'],
     ttl: TTL_RULES.task,
@@ -175,6 +202,7 @@ export const JOB_CALLS = {
   }),
   take: route('POST', `${QUEUE}/take`, {
     code: OPERATIONS.TAKE,
+    names: 'queue',
     needs: ['queue'],
     takes: ['wait', 'lease_id'],
     ttl: TTL_RULES.lease,
@@ -187,6 +215,7 @@ export const JOB_CALLS = {
   }),
   renew: route('POST', `${QUEUE}/renew`, {
     code: OPERATIONS.RENEW,
+    names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     ttl: TTL_RULES.lease,
     async run({ queue, id, lease_id: leaseId }, { run, ttlSeconds }) {
@@ -197,6 +226,7 @@ export const JOB_CALLS = {
   }),
   done: route('POST', `${QUEUE}/done`, {
     code: OPERATIONS.DONE,
+    names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takesData: true,
     takes: ['next'],
@@ -215,6 +245,7 @@ export const JOB_CALLS = {
   }),
   retry: route('POST', `${QUEUE}/retry`, {
     code: OPERATIONS.RETRY,
+    names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takes: ['delay', 'set_aside'],
     takesData: true,
@@ -225,6 +256,7 @@ export const JOB_CALLS = {
   }),
   postpone: route('POST', `${QUEUE}/postpone`, {
     code: OPERATIONS.POSTPONE,
+    names: 'queue',
     needs: ['queue', 'id', 'lease_id'],
     takes: ['delay'],
     async run({ queue, id, lease_id: leaseId, delay: delayMs = 0 }, { run }) {
@@ -233,6 +265,7 @@ export const JOB_CALLS = {
   }),
   release: route('POST', `${QUEUE}/release`, {
     code: OPERATIONS.RELEASE,
+    names: 'queue',
     needs: ['queue', 'lease_id'],
     async run({ queue, lease_id: leaseId }, { run }) {
       const outcome = await run({ kind: 'release', queue, leaseId });
@@ -242,6 +275,7 @@ export const JOB_CALLS = {
   }),
   restore: route('POST', `${QUEUE}/restore`, {
     code: OPERATIONS.RESTORE,
+    names: 'queue',
     needs: ['queue', 'id'],
     async run({ queue, id }, { run }) {
       const outcome = await run({ kind: 'restore', queue, id });
@@ -251,6 +285,7 @@ export const JOB_CALLS = {
   }),
   task: route('GET', `${QUEUE}/task`, {
     code: OPERATIONS.TASK,
+    names: 'queue',
     needs: ['queue', 'id'],
     takes: ['wait'],
     async run({ queue, id, wait = 0 }, { run, waitForEnd }) {
@@ -261,6 +296,7 @@ export const JOB_CALLS = {
   }),
   cancel: route('POST', `${QUEUE}/cancel`, {
     code: OPERATIONS.CANCEL,
+    names: 'queue',
     needs: ['queue', 'id'],
     takes: ['request_id'],
     async run({ queue, id, request_id: requestId = randomUUID() }, { run }) {
@@ -271,6 +307,7 @@ export const JOB_CALLS = {
   }),
   clear: route('POST', `${QUEUE}/clear`, {
     code: OPERATIONS.CLEAR,
+    names: 'queue',
     needs: ['queue'],
     takes: ['cursor'],
     async run({ queue, cursor }, { run }) {
@@ -282,16 +319,18 @@ export const JOB_CALLS = {
   }),
   queues: route('GET', QUEUES_PATH, {
     code: OPERATIONS.QUEUES,
+    names: 'queue-prefix',
     needs: [],
     takes: ['prefix', 'cursor'],
-    async run({ prefix = '', cursor }, { run }) {
-      const outcome = await run({ kind: 'queues', prefix, cursor });
+    async run({ prefix = '', cursor }, { run, scope }) {
+      const outcome = await queuesUnder(scope.within('queue-prefix', prefix), cursor, run);
       if (outcome.kind !== 'queues') return failure(outcome);
       return success({ queues: outcome.queues.map((each) => statsJson(each.name, each)), next_cursor: outcome.cursor });
     },
   }),
   stats: route('GET', QUEUE, {
     code: OPERATIONS.STATS,
+    names: 'queue',
     needs: ['queue'],
     async run({ queue }, { run }) {
       const outcome = await run({ kind: 'stats', queue });
@@ -300,6 +339,7 @@ export const JOB_CALLS = {
   }),
   aside: route('GET', `${QUEUE}/set-aside`, {
     code: OPERATIONS.ASIDE,
+    names: 'queue',
     needs: ['queue'],
     takes: ['cursor'],
     async run({ queue, cursor }, { run }) {

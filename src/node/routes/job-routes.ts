@@ -6,6 +6,7 @@ import type { Waiting } from '../../jobs/outcomes.js';
 import type { Taken } from '../../jobs/takes.js';
 import type { TaskName } from '../../jobs/task.js';
 import type { NodeConfig } from '../config/node-config.js';
+import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import type { BodyReader } from '../http/bodies.js';
 import { onceClosed, onceHalfClosed } from '../http/connections.js';
@@ -24,6 +25,7 @@ import { readTtl } from './ttls.js';
 export interface JobRequest {
   /** The counter's key or the queue's name, unless it is in the query. */
   readonly subject: string | undefined;
+  readonly scope: Scope;
   readonly query: string;
   readonly ttlHeader?: string;
   /** `undefined` if the body was too large to read. */
@@ -68,7 +70,7 @@ export class JobRoutes {
     this.#malformed = countMalformed(metrics);
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget): Promise<void> {
+  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget, scope: Scope): Promise<void> {
     const { call, subject } = jobAt(path);
     if (call === undefined)
       return replyText(req, res, 404, `Not found. The calls are ${[...JOB_BY_PATH.keys()].join(', ')}`);
@@ -83,6 +85,7 @@ export class JobRoutes {
     };
     const { status, body, isJson, retryAfter } = await this.answer(call, {
       subject,
+      scope,
       query,
       ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
       data: sent.ok ? sent.bytes : undefined,
@@ -96,13 +99,15 @@ export class JobRoutes {
   }
 
   async answer(call: JobRoute, request: JobRequest): Promise<JobAnswer> {
-    const { subject, query, ttlHeader = '' } = request;
+    const { subject, scope, query, ttlHeader = '' } = request;
     const data = request.data && request.data.byteLength <= MAX_TASK_BYTES ? request.data : undefined;
     const args = parseArguments(call, subject, query);
     if (!args.ok || (data?.byteLength !== 0 && !call.takesData)) {
       this.#malformed.inc();
       return refusal(400, args.ok ? NO_BODY : (args.detail ?? 'Invalid query'));
     }
+    const outside = scope.refusalOf(call, nameIn(call, args.value));
+    if (outside !== undefined) return refusal(403, outside);
     const ttl = this.#ttlOf(call, args.value, ttlHeader);
     if (!ttl.ok) {
       this.#malformed.inc();
@@ -114,6 +119,7 @@ export class JobRoutes {
     try {
       return await call.run(args.value, {
         data,
+        scope,
         ttlSeconds: ttl.value,
         ttlRange: this.#core.ttl,
         run: this.#run,
@@ -194,4 +200,8 @@ export class JobRoutes {
     if (this.#core.serving.refusal !== undefined) return 'the node is leaving the cluster';
     return this.#core.tree.isCutOff ? 'the node is cut off from its cluster' : undefined;
   }
+}
+
+function nameIn({ names }: JobRoute, args: Partial<Arguments>): string {
+  return args[names === 'queue-prefix' ? 'prefix' : names] ?? '';
 }

@@ -1,10 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Metrics } from '../../gossip/ports/ports.js';
 import type { KeyQuery, Store } from '../../gossip/ports/store.js';
+import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import type { AnswerWriter } from '../http/answers.js';
 import { BASE_HEADERS, corsHeaders, type RawHeaders, replyMethodNotAllowed, replyText } from '../http/replies.js';
-import { countMalformed, flagIn, parameterIn } from '../http/request-target.js';
+import { countMalformed, flagIn, parameterIn, type RequestTarget } from '../http/request-target.js';
 import { factsOf } from '../store/entry-facts.js';
 import type { EntryFacts } from '../store/key-json.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
@@ -18,6 +19,7 @@ const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'
  * backpressure.
  */
 export class KeyRoutes {
+  readonly names = 'key-prefix';
   readonly #clock: Core['clock'];
   readonly #store: Pick<Store, 'keys' | 'get'>;
   readonly #answers: AnswerWriter;
@@ -34,7 +36,7 @@ export class KeyRoutes {
     this.#malformed = countMalformed(metrics);
   }
 
-  handle(req: IncomingMessage, res: ServerResponse, query: string): void {
+  handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): void {
     if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(req, res, ALLOW);
     const details = flagIn(query, 'details');
     const wanted = keyQuery(query);
@@ -44,10 +46,13 @@ export class KeyRoutes {
       const fault = [details, wanted, values].find((parsed) => !parsed.ok);
       return replyText(req, res, 400, fault?.detail ?? 'Bad request');
     }
+    const { prefix = '' } = wanted.value;
+    const outside = scope.refusalOf(this, prefix);
+    if (outside !== undefined) return replyText(req, res, 403, outside);
     const maxBytes = values.value;
     const itemOf =
       details.value || maxBytes !== undefined ? (key: string) => this.#detailsOf(key, maxBytes) : undefined;
-    const list = keyList(this.#store, wanted.value, itemOf, maxBytes);
+    const list = keyList(keysUnder(this.#store, scope.within(this.names, prefix)), wanted.value, itemOf, maxBytes);
     const first = list.next();
     const length = first.done ? ['Content-Length', String(first.value.byteLength)] : [];
     res.writeHead(200, [...HEADERS, ...length, ...corsHeaders(req.headers.origin)]);
@@ -63,6 +68,23 @@ export class KeyRoutes {
       ? factsOf(entry, this.#clock.nowMs())
       : inlineEntry(entry, maxValueBytes, this.#clock);
   }
+}
+
+/** Seeks to each prefix in turn, so other keys cost nothing and no cursor can reach them. */
+function keysUnder(store: Pick<Store, 'keys'>, prefixes: readonly string[]): Pick<Store, 'keys'> {
+  return {
+    keys: ({ limit = Number.POSITIVE_INFINITY, ...query }) => {
+      const keys: string[] = [];
+      for (const prefix of prefixes) {
+        const last = keys[limit - 1];
+        if (last !== undefined) return { keys, nextCursor: last };
+        const page = store.keys({ ...query, prefix, limit: limit - keys.length });
+        keys.push(...page.keys);
+        if (page.nextCursor !== undefined) return { ...page, keys };
+      }
+      return { keys };
+    },
+  };
 }
 
 /** An empty `limit` is treated as absent, like an empty TTL. */

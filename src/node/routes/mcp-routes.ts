@@ -6,7 +6,7 @@ import { shownToken, whyForeignPage } from '../http/admin-access.js';
 import type { BodyReader } from '../http/bodies.js';
 import { hasTooManyValues, MAX_MESSAGE_BYTES, TOO_MANY_VALUES } from '../http/mcp-limits.js';
 import { BASE_HEADERS, pairsOf, reply, replyText } from '../http/replies.js';
-import type { McpHttp } from '../mcp/http-handler.js';
+import type { McpCaller, McpHttp } from '../mcp/http-handler.js';
 import type { CallCounts } from './call-counts.js';
 import type { ClientAccess } from './client-access.js';
 import { replyToBadBody } from './data-routes.js';
@@ -26,14 +26,18 @@ interface McpRouteParts {
   readonly log: Log;
   readonly host: string;
   readonly counts: Pick<CallCounts, 'countMcpRejection'>;
-  /** Returns a client that reads and writes through this node. */
-  readonly notes: () => Repram;
-  readonly access: Pick<ClientAccess, 'refusalOf'>;
+  /** Returns a client that reads and writes through this node, with a caller's token. */
+  readonly notes: (token: string | undefined) => Repram;
+  readonly access: Pick<ClientAccess, 'refusalOf' | 'holderOf'>;
   readonly bodies: Pick<BodyReader, 'read' | 'largestBytes'>;
 }
 
 /** Serves MCP over HTTP, so that an agent only needs the node's URL. The MCP code is loaded on the first request. */
 export class McpRoutes {
+  /** The tools call the other routes with the caller's token, and those check the names. */
+  readonly names = 'none';
+  /** One for each valid token that has been used. */
+  readonly #clients = new Map<string | undefined, Repram>();
   readonly #parts: McpRouteParts;
   readonly #stopping = new AbortController();
   #http: Promise<McpHttp> | undefined;
@@ -85,12 +89,30 @@ export class McpRoutes {
     }
   }
 
+  /** A forgotten client closes its connections once they are idle. */
+  forgetRevoked(): void {
+    for (const token of this.#clients.keys())
+      if (this.#parts.access.refusalOf(token, 'read')) this.#clients.delete(token);
+  }
+
+  #callerOf(shown: string | undefined): McpCaller {
+    const { access } = this.#parts;
+    // A node without tokens accepts any, so its callers share one client.
+    const token = access.refusalOf(undefined, 'read') === undefined ? undefined : shown;
+    const notes = this.#clients.get(token) ?? this.#parts.notes(token);
+    this.#clients.set(token, notes);
+    return {
+      notes,
+      scope: access.holderOf(token).scope.limits,
+      refusalOf: (isReadOnly) => access.refusalOf(token, isReadOnly ? 'read' : 'write', MCP_PATH)?.text,
+    };
+  }
+
   async #load(): Promise<McpHttp> {
     const { createMcpHttp } = await import('../mcp/http-handler.js');
-    const { log, notes, access, counts } = this.#parts;
+    const { log, counts } = this.#parts;
     return createMcpHttp(
-      notes(),
-      (token, isReadOnly) => access.refusalOf(token, isReadOnly ? 'read' : 'write', MCP_PATH)?.text,
+      (token) => this.#callerOf(token),
       log,
       this.#stopping.signal,
       (status) => counts.countMcpRejection(status),

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Scope } from '../config/scope.js';
 import {
   BASE_HEADERS,
   isRead,
@@ -8,6 +9,7 @@ import {
   READ_METHODS,
   replyJson,
   replyMethodNotAllowed,
+  replyText,
 } from '../http/replies.js';
 import type { RequestTarget } from '../http/request-target.js';
 import { Backlogs } from '../status/backlogs.js';
@@ -50,15 +52,17 @@ export class PageRoutes {
     return path === OVERVIEW_PATH || (path === PAGE_PATH && isRead(req));
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget): Promise<void> {
+  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget, scope: Scope): Promise<void> {
     if (path === PAGE_PATH) return this.#sendPage(req, res);
     // Dropping Origin suppresses the CORS headers, so cross-origin pages can't read the response.
     delete req.headers.origin;
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     this.#overview ??= new ClusterOverview(this.#parts, this.#startedMs);
     const name = new URLSearchParams(query).get('queue');
+    const outside = name && scope.refusalOf({ names: 'queue' }, name);
+    if (outside) return replyText(req, res, 403, outside);
     const queue = name ? queueDetails(this.#parts.core.jobs, this.#backlogs, name) : undefined;
-    replyJson(req, res, 200, { ...this.#overview.current(), queue });
+    replyJson(req, res, 200, { ...this.#overview.current(scope), queue });
   }
 
   async #sendPage(req: IncomingMessage, res: ServerResponse): Promise<void> {

@@ -2,11 +2,12 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { Metrics } from '../../gossip/ports/ports.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
+import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import type { AnswerWriter } from '../http/answers.js';
 import type { BodyReader } from '../http/bodies.js';
 import { BASE_HEADERS, corsHeaders, RETRY, replyMethodNotAllowed, replyRemoved, replyText } from '../http/replies.js';
-import { countMalformed, parameterIn } from '../http/request-target.js';
+import { countMalformed, parameterIn, type RequestTarget } from '../http/request-target.js';
 import { waitingOf } from '../status/readiness.js';
 import { factsOf } from '../store/entry-facts.js';
 import { accept, type Parsed, refuse } from '../text.js';
@@ -27,6 +28,7 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
 /** Handles `POST /v1/read`, which reads many keys from this node's copy. The keys wouldn't fit into a URL. */
 export class ReadRoutes {
+  readonly names = 'key';
   readonly #core: Core;
   readonly #bodies: BodyReader;
   readonly #answers: AnswerWriter;
@@ -39,7 +41,7 @@ export class ReadRoutes {
     this.#malformed = countMalformed(metrics);
   }
 
-  async handle(req: IncomingMessage, res: ServerResponse, query: string): Promise<void> {
+  async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
     const search = new URLSearchParams(query);
     if ((parameterIn(search, 'consistency') ?? 'one') !== 'one' || search.has('wait'))
@@ -51,7 +53,12 @@ export class ReadRoutes {
     // The node may have been removed while the body was arriving.
     if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
     const keys = keysIn(body.bytes);
-    return keys.ok ? this.#answer(req, res, keys.value, maxBytes.value) : this.#refuse(req, res, keys.detail);
+    if (!keys.ok) return this.#refuse(req, res, keys.detail);
+    for (const key of keys.value) {
+      const outside = scope.refusalOf(this, key);
+      if (outside !== undefined) return replyText(req, res, 403, outside);
+    }
+    this.#answer(req, res, keys.value, maxBytes.value);
   }
 
   #answer(req: IncomingMessage, res: ServerResponse, keys: readonly string[], maxBytes: number): void {

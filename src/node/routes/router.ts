@@ -6,6 +6,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Log } from '../../gossip/ports/ports.js';
 import type { AskNode } from '../../operations/node-answer.js';
 import type { NodeConfig } from '../config/node-config.js';
+import { type Names, Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { BOOTSTRAP_PATH, CLUSTER_PREFIX, MESSAGE_PATH, REPLICA_PATH, TOPOLOGY_PATH } from '../envelope/paths.js';
 import type { EventLog } from '../events/event-log.js';
@@ -85,14 +86,20 @@ function meantBy(req: IncomingMessage, target: RequestTarget): RequestTarget {
   return path === undefined || (target.path === PAGE_PATH && wantsHtml(req)) ? target : { ...target, path };
 }
 
+interface ClientRoute {
+  /** What `handle` checks against the token's scope. */
+  readonly names: Names | 'none';
+  readonly handle: Handler;
+}
+
 export interface RouterPorts {
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: PrometheusMetrics;
   readonly clientTokens: ClientTokens;
   readonly askNode: AskNode;
-  /** Returns a client that reads and writes through this node. */
-  readonly notes: () => Repram;
+  /** Returns a client that reads and writes through this node, with a caller's token. */
+  readonly notes: (token: string | undefined) => Repram;
   /** Set if peers use TLS. */
   readonly peerCertificates?: PeerCertificates | undefined;
 }
@@ -118,7 +125,7 @@ export class Router {
   readonly #unread: UnreadAnswers;
   readonly #peers: PeerRoutes;
   /** Client routes other than `/v1/data`, by path. */
-  readonly #routes: ReadonlyMap<string, Handler>;
+  readonly #routes: ReadonlyMap<string, ClientRoute>;
   readonly #isReady: () => boolean;
   readonly #serving: Core['serving'];
   readonly #tree: Core['tree'];
@@ -173,12 +180,12 @@ export class Router {
       access: this.#access,
       bodies: this.#bodies,
     });
-    this.#routes = new Map<string, Handler>([
-      ...(config.noMcp ? [] : [[MCP_PATH, (req, res) => mcp.handle(req, res)] as [string, Handler]]),
-      [KEYS_PATH, (req, res, { query }) => keys.handle(req, res, query)],
-      [READ_PATH, (req, res, { query }) => reads.handle(req, res, query)],
-      [WATCH_PATH, (req, res, { query }) => watch.handle(req, res, query)],
-      [EVENTS_PATH, (req, res, { query }) => stream.handle(req, res, query)],
+    this.#routes = new Map<string, ClientRoute>([
+      ...(config.noMcp ? [] : [[MCP_PATH, mcp] as const]),
+      [KEYS_PATH, keys],
+      [READ_PATH, reads],
+      [WATCH_PATH, watch],
+      [EVENTS_PATH, { names: 'none', handle: (req, res, { query }) => stream.handle(req, res, query) }],
     ]);
     this.#jobs = new JobRoutes(ports.metrics, core, config, this.#bodies, data);
     const parts = {
@@ -192,7 +199,10 @@ export class Router {
       watch,
     };
     this.sessions = new SessionServer({ ...ports, clock: core.clock }, parts, config);
-    this.#access.onChange = () => this.sessions.endRevokedWaits();
+    this.#access.onChange = () => {
+      this.sessions.endRevokedWaits();
+      mcp.forgetRevoked();
+    };
     this.events = {
       close: () => {
         stream.close();
@@ -275,7 +285,7 @@ export class Router {
       return this.#unread.count(res, 'clients');
     }
     markCutOff(res, this.#tree.isCutOff);
-    return PROBES.has(path) ? this.#toControl(req, res, target) : this.#toClient(req, res, target);
+    return PROBES.has(path) ? this.#toControl(req, res, target, Scope.ALL) : this.#toClient(req, res, target);
   }
 
   async #toClient(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
@@ -286,19 +296,20 @@ export class Router {
       ? this.admission.admitEvenIfDraining(req, res, 'clients')
       : this.admission.admitClient(req, res, allowanceOf(path));
     if (!isAdmitted) return;
-    if (!this.#access.admit(req, res, path)) return this.admission.countGuess(req, res, allowanceOf(path));
+    const scope = this.#access.admit(req, res, path);
+    if (scope === undefined) return this.admission.countGuess(req, res, allowanceOf(path));
     if (successor !== undefined) return redirect(req, res, successor, target);
     if (this.#serving.removal !== undefined && isSharedPath(path) && path !== EVENTS_PATH)
       return replyRemoved(req, res);
-    if (path.startsWith(DATA_PREFIX)) return this.data.handle(req, res, target);
-    if (isJobPath(path)) return this.#jobs.handle(req, res, target);
-    const answer = this.#routes.get(path);
-    return answer === undefined ? this.#toControl(req, res, target) : answer(req, res, target);
+    if (path.startsWith(DATA_PREFIX)) return this.data.handle(req, res, target, scope);
+    if (isJobPath(path)) return this.#jobs.handle(req, res, target, scope);
+    const route = this.#routes.get(path);
+    return route === undefined ? this.#toControl(req, res, target, scope) : route.handle(req, res, target, scope);
   }
 
-  async #toControl(req: IncomingMessage, res: ServerResponse, target: RequestTarget): Promise<void> {
-    if (this.#page.serves(req, target.path)) await this.#page.handle(req, res, target);
-    else await this.#control.handle(req, res, target);
+  async #toControl(req: IncomingMessage, res: ServerResponse, target: RequestTarget, scope: Scope): Promise<void> {
+    if (this.#page.serves(req, target.path)) await this.#page.handle(req, res, target, scope);
+    else await this.#control.handle(req, res, target, scope);
     this.#unread.count(res, 'clients');
   }
 

@@ -7,6 +7,7 @@ import {
   KEEP_TTL,
   type NewValue,
 } from '../../gossip/wire/conditional-change.js';
+import type { Names } from '../config/scope.js';
 import type { Core } from '../core.js';
 import type { Permission } from '../http/client-tokens.js';
 import type { ChangeAnswer } from '../http/conditions.js';
@@ -24,6 +25,8 @@ interface Call {
   /** The session codes, from `OPERATIONS`. */
   readonly codes: readonly number[];
   readonly permission: Permission;
+  /** What the token's scope is checked against. */
+  readonly names: Names;
   /** The call's own HTTP statuses. Any call can also get 307, 401, 403, 429, 500 and 503. */
   readonly statuses: readonly number[];
 }
@@ -31,6 +34,7 @@ interface Call {
 /** Returns a value or its metadata. Every read supports ETags, waiting and quorums. */
 export interface ReadCall extends Call {
   readonly kind: 'read';
+  readonly names: 'key';
   readonly method: 'GET' | 'HEAD';
   readonly sendsValue: boolean;
 }
@@ -38,12 +42,14 @@ export interface ReadCall extends Call {
 /** Returns the changes under a prefix. Over HTTP, it has its own route. */
 interface WatchCall extends Call {
   readonly kind: 'watch';
+  readonly names: 'key-prefix';
   readonly method: undefined;
 }
 
 /** Changes a value. Every change accepts a condition. */
 export interface ChangeCall extends Call {
   readonly kind: 'change';
+  readonly names: 'key';
   readonly permission: 'write';
   readonly takesValue: boolean;
   readonly takesTtl: boolean;
@@ -70,6 +76,7 @@ export type ValueCall = ReadCall | WatchCall | ChangeCall;
 export const VALUE_CALLS = {
   get: {
     kind: 'read',
+    names: 'key',
     method: 'GET',
     codes: [OPERATIONS.GET, OPERATIONS.WAIT],
     permission: 'read',
@@ -78,6 +85,7 @@ export const VALUE_CALLS = {
   },
   head: {
     kind: 'read',
+    names: 'key',
     method: 'HEAD',
     codes: [OPERATIONS.HEAD],
     permission: 'read',
@@ -86,6 +94,7 @@ export const VALUE_CALLS = {
   },
   watch: {
     kind: 'watch',
+    names: 'key-prefix',
     method: undefined,
     codes: [OPERATIONS.WATCH],
     permission: 'read',
@@ -93,6 +102,7 @@ export const VALUE_CALLS = {
   },
   put: {
     kind: 'change',
+    names: 'key',
     method: 'PUT',
     codes: [
       OPERATIONS.PUT,
@@ -115,6 +125,7 @@ export const VALUE_CALLS = {
   },
   delete: {
     kind: 'change',
+    names: 'key',
     method: 'DELETE',
     codes: [OPERATIONS.DELETE],
     permission: 'write',

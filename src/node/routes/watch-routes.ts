@@ -4,6 +4,7 @@ import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Ports, Timer } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
+import { type Scope, startsWithAny } from '../config/scope.js';
 import type { Core } from '../core.js';
 import type { GapEvent } from '../events/node-event.js';
 import {
@@ -15,7 +16,7 @@ import {
   replyMethodNotAllowed,
   replyText,
 } from '../http/replies.js';
-import { countMalformed, flagIn } from '../http/request-target.js';
+import { countMalformed, flagIn, type RequestTarget } from '../http/request-target.js';
 import { entityTag } from '../store/entry-facts.js';
 import { KeyChanges } from '../store/key-changes.js';
 import type { KeyChange } from '../store/key-json.js';
@@ -38,7 +39,7 @@ const MAX_REPLAY_BYTES = 1024 * 1024;
 export const MAX_WATCHERS = 2048;
 
 interface Subscription {
-  readonly prefix: string;
+  readonly prefixes: readonly string[];
   /** Whether the client has other nodes, and wants to be told while this node is cut off. */
   readonly canFailOver: boolean;
 }
@@ -59,6 +60,7 @@ interface Poll extends EventSubscription {
  * events through `poll`. Changes are only recorded while clients are watching.
  */
 export class WatchRoutes {
+  readonly names = 'key-prefix';
   readonly #nodeId: string;
   readonly #clock: Core['clock'];
   readonly #store: Pick<Core['store'], 'get'>;
@@ -106,7 +108,7 @@ export class WatchRoutes {
     this.#streams.limit(most, Math.ceil(most / 2));
   }
 
-  handle(req: IncomingMessage, res: ServerResponse, query: string): void {
+  handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): void {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     const search = new URLSearchParams(query);
     const [prefix = '', ...others] = new Set(search.getAll('prefix'));
@@ -117,9 +119,12 @@ export class WatchRoutes {
     if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
     const values = valuesIn(query);
     if (!values.ok) return this.#refuse(req, res, values.detail ?? 'Invalid values');
-    const reader = { prefix, canFailOver: failover.value, since: 0, maxValueBytes: values.value };
+    const outside = scope.refusalOf(this, prefix);
+    if (outside !== undefined) return replyText(req, res, 403, outside);
+    const prefixes = scope.within(this.names, prefix);
+    const reader = { prefixes, canFailOver: failover.value, since: 0, maxValueBytes: values.value };
     this.#streams.serve(req, res, reader, () => {
-      const events = this.#missed(prefix, since.value, values.value);
+      const events = this.#missed(prefixes, since.value, values.value);
       reader.since = this.#changes.lastId;
       // The notice comes first, so that the client can leave before it relies on this node's keys.
       const notice = reader.canFailOver && this.#tree.isCutOff ? [this.#cutOff(since.value ?? reader.since)] : [];
@@ -128,27 +133,27 @@ export class WatchRoutes {
   }
 
   /**
-   * The long-polling version of `handle`. Waits for changes after `since` to keys that start with `prefix`. After `ms`
+   * The long-polling version of `handle`. Waits for changes after `since` to keys under `prefixes`. After `ms`
    * without a change, it resolves with only the current event id. It resolves with `undefined` if too many polls are
    * pending.
    *
    * @param onGone registers a callback to run when the client disconnects
    */
   poll(
-    { prefix, canFailOver }: Subscription,
+    { prefixes, canFailOver }: Subscription,
     since: number | undefined,
     ms: number,
     onGone: (end: () => void) => void,
   ): Promise<Buffer | undefined> {
     if (this.#polls.size >= MAX_WATCHERS) return Promise.resolve(undefined);
-    const events = this.#missed(prefix, since);
+    const events = this.#missed(prefixes, since);
     if (since === undefined || events.length > 1) {
       this.#endIfUnread();
       return Promise.resolve(this.#answerOf(events));
     }
     return new Promise((resolve) => {
       const poll: Poll = {
-        prefix,
+        prefixes,
         canFailOver,
         since: this.#changes.lastId,
         end: () => this.#endPoll(poll, timer, resolve),
@@ -162,7 +167,7 @@ export class WatchRoutes {
   #endPoll(poll: Poll, timer: Timer, resolve: (events: Buffer) => void): void {
     if (!this.#polls.delete(poll)) return;
     timer.cancel();
-    resolve(this.#answerOf(this.#eventsAfter(poll.prefix, poll.since)));
+    resolve(this.#answerOf(this.#eventsAfter(poll.prefixes, poll.since)));
     this.#endIfUnread();
   }
 
@@ -210,23 +215,23 @@ export class WatchRoutes {
     replyText(req, res, 400, fault);
   }
 
-  #missed(prefix: string, since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
+  #missed(prefixes: readonly string[], since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
     this.#changes.begin();
     this.#notices.start();
-    return this.#eventsAfter(prefix, since, maxValueBytes);
+    return this.#eventsAfter(prefixes, since, maxValueBytes);
   }
 
   /**
    * Returns `hello` followed by the changes that the client missed. If they exceed `MAX_REPLAY_BYTES`, only the newest
    * are included.
    */
-  #eventsAfter(prefix: string, since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
+  #eventsAfter(prefixes: readonly string[], since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
     const begin = since ?? this.#changes.lastId;
     const { from, hasGap, events } = this.#changes.after(begin);
     const missed: Buffer[] = [];
     let [bytes, after] = [0, from];
     for (const change of events.toReversed()) {
-      if (!change.key.startsWith(prefix)) continue;
+      if (!startsWithAny(change.key, prefixes)) continue;
       const event = this.#format(change, maxValueBytes);
       bytes += event.byteLength;
       if (bytes > MAX_REPLAY_BYTES) {
@@ -273,7 +278,7 @@ export class WatchRoutes {
     for (const poll of this.#polls) {
       skipUnconcerned(poll);
       const { hasGap, events } = this.#changes.after(poll.since);
-      if (hasGap || events.some(({ key }) => key.startsWith(poll.prefix))) poll.end();
+      if (hasGap || events.some(({ key }) => startsWithAny(key, poll.prefixes))) poll.end();
       else poll.since = lastId;
     }
   }
@@ -288,7 +293,8 @@ export class WatchRoutes {
     this.#sentId = lastId;
     const keys = events.map(({ key }) => key).sort();
     return (subscriber) => {
-      if (subscriber.since >= from && !hasPrefix(keys, subscriber.prefix)) subscriber.since = lastId;
+      if (subscriber.since >= from && !subscriber.prefixes.some((prefix) => hasPrefix(keys, prefix)))
+        subscriber.since = lastId;
     };
   }
 
@@ -301,7 +307,7 @@ export class WatchRoutes {
     for (const change of events) {
       if (bytes > maxBytes) break;
       reader.since = change.id;
-      if (!change.key.startsWith(reader.prefix)) continue;
+      if (!startsWithAny(change.key, reader.prefixes)) continue;
       const event = this.#format(change, reader.maxValueBytes);
       bytes += event.byteLength;
       piece.push(event);

@@ -43,7 +43,7 @@ const WATCH_QUERY = /^(\d{0,15})\n(.*)$/s;
 export interface CallParts {
   readonly core: Pick<Core, 'store' | 'gossip' | 'serving' | 'tree' | 'ttl'>;
   readonly admission: Pick<RequestAdmission, 'admitCall' | 'countGuessOf' | 'retryAfterSeconds'>;
-  readonly access: Pick<ClientAccess, 'refusalOf' | 'revision'>;
+  readonly access: Pick<ClientAccess, 'refusalOf' | 'revision' | 'holderOf' | 'isNarrowed'>;
   readonly changes: Pick<ValueChanges, 'start'>;
   readonly counts: Pick<CallCounts, 'countSessionCall'>;
   readonly jobs: Pick<JobRoutes, 'answer'>;
@@ -90,6 +90,8 @@ export class SessionCalls {
       return session.answer(call.operation, this.#invalid(call, LONG_READ_BODY));
     if (declared.kind === 'watch') return this.#watch(session, detached(call), declared);
     if (key === undefined) return session.answer(call.operation, this.#invalid(call, INVALID_KEY));
+    const denial = this.#denialOf(session, call, declared, key);
+    if (denial !== undefined) return session.answer(call.operation, denial);
     if (declared.kind === 'change') return this.#change(session, call, declared, key);
     if (call.operation === OPERATIONS.WAIT) return this.#wait(session, detached(call), declared, key);
     if (call.isQuorum) return this.#readFromQuorum(session, detached(call), declared, key);
@@ -136,12 +138,21 @@ export class SessionCalls {
     return departure && unavailable(call, departure);
   }
 
+  /** Checks the call against what the token allows now. */
+  #denialOf(session: Session, call: DecodedCall, declared: ValueCall | JobRoute, name: string): CallAnswer | undefined {
+    const rights = this.#rightsOf(session);
+    const refusal = rights[declared.permission];
+    if (refusal !== undefined) return refuse(call, refusal.status, refusal.text);
+    const outside = rights.holder.scope.refusalOf(declared, name);
+    return outside === undefined ? undefined : refuse(call, 403, outside);
+  }
+
   #rightsOf(session: Session): Rights {
     const { access } = this.#parts;
     const { rights, token } = session;
     if (rights?.revision === access.revision) return rights;
     const [read, write] = [access.refusalOf(token, 'read'), access.refusalOf(token, 'write')];
-    session.rights = { revision: access.revision, read, write };
+    session.rights = { revision: access.revision, holder: access.holderOf(token), read, write };
     return session.rights;
   }
 
@@ -189,20 +200,16 @@ export class SessionCalls {
     try {
       const answer = await this.#parts.jobs.answer(declared, {
         subject,
+        scope: this.#rightsOf(session).holder.scope,
         query,
         data,
         address: session.address,
         onGone,
       });
-      // The token may have been revoked while a take waited.
-      const refusal = end && this.#rightsOf(session)[declared.permission];
+      // The token may have been revoked or narrowed while a take waited.
+      const refusal = end && this.#denialOf(session, call, declared, subject);
       const { status, retryAfter } = answer;
-      session.end(
-        call.operation,
-        refusal
-          ? refuse(call, refusal.status, refusal.text)
-          : { id, status, body: Buffer.from(answer.body), retryAfter },
-      );
+      session.end(call.operation, refusal ?? { id, status, body: Buffer.from(answer.body), retryAfter });
     } catch (error) {
       session.end(call.operation, this.#failed(call, error));
     }
@@ -218,7 +225,7 @@ export class SessionCalls {
     const refusal = isReady() ? undefined : waits.refusalOf(address);
     if (refusal !== undefined) return session.answer(call.operation, unavailable(call, busy(refusal)));
     if (isReady()) return session.answer(call.operation, answer());
-    this.#hold(session, call, declared, (ms, onGone) =>
+    this.#hold(session, call, declared, key, (ms, onGone) =>
       waits.hold({ key, address, isReady, canFailOver }, ms, onGone).then(answer),
     );
   }
@@ -230,8 +237,14 @@ export class SessionCalls {
     if (since === undefined || prefix === undefined)
       return session.answer(call.operation, refuse(call, 400, 'Invalid query'));
     const position = since === '' ? undefined : Number(since);
-    this.#hold(session, call, declared, async (ms, onGone) => {
-      const events = await this.#parts.watch.poll({ prefix, canFailOver: session.canFailOver }, position, ms, onGone);
+    const denial = this.#denialOf(session, call, declared, prefix);
+    if (denial !== undefined) return session.answer(call.operation, denial);
+    const prefixes = this.#rightsOf(session).holder.scope.within('key-prefix', prefix);
+    this.#hold(session, call, declared, prefix, async (ms, onGone) => {
+      const events = await this.#parts.watch.poll({ prefixes, canFailOver: session.canFailOver }, position, ms, onGone);
+      // The token may have lost some of the prefixes by now.
+      const outside = this.#rightsOf(session).holder.scope.refusalOfKeys(prefixes);
+      if (outside !== undefined) return refuse(call, 403, outside);
       return events === undefined
         ? refuse(call, 503, 'Too many subscribers to key changes', 10)
         : { id, status: 200, body: events };
@@ -239,12 +252,13 @@ export class SessionCalls {
   }
 
   /**
-   * Responds when `wait` resolves. Checks access again first, because the token may have been revoked in the meantime.
+   * Responds when `wait` resolves. Checks access again first, because the token may have changed in the meantime.
    */
   #hold(
     session: Session,
     call: DecodedCall,
-    { permission }: ValueCall,
+    declared: ValueCall,
+    name: string,
     wait: (ms: number, onGone: OnGone) => Promise<CallAnswer>,
   ): void {
     let end: (() => void) | undefined;
@@ -254,8 +268,8 @@ export class SessionCalls {
       session.onGone.add(callback);
     })
       .then((answer) => {
-        const refusal = this.#rightsOf(session)[permission];
-        if (refusal !== undefined) return refuse(call, refusal.status, refusal.text);
+        const denial = this.#denialOf(session, call, declared, name);
+        if (denial !== undefined) return denial;
         return answer.entry === undefined ? (this.#departureOf(call) ?? answer) : answer;
       })
       .catch((error: unknown) => this.#failed(call, error))

@@ -85,10 +85,10 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
     for (const session of this.#open.values()) session.leave();
   }
 
-  /** Ends the waits and watches of sessions whose token is no longer valid. They are answered with 403. */
+  /** Ends the waits and watches of sessions whose token was revoked or narrowed. Those it no longer allows get 403. */
   endRevokedWaits(): void {
-    for (const { token, onGone } of this.#open.values()) {
-      if (onGone.size === 0 || this.#parts.access.refusalOf(token, 'read') === undefined) continue;
+    for (const { token, rights, onGone } of this.#open.values()) {
+      if (onGone.size === 0 || (rights && !this.#parts.access.isNarrowed(token, rights.holder))) continue;
       for (const end of onGone) end();
     }
   }

@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import type { AccessRefusal } from '../http/admin-access.js';
+import type { TokenHolder } from '../http/client-tokens.js';
 import { awakeMs } from '../runtime/real-time.js';
 import { type CallAnswer, CallReader, type DecodedCall, type EncodingClock, encodeAnswers } from './frames.js';
 
@@ -19,6 +20,7 @@ const POLICY = 1008;
 /** Cached access checks, valid for one revision of the node's tokens. `undefined` means that access is allowed. */
 export interface Rights {
   readonly revision: number;
+  readonly holder: TokenHolder;
   readonly read: AccessRefusal | undefined;
   readonly write: AccessRefusal | undefined;
 }

@@ -1,9 +1,12 @@
 import type { Member } from '../../gossip/peers/member.js';
 import { type Assessment, assess, type NodeFacts, standingOf, withVoters } from '../../operations/assessment.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
+import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { type Loss, latestLoss } from './loss.js';
+import { problemsOf } from './readiness.js';
 import type { Survey } from './survey.js';
+import { reportFor } from './usage.js';
 
 /** The cluster as this node sees it, completed by what the other nodes last reported. */
 export interface ClusterView {
@@ -52,6 +55,11 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
   });
   const facts = withVoters([own, ...others], gossip);
   return { members, facts, assessment: assess(facts, gossip.replication), loss: latestLoss(facts) };
+}
+
+/** The view for a client, which names nothing outside its token's scope. */
+export function viewFor(scope: Scope, core: Core, survey: Survey): ClusterView {
+  return viewOf(core, reportFor(scope, problemsOf(core)), { answerOf: (id) => reportFor(scope, survey.answerOf(id)) });
 }
 
 export function byId(a: { readonly id: string }, b: { readonly id: string }): number {

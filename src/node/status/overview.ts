@@ -6,18 +6,19 @@ import type { AskNode, NodeAnswer } from '../../operations/node-answer.js';
 import { zoneReport } from '../../operations/zones.js';
 import type { Candidate } from '../../tree/frame.js';
 import type { NodeConfig } from '../config/node-config.js';
+import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { callTotals } from '../routes/call-counts.js';
 import { statsJson } from '../routes/job-answers.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { VERSION } from '../version.js';
-import { askOthers, byId, viewOf } from './cluster-view.js';
+import { askOthers, byId, viewFor } from './cluster-view.js';
 import type { Overview, OverviewNode } from './overview-json.js';
 import { MAX_QUEUES } from './queue-gauges.js';
-import { problemsOf, readinessOf } from './readiness.js';
+import { readinessOf } from './readiness.js';
 import { storageOf, votersOf } from './status-fields.js';
 import { Survey } from './survey.js';
-import { usageOf } from './usage.js';
+import { contentsFor, usageOf } from './usage.js';
 
 export interface OverviewParts {
   readonly metrics: PrometheusMetrics;
@@ -42,11 +43,11 @@ export class ClusterOverview {
     this.#survey = new Survey(parts.core.clock, parts.askNode);
   }
 
-  current(): Overview {
+  current(scope: Scope): Overview {
     const { config, self, core } = this.#parts;
     const { role, transient } = core.tree;
     askOthers(core, this.#survey);
-    const { members, facts, assessment, loss } = viewOf(core, problemsOf(core), this.#survey);
+    const { members, facts, assessment, loss } = viewFor(scope, core, this.#survey);
     const others = role === 'substrate' ? members.map((member) => this.#memberNode(member)) : this.#candidates();
     return {
       node_id: self.id,
@@ -62,7 +63,7 @@ export class ClusterOverview {
       uptime_ms: Math.round(core.clock.monotonicMs() - this.#startedMs),
       memory_bytes: process.memoryUsage.rss(),
       storage: storageOf(core.store),
-      contents: usageOf(core).detail,
+      contents: contentsFor(scope, usageOf(core).detail),
       writes: this.#writes(),
       calls: callTotals(this.#parts.metrics),
       alone: core.belonging.alone?.detail ?? null,
@@ -72,7 +73,7 @@ export class ClusterOverview {
       enclaves: role === 'substrate' ? enclavesOf(facts, config.replication) : [],
       voters: votersOf(facts),
       zones: zoneReport(facts),
-      ...this.#queues(),
+      ...this.#queues(scope),
       nodes: withZonesAndVotes([this.#own(), ...others], facts),
     };
   }
@@ -90,9 +91,9 @@ export class ClusterOverview {
   }
 
   /** Reads this node's own index, so it works without a majority. Sorts only the listed queues, to stay cheap. */
-  #queues(): Pick<Overview, 'queues' | 'queues_total'> {
+  #queues(scope: Scope): Pick<Overview, 'queues' | 'queues_total'> {
     const { index } = this.#parts.core.jobs;
-    const names = [...index.names];
+    const names = [...index.names].filter((name) => scope.allows('queue', name));
     const listed = names.slice(0, MAX_QUEUES).sort();
     return { queues: listed.map((name) => statsJson(name, index.stats(name))), queues_total: names.length };
   }

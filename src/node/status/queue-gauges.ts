@@ -1,5 +1,6 @@
 import type { QueueStats } from '../../jobs/calls.js';
 import type { TaskIndex } from '../../jobs/task-index.js';
+import type { Scope } from '../config/scope.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 
 /** The most queues that the metrics and the status page name. */
@@ -22,6 +23,13 @@ export function registerQueueGauges(metrics: PrometheusMetrics, index: Queues, m
   );
   metrics.gauges('repram_queue_oldest_age_seconds', 'Age of the oldest waiting task, or 0.', ['queue'], () =>
     read().map(([queue, { oldestMs }]) => ({ labels: { queue }, value: oldestMs / 1000 })),
+  );
+}
+
+/** Removes the series of the queues outside the scope from a scrape. A queue's name needs no escaping. */
+export function metricsFor(scope: Scope, text: string): string {
+  return text.replace(/^\w+\{(?:.*,)?queue="([^"]*)".*\n?/gm, (line, queue: string) =>
+    scope.allows('queue', queue) ? line : '',
   );
 }
 

@@ -5,15 +5,17 @@ import { ASSESSMENT_STATES, enclavesOf, type NodeFacts, votersIn } from '../../o
 import { zoneReport } from '../../operations/zones.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Infer, parts } from '../api-client/schema-parts.js';
+import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { type ClusterView, viewOf } from './cluster-view.js';
 import { latestLoss, ownLoss } from './loss.js';
 import { waitingOf } from './readiness.js';
-import { usageOf } from './usage.js';
+import { contentsFor, usageOf } from './usage.js';
 
 /** What the fields of `GET /v1/status` are computed from. */
 export interface StatusSource {
   readonly core: Core;
+  readonly scope: Scope;
   readonly uptimeMs: number;
   /** The rate limit of the client that asks. */
   readonly rateLimit: number | null;
@@ -113,7 +115,10 @@ export const STATUS_FIELDS = {
   usage: field({
     description: 'What fills the storage, in bytes. The parts add up to `storage.bytes`. Sent only with `verbose`.',
     schema: ({ usage }) => usage,
-    value: ({ core, view }) => view && usageOf(core),
+    value: ({ core, view, scope }) => {
+      const usage = view && usageOf(core);
+      return usage && { ...usage, detail: contentsFor(scope, usage.detail) };
+    },
   }),
   /** Omitted if the node has a peer. Later releases may add causes. */
   alone: field({
@@ -151,6 +156,11 @@ export const STATUS_FIELDS = {
     description: 'Requests per second that the asking client may send. Null means no limit.',
     schema: ({ number }) => number.nullable(),
     value: ({ rateLimit }) => rateLimit,
+  }),
+  scope: field({
+    description: "The prefixes that the asking client's token may use. Absent if it may use every name.",
+    schema: ({ object, list, text }) => object({ keys: list(text), queues: list(text) }),
+    value: ({ scope }) => scope.limits,
   }),
   /** Omitted if no root list is configured. */
   omega: field({

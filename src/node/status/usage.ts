@@ -1,5 +1,6 @@
 import { sizeText } from '../../operations/migration/progress.js';
 import type { Infer, parts } from '../api-client/schema-parts.js';
+import type { Scope } from '../config/scope.js';
 import type { DataPlane } from '../data-plane.js';
 import { counted } from '../text.js';
 
@@ -31,4 +32,17 @@ export function usageOf({ store, jobs: { index } }: Pick<DataPlane, 'store' | 'j
     .sort(([a], [b]) => b - a)
     .map(([size, what]) => `${sizeText(size)} for ${what}`);
   return { ...bytes, detail: texts.join('; ') || 'empty' };
+}
+
+/** Removes the longest queue from a text of `usageOf`, if the token has a scope. Other nodes only send the text. */
+export function contentsFor(scope: Scope, detail: string): string {
+  return scope.limits ? detail.replace(/, \w+ in queue [^;]*/, '') : detail;
+}
+
+/** Applies `contentsFor` to what a node reports about itself. */
+export function reportFor<Report extends { readonly contents?: string } | undefined>(
+  scope: Scope,
+  report: Report,
+): Report {
+  return report?.contents === undefined ? report : { ...report, contents: contentsFor(scope, report.contents) };
 }

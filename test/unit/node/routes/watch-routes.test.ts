@@ -15,7 +15,7 @@ function watching(budgets?) {
   const store = new MemoryStore(ports, { maxBytes: 0 });
   const core = { clock: ports.clock, store, serving: { removals: { subscribe: () => undefined } }, tree: {} };
   const routes = new WatchRoutes(ports, 'self', core as unknown as Core, { trustProxy: false });
-  const poll = (since?: number) => routes.poll({ prefix: '', canFailOver: false }, since, 1000, () => undefined);
+  const poll = (since?: number) => routes.poll({ prefixes: [''], canFailOver: false }, since, 1000, () => undefined);
   return { virtual, store, poll };
 }
 
