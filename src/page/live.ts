@@ -12,6 +12,8 @@ export interface OverviewListener {
   /** Returns the query string for the next poll. */
   query(): string;
   onOverview(overview: Overview): void;
+  /** Called if the token may not see what `query` asks for. `query` must then become empty. */
+  onQueryDenied(): void;
   /** Called on every poll that fails because the token is missing (401) or wrong (403). */
   onLocked(status: number): void;
   /** Called on every poll that gets no response, or an error other than 401 or 403. */
@@ -69,6 +71,9 @@ export class Live {
         if (query === this.#listener.query()) this.#listener.onOverview(overview);
         else againMs = 0;
         void this.#follow();
+      } else if (response.status === 403 && query !== '') {
+        this.#listener.onQueryDenied();
+        againMs = 0;
       } else if (response.status === 401 || response.status === 403) {
         this.#listener.onLocked(response.status);
       } else {

@@ -84,6 +84,7 @@ function draw(overview: Overview): void {
 
 const live = new Live({
   query: () => queues.query,
+  onQueryDenied: () => queues.close(),
   onOverview(overview) {
     const isFirst = latest === undefined;
     answeredMs = Date.now();

@@ -24,6 +24,10 @@ export class QueueTable {
     return this.#panel ? `?queue=${this.#panel.name}` : '';
   }
 
+  close(): void {
+    this.#panel = undefined;
+  }
+
   show(overview: Overview): void {
     this.#overview = overview;
     const stats = this.#draw(this.#panel?.name);

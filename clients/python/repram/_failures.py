@@ -59,7 +59,7 @@ def refusal(url: str, answer: Answer) -> ClientError:
     message = f"{who} returned {status}" + (f": {words}" if words else "")
     if status < 400 and not is_from_node:
         return NotReachable(message)
-    if status in (401, 403) and is_from_node:
+    if status in (401, 403) and is_from_node and "token's scope" not in words:
         message += " (set REPRAM_CLIENT_TOKEN to a valid token)"
     elif status == 400 and words.startswith("Invalid ") and ' "exact:' in words:
         message += " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)"
