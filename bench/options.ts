@@ -208,7 +208,7 @@ export const HELP = `Benchmark real node processes, and compare them with other 
 Usage: npm run bench -- [options]
 
 First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run beside NATS and Redis, if nats-server and redis-server are
-installed. python needs redis-py (set PYTHON to pick the interpreter), and token and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
+installed. python needs redis-py (set PYTHON to pick the interpreter), and token, scope and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
 sizes and warming run only if named, and have the same defaults as the targets.
 --only ${ALL_CONTENTION} selects ${CONTENTION.map(({ id }) => id).join(', ')}.
 These also use BullMQ and etcd. handover and flood take half of --runs, and the last three take a third.

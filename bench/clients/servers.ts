@@ -35,6 +35,8 @@ export function withCredentials<T>(use: (credentials: Credentials) => Promise<T>
 
 export interface Protections {
   readonly token?: string;
+  /** Must list `token`. */
+  readonly tokensFile?: string;
   /** Turns on TLS and the cluster secret, as docs/security.md advises. */
   readonly tls?: Credentials;
 }
@@ -44,7 +46,11 @@ interface NodeSetup extends Protections {
   readonly folder?: string;
 }
 
-export async function withOurNodes<T>(count: number, { token, tls, folder }: NodeSetup, use: UsePorts<T>): Promise<T> {
+export async function withOurNodes<T>(
+  count: number,
+  { token, tokensFile, tls, folder }: NodeSetup,
+  use: UsePorts<T>,
+): Promise<T> {
   const ports = await freePorts(count);
   const secrets = [
     ...(token === undefined ? [] : [`REPRAM_CLIENT_TOKEN=${token}`]),
@@ -54,6 +60,7 @@ export async function withOurNodes<T>(count: number, { token, tls, folder }: Nod
     ...['env', ...secrets, process.execPath, CLI, '--network', 'private', '--host', LOOPBACK, '--address', LOOPBACK],
     ...['--http-port', String(port), '--log-level', 'warn'],
     ...(folder === undefined ? [] : ['--data-dir', join(folder, String(port))]),
+    ...(tokensFile === undefined ? [] : ['--client-tokens-file', tokensFile]),
     ...(count > 1 ? ['--peers', ports.map((peer) => `${LOOPBACK}:${peer}`).join()] : []),
     ...(tls === undefined ? [] : ['--tls-cert-file', tls.cert, '--tls-key-file', tls.key, '--tls-ca-file', tls.caFile]),
   ]);

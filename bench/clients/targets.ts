@@ -1,9 +1,11 @@
 // What users get: our clients and commands, open and secure, each beside its rival.
 import { execFile, spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { median } from '../../scripts/lib/figures.js';
+import { withFolder } from '../../scripts/lib/folder.js';
 import { CLI, freePort } from '../../scripts/lib/node-process.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { ApiClient } from '../../src/node/api-client/api-client.js';
@@ -168,6 +170,26 @@ const token: TargetMeasurement = {
       : skipped(token, NO_WRK),
 };
 
+const scope: TargetMeasurement = {
+  id: 'scope',
+  title: 'Raw HTTP reads of 1 KiB from one node, with a token for three prefixes',
+  rivals: [],
+  async run(_, ...how) {
+    if (!isWrkInstalled()) return skipped(scope, NO_WRK);
+    const [plain, scoped] = ['plain'.padEnd(64, '0'), 'scoped'.padEnd(64, '0')];
+    return withFolder((folder) => {
+      const tokensFile = join(folder, 'tokens');
+      writeFileSync(
+        tokensFile,
+        `${plain} plain read,write\n${scoped} scoped read keys=orders/ keys=shared/ keys=task-\n`,
+      );
+      return withReader('plain token', { token: plain, tokensFile }, (reader) =>
+        compareReads(scope, '≥ 0.9×', [{ ...reader, label: 'scoped token', token: scoped }, reader], ...how),
+      );
+    });
+  },
+};
+
 const https: TargetMeasurement = {
   id: 'https',
   title: 'Raw HTTPS reads of 1 KiB from one server',
@@ -215,4 +237,4 @@ const command: TargetMeasurement = {
     }),
 };
 
-export const CLIENT_TARGETS: readonly TargetMeasurement[] = [javascript, python, token, https, command];
+export const CLIENT_TARGETS: readonly TargetMeasurement[] = [javascript, python, token, scope, https, command];
