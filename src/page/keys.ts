@@ -108,6 +108,8 @@ class KeyList {
 const WAIT_S = 50;
 /** Delay before polling a watched key again after an error. */
 const AGAIN_MS = 3000;
+/** Thrown once the status line shows why the node rejected a read. */
+const REFUSED = new Error('refused');
 
 /** The form for reading, writing, watching and listing keys. */
 export class KeyForm {
@@ -137,7 +139,9 @@ export class KeyForm {
   }
 
   async #run(action: () => Promise<unknown>): Promise<void> {
-    await action().catch(() => this.#say('The node is not responding.'));
+    await action().catch((error: unknown) => {
+      if (error !== REFUSED) this.#say('The node is not responding.');
+    });
   }
 
   /** The key goes in the query, because a proxy may rewrite it in the path. */
@@ -178,7 +182,7 @@ export class KeyForm {
     if (response.status === 304) return response.headers.get('ETag') ?? undefined;
     if (!isFromNode(response) || (response.status !== 404 && !response.ok)) {
       await this.#refused(response);
-      throw new Error('refused');
+      throw REFUSED;
     }
     if (response.status === 404) {
       this.#clear();
