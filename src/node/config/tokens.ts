@@ -102,7 +102,8 @@ function parseScope(words: readonly string[]): Parsed<Scope> {
     const [, kind, prefix = ''] = /^(\w+)=(.*)$/.exec(word) ?? [];
     if (kind !== 'keys' && kind !== 'queues') return refuse('expected keys=PREFIX or queues=PREFIX');
     if (prefix === '') return refuse(`${kind}= needs a prefix`);
-    if (/[*,"']/.test(prefix))
+    if (/^=|\W(keys|queues)=/.test(prefix)) return refuse('expected keys=PREFIX or queues=PREFIX, separated by spaces');
+    if (/[*,"'`‘’“”]/.test(prefix))
       return refuse(`a prefix cannot contain *, commas or quotes; repeat ${kind}= for each prefix`);
     if (!(kind === 'keys' ? isClientKey : isQueueName)(prefix)) return refuse(`no ${kind} can start with this prefix`);
     prefixes[kind].push(prefix);
