@@ -96,13 +96,15 @@ function parseLine(line: string): Parsed<ClientToken> {
     : refuse(`invalid scope for ${quoted(name)}: ${scope.detail}`);
 }
 
+/** Rejects a doubled `=`, and two scopes without a space between them. */
+const SCOPE_WORD = /^(\w+)=(?!=|.*\W(?:keys|queues)=)(.*)$/;
+
 function parseScope(words: readonly string[]): Parsed<Scope> {
   const prefixes = { keys: [] as string[], queues: [] as string[] };
   for (const word of words) {
-    const [, kind, prefix = ''] = /^(\w+)=(.*)$/.exec(word) ?? [];
+    const [, kind, prefix = ''] = SCOPE_WORD.exec(word) ?? [];
     if (kind !== 'keys' && kind !== 'queues') return refuse('expected keys=PREFIX or queues=PREFIX');
     if (prefix === '') return refuse(`${kind}= needs a prefix`);
-    if (/^=|\W(keys|queues)=/.test(prefix)) return refuse('expected keys=PREFIX or queues=PREFIX, separated by spaces');
     if (/[*,"'`‘’“”]/.test(prefix))
       return refuse(`a prefix cannot contain *, commas or quotes; repeat ${kind}= for each prefix`);
     if (!(kind === 'keys' ? isClientKey : isQueueName)(prefix)) return refuse(`no ${kind} can start with this prefix`);
