@@ -188,6 +188,8 @@ export function refusalOf(who: string, status: number, body: Uint8Array, againMs
   const help = status === 401 || status === 403 ? ' (set REPRAM_CLIENT_TOKEN to a valid token)' : pathHelp(who, status);
   const text = refusalText(who, status, body);
   if (status === 403 && text.includes("token's scope")) return new Refused(text, status);
+  if (status === 403 && body.byteLength === 0)
+    return new Refused(`${text} (set REPRAM_CLIENT_TOKEN to a valid token that may use this key)`, status);
   if (OPTION_UNKNOWN.test(text)) return new Refused(text + OPTION_HINT, status);
   return refusedWith(text + (EXACT_UNKNOWN.test(text) ? EXACT_HINT : help), status, againMs);
 }

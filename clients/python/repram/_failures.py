@@ -60,7 +60,8 @@ def refusal(url: str, answer: Answer) -> ClientError:
     if status < 400 and not is_from_node:
         return NotReachable(message)
     if status in (401, 403) and is_from_node and "token's scope" not in words:
-        message += " (set REPRAM_CLIENT_TOKEN to a valid token)"
+        scope = " that may use this key" if status == 403 and not words else ""
+        message += f" (set REPRAM_CLIENT_TOKEN to a valid token{scope})"
     elif status == 400 and words.startswith("Invalid ") and ' "exact:' in words:
         message += " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)"
         return Outdated(message, status, words, is_from_node)

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
+import { Refused } from '../../client/errors.js';
 import { DEFAULT_TTL_SECONDS, isEncrypted, MAX_WAIT_SECONDS, SECRET_VARIABLE } from '../../client/http-api.js';
 import type { Decided, Entry } from '../../client/index.js';
 import { versionOf } from './arguments.js';
@@ -139,7 +140,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'Check whether a key has a value and get its remaining TTL, without reading the value.',
     { key },
     async ({ key }, { notes, signal }) => {
-      const info = await notes.getInfo(key, { signal });
+      const info = await notes.getInfo(key, { signal }).catch(async (error: unknown) => {
+        // The answer to HEAD has no body, so only a read can say what the token may use.
+        if (error instanceof Refused && error.status === 403) await notes.getBytes(key, { signal });
+        throw error;
+      });
       if (info === undefined) return { exists: false };
       return { exists: true, remaining_ttl_seconds: info.expiresIn, expires_at: expiresAt(info.expiresIn) };
     },
