@@ -27,7 +27,7 @@ const HANGS_MS = 120_000;
 const LONG_CONTRACT = [
   ...['claims-of-nodes', 'client-sessions', 'client-tokens', 'consistency', 'fast-lane', 'forward-proxy'],
   ...['neighbouring-rounds', 'old-peers', 'rollout', 'rotation', 'sessions', 'stalled-clients', 'transport', 'tree'],
-  'ws-links',
+  ...['scoped-tokens', 'ws-links'],
 ].map((name) => `test/contract/${name}.test.ts`);
 
 /** The simulated clusters that a plain `npm test` runs. */
