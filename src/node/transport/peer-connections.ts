@@ -299,8 +299,7 @@ class PeerExchange {
     // A repair request that never left the queue says nothing about the path: earlier transfers hold the connections.
     if (this.#isRepair && opened.socket === null) return this.giveUp({ kind: 'overflow' });
     const leftMs = HANDSHAKE_TIMEOUT_MS - timeoutMs;
-    if (!opened.shouldKeepAlive || leftMs <= 0 || !this.#owner.isCostly())
-      return this.giveUp({ kind: 'timeout' });
+    if (!opened.shouldKeepAlive || leftMs <= 0 || !this.#owner.isCostly()) return this.giveUp({ kind: 'timeout' });
     this.#finish({ failure: { kind: 'timeout' } });
     const timer = setTimeout(() => opened.destroy(), leftMs).unref();
     opened.once('close', () => clearTimeout(timer));
