@@ -43,6 +43,7 @@ export interface Candidate {
  * at once.
  */
 export class Coordinator {
+  readonly counters: Pick<Counters, 'isShared'>;
   readonly #clock: ClusterClock;
   readonly #self: Self;
   readonly #gossip: Gossip;
@@ -68,7 +69,8 @@ export class Coordinator {
     this.#self = self;
     this.#gossip = gossip;
     this.#index = index;
-    const counters = new Counters(ports, gossip.conditional);
+    const counters = new Counters(ports, gossip.conditional, self.id);
+    this.counters = counters;
     this.#increments = new Batches((call) => counters.increment(call));
     this.#queues = queues;
   }

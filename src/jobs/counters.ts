@@ -1,5 +1,6 @@
 import type { Entry } from '../gossip/basics/entry.js';
-import type { Clock } from '../gossip/ports/ports.js';
+import type { Version } from '../gossip/basics/version.js';
+import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Store } from '../gossip/ports/store.js';
 import type { ConditionalWriter } from '../gossip/voting/conditional-writer.js';
 import { KEEP_TTL, type NewValue } from '../gossip/wire/conditional-change.js';
@@ -8,6 +9,9 @@ import { type CallOf, type Count, type Increment, type JobOutcome, REFUSALS } fr
 
 /** A longer value is no number, so it isn't decoded. */
 const MAX_NUMBER_BYTES = 32;
+/** A counter is shared if another node has written it within this time. */
+const SHARED_MS = 5000;
+const MAX_RACED = 1024;
 
 function numberIn(present: Entry | undefined): number | undefined {
   if (present === undefined) return 0;
@@ -45,14 +49,35 @@ function planOf(present: Entry | undefined, steps: readonly Increment[]): NewVal
   return { bytes, ttlSeconds: present ? KEEP_TTL : first.ttlSeconds, holdSeconds: 0 };
 }
 
-/** Decides a batch of increments with one conditional write. Runs on the coordinator. */
+/** Decides a batch of increments with one conditional write. */
 export class Counters {
-  readonly #ports: { readonly clock: Clock; readonly store: Store };
+  readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
   readonly #writer: Pick<ConditionalWriter, 'update'>;
+  readonly #id: string;
+  /** The counters whose last write here has replaced another node's. Bounded by `MAX_RACED`. */
+  readonly #raced = new Set<string>();
 
-  constructor(ports: { readonly clock: Clock; readonly store: Store }, writer: Pick<ConditionalWriter, 'update'>) {
+  constructor(
+    ports: { readonly clock: ClusterClock; readonly store: Store },
+    writer: Pick<ConditionalWriter, 'update'>,
+    id: string,
+  ) {
     this.#ports = ports;
     this.#writer = writer;
+    this.#id = id;
+  }
+
+  /** A voter needs no coordinator for a counter that nobody else is using. */
+  isShared({ key, steps }: CallOf<'increment'>, voters: number): boolean {
+    const version = this.#ports.store.lastVersion(key);
+    // If each winner of a race went on alone, the race would never end.
+    if (version?.origin === this.#id) return this.#raced.delete(key);
+    // A burst often reaches all nodes at once, and a race among many voters costs more than the hop.
+    return this.#isOthers(version) || (steps.length > 1 && voters > 3);
+  }
+
+  #isOthers(version: Version | undefined): boolean {
+    return version !== undefined && version.origin !== this.#id && this.#ports.clock.sinceMs(version.ms) < SHARED_MS;
   }
 
   async increment({ key, steps }: CallOf<'increment'>): Promise<JobOutcome> {
@@ -64,6 +89,8 @@ export class Counters {
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
     // Any attempt may have won, so count from the value that the winner replaced.
     const [former, entry] = outcome.kind === 'changed' ? [outcome.former, outcome.entry] : [outcome.present];
+    if (this.#raced.size >= MAX_RACED) this.#raced.clear();
+    if (this.#isOthers(former?.version)) this.#raced.add(key);
     const counts = countsOf(former, steps);
     if (counts === undefined) return { kind: 'not-a-number' };
     const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};

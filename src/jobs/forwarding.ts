@@ -1,9 +1,7 @@
 import type { Gossip } from '../gossip/gossip.js';
 import { type Member, supports } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
-import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Ports } from '../gossip/ports/ports.js';
-import type { Store } from '../gossip/ports/store.js';
 import { backoffMs, within } from '../gossip/ports/timers.js';
 import type { Uplink } from '../gossip/ports/uplink.js';
 import { decodeOutcomes } from './call-batch.js';
@@ -13,8 +11,6 @@ import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js
 import { nameOfTask } from './task.js';
 
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
-/** A counter is shared if another node has written it within this time. */
-const SHARED_MS = 250;
 
 /** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */
 const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
@@ -40,7 +36,7 @@ const WITHOUT_REPLY = {
   unknown: UNKNOWN,
 } as const;
 
-type ForwardingPorts = Pick<Ports, 'rng'> & { readonly clock: ClusterClock; readonly store: Store };
+type ForwardingPorts = Pick<Ports, 'clock' | 'rng'>;
 
 /** One call on its way through the coordinators. */
 interface Journey {
@@ -56,7 +52,6 @@ interface Journey {
  */
 export class Forwarding {
   readonly #ports: ForwardingPorts;
-  readonly #self: Self;
   readonly #gossip: Gossip;
   readonly #coordinator: Coordinator;
   readonly #parts: LinkParts;
@@ -64,7 +59,6 @@ export class Forwarding {
 
   constructor(ports: ForwardingPorts, self: Self, gossip: Gossip, coordinator: Coordinator, timeoutMs: number) {
     this.#ports = ports;
-    this.#self = self;
     this.#gossip = gossip;
     this.#coordinator = coordinator;
     const probe = { kind: 'renew', queue: '_', id: self.instance, leaseId: '_'.repeat(16), leaseSeconds: 1 } as const;
@@ -110,22 +104,15 @@ export class Forwarding {
     const { call } = journey;
     const { candidates } = this.#coordinator;
     const own =
-      call.kind === 'increment' && !this.#isShared(call, candidates.length) && candidates.find(({ member }) => !member);
+      call.kind === 'increment' &&
+      !this.#coordinator.counters.isShared(call, candidates.length) &&
+      candidates.find(({ member }) => !member);
     for (const { member, instance } of own ? [own, ...candidates] : candidates) {
       const asked = member ? this.#ask(member, instance, journey) : this.#coordinator.run(call);
       const outcome = asked && (await asked);
       if (outcome && !ASK_NEXT.has(outcome.kind)) return outcome;
     }
     return asLast(await this.#coordinator.run(call));
-  }
-
-  /** A voter needs no coordinator for a counter that nobody else is using. */
-  #isShared({ key, steps }: CallOf<'increment'>, voters: number): boolean {
-    const version = this.#ports.store.lastVersion(key);
-    if (version?.origin === this.#self.id) return false;
-    // A burst often reaches all nodes at once, and a race among many voters costs more than the hop.
-    if (steps.length > 1 && voters > 3) return true;
-    return version !== undefined && this.#ports.clock.sinceMs(version.ms) < SHARED_MS;
   }
 
   /** Returns `undefined` if the member is avoided or too old for the call. */

@@ -143,6 +143,17 @@ describe.each([3, 5])('on %i nodes', (size) => {
   });
 });
 
+test('nodes that race for a new counter soon leave it to the coordinator', async () => {
+  const { site, nodes, voters } = await cluster(3);
+  const origins = [];
+  const count = async (first) => {
+    for (let at = first; at < first + 60; at++)
+      origins.push((await nodes[at % 3].core.jobs.run(counting())).entry.version.origin);
+  };
+  await site.result(Promise.all(times(12, count)));
+  expect([...new Set(origins.slice(120))]).toEqual([voters[0].id]);
+});
+
 test('two competing voters do not wait for a frozen third', async () => {
   const { site, world, voters } = await cluster(3);
   world.stall(voters[0], 5000);
