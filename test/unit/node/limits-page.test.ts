@@ -134,6 +134,9 @@ const LIMITS: readonly Row[] = [
   ['Unread cluster events', kib(MAX_BACKLOG_BYTES)],
   ['Prefixes watched in sessions', MAX_WATCHERS],
   ["All sessions' unread replies", budget('sessions')],
+];
+
+const BETWEEN_NODES: readonly Row[] = [
   ['Node id, enclave name', bytes(MAX_ID_BYTES)],
   ['Message id', bytes(MAX_MESSAGE_ID_BYTES)],
   ['Gossip message', mib(MAX_MESSAGE_BYTES)],
@@ -206,6 +209,7 @@ function patternOf(figures: readonly (number | string)[]): RegExp {
 
 describe.each([
   ['limits.md', LIMITS],
+  ['wire.md', BETWEEN_NODES],
   ['protocol.md', REMEMBERED],
 ])('docs/%s', (page, rows) => {
   const lines = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8').split('\n');
