@@ -1,13 +1,10 @@
 // Hands 20 tasks to three MCP agents and collects every result or error, while one agent and one node are killed.
 // It starts its own three nodes. The agents are scripts that make the tool calls a model would make.
-import { fork } from 'node:child_process';
-import { once } from 'node:events';
-import { createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { start, startCluster } from './local-cluster.mjs';
 
 const queue = 'roots';
 const [role, ...addresses] = process.argv.slice(2);
-const children = [];
 let requests = 0;
 
 /** Two calls per task: add it, and wait for its outcome. */
@@ -52,43 +49,12 @@ async function call(tool, args) {
   throw new AggregateError(errors, `${params.name} failed on every node`);
 }
 
-function start(file, args) {
-  // Ignore the REPRAM_* variables, which may describe a real cluster.
-  children.push(fork(new URL(file, import.meta.url), args, { env: {} }));
-  return children.at(-1);
-}
-
-async function freePorts(count) {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => server.address().port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
-}
-
-async function liveVoters(address) {
-  const response = await fetch(`http://${address}/v1/status`).catch(() => undefined);
-  return response?.ok ? (await response.json()).voters?.live : 0;
-}
-
-async function startCluster() {
-  const ports = await freePorts(3);
-  addresses.push(...ports.map((port) => `127.0.0.1:${port}`));
-  const flags = ['--network', 'private', '--host', '127.0.0.1', '--log-level', 'error', '--peers', addresses.join()];
-  const nodes = ports.map((port) => start('../dist/node/cli/main.js', [...flags, '--http-port', port]));
-  for (const node of nodes) node.on('exit', (code) => code && process.exit(code));
-  for (const address of addresses) while ((await liveVoters(address)) !== 3) await sleep(100);
-  return nodes;
-}
-
 if (role === 'agent') {
   await work();
 } else {
-  process.on('exit', () => {
-    for (const child of children) child.kill('SIGKILL');
-  });
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
-  const [node] = await startCluster();
+  const cluster = await startCluster();
+  const [node] = cluster.nodes;
+  addresses.push(...cluster.addresses);
   const agents = [1, 2, 3].map(() => start(import.meta.url, ['agent', ...addresses]));
   let taken = 0;
   for (const agent of agents) {
