@@ -8,7 +8,7 @@ import { addOperators } from './cluster/operator-commands.js';
 import type { StatusFlags } from './cluster/status.js';
 import type { HealthyFlags } from './healthy.js';
 import { SHELLS, type Shell } from './help/completion.js';
-import { CliOption } from './help/help.js';
+import { CliOption, commandNamed } from './help/help.js';
 import type { CliIo, Finish } from './io.js';
 import { addOmega } from './omega-commands.js';
 import { addNodeOptions, givenFlags, runStart, type StartFlags } from './start.js';
@@ -21,7 +21,7 @@ function refuseExtraWords(program: Command, words: readonly string[]): void {
   const [word] = words;
   if (word === undefined) return;
   const names = program.commands.map((command) => command.name());
-  const problem = names.includes(word)
+  const problem = commandNamed(program, word)
     ? `the command ${quoted(word)} must come before any flags`
     : `unknown command ${quoted(word)}${didYouMean(word, names)}`;
   throw new RepramError('BAD_USAGE', problem);
@@ -143,5 +143,5 @@ export function addCommands(program: Command, io: CliIo, finish: Finish): void {
 /** Rejects `help <unknown command>`. Commander would print the full help without mentioning the mistake. */
 export function refuseUnknownTopic(program: Command, [help, topic]: readonly string[]): void {
   if (help !== 'help' || topic === undefined || topic === 'help' || topic.startsWith('-')) return;
-  if (!program.commands.some((command) => command.name() === topic)) refuseExtraWords(program, [topic]);
+  if (commandNamed(program, topic) === undefined) refuseExtraWords(program, [topic]);
 }

@@ -3,7 +3,7 @@ import { withoutSecrets } from '../client/http-api.js';
 import { RepramError } from '../gossip/basics/error.js';
 import { VERSION } from '../node/version.js';
 import { EXIT, reportError } from './errors.js';
-import { nodeOptionsOf } from './help/help.js';
+import { commandNamed, nodeOptionsOf } from './help/help.js';
 import { HELP_LAYOUT } from './help/help-layout.js';
 import type { CliIo, Finish } from './io.js';
 import { columnsOf } from './terminal.js';
@@ -18,12 +18,12 @@ const WITH_VALUE = /^--(url|timeout)$/;
  * Moves client flags from before the command name to just after it, because Commander only looks there. If a flag is
  * repeated later on the line, the later value wins.
  */
-function commandFirst({ commands }: Command, args: readonly string[]): readonly string[] {
+function commandFirst(program: Command, args: readonly string[]): readonly string[] {
   let at = 0;
   for (let word = args[at]; word !== undefined && CLIENT_FLAG.test(word); word = args[at]) {
     at += WITH_VALUE.test(word) ? 2 : 1;
   }
-  const command = commands.find((known) => known.name() === args[at]);
+  const command = commandNamed(program, args[at]);
   if (command === undefined) return args;
   const hasSubcommand = command.commands.some((known) => known.name() === args[at + 1]);
   const end = at + (hasSubcommand ? 2 : 1);

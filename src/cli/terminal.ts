@@ -29,7 +29,9 @@ export function styled(style: Style, text: string): string {
   return `\u001b[${on}m${text}\u001b[${off}m`;
 }
 
-/** The states of nodes, clusters and tasks, and the event kinds that lead to them. Neutral states have no colour. */
+/**
+ * The states of nodes, clusters and operations, and the event kinds that lead to them. Neutral states have no colour.
+ */
 const STATES: readonly (readonly [Style, readonly string[]])[] = [
   ['green', ['alive', 'healthy', 'done', 'yes', 'joined', 'returned', 'cleared', 'healing-done']],
   ['yellow', ['suspect', 'silent', 'degraded', 'starting', 'running', 'recovery-started', 'healing-started']],

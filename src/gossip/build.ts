@@ -20,6 +20,9 @@ export function buildGossip(ports: GossipPorts, self: Self, options: Options, st
   const remembered = start.file?.former?.members.map(({ address }) => address) ?? [];
   const invited = requiresToken ? { tokens, exempt: [...peers, ...remembered] } : undefined;
   const gossip = new Gossip(ports, self, { ...options, invited }, start);
-  shareTokenUses(ports.clock, self.id, tokens, { tasks: gossip.tasks, tell: (task) => gossip.notices.tell(task) });
+  shareTokenUses(ports.clock, self.id, tokens, {
+    operations: gossip.operations,
+    tell: (operation) => gossip.notices.tell(operation),
+  });
   return gossip;
 }

@@ -2,9 +2,9 @@ import { type HostPort, sameHostPort } from './basics/address.js';
 import { Belonging, type BelongingStart } from './belonging/belonging.js';
 import { Membership, type MembershipOptions } from './membership/membership.js';
 import { Notices } from './membership/notices.js';
+import type { OperationBook } from './membership/operation-book.js';
 import type { PresenceCheck } from './membership/presence.js';
 import type { RoomTable } from './membership/room.js';
-import type { TaskBook } from './membership/task-book.js';
 import { instanceIn } from './peers/composer.js';
 import { JoinGate } from './peers/join-gate.js';
 import { evictionCause, isGone, isQuiet, type Member, type MemberEvent, mayBeProcessOf } from './peers/member.js';
@@ -119,9 +119,9 @@ export class Gossip {
   readonly writes: EventQueue<PutMessage>;
   readonly belonging: Belonging;
   readonly serving: Serving;
-  /** The tasks that operators have requested. */
-  readonly tasks: TaskBook;
-  /** Notifies members of tasks and removals. */
+  /** The operations that operators have requested. */
+  readonly operations: OperationBook;
+  /** Notifies members of operations and removals. */
   readonly notices: Notices;
   /** Checks whether a member is alive. */
   readonly presence: PresenceCheck;
@@ -146,11 +146,11 @@ export class Gossip {
     this.members = members;
     this.otherClusters = members.otherClusters;
     this.#membership = new Membership(ports, peers, options);
-    const { rooms, tasks } = this.#membership;
+    const { rooms, operations } = this.#membership;
     this.rooms = rooms;
     this.serving = peers.serving;
-    this.tasks = tasks;
-    this.notices = new Notices(ports.rng, peers, tasks, this.#membership.updateSender);
+    this.operations = operations;
+    this.notices = new Notices(ports.rng, peers, operations, this.#membership.updateSender);
     this.presence = this.#membership.presence;
     this.#sync = new TopologySync(ports, peers, this.#membership, options.syncIntervalMs);
     const belonging = new Belonging(ports, peers, options, start);
@@ -239,7 +239,7 @@ export class Gossip {
   async leave(): Promise<number> {
     const { self, composer } = this.#peers;
     self.leaving = true;
-    const goodbye = composer.leave(this.tasks.updatesOf(this.tasks.underWayAt(self.id)));
+    const goodbye = composer.leave(this.operations.updatesOf(this.operations.underWayAt(self.id)));
     const { taken } = await this.notices.toAll(goodbye);
     return taken;
   }

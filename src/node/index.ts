@@ -9,6 +9,8 @@ export type {
   ClusterGroupPlan,
   ClusterMigration,
   ClusterNode,
+  ClusterOperation,
+  ClusterOperationStep,
   ClusterTask,
   ClusterTaskStep,
   Joined,

@@ -2,7 +2,7 @@ import { listed } from '../gossip/basics/text.js';
 import type { Gossip } from '../gossip/gossip.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
 import type { HandOver } from '../gossip/replication/repair/hand-over.js';
-import type { TaskStep } from '../gossip/wire/message.js';
+import type { OperationStep } from '../gossip/wire/message.js';
 import type { Substrate } from '../tree/substrate/substrate.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import { counted } from './text.js';
@@ -19,10 +19,10 @@ export const STOP_STEPS = ['readiness', 'children', 'writes', 'data', 'goodbye']
 export type StopStepName = (typeof STOP_STEPS)[number];
 
 /** @param isLast true for the final step, after which the node only closes its connections */
-export type StepListener = (step: TaskStep, isLast: boolean) => void;
+export type StepListener = (step: OperationStep, isLast: boolean) => void;
 
 /** The outcome of a step. */
-export type StepEnd = Pick<TaskStep, 'state' | 'detail'>;
+export type StepEnd = Pick<OperationStep, 'state' | 'detail'>;
 
 /** The data that is lost when a node stops. */
 export interface LeftBehind {
@@ -216,8 +216,8 @@ export class NodeStop {
   readonly stopped: Promise<void>;
   readonly #run: (onStep: StepListener) => Promise<LeftBehind>;
   /** Finished steps, replayed to late listeners. Each step appears at most once. */
-  readonly #ended: (readonly [step: TaskStep, isLast: boolean])[] = [];
-  /** This list stays small: only a drain task adds a listener, and there is only one such task. */
+  readonly #ended: (readonly [step: OperationStep, isLast: boolean])[] = [];
+  /** This list stays small: only a drain operation adds a listener, and there is only one such operation. */
   readonly #listeners: StepListener[] = [];
   #resolveStopped: () => void = () => undefined;
   #stopping: Promise<void> | undefined;

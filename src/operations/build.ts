@@ -14,8 +14,8 @@ import { Migrations } from './migration/migrations.js';
 import type { MigrationParts } from './migration/parts.js';
 import type { MigrationMemory, Reached, Remembered } from './migration/record.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
+import { OperationRunner } from './operation-runner.js';
 import { ClusterOperations, type Operations } from './operations.js';
-import { TaskRunner } from './task-runner.js';
 
 export interface OperationsPorts extends Ports {
   readonly askNode: AskNode;
@@ -58,7 +58,7 @@ export interface ControlPlane {
 
 /** Builds the operations, and resumes a migration that a restart interrupted. */
 export function buildOperations(ports: OperationsPorts, layers: Layers, options: Options): ControlPlane {
-  const runner = new TaskRunner(layers.clock, layers.self.id, layers.gossip);
+  const runner = new OperationRunner(layers.clock, layers.self.id, layers.gossip);
   const parts = { ...ports, ...layers, ...options, runner };
   const operations = new ClusterOperations(parts);
   const invitations = new Invitations(parts);

@@ -1,6 +1,6 @@
 import type { HostPort } from '../gossip/basics/address.js';
 import type { Gossip } from '../gossip/gossip.js';
-import { MAX_TOKEN_TTL_MS } from '../gossip/membership/task-book.js';
+import { MAX_TOKEN_TTL_MS } from '../gossip/membership/operation-book.js';
 import { isAvailableFor } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';

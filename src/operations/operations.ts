@@ -15,13 +15,13 @@ import type { Self } from '../gossip/peers/self.js';
 import { newMember } from '../gossip/peers/transitions.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Log } from '../gossip/ports/ports.js';
-import type { NodeInfo, Task, TaskStep } from '../gossip/wire/message.js';
+import type { NodeInfo, Operation, OperationStep } from '../gossip/wire/message.js';
 import { type NodeFacts, standingOf, withVoters } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MIGRATION } from './migration/record.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
+import { type OperationRunner, operationIdOf, outcomeOf } from './operation-runner.js';
 import { ASK_MS, Removal } from './removal.js';
-import { outcomeOf, type TaskRunner, taskIdOf } from './task-runner.js';
 
 /** This node's view of one node in the cluster. */
 export interface NodeReport extends NodeFacts {
@@ -46,7 +46,7 @@ export interface NodeReport extends NodeFacts {
  *   overrides this.
  */
 export type RemovalAnswer =
-  | { readonly kind: 'accepted'; readonly task: Task }
+  | { readonly kind: 'accepted'; readonly operation: Operation }
   | { readonly kind: 'already-removed' | 'unknown' | 'self' | 'outside' }
   | { readonly kind: 'alive'; readonly detail: string }
   | BelowQuorum;
@@ -75,13 +75,13 @@ export interface Operations {
   nodes(): Promise<readonly NodeReport[]>;
   node(id: string): Promise<NodeReport | undefined>;
   remove(id: string, options: RemovalOptions): Promise<RemovalAnswer>;
-  /** Returns all known tasks in the cluster, most recently changed first. */
-  tasks(): readonly Task[];
-  task(id: string): Task | undefined;
-  /** Stops this node gracefully. Repeated calls return the same task. */
-  drain(): Task;
-  /** Resolves with the finished drain task, just before this node closes its connections. */
-  readonly drained: Promise<Task>;
+  /** Returns all known operations in the cluster, most recently changed first. */
+  all(): readonly Operation[];
+  get(id: string): Operation | undefined;
+  /** Stops this node gracefully. Repeated calls return the same operation. */
+  drain(): Operation;
+  /** Resolves with the finished drain operation, just before this node closes its connections. */
+  readonly drained: Promise<Operation>;
 }
 
 /** Timeout for the probes that check which members are up before a removal starts. */
@@ -92,26 +92,26 @@ export interface OperationsParts {
   readonly log: Log;
   readonly self: Self;
   readonly gossip: Gossip;
-  readonly runner: TaskRunner;
+  readonly runner: OperationRunner;
   readonly askNode: AskNode;
   /** Returns this node's own status, as `askNode` would. */
   readonly answer: () => NodeAnswer;
 }
 
 /** Stops this node gracefully and reports each step as it finishes. */
-export type Stop = (onStep: (step: TaskStep, isLast: boolean) => void) => void;
+export type Stop = (onStep: (step: OperationStep, isLast: boolean) => void) => void;
 
 /**
- * Implements the operator commands that list, remove and drain nodes. Removals and drains are tasks, which `TaskRunner`
- * replicates to all members. If the node running a task dies, the live member with the lowest id finishes the task or
- * records its outcome.
+ * Implements the operator commands that list, remove and drain nodes. Removals and drains are operations, which
+ * `OperationRunner` replicates to all members. If the node running an operation dies, the live member with the lowest
+ * id finishes the operation or records its outcome.
  */
 export class ClusterOperations implements Operations {
   readonly #parts: OperationsParts;
-  readonly #runner: TaskRunner;
+  readonly #runner: OperationRunner;
   #stop: Stop | undefined;
-  #resolveDrained: (task: Task) => void = () => undefined;
-  readonly drained: Promise<Task> = new Promise((resolve) => {
+  #resolveDrained: (operation: Operation) => void = () => undefined;
+  readonly drained: Promise<Operation> = new Promise((resolve) => {
     this.#resolveDrained = resolve;
   });
 
@@ -119,7 +119,7 @@ export class ClusterOperations implements Operations {
     this.#parts = parts;
     this.#runner = parts.runner;
     parts.gossip.members.subscribe((event) => this.#memberChanged(event));
-    parts.gossip.tasks.changes.subscribe((task) => this.#taskChanged(task));
+    parts.gossip.operations.changes.subscribe((operation) => this.#operationChanged(operation));
   }
 
   /** Sets the stop function, which isn't available until the whole node has been assembled. */
@@ -151,7 +151,7 @@ export class ClusterOperations implements Operations {
 
   async remove(id: string, options: RemovalOptions): Promise<RemovalAnswer> {
     const answer = await this.#remove(id, options);
-    if (answer.kind === 'accepted') await this.#parts.gossip.notices.share(answer.task);
+    if (answer.kind === 'accepted') await this.#parts.gossip.notices.share(answer.operation);
     return answer;
   }
 
@@ -159,8 +159,8 @@ export class ClusterOperations implements Operations {
     const { self, gossip } = this.#parts;
     if (id === self.id) return { kind: 'self' };
     if (gossip.serving.removal !== undefined) return { kind: 'outside' };
-    const known = gossip.tasks.get(taskIdOf('remove', id));
-    if (known?.state === 'running') return { kind: 'accepted', task: known };
+    const known = gossip.operations.get(operationIdOf('remove', id));
+    if (known?.state === 'running') return { kind: 'accepted', operation: known };
     const { members } = gossip;
     const isKnown = members.get(id) !== undefined || members.tombstones.get(id) !== undefined;
     const lost = isKnown ? [] : await this.#lost();
@@ -174,35 +174,35 @@ export class ClusterOperations implements Operations {
     return objection ?? this.#beginRemoval(id, force, finding, member);
   }
 
-  tasks(): readonly Task[] {
-    return this.#parts.gossip.tasks.all();
+  all(): readonly Operation[] {
+    return this.#parts.gossip.operations.all();
   }
 
-  task(id: string): Task | undefined {
-    return this.#parts.gossip.tasks.get(id);
+  get(id: string): Operation | undefined {
+    return this.#parts.gossip.operations.get(id);
   }
 
   /** @param why the reason, if the node is stopping on its own rather than on request */
-  drain(why?: string): Task {
+  drain(why?: string): Operation {
     const { self, clock, gossip } = this.#parts;
     const id = this.#drainId;
-    const known = gossip.tasks.get(id);
+    const known = gossip.operations.get(id);
     if (known !== undefined) return known;
     const nowMs = clock.clusterMs();
-    const steps: TaskStep[] = why === undefined ? [] : [{ name: 'step-down', state: 'done', detail: why }];
+    const steps: OperationStep[] = why === undefined ? [] : [{ name: 'step-down', state: 'done', detail: why }];
     const blank = { id, kind: 'drain', target: self.id, by: self.id, state: 'running', steps } as const;
-    const task = this.#runner.note({ ...blank, revision: 0, beganMs: nowMs, changedMs: nowMs }, steps);
+    const operation = this.#runner.note({ ...blank, revision: 0, beganMs: nowMs, changedMs: nowMs }, steps);
     this.#stop?.((step, isLast) => {
       steps.push(step);
-      const told = this.#runner.note(task, [...steps], isLast ? outcomeOf(steps) : 'running');
+      const told = this.#runner.note(operation, [...steps], isLast ? outcomeOf(steps) : 'running');
       if (isLast) this.#resolveDrained(told);
     });
-    return task;
+    return operation;
   }
 
   get #drainId(): string {
     const { id, instance } = this.#parts.self;
-    return taskIdOf('drain', `${id} ${instance}`);
+    return operationIdOf('drain', `${id} ${instance}`);
   }
 
   async #objection(
@@ -238,64 +238,64 @@ export class ClusterOperations implements Operations {
   }
 
   #beginRemoval(target: string, isForced: boolean, finding?: PresenceFinding, member?: Member): RemovalAnswer {
-    const parts = { ...this.#parts, endTasksOf: (id: string) => this.#endTasksOf(id) };
-    const id = taskIdOf('remove', target);
+    const parts = { ...this.#parts, endOperationsOf: (id: string) => this.#endOperationsOf(id) };
+    const id = operationIdOf('remove', target);
     this.#parts.log.info('removing a node', { peer: target, task: id, forced: isForced });
     const { steps } = new Removal(parts, target, isForced, finding, member);
-    return { kind: 'accepted', task: this.#runner.begin({ id, kind: 'remove', target }, steps) };
+    return { kind: 'accepted', operation: this.#runner.begin({ id, kind: 'remove', target }, steps) };
   }
 
-  /** Takes over or closes the running tasks of a node that is gone. Returns how many there were. */
-  #endTasksOf(nodeId: string): number {
-    const running = this.#parts.gossip.tasks.underWayAt(nodeId);
-    for (const task of running) this.#inherit(task);
+  /** Takes over or closes the running operations of a node that is gone. Returns how many there were. */
+  #endOperationsOf(nodeId: string): number {
+    const running = this.#parts.gossip.operations.underWayAt(nodeId);
+    for (const operation of running) this.#inherit(operation);
     return running.length;
   }
 
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
     const isAnother = (kind === 'restarted' || kind === 'returned') && isAnotherProcess(event);
-    if ((kind === 'evicted' || isGone(member) || isAnother) && this.#isHeir) this.#endTasksOf(member.id);
+    if ((kind === 'evicted' || isGone(member) || isAnother) && this.#isHeir) this.#endOperationsOf(member.id);
   }
 
   /**
-   * Takes over a running task if its node is no longer running it. This happens if that node has died, or if this node
-   * started the task before a restart.
+   * Takes over a running operation if its node is no longer running it. This happens if that node has died, or if this
+   * node started the operation before a restart.
    */
-  #taskChanged(task: Task): void {
+  #operationChanged(operation: Operation): void {
     const { self, gossip } = this.#parts;
-    if (task.state !== 'running' || this.#runner.isRunning(task.id)) return;
-    const by = gossip.members.get(task.by);
-    const isOwn = task.by === self.id && task.id !== this.#drainId;
+    if (operation.state !== 'running' || this.#runner.isRunning(operation.id)) return;
+    const by = gossip.members.get(operation.by);
+    const isOwn = operation.by === self.id && operation.id !== this.#drainId;
     const isOrphan = isOwn || (by !== undefined && !isLive(by) && this.#isHeir);
-    if (isOrphan) this.#inherit(task);
+    if (isOrphan) this.#inherit(operation);
   }
 
   /**
-   * Takes over a task whose node is gone. Any node can finish a removal, and a healing pause simply stays in effect.
-   * Other tasks are marked as ended.
+   * Takes over an operation whose node is gone. Any node can finish a removal, and a healing pause simply stays in
+   * effect. Other operations are marked as ended.
    */
-  #inherit(task: Task): void {
-    if (task.kind === PAUSE || this.#runner.repeatEnd(task)) return;
+  #inherit(operation: Operation): void {
+    if (operation.kind === PAUSE || this.#runner.repeatEnd(operation)) return;
     const { log, gossip } = this.#parts;
     // A migration's target resumes the migration after a restart, unless the target was removed.
-    const mayReturn = task.by !== this.#parts.self.id && gossip.members.tombstones.get(task.by) === undefined;
-    if (task.kind === MIGRATION && mayReturn) return;
-    log.info('taking over a task', { task: task.id, from: task.by });
-    if (task.kind === 'remove') {
-      const isForced = gossip.members.tombstones.get(task.target) !== undefined;
-      this.#beginRemoval(task.target, isForced);
+    const mayReturn = operation.by !== this.#parts.self.id && gossip.members.tombstones.get(operation.by) === undefined;
+    if (operation.kind === MIGRATION && mayReturn) return;
+    log.info('taking over an operation', { task: operation.id, from: operation.by });
+    if (operation.kind === 'remove') {
+      const isForced = gossip.members.tombstones.get(operation.target) !== undefined;
+      this.#beginRemoval(operation.target, isForced);
       return;
     }
-    const hasLeft = task.kind === 'drain' && gossip.members.get(task.by)?.saidGoodbye === true;
-    const end: TaskStep = hasLeft
+    const hasLeft = operation.kind === 'drain' && gossip.members.get(operation.by)?.saidGoodbye === true;
+    const end: OperationStep = hasLeft
       ? { name: 'end', state: 'done', detail: 'the node left gracefully' }
-      : { name: 'end', state: 'failed', detail: 'the node running this task stopped before it finished' };
-    const steps = [...task.steps, end];
-    this.#runner.note(task, steps, outcomeOf(steps));
+      : { name: 'end', state: 'failed', detail: 'the node running this operation stopped before it finished' };
+    const steps = [...operation.steps, end];
+    this.#runner.note(operation, steps, outcomeOf(steps));
   }
 
-  /** Whether this node is the live node with the lowest id, which makes it responsible for orphaned tasks. */
+  /** Whether this node is the live node with the lowest id, which makes it responsible for orphaned operations. */
   get #isHeir(): boolean {
     const { self, gossip } = this.#parts;
     if (gossip.serving.removal !== undefined) return false;

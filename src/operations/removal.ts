@@ -4,7 +4,7 @@ import type { PresenceFinding } from '../gossip/membership/presence.js';
 import { type Member, supports } from '../gossip/peers/member.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
-import type { RunnableStep, StepResult } from './task-runner.js';
+import type { RunnableStep, StepResult } from './operation-runner.js';
 
 /** Timeout for checking whether the node is up. */
 const CONFIRM_MS = 2500;
@@ -20,8 +20,8 @@ export interface RemovalParts {
   readonly clock: Clock;
   readonly gossip: Gossip;
   readonly askNode: AskNode;
-  /** Takes over or closes the running tasks of a node that is gone. Returns how many there were. */
-  readonly endTasksOf: (nodeId: string) => number;
+  /** Takes over or closes the running operations of a node that is gone. Returns how many there were. */
+  readonly endOperationsOf: (nodeId: string) => number;
 }
 
 /** The steps that remove a node from the cluster. Every step is idempotent, so this node or another can repeat it. */
@@ -139,8 +139,8 @@ export class Removal {
 
   /** Waits for the removed node's attached nodes to find a new parent, which they do on their own. */
   async #orphans(): Promise<StepResult> {
-    const tasks = this.#parts.endTasksOf(this.#id);
-    const ended = tasks === 0 ? '' : `; closed or took over ${tasks} of its tasks`;
+    const operations = this.#parts.endOperationsOf(this.#id);
+    const ended = operations === 0 ? '' : `; closed or took over ${operations} of its operations`;
     if (this.#children.length === 0) {
       return { state: 'done', detail: `any attached nodes will reattach automatically${ended}` };
     }

@@ -1,6 +1,6 @@
 import { formatHostPort, sameHostPort } from '../gossip/basics/address.js';
 import { RETURN_MS } from '../gossip/belonging/belonging.js';
-import type { Task } from '../gossip/wire/message.js';
+import type { Operation } from '../gossip/wire/message.js';
 import { votersFor } from '../gossip/wire/voter-list.js';
 import { assess } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
@@ -15,11 +15,15 @@ export interface NextAnswer {
 
 /**
  * Decides whether a rolling update may stop the next node. That is safe if the cluster is healthy, every node answers,
- * knows all the others and has room for the data, every voter can vote, and no task is running.
+ * knows all the others and has room for the data, every voter can vote, and no operation is running.
  *
  * @param nodes all nodes known to the reporting node, including itself
  */
-export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[], replication: number): NextAnswer {
+export function nextNode(
+  nodes: readonly NodeReport[],
+  operations: readonly Operation[],
+  replication: number,
+): NextAnswer {
   // Full storage must not block the update, because raising the limit takes a restart.
   // Single blocked keys don't either, because a restarted node learns which they are.
   const facts = nodes.map((node) => {
@@ -39,7 +43,7 @@ export function nextNode(nodes: readonly NodeReport[], tasks: readonly Task[], r
   const objection =
     firstOf(nodes, (node) => absence(node, nodes)) ??
     firstOf(here, (node) => fault(node, here)) ??
-    taskObjection(tasks) ??
+    operationObjection(operations) ??
     firstOf(here, (node) => votersObjection(node, here));
   if (objection !== undefined) return { ok: false, detail: objection };
   const [only] = here;
@@ -110,7 +114,7 @@ function votersObjection({ id, enclave, answer }: NodeReport, here: readonly Nod
   return awaited && `${awaited.id} cannot vote on conditional writes yet`;
 }
 
-function taskObjection(tasks: readonly Task[]): string | undefined {
-  const running = tasks.find(({ state, kind }) => state === 'running' && kind !== PAUSE);
-  return running && `task ${running.id} is still running`;
+function operationObjection(operations: readonly Operation[]): string | undefined {
+  const running = operations.find(({ state, kind }) => state === 'running' && kind !== PAUSE);
+  return running && `operation ${running.id} is still running`;
 }

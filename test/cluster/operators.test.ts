@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { afterEach, expect, test } from 'vitest';
 import { CLI, type NodeProcess } from '../../scripts/lib/node-process.js';
-import type { ClusterTask } from '../../src/node/api-client/answers.js';
+import type { ClusterOperation } from '../../src/node/api-client/answers.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 let cluster: ProcessCluster;
@@ -29,10 +29,10 @@ async function removePaused(asked: NodeProcess, paused: NodeProcess): Promise<Ou
   const removal = command('nodes', 'rm', paused.id, '--yes', '--url', asked.url).finally(() => {
     hasExited = true;
   });
-  const tasks = async () => (await asked.json<{ tasks: ClusterTask[] }>('/v1/cluster/tasks')).tasks;
-  await expect.poll(async () => hasExited || (await tasks()).length > 0).toBe(true);
+  const operations = async () => (await asked.json<{ tasks: ClusterOperation[] }>('/v1/cluster/tasks')).tasks;
+  await expect.poll(async () => hasExited || (await operations()).length > 0).toBe(true);
   if (!hasExited) {
-    expect(await tasks()).toMatchObject([{ kind: 'remove', target: paused.id, state: 'running' }]);
+    expect(await operations()).toMatchObject([{ kind: 'remove', target: paused.id, state: 'running' }]);
     paused.signal('SIGCONT');
   }
   return removal;

@@ -25,9 +25,9 @@ test('a dead node can be removed through a node that never saw it alive', async 
   const late = await nodes.substrate('late', [a]);
   const listed = await clientOf(late).nodes();
   expect(listed.map(({ id, state }) => `${id} ${state}`)).toEqual(['late alive', 'a alive', `${peer.id} dead`]);
-  const task = await clientOf(late).removeNode(peer.id);
-  if (task === 'already-removed') throw new Error('the node was already removed');
-  await expect.poll(async () => (await clientOf(a).task(task.id))?.state).toBe('done');
+  const operation = await clientOf(late).removeNode(peer.id);
+  if (operation === 'already-removed') throw new Error('the node was already removed');
+  await expect.poll(async () => (await clientOf(a).operation(operation.id))?.state).toBe('done');
   expect(await clientOf(a).removeNode(peer.id)).toBe('already-removed');
   expect(await metric(a.port, 'repram_quorum_basis')).toBe(2);
 });

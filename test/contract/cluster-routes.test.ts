@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ApiClient } from '../../src/node/api-client/api-client.js';
 import { createHttpRequest } from '../../src/node/api-client/http.js';
 import type { RemovalAnswer } from '../../src/operations/operations.js';
-import { report, task } from '../support/scripted-operations.js';
+import { operation, report } from '../support/scripted-operations.js';
 import { ask, json, metric } from './support/ask.js';
 import { expectBaseHeaders } from './support/base-headers.js';
 import { type ScriptedNode, startScriptedNode } from './support/scripted-node.js';
@@ -56,7 +56,7 @@ describe('nodes', () => {
 
   test.each(ODD_IDS)('can be addressed by the id %s', async (id) => {
     node.operations.reports = [report(id)];
-    node.operations.removal = { kind: 'accepted', task: task(id) };
+    node.operations.removal = { kind: 'accepted', operation: operation(id) };
     expect(await clientOf(node).node(id)).toMatchObject({ id });
     expect(await clientOf(node).removeNode(id, { force: true })).toMatchObject({ id });
     expect(node.operations.asked).toEqual([`remove ${id} by force`]);
@@ -97,9 +97,9 @@ describe('removing a node', () => {
     else await expect(called).rejects.toMatchObject({ code: 'REQUEST_FAILED', meta: { status } });
   });
 
-  test('returns the task and its location', async () => {
-    node.operations.removal = { kind: 'accepted', task: task('t/1') };
-    node.operations.known = [task('t/1')];
+  test('returns the operation and its location', async () => {
+    node.operations.removal = { kind: 'accepted', operation: operation('t/1') };
+    node.operations.known = [operation('t/1')];
     const answer = await askLocally(node.port, 'DELETE', '/v1/cluster/nodes/b?force=false');
     expect(answer).toMatchObject({ status: 202, headers: { location: '/v1/cluster/tasks/t%2F1' } });
     expect(json(answer)).toMatchObject({ id: 't/1', kind: 'remove', target: 'b', by: 'a', state: 'running' });
@@ -114,12 +114,12 @@ describe('removing a node', () => {
   });
 });
 
-describe('tasks', () => {
+describe('operations', () => {
   test('include their steps and wall-clock times', async () => {
     const [beganMs, changedMs] = [Date.now() - 5000, Date.now() - 1000];
     const steps = [{ name: 'tell', state: 'done' as const, detail: 'all of 3 know' }];
-    node.operations.known = [task('t', { state: 'done', steps, beganMs, changedMs })];
-    const [known] = await clientOf(node).tasks();
+    node.operations.known = [operation('t', { state: 'done', steps, beganMs, changedMs })];
+    const [known] = await clientOf(node).operations();
     expect(known).toEqual({
       ...{ id: 't', kind: 'remove', target: 'b', by: 'a', state: 'done', steps },
       ...{ began_at: expect.any(String), changed_at: expect.any(String) },
@@ -127,8 +127,8 @@ describe('tasks', () => {
     // The cluster clock has millisecond resolution.
     expect(Math.abs(Date.parse(known?.began_at ?? '') - beganMs)).toBeLessThan(100);
     expect(Math.abs(Date.parse(known?.changed_at ?? '') - changedMs)).toBeLessThan(100);
-    expect(await clientOf(node).task('t')).toEqual(known);
-    expect(await clientOf(node).task('other')).toBeUndefined();
+    expect(await clientOf(node).operation('t')).toEqual(known);
+    expect(await clientOf(node).operation('other')).toBeUndefined();
   });
 
   test('can be queried while the node drains and rejects other requests', async () => {

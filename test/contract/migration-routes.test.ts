@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ApiClient } from '../../src/node/api-client/api-client.js';
 import { createHttpRequest } from '../../src/node/api-client/http.js';
-import { moveTask } from '../support/scripted-migrations.js';
+import { moveOperation } from '../support/scripted-migrations.js';
 import { ask, json } from './support/ask.js';
 import { type ScriptedNode, startScriptedNode } from './support/scripted-node.js';
 
@@ -18,7 +18,7 @@ let node: ScriptedNode;
 let client: ApiClient;
 beforeEach(async () => {
   node = await startScriptedNode();
-  node.migrations.known = [moveTask('move-1', { steps: STEPS })];
+  node.migrations.known = [moveOperation('move-1', { steps: STEPS })];
   client = new ApiClient({ request: createHttpRequest() }, { url: `127.0.0.1:${node.port}`, timeoutMs: 10_000 });
 });
 afterEach(() => node.stop());
@@ -37,13 +37,13 @@ test('migrations report their progress', async () => {
   expect(json(await askLocally('GET', `${PATH}/move-1`))).toEqual({ ...MIGRATION, ...times });
   expect(await client.migrations()).toMatchObject([MIGRATION]);
   expect(await client.migration('move-1')).toMatchObject(MIGRATION);
-  node.migrations.known = [moveTask('move-2')];
+  node.migrations.known = [moveOperation('move-2')];
   expect(await client.migration('move-2')).toMatchObject({ phase: 'AddLearner', progress: null, steps: [] });
   expect(await client.migration('move-1')).toBeUndefined();
 });
 
 test('an accepted migration returns 202 and its location', async () => {
-  node.migrations.answer = { kind: 'accepted', task: moveTask('move 3') };
+  node.migrations.answer = { kind: 'accepted', operation: moveOperation('move 3') };
   const answer = await askLocally('POST', PATH, JSON.stringify(WISH));
   expect(answer).toMatchObject({ status: 202, headers: { location: `${PATH}/move%203` } });
   expect(json(answer)).toMatchObject({ id: 'move 3', ...WISH, phase: 'AddLearner', state: 'running' });
@@ -107,7 +107,7 @@ test('cancels a migration, or explains why it cannot', async () => {
   expect(await answers()).toEqual([504, expect.stringContaining('The migration target "c" is not responding')]);
   node.migrations.cancelled = 'too-late';
   expect(await answers()).toEqual([409, expect.stringContaining('it has already reached the cutover')]);
-  node.migrations.known = [moveTask('move-1', { state: 'done' })];
+  node.migrations.known = [moveOperation('move-1', { state: 'done' })];
   expect(await answers()).toEqual([409, 'Cannot cancel the migration: it has already finished (done)']);
   node.migrations.known = [];
   expect(await answers()).toEqual([404, 'Migration "move-1" not found']);

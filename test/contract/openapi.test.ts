@@ -16,8 +16,8 @@ import { Invitations } from '../../src/operations/invitations.js';
 import type { RemovalAnswer } from '../../src/operations/operations.js';
 import { DAY_S, KEYS, signedLine } from '../support/root-lists.js';
 import { groupReport } from '../support/scripted-groups.js';
-import { moveTask } from '../support/scripted-migrations.js';
-import { report, task } from '../support/scripted-operations.js';
+import { moveOperation } from '../support/scripted-migrations.js';
+import { operation as clusterOperation, report } from '../support/scripted-operations.js';
 import { ask, json, metric } from './support/ask.js';
 import { DescribedApi, type Given } from './support/described-api.js';
 import { EventReader } from './support/event-reader.js';
@@ -311,10 +311,10 @@ describe('responses match the description for', () => {
     expect(json(await merge(right, 200))).toEqual({ status: 'same_cluster', cluster_id: theirs, complete: true });
   });
 
-  test('every outcome of removals, joins, groups, tasks and migrations', async () => {
+  test('every outcome of removals, joins, groups, operations and migrations', async () => {
     const { port, operations, groups, migrations } = scripted;
     const removals: readonly (readonly [RemovalAnswer, number])[] = [
-      [{ kind: 'accepted', task: task('t') }, 202],
+      [{ kind: 'accepted', operation: clusterOperation('t') }, 202],
       [{ kind: 'already-removed' }, 200],
       [{ kind: 'alive', detail: 'it answers' }, 409],
       [{ kind: 'outside' }, 503],
@@ -324,7 +324,7 @@ describe('responses match the description for', () => {
       await api.call(port, 'removeNode', status, { with: { force: 'true' } });
     }
     await api.call(port, 'drainNode', 202);
-    operations.known = [task('t', { steps: [{ name: 'ask', state: 'done', detail: 'it is silent' }] })];
+    operations.known = [clusterOperation('t', { steps: [{ name: 'ask', state: 'done', detail: 'it is silent' }] })];
     await api.call(port, 'getTask', 200, { with: { id: 't' } });
     operations.reports = [report('b', { state: 'dead', incarnation: 7, silentMs: 1500 })];
     await api.call(port, 'listNodes', 200);
@@ -338,10 +338,10 @@ describe('responses match the description for', () => {
     for (const id of ['listGroups', 'getGroup', 'getGroupPlan', 'pauseGroup', 'resumeGroup'])
       await api.call(port, id, 200);
 
-    const move = moveTask('m');
+    const move = moveOperation('m');
     const beginnings = [
       [{ kind: 'possible' }, 200],
-      [{ kind: 'accepted', task: move }, 202],
+      [{ kind: 'accepted', operation: move }, 202],
       [{ kind: 'refused', reason: 'it is dead' }, 409],
       [{ kind: 'no-answer', reason: 'it is silent' }, 504],
     ] as const;

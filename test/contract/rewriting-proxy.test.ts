@@ -99,7 +99,7 @@ test.each<[string, NonNullable<Habits['retag']>]>([
 
 test("a proxy's 404 is no answer, even if the health check reaches a node", async () => {
   const { api } = await proxy({ rewrite: (path) => (['/v1/health', '/readyz'].includes(path) ? path : undefined) });
-  const calls = [api.get('k'), api.get('a//b'), api.node('n'), api.task('t'), api.next()];
+  const calls = [api.get('k'), api.get('a//b'), api.node('n'), api.operation('t'), api.next()];
   await Promise.all(calls.map((call) => expect(call).rejects.toThrow(/returned 404 \(a proxy may have answered/)));
 });
 

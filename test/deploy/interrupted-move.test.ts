@@ -19,7 +19,7 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-const taskAt = async (node) => (await node.json('/v1/cluster/tasks')).tasks.find(({ kind }) => kind === 'move');
+const operationAt = async (node) => (await node.json('/v1/cluster/tasks')).tasks.find(({ kind }) => kind === 'move');
 
 test('a migration target that is killed resumes the migration after a restart', async () => {
   await cluster.start(3, (number) => ({ REPRAM_DATA_DIR: join(directory, `${number}`) }));
@@ -46,7 +46,7 @@ test('a migration target that is killed resumes the migration after a restart', 
   expect(JSON.parse(await readFile(join(directory, 'target', 'move.json'), 'utf8')).move.phase).toBe('CatchUp');
   await target.start({ command });
   expect(await source.exited()).toBe(0);
-  await eventually(async () => (await taskAt(first))?.state === 'done', 'the migration to finish');
+  await eventually(async () => (await operationAt(first))?.state === 'done', 'the migration to finish');
   expect((await target.get('k'))?.toString()).toBe('value');
   await cluster.complete(cluster.nodes.filter((node) => node !== source));
 });

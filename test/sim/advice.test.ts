@@ -81,8 +81,8 @@ class OperatedSite extends Site {
       if (now === undefined || !isMissing(now)) continue;
       const answer = await this.result(operations.remove(id, { force: command.endsWith('--force') }));
       if (answer.kind !== 'accepted') throw new Error(`"${command}" was refused: ${answer.kind}`);
-      await this.world.runUntil(() => operations.task(answer.task.id)?.state !== 'running', 60_000);
-      expect(operations.task(answer.task.id)).toMatchObject({ state: 'done' });
+      await this.world.runUntil(() => operations.get(answer.operation.id)?.state !== 'running', 60_000);
+      expect(operations.get(answer.operation.id)).toMatchObject({ state: 'done' });
     }
     await this.run(15);
   }

@@ -52,7 +52,7 @@ describe('a healing pause', () => {
     await world.run(30 * SECOND_MS);
     expect(managers.starts).toEqual([]);
     for (const { core } of [first, second, late]) {
-      const ages = core.operations.tasks().map(({ changedMs }) => core.clock.sinceMs(changedMs));
+      const ages = core.operations.all().map(({ changedMs }) => core.clock.sinceMs(changedMs));
       expect(ages).toEqual([about(world.elapsedMs - pausedMs)]);
     }
     void late.core.groups.resume('managers');
@@ -60,16 +60,16 @@ describe('a healing pause', () => {
   });
 });
 
-test('a running task keeps its start time when cluster time jumps', async () => {
+test('a running operation keeps its start time when cluster time jumps', async () => {
   const [first, second, third] = await clusterOf([0, 0, 0]);
   world.stall(third, MINUTE_MS);
   const askedMs = world.elapsedMs;
   void first.core.operations.remove(third.id, { force: false });
-  await world.runUntil(() => first.core.operations.tasks().length > 0, 10 * SECOND_MS);
+  await world.runUntil(() => first.core.operations.all().length > 0, 10 * SECOND_MS);
   first.core.clock.follow({ ms: first.core.clock.clusterMs() + 2 * DAY_MS, logical: 0 });
   await world.run(30 * SECOND_MS);
   for (const { core } of [first, second]) {
-    const [{ state, beganMs }] = core.operations.tasks();
+    const [{ state, beganMs }] = core.operations.all();
     expect(state).toBe('done');
     expect(core.clock.sinceMs(beganMs)).toBeLessThanOrEqual(world.elapsedMs - askedMs);
   }

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Task } from '../../src/gossip/wire/message.js';
+import type { Operation } from '../../src/gossip/wire/message.js';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import type { SimNode } from './world/node.js';
 import { startMany, World } from './world/world.js';
@@ -17,27 +17,27 @@ async function write(node: SimNode, prefix = 'k'): Promise<void> {
   await world.run(6 * SECOND_MS);
 }
 
-/** Drains a node and returns the last state of its drain task. */
-async function drain(node: SimNode): Promise<Task> {
+/** Drains a node and returns the last state of its drain operation. */
+async function drain(node: SimNode): Promise<Operation> {
   node.process.input(() => void node.core.operations.drain());
   expect(await world.runUntil(() => node.process.hasEnded, 12 * SECOND_MS)).toBe(true);
   return node.core.operations.drained;
 }
 
 const held = (node: SimNode, prefix = 'k'): number => node.core.store.keys({ prefix: `${prefix}/` }).keys.length;
-const stateOf = ({ state, steps }: Task) => [state, steps.find(({ name }) => name === 'data')?.state];
-const dataOf = ({ steps }: Task) => steps.find(({ name }) => name === 'data')?.detail;
+const stateOf = ({ state, steps }: Operation) => [state, steps.find(({ name }) => name === 'data')?.state];
+const dataOf = ({ steps }: Operation) => steps.find(({ name }) => name === 'data')?.detail;
 
-describe('a drain task', () => {
+describe('a drain operation', () => {
   test('succeeds if the other nodes have every value, including those written during the drain', async () => {
     const [a, b, c] = (await startMany(world, 3)) as [SimNode, SimNode, SimNode];
     await write(a);
     for (let i = 0; i < VALUES; i++) world.clients.put(a, `late/${i}`, 600);
-    const task = drain(a);
-    expect(stateOf(await task)).toEqual(['done', 'done']);
+    const operation = drain(a);
+    expect(stateOf(await operation)).toEqual(['done', 'done']);
     await world.run(2 * SECOND_MS);
     for (const node of [b, c]) {
-      expect(stateOf(node.core.operations.tasks()[0] as Task)).toEqual(['done', 'done']);
+      expect(stateOf(node.core.operations.all()[0] as Operation)).toEqual(['done', 'done']);
       expect([held(node), held(node, 'late')]).toEqual([VALUES, VALUES]);
     }
     expect(a.leftBehind).toBe(0);
@@ -54,9 +54,9 @@ describe('a drain task', () => {
   test('fails if the only other node is full, and both nodes report the failure', async () => {
     const [a, b] = await two({ maxStorageBytes: 1 });
     await write(a);
-    const task = await drain(a);
+    const operation = await drain(a);
     await world.run(2 * SECOND_MS);
-    for (const told of [task, b.core.operations.tasks()[0] as Task]) {
+    for (const told of [operation, b.core.operations.all()[0] as Operation]) {
       expect([stateOf(told), dataOf(told)]).toEqual([
         ['failed', 'failed'],
         `${VALUES} values not confirmed on any other node`,
@@ -116,8 +116,8 @@ describe('a drain task', () => {
   test('fails on at least one node if both nodes drain at the same time', async () => {
     const [a, b] = await two();
     await write(a);
-    const tasks = await Promise.all([drain(a), drain(b)]);
-    expect(tasks.map(stateOf)).toContainEqual(['failed', 'failed']);
+    const operations = await Promise.all([drain(a), drain(b)]);
+    expect(operations.map(stateOf)).toContainEqual(['failed', 'failed']);
   });
 
   test('succeeds while an attached node keeps writing, and loses no acknowledged value', async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { MAX_TASKS } from '../../src/gossip/membership/task-book.js';
+import { MAX_OPERATIONS } from '../../src/gossip/membership/operation-book.js';
 import type { ManagerOrder, ProvisionerAnswer } from '../../src/operations/healing/provisioner.js';
 import { SimManagers } from './world/managers.js';
 import type { SimNode } from './world/node.js';
@@ -68,8 +68,8 @@ async function healing({ delaysMs, namesMachines, isFirstBroken, ignoresStart }:
   world.kill(nodes[2]);
   const idle = (): readonly Machine[] => cloud.machines.filter(({ node }) => node?.process.hasEnded ?? true);
   const outcome = () => ({ isComplete: managers.isComplete, killed: cloud.killed, idle: idle().length });
-  const destroyTasks = () => nodes[1].core.operations.tasks().filter(({ kind }) => kind === 'destroy');
-  return { world, managers, nodes, cloud, outcome, destroyTasks };
+  const destroyOperations = () => nodes[1].core.operations.all().filter(({ kind }) => kind === 'destroy');
+  return { world, managers, nodes, cloud, outcome, destroyOperations };
 }
 
 const CLEAN = { isComplete: true, killed: 0, idle: 0 };
@@ -86,12 +86,12 @@ describe.each([
     expect(cloud).toMatchObject({ starts: 1, destroys: delays.length - 1 });
   });
 
-  test('is not destroyed if its machines share the start id, and a task names each surplus manager', async () => {
-    const { world, cloud, outcome, destroyTasks } = await healing({ delaysMs: [delays] });
+  test('is not destroyed if its machines share the start id, and an operation names each surplus manager', async () => {
+    const { world, cloud, outcome, destroyOperations } = await healing({ delaysMs: [delays] });
     await world.run(4 * TIMEOUT_MS);
     expect(outcome()).toEqual({ ...CLEAN, idle: delays.length - 1 });
     expect(cloud).toMatchObject({ starts: 1, destroys: 0 });
-    const told = destroyTasks().map(({ state, steps }) => [state, steps[0]?.detail]);
+    const told = destroyOperations().map(({ state, steps }) => [state, steps[0]?.detail]);
     expect(told).toEqual(delays.slice(1).map(() => ['failed', expect.stringMatching(/machine of L3\.\d+ by hand/)]));
   });
 });
@@ -151,13 +151,13 @@ describe('a destroy that fails', () => {
   };
 
   test('is retried less and less often, until it succeeds', async () => {
-    const { world, cloud, outcome, destroyTasks } = await failing();
+    const { world, cloud, outcome, destroyOperations } = await failing();
     await world.run(4 * TIMEOUT_MS);
     expect(cloud.destroys).toBe(4);
     cloud.canDestroy = true;
     await world.run(2 * TIMEOUT_MS);
     expect(outcome()).toEqual(CLEAN);
-    expect(destroyTasks().map(({ state }) => state)).toEqual(['done']);
+    expect(destroyOperations().map(({ state }) => state)).toEqual(['done']);
   });
 
   test('is finished by another manager if its manager dies', async () => {
@@ -186,7 +186,7 @@ describe('a manager that is only cut off', () => {
     const [first, second] = nodes;
     const join = (id?: string) => managers.startOne(3, [first.address], id);
     await world.runUntil(() => cloud.starts === 1, TIMEOUT_MS);
-    const start = first.core.operations.tasks().find(({ kind }) => kind === 'start')?.id ?? '';
+    const start = first.core.operations.all().find(({ kind }) => kind === 'start')?.id ?? '';
     cloud.canDestroy = false;
     const elder = join();
     await world.run(2 * SECOND_MS);
@@ -232,24 +232,25 @@ describe('a manager that is only cut off', () => {
 
 describe('a surplus manager', () => {
   test('is reported once, however often its machine restarts it', async () => {
-    const { world, nodes, cloud, destroyTasks } = await healing({ delaysMs: [[0, 0]] });
+    const { world, nodes, cloud, destroyOperations } = await healing({ delaysMs: [[0, 0]] });
     await world.run(2 * TIMEOUT_MS);
     const surplus = cloud.machines.find(({ node }) => node?.process.hasEnded)?.node;
     if (surplus === undefined) throw new Error('no manager stepped down');
     const again = world.startNode({ address: surplus.address, seeds: [nodes[0].address], config: surplus.config });
     await world.run(TIMEOUT_MS);
-    expect([again.process.hasEnded, destroyTasks().length]).toEqual([true, 1]);
+    expect([again.process.hasEnded, destroyOperations().length]).toEqual([true, 1]);
   });
 
-  test('is not destroyed again when the task list drops its task', async () => {
-    const { world, nodes, cloud, destroyTasks } = await healing({ delaysMs: [[0, 0]], namesMachines: true });
+  test('is not destroyed again when the operation list drops its operation', async () => {
+    const { world, nodes, cloud, destroyOperations } = await healing({ delaysMs: [[0, 0]], namesMachines: true });
     await world.run(2 * TIMEOUT_MS);
-    const [task] = destroyTasks();
-    if (task === undefined) throw new Error('nothing was destroyed');
-    const changedMs = task.changedMs + SECOND_MS;
+    const [operation] = destroyOperations();
+    if (operation === undefined) throw new Error('nothing was destroyed');
+    const changedMs = operation.changedMs + SECOND_MS;
     for (const { core } of world.nodes)
-      for (let i = 0; i < MAX_TASKS; i++) core.gossip.tasks.set({ ...task, id: `other-${i}`, changedMs });
+      for (let i = 0; i < MAX_OPERATIONS; i++)
+        core.gossip.operations.set({ ...operation, id: `other-${i}`, changedMs });
     await world.run(TIMEOUT_MS);
-    expect([nodes[0].core.gossip.tasks.get(task.id), cloud.destroys]).toEqual([undefined, 1]);
+    expect([nodes[0].core.gossip.operations.get(operation.id), cloud.destroys]).toEqual([undefined, 1]);
   });
 });

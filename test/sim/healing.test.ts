@@ -191,7 +191,7 @@ describe('replaced managers', () => {
     return (await read).kind;
   };
 
-  test('stop counting toward the quorum, and their removal is recorded as a task', async () => {
+  test('stop counting toward the quorum, and their removal is recorded as an operation', async () => {
     const { managers, nodes } = await started(3);
     const [first, ...others] = nodes;
     const write = world.clients.put(first, 'default/key', 3600);
@@ -201,8 +201,8 @@ describe('replaced managers', () => {
     await world.run(30 * SECOND_MS);
     expect([write.status, replicasOf(managers)]).toEqual([201, [3, 3, 3]]);
     for (const node of managers.live) expect(await readOnQuorum(node, 'default/key')).toBe('found');
-    const tasks = first.core.operations.tasks().filter(({ kind }) => kind === 'remove');
-    expect(tasks.map(({ target, state }) => [target, state]).sort()).toEqual(others.map(({ id }) => [id, 'done']));
+    const operations = first.core.operations.all().filter(({ kind }) => kind === 'remove');
+    expect(operations.map(({ target, state }) => [target, state]).sort()).toEqual(others.map(({ id }) => [id, 'done']));
   });
 
   test('count toward the quorum until their replacements have the data', async () => {

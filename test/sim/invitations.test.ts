@@ -73,7 +73,7 @@ describe('a running node that is given a token', () => {
     const [guest, late] = ['guest', 'late'].map((id) => world.startNode({ id, config: CONFIG })) as [SimNode, SimNode];
     await accept(guest, used);
     await world.run(SECOND_MS);
-    expect(b.core.operations.tasks()).toMatchObject([
+    expect(b.core.operations.all()).toMatchObject([
       { kind: 'join', target: 'guest', by: 'n1', state: 'done' },
       { kind: 'create-join-tokens', by: 'n1', state: 'done' },
     ]);

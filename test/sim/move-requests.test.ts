@@ -65,11 +65,11 @@ test('refuses to cancel a migration that has reached its cutover', async () => {
 const begin = (source, target, options = {}) => answered(movesAt('a').begin({ source, target }, options));
 
 test('the node that received the request lists the migration immediately, and all others within a second', async () => {
-  const { kind, task } = await begin('c', 'd');
-  expect([kind, task]).toMatchObject(['accepted', { kind: 'move', target: 'c', by: 'd', state: 'running' }]);
-  expect(movesAt('a').get(task.id)).toMatchObject({ target: 'c', by: 'd' });
+  const { kind, operation } = await begin('c', 'd');
+  expect([kind, operation]).toMatchObject(['accepted', { kind: 'move', target: 'c', by: 'd', state: 'running' }]);
+  expect(movesAt('a').get(operation.id)).toMatchObject({ target: 'c', by: 'd' });
   await world.run(SECOND_MS);
-  for (const id of ['a', 'b', 'c', 'd']) expect(movesAt(id).get(task.id)).toBeDefined();
+  for (const id of ['a', 'b', 'c', 'd']) expect(movesAt(id).get(operation.id)).toBeDefined();
 });
 
 test('a dry run starts nothing', async () => {
@@ -92,7 +92,7 @@ test("other nodes see the target's catch-up progress", async () => {
   await world.runUntil(() => late.core.gossip.members.live().length === 4, MINUTE_MS);
   nodes.set('e', late);
   const details = new Set();
-  nodes.get('b').core.gossip.tasks.changes.subscribe(({ steps }) => details.add(steps.at(-1)?.detail));
+  nodes.get('b').core.gossip.operations.changes.subscribe(({ steps }) => details.add(steps.at(-1)?.detail));
   await begin('c', 'e');
   await world.runUntil(hasEnded, MINUTE_MS);
   expect([...details]).toContainEqual(
@@ -120,10 +120,10 @@ test('fails the migration if its target is removed', async () => {
     world.after(SECOND_MS, () => world.kill(nodes.get('d')));
     return new Promise(() => undefined);
   });
-  const { task } = await begin('c', 'd');
+  const { operation } = await begin('c', 'd');
   await world.run(20 * SECOND_MS);
-  expect(movesAt('a').get(task.id)).toMatchObject({ state: 'running' });
+  expect(movesAt('a').get(operation.id)).toMatchObject({ state: 'running' });
   await answered(nodes.get('a').core.operations.remove('d', { force: false }));
   await world.run(5 * SECOND_MS);
-  for (const id of ['a', 'b', 'c']) expect(movesAt(id).get(task.id)).toMatchObject({ state: 'failed' });
+  for (const id of ['a', 'b', 'c']) expect(movesAt(id).get(operation.id)).toMatchObject({ state: 'failed' });
 });

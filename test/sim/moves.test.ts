@@ -26,7 +26,7 @@ const start = (id, seeds = []) => {
 };
 
 const nodeOf = (id) => seats.get(id).node;
-const taskAt = (id) => nodeOf(id).core.migrations.all()[0];
+const operationAt = (id) => nodeOf(id).core.migrations.all()[0];
 
 beforeEach(async () => {
   world = new World(7);
@@ -43,7 +43,7 @@ const begin = async (source, target, at = 'a') => {
   return Promise.race([answer, { kind: 'no answer' }]);
 };
 
-const isOver = () => taskAt('a')?.state !== 'running';
+const isOver = () => operationAt('a')?.state !== 'running';
 
 describe('replacing a node', () => {
   test('migrates all its values and stops it', async () => {
@@ -55,7 +55,7 @@ describe('replacing a node', () => {
     expect(await begin('c', 'd')).toMatchObject({ kind: 'accepted' });
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
     await world.run(5 * SECOND_MS);
-    expect(taskAt('a')).toMatchObject({ state: 'done', target: 'c', by: 'd' });
+    expect(operationAt('a')).toMatchObject({ state: 'done', target: 'c', by: 'd' });
     expect(nodeOf('c').process.hasEnded).toBe(true);
     for (const id of ['a', 'b', 'd']) {
       expect(nodeOf(id).core.gossip.members.replicaCount()).toBe(3);
@@ -91,7 +91,7 @@ const leftOver = () =>
  * source remains as an extra node.
  */
 const expected = (victim) =>
-  victim === 'c' && taskAt('b').steps.some(({ name, state }) => name === 'cutover' && state === 'skipped')
+  victim === 'c' && operationAt('b').steps.some(({ name, state }) => name === 'cutover' && state === 'skipped')
     ? 'a,b,c,d'
     : 'a,b,d';
 const live = () =>
@@ -121,14 +121,14 @@ test.each(CASES)('recovers if %s is killed when %s reaches "%s"', async (victim,
   await world.run(5 * SECOND_MS);
   start(victim);
   const hasSettled = () =>
-    taskAt('b')?.state !== 'running' &&
+    operationAt('b')?.state !== 'running' &&
     leftOver().length === 0 &&
-    (taskAt('b')?.state !== 'done' || live() === expected(victim));
+    (operationAt('b')?.state !== 'done' || live() === expected(victim));
   const isSettled = await world.runUntil(hasSettled, 30 * SECOND_MS);
   await world.run(20 * SECOND_MS);
   // If the target dies before it has saved anything, it doesn't remember the migration.
-  if (taskAt('b') === undefined) return expect(kind).toBe('no-answer');
-  const outcome = taskAt('b');
+  if (operationAt('b') === undefined) return expect(kind).toBe('no-answer');
+  const outcome = operationAt('b');
   expect(leftOver()).toEqual([]);
   expect(isSettled).toBe(true);
   for (const { key } of writes) {
@@ -146,7 +146,7 @@ test('a manager hands its slot to a spare, and no replacement is started', async
   const second = managers.live.find(({ config }) => config.logicalId === 2);
   void nodeOf('a').core.migrations.begin({ source: second.id, target: 'd' });
   await world.run(SECOND_MS);
-  expect(taskAt('a')).toBeUndefined();
+  expect(operationAt('a')).toBeUndefined();
   expect(
     await Promise.race([nodeOf('a').core.migrations.begin({ source: second.id, target: 'd' }), undefined]),
   ).toMatchObject({
@@ -156,7 +156,7 @@ test('a manager hands its slot to a spare, and no replacement is started', async
   await world.run(SECOND_MS);
   expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
   await world.run(MINUTE_MS);
-  expect(taskAt('a').state).toBe('done');
+  expect(operationAt('a').state).toBe('done');
   expect(
     nodeOf('a')
       .core.groups.all()[0]
@@ -180,7 +180,7 @@ test('a manager that is killed after the cutover gets its new slot back on resta
   await world.run(5 * SECOND_MS);
   const again = world.startNode({ ...spare, address: killed.address });
   expect(await world.runUntil(() => again.self.heldSlot?.slot === 2 && isOver(), 30 * SECOND_MS)).toBe(true);
-  expect(taskAt('a').state).toBe('done');
+  expect(operationAt('a').state).toBe('done');
   expect(managers.starts).toEqual([]);
 });
 
@@ -208,13 +208,13 @@ test('a migration can be cancelled while its target is down, and the target abor
   };
   await begin('c', 'd');
   await world.run(MINUTE_MS);
-  void nodeOf('b').core.migrations.cancel(taskAt('b').id);
+  void nodeOf('b').core.migrations.cancel(operationAt('b').id);
   await world.run(SECOND_MS);
-  expect(taskAt('a').state).toBe('failed');
+  expect(operationAt('a').state).toBe('failed');
   seats.get('d').reached = undefined;
   start('d');
   await world.run(MINUTE_MS);
-  expect(taskAt('a').state).toBe('failed');
+  expect(operationAt('a').state).toBe('failed');
   expect(nodeOf('c').process.hasEnded).toBe(false);
   expect([leftOver(), seats.get('d').disk.text]).toEqual([[], '']);
 });
@@ -228,8 +228,8 @@ describe('a migration whose new node stays down', () => {
       return new Promise(() => undefined);
     };
   };
-  const tasksAt = (ids) => [...ids].map((id) => taskAt(id));
-  const lastDetails = (ids) => tasksAt(ids).map(({ steps }) => steps.at(-1).detail);
+  const operationsAt = (ids) => [...ids].map((id) => operationAt(id));
+  const lastDetails = (ids) => operationsAt(ids).map(({ steps }) => steps.at(-1).detail);
 
   test.each(['before checkpoint PromoteLearner', 'after effect LeadershipTransfer'])(
     'fails on all nodes if the new node is killed at "%s", and the source can be migrated again',
@@ -238,15 +238,15 @@ describe('a migration whose new node stays down', () => {
       endsAt('d', point);
       await begin('c', 'd');
       await world.run(MINUTE_MS);
-      expect(tasksAt('abc')).toMatchObject(Array(3).fill({ state: 'running', by: 'd' }));
+      expect(operationsAt('abc')).toMatchObject(Array(3).fill({ state: 'running', by: 'd' }));
       expect(lastDetails('abc')).toEqual(Array(3).fill(expect.stringMatching(/^the new node is down/)));
       expect(await begin('c', 'e')).toMatchObject({ kind: 'refused' });
       await world.run(11 * MINUTE_MS);
-      expect(tasksAt('abc')).toMatchObject(Array(3).fill({ state: 'failed', by: 'd' }));
+      expect(operationsAt('abc')).toMatchObject(Array(3).fill({ state: 'failed', by: 'd' }));
       expect(lastDetails('abc')).toEqual(Array(3).fill('the new node did not come back'));
       expect(await begin('c', 'e')).toMatchObject({ kind: 'accepted' });
       expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
-      expect(taskAt('a')).toMatchObject({ state: 'done', by: 'e' });
+      expect(operationAt('a')).toMatchObject({ state: 'done', by: 'e' });
     },
   );
 
@@ -256,7 +256,7 @@ describe('a migration whose new node stays down', () => {
     await world.run(MINUTE_MS);
     for (const id of 'ac') world.kill(nodeOf(id));
     await world.run(11 * MINUTE_MS);
-    expect(taskAt('b')).toMatchObject({ state: 'failed' });
+    expect(operationAt('b')).toMatchObject({ state: 'failed' });
   });
 
   test('also fails after the cutover, when the source has already left', async () => {
@@ -265,18 +265,18 @@ describe('a migration whose new node stays down', () => {
     await world.run(MINUTE_MS);
     expect(nodeOf('c').process.hasEnded).toBe(true);
     await world.run(11 * MINUTE_MS);
-    expect(tasksAt('ab')).toMatchObject(Array(2).fill({ state: 'failed' }));
+    expect(operationsAt('ab')).toMatchObject(Array(2).fill({ state: 'failed' }));
   });
 
   test('keeps the source if the new node died just before cutting over and returns much later', async () => {
     endsAt('d', 'after checkpoint Cutover');
     await begin('c', 'd');
     await world.run(12 * MINUTE_MS);
-    expect(taskAt('a')).toMatchObject({ state: 'failed' });
+    expect(operationAt('a')).toMatchObject({ state: 'failed' });
     seats.get('d').reached = undefined;
     start('d');
     await world.run(2 * MINUTE_MS);
-    expect(tasksAt('abcd')).toMatchObject(Array(4).fill({ state: 'failed' }));
+    expect(operationsAt('abcd')).toMatchObject(Array(4).fill({ state: 'failed' }));
     expect(world.nodes.map(({ id }) => id).sort()).toEqual(['a', 'b', 'c', 'd']);
     expect([leftOver(), seats.get('c').disk.text, seats.get('d').disk.text]).toEqual([[], '', '']);
   });
@@ -330,8 +330,8 @@ describe('with a full disk', () => {
     await begin('c', 'd');
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
     await world.run(20 * SECOND_MS);
-    expect(taskAt('a')).toMatchObject({ state: 'failed' });
-    expect(taskAt('a').steps.at(-1).detail).toBe(FULL);
+    expect(operationAt('a')).toMatchObject({ state: 'failed' });
+    expect(operationAt('a').steps.at(-1).detail).toBe(FULL);
     expect(world.nodes.map(({ id }) => id).sort()).toEqual(['a', 'b', 'c', 'd']);
     expect([leftOver(), seats.get('c').disk.text, seats.get('d').disk.text]).toEqual([[], '', '']);
   });
@@ -341,7 +341,7 @@ describe('with a full disk', () => {
     await begin('c', 'd');
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
     await world.run(20 * SECOND_MS);
-    expect([taskAt('a').state, seats.get('d').disk.text]).toEqual(['done', '']);
+    expect([operationAt('a').state, seats.get('d').disk.text]).toEqual(['done', '']);
   });
 
   test('on the old node, the migration fails and the old node keeps running', async () => {
@@ -349,7 +349,7 @@ describe('with a full disk', () => {
     await begin('c', 'd');
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
     await world.run(20 * SECOND_MS);
-    expect(taskAt('a').steps.at(-1).detail).toContain('cannot write its record');
+    expect(operationAt('a').steps.at(-1).detail).toContain('cannot write its record');
     expect([nodeOf('c').process.hasEnded, leftOver()]).toEqual([false, []]);
   });
 
@@ -357,10 +357,10 @@ describe('with a full disk', () => {
     fillsAt('c', 'before checkpoint Cutover', 'd');
     await begin('c', 'd');
     await world.run(2 * MINUTE_MS);
-    expect([taskAt('a').state, nodeOf('c').process.hasEnded]).toEqual(['running', false]);
-    expect(taskAt('a').steps.at(-1).detail).toBe('the source is still declining; see its log');
+    expect([operationAt('a').state, nodeOf('c').process.hasEnded]).toEqual(['running', false]);
+    expect(operationAt('a').steps.at(-1).detail).toBe('the source is still declining; see its log');
     seats.get('c').disk.fault = undefined;
     expect(await world.runUntil(isOver, MINUTE_MS)).toBe(true);
-    expect(taskAt('a').state).toBe('done');
+    expect(operationAt('a').state).toBe('done');
   });
 });

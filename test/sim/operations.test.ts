@@ -20,7 +20,8 @@ const remove = (at: SimNode, target: SimNode, force = false) => {
   return world.run(1500).then(() => answer);
 };
 
-const tasksOf = (node: SimNode) => node.core.operations.tasks().map(({ kind, target, state }) => [kind, target, state]);
+const operationsOf = (node: SimNode) =>
+  node.core.operations.all().map(({ kind, target, state }) => [kind, target, state]);
 
 describe('removing a permanently dead node', () => {
   test.each([0, 1, 2, 20])(
@@ -31,11 +32,11 @@ describe('removing a permanently dead node', () => {
       expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
       await world.run(3.5 * SECOND_MS);
       for (const node of [a, b, c, d]) {
-        expect(node.core.operations.tasks()).toMatchObject([{ state: 'done', target: e.id, by: a.id }]);
+        expect(node.core.operations.all()).toMatchObject([{ state: 'done', target: e.id, by: a.id }]);
         expect(node.core.gossip.members.replicaCount()).toBe(4);
       }
-      const [task] = b.core.operations.tasks();
-      expect(task.steps.map(({ name, state }) => `${name} ${state}`)).toEqual([
+      const [operation] = b.core.operations.all();
+      expect(operation.steps.map(({ name, state }) => `${name} ${state}`)).toEqual([
         'confirm done',
         'tell done',
         'disconnect done',
@@ -48,15 +49,15 @@ describe('removing a permanently dead node', () => {
     },
   );
 
-  test('creates one task for concurrent requests on any nodes', async () => {
+  test('creates one operation for concurrent requests on any nodes', async () => {
     world.kill(e);
     const answers = [a, b, c, a].map((node) => node.core.operations.remove(e.id, { force: false }));
     await world.run(8 * SECOND_MS);
     const ids = (await Promise.all(answers)).map((answer) =>
-      answer.kind === 'accepted' ? answer.task.id : answer.kind,
+      answer.kind === 'accepted' ? answer.operation.id : answer.kind,
     );
     expect(new Set(ids).size).toBe(1);
-    for (const node of [a, b, c, d]) expect(tasksOf(node)).toEqual([['remove', e.id, 'done']]);
+    for (const node of [a, b, c, d]) expect(operationsOf(node)).toEqual([['remove', e.id, 'done']]);
   });
 
   test.each([5, 50, 300, 600, 1000, 1500])(
@@ -70,7 +71,7 @@ describe('removing a permanently dead node', () => {
       world.kill(b);
       await world.run(20 * SECOND_MS);
       for (const node of [a, c, d]) {
-        expect(tasksOf(node)).toEqual([['remove', e.id, 'done']]);
+        expect(operationsOf(node)).toEqual([['remove', e.id, 'done']]);
         expect(node.peers).toEqual([a, c, d].filter((other) => other !== node).map(({ id }) => id));
       }
     },
@@ -81,18 +82,18 @@ describe('removing a permanently dead node', () => {
     const answered = b.core.operations.remove(e.id, { force: false }).then(() => world.kill(b));
     await world.run(20 * SECOND_MS);
     await answered;
-    for (const node of [a, c, d]) expect(tasksOf(node)).toEqual([['remove', e.id, 'done']]);
+    for (const node of [a, c, d]) expect(operationsOf(node)).toEqual([['remove', e.id, 'done']]);
   });
 
-  test('is not undone by an older node that still lists it, and the task reports that older node', async () => {
+  test('is not undone by an older node that still lists it, and the operation reports that older node', async () => {
     const old = startLegacy(world, { id: 'old', enclave: 'default', seeds: [a.address], flavour: 'go' });
     await world.run(40 * SECOND_MS);
     world.kill(e);
     await remove(a, e);
     await world.run(5 * SECOND_MS);
-    const [task] = c.core.operations.tasks();
-    expect(task.state).toBe('done');
-    expect(task.steps.at(-1)?.detail).toContain(old.peers.includes(e.id) ? 'old' : 'none of the 4 members');
+    const [operation] = c.core.operations.all();
+    expect(operation.state).toBe('done');
+    expect(operation.steps.at(-1)?.detail).toContain(old.peers.includes(e.id) ? 'old' : 'none of the 4 members');
     await world.run(60 * SECOND_MS);
     for (const node of [a, b, c, d]) expect(node.peers).not.toContain(e.id);
   });
@@ -118,7 +119,7 @@ describe('a node that died before the queried node started', () => {
     expect(await remove(again, e)).toMatchObject({ kind: 'accepted' });
     await world.run(5 * SECOND_MS);
     for (const other of [a, c, d, again]) {
-      expect([tasksOf(other), other.core.gossip.members.replicaCount()]).toEqual([[['remove', e.id, 'done']], 4]);
+      expect([operationsOf(other), other.core.gossip.members.replicaCount()]).toEqual([[['remove', e.id, 'done']], 4]);
     }
     expect(await remove(again, e)).toEqual({ kind: 'already-removed' });
   });
@@ -140,14 +141,14 @@ test('a recently started node also refuses a removal that would break the quorum
 });
 
 describe('an unresponsive node', () => {
-  const stepsOf = (node: SimNode) => node.core.operations.tasks().flatMap(({ steps }) => steps.map((s) => s.detail));
+  const stepsOf = (node: SimNode) => node.core.operations.all().flatMap(({ steps }) => steps.map((s) => s.detail));
 
   test('is not removed without force if it was only paused', async () => {
     for (const pauseMs of [1500, 3000, 6000]) {
       world.stall(e, pauseMs);
       expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
       await world.run(10 * SECOND_MS);
-      expect([tasksOf(a), e.core.serving.removal]).toEqual([[['remove', e.id, 'failed']], undefined]);
+      expect([operationsOf(a), e.core.serving.removal]).toEqual([[['remove', e.id, 'failed']], undefined]);
       expect(stepsOf(a)).toEqual([
         expect.stringMatching(/^(available|slow): .* use --force \(force=true in the API\) to remove it anyway$/),
       ]);
@@ -155,7 +156,7 @@ describe('an unresponsive node', () => {
     }
   });
 
-  test('is removed once it is declared dead, and the task reports that it is waiting until then', async () => {
+  test('is removed once it is declared dead, and the operation reports that it is waiting until then', async () => {
     world.cutPower(e);
     expect(await remove(a, e)).toMatchObject({ kind: 'accepted' });
     await world.run(3 * SECOND_MS);
@@ -163,7 +164,7 @@ describe('an unresponsive node', () => {
       expect.stringContaining('waiting for the node to answer or be marked dead: it is not answering'),
     ]);
     await world.run(12 * SECOND_MS);
-    expect(tasksOf(d)).toEqual([['remove', e.id, 'done']]);
+    expect(operationsOf(d)).toEqual([['remove', e.id, 'done']]);
   });
 });
 
@@ -175,7 +176,7 @@ describe('a removal is refused', () => {
     await world.run(5 * SECOND_MS);
     expect(e.core.serving.removal?.by).toBe(a.id);
     for (const node of [a, b, c, d]) expect(node.peers).not.toContain(e.id);
-    expect(tasksOf(d)).toEqual([['remove', e.id, 'done']]);
+    expect(operationsOf(d)).toEqual([['remove', e.id, 'done']]);
     expect(await remove(e, a, true)).toEqual({ kind: 'outside' });
   });
 

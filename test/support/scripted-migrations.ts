@@ -1,8 +1,8 @@
-import { task } from './scripted-operations.js';
+import { operation } from './scripted-operations.js';
 
-/** Builds the task for a migration from `b` to `c`. */
-export function moveTask(id, parts = {}) {
-  return task(id, { kind: 'move', target: 'b', by: 'c', ...parts });
+/** Builds the operation for a migration from `b` to `c`. */
+export function moveOperation(id, parts = {}) {
+  return operation(id, { kind: 'move', target: 'b', by: 'c', ...parts });
 }
 
 /** A fake that returns the answers set by the test, and records requests. */

@@ -1,4 +1,4 @@
-import type { Task } from '../../src/gossip/wire/message.js';
+import type { Operation } from '../../src/gossip/wire/message.js';
 import type { NodeReport, Operations, RemovalAnswer } from '../../src/operations/operations.js';
 
 export function report(id: string, parts: Partial<NodeReport> = {}): NodeReport {
@@ -13,7 +13,7 @@ export function report(id: string, parts: Partial<NodeReport> = {}): NodeReport 
   };
 }
 
-export function task(id: string, parts: Partial<Task> = {}): Task {
+export function operation(id: string, parts: Partial<Operation> = {}): Operation {
   return {
     id,
     kind: 'remove',
@@ -31,10 +31,10 @@ export function task(id: string, parts: Partial<Task> = {}): Task {
 /** A fake that returns the answers set by the test, and records removals and drains. */
 export class ScriptedOperations implements Operations {
   reports: readonly NodeReport[] = [];
-  known: readonly Task[] = [];
+  known: readonly Operation[] = [];
   removal: RemovalAnswer = { kind: 'unknown' };
   readonly asked: string[] = [];
-  drained: Promise<Task> = Promise.resolve(task('drain-1', { kind: 'drain', target: 'a', state: 'done' }));
+  drained: Promise<Operation> = Promise.resolve(operation('drain-1', { kind: 'drain', target: 'a', state: 'done' }));
 
   async nodes(): Promise<readonly NodeReport[]> {
     return this.reports;
@@ -49,11 +49,11 @@ export class ScriptedOperations implements Operations {
     return this.removal;
   }
 
-  tasks(): readonly Task[] {
+  all(): readonly Operation[] {
     return this.known;
   }
 
-  task(id: string): Task | undefined {
+  get(id: string): Operation | undefined {
     return this.known.find((known) => known.id === id);
   }
 
@@ -61,8 +61,8 @@ export class ScriptedOperations implements Operations {
     // This fake has nothing to stop.
   }
 
-  drain(): Task {
+  drain(): Operation {
     this.asked.push('drain');
-    return task('drain-1', { kind: 'drain', target: 'a' });
+    return operation('drain-1', { kind: 'drain', target: 'a' });
   }
 }

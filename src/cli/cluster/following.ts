@@ -1,5 +1,5 @@
 import { RepramError } from '../../gossip/basics/error.js';
-import type { ClusterTask } from '../../node/api-client/answers.js';
+import type { ClusterOperation } from '../../node/api-client/answers.js';
 import type { ApiClient } from '../../node/api-client/api-client.js';
 import { platformCode } from '../../node/runtime/platform-code.js';
 import { printable, quoted } from '../../node/text.js';
@@ -7,7 +7,7 @@ import { askAny, type NodeClients } from '../api-clients.js';
 import type { ClientFlags } from '../client-options.js';
 import { EXIT, isTransient, messageOf } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
-import { hidden, type TaskView, textLines } from './task-view.js';
+import { hidden, type OperationView, textLines } from './operation-view.js';
 
 /** Polling interval, in milliseconds. */
 const PERIOD_MS = 500;
@@ -16,7 +16,7 @@ const PERIOD_MS = 500;
 type PollNodes = <T>(signal: AbortSignal, question: (client: ApiClient) => Promise<T>) => Promise<T | undefined>;
 
 /** Creates a polling function that throws after `tries` consecutive failures. */
-export function askAgain(io: CliIo, clients: NodeClients, view: TaskView, tries: number): PollNodes {
+export function askAgain(io: CliIo, clients: NodeClients, view: OperationView, tries: number): PollNodes {
   let failures = 0;
   return async (signal, question) => {
     await io.pause(PERIOD_MS, signal);
@@ -39,12 +39,12 @@ export function askAgain(io: CliIo, clients: NodeClients, view: TaskView, tries:
 /** Number of consecutive failed polls before giving up. This leaves time for a node to restart. */
 const TRIES = 10;
 
-/** The last known state of a followed task. */
+/** The last known state of a followed operation. */
 export interface Followed {
-  readonly task: ClusterTask;
+  readonly operation: ClusterOperation;
   /** Set if contact with all nodes was lost. */
   readonly lost?: RepramError;
-  /** Set if the node running the task stopped as planned, and no other node is available to report the result. */
+  /** Set if the node running the operation stopped as planned, and no other node is available to report the result. */
   readonly isStopped?: true;
   /** Set to the exit code if a signal interrupted the command. */
   readonly interrupted?: number;
@@ -52,38 +52,40 @@ export interface Followed {
 
 export interface FollowOptions {
   readonly tries?: number;
-  /** From `endOnSignal`. A command that follows many tasks shares one, because signal handlers are never removed. */
+  /**
+   * From `endOnSignal`. A command that follows many operations shares one, because signal handlers are never removed.
+   */
   readonly signal?: AbortSignal;
 }
 
-/** Polls a task until it finishes, a signal arrives, or no node responds. */
+/** Polls an operation until it finishes, a signal arrives, or no node responds. */
 export async function follow(
   io: CliIo,
   clients: NodeClients,
-  first: ClusterTask,
-  view: TaskView,
+  first: ClusterOperation,
+  view: OperationView,
   { tries = TRIES, signal = endOnSignal(io).signal }: FollowOptions = {},
 ): Promise<Followed> {
   const ask = askAgain(io, clients, view, tries);
-  const present = async (client: ApiClient): Promise<ClusterTask> => {
-    const known = await client.task(first.id);
+  const present = async (client: ApiClient): Promise<ClusterOperation> => {
+    const known = await client.operation(first.id);
     if (known !== undefined) return known;
-    throw new RepramError('REQUEST_FAILED', `task ${quoted(first.id)} not found at ${client.url}`);
+    throw new RepramError('REQUEST_FAILED', `operation ${quoted(first.id)} not found at ${client.url}`);
   };
-  let task = first;
+  let operation = first;
   try {
-    await view.show(task);
-    while (task.state === 'running' && !signal.aborted) {
-      task = (await ask(signal, present)) ?? task;
-      await view.show(task);
+    await view.show(operation);
+    while (operation.state === 'running' && !signal.aborted) {
+      operation = (await ask(signal, present)) ?? operation;
+      await view.show(operation);
     }
   } catch (error) {
     if (!isTransient(error)) throw error;
-    return { task, lost: error };
+    return { operation, lost: error };
   } finally {
     await view.break();
   }
-  return task.state === 'running' ? { task, interrupted: Number(signal.reason) } : { task };
+  return operation.state === 'running' ? { operation, interrupted: Number(signal.reason) } : { operation };
 }
 
 /** Connection errors that mean the remote process has exited. */
@@ -94,7 +96,7 @@ export function hasExited({ cause }: RepramError): boolean {
 }
 
 /**
- * Follows a task that shuts down the first node in the list. The result comes from that node's final response if
+ * Follows an operation that shuts down the first node in the list. The result comes from that node's final response if
  * possible, otherwise from the other nodes.
  *
  * @param ended the stopping node's final response, if it was requested
@@ -102,39 +104,41 @@ export function hasExited({ cause }: RepramError): boolean {
 export async function followDrain(
   io: CliIo,
   [drained, next, ...others]: NodeClients,
-  first: ClusterTask,
-  view: TaskView,
-  ended?: Promise<ClusterTask>,
+  first: ClusterOperation,
+  view: OperationView,
+  ended?: Promise<ClusterOperation>,
 ): Promise<Followed> {
   const followed = await follow(io, [drained], first, view, { tries: 1 });
   if (followed.lost === undefined) return followed;
   const isStopped = hasExited(followed.lost);
-  const task = isStopped ? await ended?.catch(() => undefined) : undefined;
-  if (task !== undefined) {
-    await view.show(task);
-    return { task };
+  const operation = isStopped ? await ended?.catch(() => undefined) : undefined;
+  if (operation !== undefined) {
+    await view.show(operation);
+    return { operation };
   }
-  if (next !== undefined) return follow(io, [next, ...others], followed.task, view);
-  return isStopped ? { task: followed.task, isStopped } : followed;
+  if (next !== undefined) return follow(io, [next, ...others], followed.operation, view);
+  return isStopped ? { operation: followed.operation, isStopped } : followed;
 }
 
-/** Returns the exit code for a task's outcome. If the outcome is unknown, also prints why and how to look it up. */
-export async function conclude(io: CliIo, { task, lost, isStopped, interrupted }: Followed): Promise<number> {
-  if (task.state !== 'running') return task.state === 'done' ? EXIT.ok : EXIT.taskFailed;
+/**
+ * Returns the exit code for an operation's outcome. If the outcome is unknown, also prints why and how to look it up.
+ */
+export async function conclude(io: CliIo, { operation, lost, isStopped, interrupted }: Followed): Promise<number> {
+  if (operation.state !== 'running') return operation.state === 'done' ? EXIT.ok : EXIT.workFailed;
   if (isStopped) {
     await say(
       io,
-      `${quoted(task.target)} has stopped; get the result from another node with: ${commandFor('show', task)}`,
+      `${quoted(operation.target)} has stopped; get the result from another node with: ${commandFor('show', operation)}`,
     );
-    return task.steps.some(({ state }) => state === 'failed') ? EXIT.taskFailed : EXIT.ok;
+    return operation.steps.some(({ state }) => state === 'failed') ? EXIT.workFailed : EXIT.ok;
   }
   if (lost !== undefined) await say(io, messageOf(lost));
-  await say(io, `the task may still be running; follow it on any node with: ${commandFor('watch', task)}`);
+  await say(io, `the operation may still be running; follow it on any node with: ${commandFor('watch', operation)}`);
   return interrupted ?? EXIT.failure;
 }
 
-function commandFor(name: 'show' | 'watch', { id }: ClusterTask): string {
-  return `repram-node tasks ${name} '${printable(id)}' --url NODE`;
+function commandFor(name: 'show' | 'watch', { id }: ClusterOperation): string {
+  return `repram-node operations ${name} '${printable(id)}' --url NODE`;
 }
 
 export interface ChangeFlags extends ClientFlags {
@@ -144,23 +148,23 @@ export interface ChangeFlags extends ClientFlags {
 }
 
 /**
- * Reports a task that was just started. Prints live progress by default, only the id with `--no-wait`, or the final
- * state with `--json`.
+ * Reports an operation that was just started. Prints live progress by default, only the id with `--no-wait`, or the
+ * final state with `--json`.
  *
- * @param shown converts the finished task to the object printed for `--json`
+ * @param shown converts the finished operation to the object printed for `--json`
  */
 export async function report(
   io: CliIo,
   begun: { readonly id: string },
   { json, wait }: ChangeFlags,
-  toItsEnd: (view: TaskView) => Promise<Followed>,
-  shown: (task: ClusterTask) => object = (task) => task,
+  toItsEnd: (view: OperationView) => Promise<Followed>,
+  shown: (operation: ClusterOperation) => object = (operation) => operation,
 ): Promise<number> {
   if (!wait) {
     await io.stdout.write(`${json ? JSON.stringify(begun) : printable(begun.id)}\n`);
     return EXIT.ok;
   }
   const followed = await toItsEnd((json ? hidden : textLines)(io.stdout));
-  if (json) await io.stdout.write(`${JSON.stringify(shown(followed.task))}\n`);
+  if (json) await io.stdout.write(`${JSON.stringify(shown(followed.operation))}\n`);
   return conclude(io, followed);
 }

@@ -84,7 +84,7 @@ export interface RemoveFlags extends ChangeFlags {
   readonly dead?: true;
 }
 
-/** `nodes rm`: removes a node, or all dead nodes, from the cluster and waits for the tasks to finish. */
+/** `nodes rm`: removes a node, or all dead nodes, from the cluster and waits for the operations to finish. */
 export async function runNodesRm(io: CliIo, id: string | undefined, flags: RemoveFlags): Promise<number> {
   if ((id === undefined) === (flags.dead === undefined)) {
     throw new RepramError('BAD_USAGE', 'specify either a node ID or --dead');
@@ -108,8 +108,9 @@ async function remove(
   flags: RemoveFlags,
   options?: FollowOptions,
 ): Promise<number> {
-  const task = await clients[0].removeNode(id, { force: flags.force });
-  if (task !== 'already-removed') return report(io, task, flags, (view) => follow(io, clients, task, view, options));
+  const operation = await clients[0].removeNode(id, { force: flags.force });
+  if (operation !== 'already-removed')
+    return report(io, operation, flags, (view) => follow(io, clients, operation, view, options));
   return tell(io, flags, { status: 'already_removed' }, `${quoted(id)} was already removed`);
 }
 
@@ -165,7 +166,7 @@ async function removeIfDead(
   return EXIT.ok;
 }
 
-/** `drain`: stops a node gracefully and waits for the task to finish. */
+/** `drain`: stops a node gracefully and waits for the operation to finish. */
 export async function runDrain(io: CliIo, flags: ChangeFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   const [client] = clients;
@@ -185,12 +186,12 @@ export async function runDrain(io: CliIo, flags: ChangeFlags): Promise<number> {
   const [patient] = operatorClients(io, { ...flags, timeout: MAX_TIMEOUT_MS });
   const ended = patient.drain({ wait: true });
   ended.catch(() => undefined);
-  const task = await client.drain().catch(async (error: unknown) => {
+  const operation = await client.drain().catch(async (error: unknown) => {
     // A frozen node won't answer the other request either.
     const isSilent = isTransient(error) && statusOf(error) === undefined && !hasExited(error);
     if (!isSilent) return ended.catch(() => Promise.reject(error));
     await say(io, `if ${client.url} received the request, it may still drain`);
     throw error;
   });
-  return report(io, task, flags, (view) => followDrain(io, clients, task, view, ended));
+  return report(io, operation, flags, (view) => followDrain(io, clients, operation, view, ended));
 }

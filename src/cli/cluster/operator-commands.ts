@@ -5,8 +5,8 @@ import type { CliIo } from '../io.js';
 import type { ChangeFlags } from './following.js';
 import type { NextFlags, TokenFlags } from './joining.js';
 import type { RemoveFlags } from './nodes.js';
+import type { MigrationFlags } from './operations.js';
 import { addOperatorOptions, FORCE_HINT, unlessRefused } from './operator-options.js';
-import type { MigrationFlags } from './tasks.js';
 
 /** Runs a lazily loaded command. `ifConflict` is a hint appended to the error if the node responds with 409. */
 type CommandRunner = (command: () => Promise<number>, ifConflict?: string) => Promise<void>;
@@ -21,7 +21,7 @@ const ONE_NODE = 'URL of the node to act on; only the first in a list';
 
 function addChangeOptions(command: Command, summary?: string): Command {
   command.option('-y, --yes', 'Skip the confirmation prompt');
-  command.option('--no-wait', 'Print the task ID and exit without waiting');
+  command.option('--no-wait', 'Print the operation ID and exit without waiting');
   return addOperatorOptions(command, summary);
 }
 
@@ -44,21 +44,28 @@ function addNodes(program: Command, io: CliIo, run: CommandRunner): void {
   );
 }
 
-function addTasks(program: Command, io: CliIo, run: CommandRunner): void {
-  const tasks = program.command('tasks').description('List and follow cluster tasks').helpCommand(false);
-  const load = () => import('./tasks.js');
-  const ls = tasks.command('ls').description('List all tasks, newest first');
-  addOperatorOptions(ls).action((flags: ClientFlags) => run(async () => (await load()).runTasksLs(io, flags)));
+function addOperations(program: Command, io: CliIo, run: CommandRunner): void {
+  const operations = program
+    .command('operations')
+    .alias('tasks')
+    .description('List and follow cluster operations')
+    .helpCommand(false);
+  const load = () => import('./operations.js');
+  const ls = operations.command('ls').description('List all operations, newest first');
+  addOperatorOptions(ls).action((flags: ClientFlags) => run(async () => (await load()).runOperationsLs(io, flags)));
 
-  const show = tasks.command('show').description('Show a task and its steps').argument('<id>', 'Task ID');
+  const show = operations
+    .command('show')
+    .description('Show an operation and its steps')
+    .argument('<id>', 'Operation ID');
   addOperatorOptions(show).action((id: string, flags: ClientFlags) =>
-    run(async () => (await load()).runTasksShow(io, id, flags)),
+    run(async () => (await load()).runOperationsShow(io, id, flags)),
   );
 
-  const watch = tasks.command('watch').description('Follow one task until it finishes, or all tasks until Ctrl-C');
-  watch.argument('[id]', 'Task ID');
+  const watch = operations.command('watch').description('Follow one operation until it finishes, or all until Ctrl-C');
+  watch.argument('[id]', 'Operation ID');
   addOperatorOptions(watch).action((id: string | undefined, flags: ClientFlags) =>
-    run(async () => (await load()).runTasksWatch(io, id, flags)),
+    run(async () => (await load()).runOperationsWatch(io, id, flags)),
   );
 }
 
@@ -85,7 +92,7 @@ function addGroups(program: Command, io: CliIo, run: CommandRunner): void {
 
 function addMigrations(program: Command, io: CliIo, run: CommandRunner): void {
   const migrate = program.command('migrate').description('Replace a node with another node').helpCommand(false);
-  const load = () => import('./tasks.js');
+  const load = () => import('./operations.js');
   const start = migrate.command('start').description("Copy a node's data to its replacement");
   start.argument('<source>', 'ID of the node to replace and stop');
   start.argument('<target>', 'ID of the replacement node');
@@ -149,7 +156,7 @@ function addJoining(program: Command, io: CliIo, run: CommandRunner): void {
 /** Adds the commands for inspecting and administering a cluster. */
 export function addOperators(program: Command, io: CliIo, finish: (code: number) => void): void {
   const run: CommandRunner = async (command, ifConflict) => finish(await unlessRefused(io, command, ifConflict));
-  for (const add of [addNodes, addTasks, addGroups, addMigrations, addJoining]) add(program, io, run);
+  for (const add of [addNodes, addOperations, addGroups, addMigrations, addJoining]) add(program, io, run);
   const drain = program.command('drain').description('Stop a node gracefully');
   addChangeOptions(drain, ONE_NODE).action((flags: ChangeFlags) =>
     run(async () => (await import('./nodes.js')).runDrain(io, flags)),

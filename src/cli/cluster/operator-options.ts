@@ -36,7 +36,9 @@ export function operatorClients(io: CliIo, flags: ClientFlags): NodeClients {
  */
 export async function clientsForChange(io: CliIo, flags: ClientFlags): Promise<NodeClients> {
   const clients = operatorClients(io, flags);
-  return clients.length === 1 ? clients : (await reach(io, clients, (client) => client.tasks(), askInTurn)).clients;
+  return clients.length === 1
+    ? clients
+    : (await reach(io, clients, (client) => client.operations(), askInTurn)).clients;
 }
 
 /** Prints the result of an operator command, as a message or as one line of JSON. */

@@ -1,6 +1,6 @@
-import type { ClusterTask } from '../../node/api-client/answers.js';
+import type { ClusterOperation } from '../../node/api-client/answers.js';
 
-/** What each step does, by task kind and step name. Scripts rely on the names, so only people see these titles. */
+/** What each step does, by operation kind and step name. Scripts rely on the names, so only people see these titles. */
 const TITLES: ReadonlyMap<string, ReadonlyMap<string, string>> = new Map(
   Object.entries({
     remove: {
@@ -45,8 +45,8 @@ export function titleOf(kind: string, step: string): string {
   return TITLES.get(kind)?.get(step) ?? step;
 }
 
-/** Summarizes a task's steps in a few words: how many have ended, and which one failed or is running. */
-export function progressOf({ kind, steps }: ClusterTask): string {
+/** Summarizes an operation's steps in a few words: how many have ended, and which one failed or is running. */
+export function progressOf({ kind, steps }: ClusterOperation): string {
   const done = `${steps.filter(({ state }) => state === 'done' || state === 'skipped').length} done`;
   const notable = steps.find(({ state }) => state === 'running') ?? steps.find(({ state }) => state === 'failed');
   return notable === undefined ? done : `${done}, ${notable.state}: ${titleOf(kind, notable.name)}`;

@@ -3,7 +3,7 @@ import { printable } from '../../node/text.js';
 import { askAny, clientsOf } from '../api-clients.js';
 import { EXIT } from '../errors.js';
 import type { CliIo } from '../io.js';
-import { CliOption, nodeOptionsOf } from './help.js';
+import { CliOption, commandNamed, nodeOptionsOf } from './help.js';
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
@@ -101,7 +101,7 @@ async function candidatesFor(
 ): Promise<readonly Candidate[] | 'file' | 'directory'> {
   // The words after `--` are the command that `claim` runs.
   if (words.includes('--')) return 'file';
-  const chosen = program.commands.find((command) => command.name() === words[0]);
+  const chosen = commandNamed(program, words[0]);
   const command = chosen?.commands.find((part) => part.name() === words[1]) ?? chosen ?? program;
   const options = [
     ...command.createHelp().visibleOptions(command),

@@ -184,13 +184,13 @@ Examples:
   repram-node nodes rm --dead
   repram-node nodes rm node-b --yes --url 10.0.0.1:8080,10.0.0.2:8080
 
-"rm" waits for the removal to finish. It exits with 3 if the task fails, and with 4 if the request is rejected.
+"rm" waits for the removal to finish. It exits with 3 if it fails, and with 4 if the request is rejected.
 If the node requires an admin token, set REPRAM_ADMIN_TOKEN or REPRAM_ADMIN_TOKEN_FILE.`,
-  tasks: `
+  operations: `
 Examples:
-  repram-node tasks ls
-  repram-node tasks watch "$(repram-node nodes rm node-b --yes --no-wait)"
-  repram-node tasks watch --json | jq -r 'select(.state == "failed").target'`,
+  repram-node operations ls
+  repram-node operations watch "$(repram-node nodes rm node-b --yes --no-wait)"
+  repram-node operations watch --json | jq -r 'select(.state == "failed").target'`,
   group: `
 Examples:
   repram-node group status
@@ -274,3 +274,8 @@ Examples:
 
 The manual covers every command and option, and the exit codes.`,
 };
+
+/** Finds a command by its name or an alias. */
+export function commandNamed({ commands }: Command, word = ''): Command | undefined {
+  return commands.find((command) => command.name() === word || command.aliases().includes(word));
+}

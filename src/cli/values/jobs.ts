@@ -172,7 +172,7 @@ export async function runWaitForTask(io: CliIo, name: string, id: string, flags:
   const ending = { setAside: 'was set aside', cancelled: 'was cancelled', expired: 'has expired' }[task.state];
   const error = task.error ? `; last error: ${printable(errorLine(task))}` : '';
   await say(io, `task ${quoted(id)} ${ending}${error}`);
-  return EXIT.taskFailed;
+  return EXIT.workFailed;
 }
 
 /** `queue cancel`: fails if there is nothing to cancel. */

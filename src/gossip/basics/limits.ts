@@ -82,10 +82,10 @@ export const MAX_UPDATES = 64;
 /** Maximum size of a membership update, in bytes. */
 export const MAX_UPDATE_BYTES = 2048;
 
-/** Maximum number of steps in a task, and the maximum length of a step's name and detail in UTF-8 bytes. */
-export const MAX_TASK_STEPS = 12;
-export const MAX_TASK_NAME_BYTES = 32;
-export const MAX_TASK_DETAIL_BYTES = 200;
+/** Maximum number of steps in an operation, and the maximum length of a step's name and detail in UTF-8 bytes. */
+export const MAX_OPERATION_STEPS = 12;
+export const MAX_OPERATION_NAME_BYTES = 32;
+export const MAX_OPERATION_DETAIL_BYTES = 200;
 
 /** Maximum number of slots in a manager group. */
 export const MAX_GROUP_SIZE = 15;

@@ -14,22 +14,22 @@ import type {
   NewsMessage,
   NodeExtension,
   NodeInfo,
+  OperationUpdate,
   PingAckMessage,
   PingMessage,
   PingReqMessage,
   PongMessage,
   Receipt,
-  TaskUpdate,
   Tombstone,
 } from '../wire/message.js';
 import { FailureDetector } from './failure-detector.js';
 import { IndirectProbes } from './indirect-probes.js';
+import { OperationBook } from './operation-book.js';
 import { PresenceCheck } from './presence.js';
 import { ProbeRound } from './probe.js';
 import { Reunion } from './reunion.js';
 import { RoomTable } from './room.js';
 import { SuspicionWatch } from './suspicion.js';
-import { TaskBook } from './task-book.js';
 import { type DetectorTiming, LocalHealth } from './timing.js';
 import { silenceSince, UpdateSender } from './update-sender.js';
 import { wordToRemoved } from './word-to-removed.js';
@@ -66,7 +66,7 @@ export class Membership {
   readonly updateSender: UpdateSender;
   readonly detector: FailureDetector;
   readonly updateReceiver: UpdateReceiver;
-  readonly tasks: TaskBook;
+  readonly operations: OperationBook;
   readonly presence: PresenceCheck;
   readonly reunion: Reunion;
   readonly #log: Log;
@@ -88,11 +88,20 @@ export class Membership {
     // Subscribe after the detector, which probes a member as soon as it changes. That probe then goes out before the
     // update about the member is queued, and doesn't carry it.
     members.subscribe((event) => this.updateSender.memberChanged(event));
-    this.tasks = new TaskBook(ports);
+    this.operations = new OperationBook(ports);
     this.presence = new PresenceCheck(ports.clock, timing, peers, this.#indirect);
     this.reunion = new Reunion(ports, peers, this.updateSender);
-    const { updateSender: sender, tasks, reunion } = this;
-    this.updateReceiver = new UpdateReceiver(ports, timing, peers, this.#watch, this.detector, sender, tasks, reunion);
+    const { updateSender: sender, operations, reunion } = this;
+    this.updateReceiver = new UpdateReceiver(
+      ports,
+      timing,
+      peers,
+      this.#watch,
+      this.detector,
+      sender,
+      operations,
+      reunion,
+    );
   }
 
   start(): void {
@@ -245,7 +254,7 @@ export class UpdateReceiver {
   readonly #watch: SuspicionWatch;
   readonly #detector: FailureDetector;
   readonly #sender: UpdateSender;
-  readonly #tasks: TaskBook;
+  readonly #operations: OperationBook;
   readonly #reunion: Reunion;
   #reassertedMs = Number.NEGATIVE_INFINITY;
 
@@ -256,11 +265,11 @@ export class UpdateReceiver {
     watch: SuspicionWatch,
     detector: FailureDetector,
     sender: UpdateSender,
-    tasks: TaskBook,
+    operations: OperationBook,
     reunion: Reunion,
   ) {
     this.#reunion = reunion;
-    this.#tasks = tasks;
+    this.#operations = operations;
     this.#serving = serving;
     this.#clock = ports.clock;
     this.#self = self;
@@ -321,13 +330,13 @@ export class UpdateReceiver {
       case 'restored':
         return void this.#reunion.lift(update.tombstone);
       case 'task':
-        return this.#takeTask(update);
+        return this.#takeOperation(update);
     }
   }
 
-  #takeTask({ task, ageMs }: TaskUpdate): void {
-    if (!this.#tasks.set(task, ageMs)) return;
-    for (const update of this.#tasks.updatesOf([task])) this.#sender.tell(update);
+  #takeOperation({ operation, ageMs }: OperationUpdate): void {
+    if (!this.#operations.set(operation, ageMs)) return;
+    for (const update of this.#operations.updatesOf([operation])) this.#sender.tell(update);
   }
 
   #takeAlive(info: NodeInfo): void {

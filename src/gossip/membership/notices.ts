@@ -3,14 +3,14 @@ import type { MemberTable } from '../peers/member-table.js';
 import type { Peers } from '../peers/peers.js';
 import { type Rng, sample } from '../ports/ports.js';
 import type { SendOutcome } from '../ports/transport.js';
-import type { HeldSlot, Message, MigrationAsk, Task, Tombstone } from '../wire/message.js';
-import type { TaskBook } from './task-book.js';
+import type { HeldSlot, Message, MigrationAsk, Operation, Tombstone } from '../wire/message.js';
+import type { OperationBook } from './operation-book.js';
 import type { UpdateSender } from './update-sender.js';
 import { wordToRemoved } from './word-to-removed.js';
 
 /** Timeout for delivering a notice to a member, in milliseconds. */
 const NOTICE_TIMEOUT_MS = 1000;
-/** How many members get a new task directly, before the operator's request is answered. */
+/** How many members get a new operation directly, before the operator's request is answered. */
 const TOLD_AT_ONCE = 3;
 
 /** The result of sending a notice to all members. */
@@ -28,14 +28,14 @@ export class Notices {
   readonly #rng: Rng;
   readonly #peers: Peers;
   readonly #members: MemberTable;
-  readonly #tasks: TaskBook;
+  readonly #operations: OperationBook;
   readonly #updates: UpdateSender;
 
-  constructor(rng: Rng, peers: Peers, tasks: TaskBook, updates: UpdateSender) {
+  constructor(rng: Rng, peers: Peers, operations: OperationBook, updates: UpdateSender) {
     this.#rng = rng;
     this.#peers = peers;
     this.#members = peers.members;
-    this.#tasks = tasks;
+    this.#operations = operations;
     this.#updates = updates;
   }
 
@@ -56,13 +56,13 @@ export class Notices {
   }
 
   /**
-   * Copies a task to other members so that it survives the loss of this node. Resolves when one member has it or all
-   * attempts have failed.
+   * Copies an operation to other members so that it survives the loss of this node. Resolves when one member has it or
+   * all attempts have failed.
    */
-  async share(task: Task): Promise<void> {
+  async share(operation: Operation): Promise<void> {
     const { composer, sender } = this.#peers;
     const members = this.#members.live().filter((member) => member.state === 'alive' && supports(member, 'membership'));
-    const message = composer.news(this.#tasks.updatesOf([task]));
+    const message = composer.news(this.#operations.updatesOf([operation]));
     const told = sample(this.#rng, members, TOLD_AT_ONCE).map(async (member) => {
       const { kind } = await sender.once(member, message, NOTICE_TIMEOUT_MS);
       if (kind !== 'ok') throw new Error(kind);
@@ -70,10 +70,10 @@ export class Notices {
     await Promise.any(told).catch(() => undefined);
   }
 
-  /** Records the task's state and gossips it to all members. */
-  tell(task: Task): void {
-    if (!this.#tasks.set(task)) return;
-    for (const update of this.#tasks.updatesOf([task])) this.#updates.tell(update);
+  /** Records the operation's state and gossips it to all members. */
+  tell(operation: Operation): void {
+    if (!this.#operations.set(operation)) return;
+    for (const update of this.#operations.updatesOf([operation])) this.#updates.tell(update);
   }
 
   /**

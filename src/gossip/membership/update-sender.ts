@@ -13,8 +13,8 @@ import { compareTombstones } from '../peers/tombstones.js';
 import { type Clock, counters, type Ports, sample, type Timer } from '../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, PingMessage, Tombstone } from '../wire/message.js';
 import { subjectOf, updateBytes } from '../wire/update-codec.js';
+import { compareOperations } from './operation-book.js';
 import type { RoomTable } from './room.js';
-import { compareTasks } from './task-book.js';
 import { type DetectorTiming, restMs } from './timing.js';
 
 /** A sign of life must be this much newer than the queued one to be gossiped as a new update. */
@@ -112,7 +112,7 @@ function orderWithinKind(update: StatusUpdate, queued: StatusUpdate): number {
   if ('tombstone' in update && 'tombstone' in queued) {
     return compareTombstones(update.tombstone, queued.tombstone);
   }
-  return update.kind === 'task' && queued.kind === 'task' ? compareTasks(update.task, queued.task) : 0;
+  return update.kind === 'task' && queued.kind === 'task' ? compareOperations(update.operation, queued.operation) : 0;
 }
 
 /** Whether the status update supersedes the `heard` update, which then needn't be sent. */

@@ -11,6 +11,7 @@ import type {
   MigrationMessage,
   NewsMessage,
   NodeInfo,
+  OperationUpdate,
   Part,
   PingAckMessage,
   PingMessage,
@@ -19,7 +20,6 @@ import type {
   PutMessage,
   PutsMessage,
   SyncMessage,
-  TaskUpdate,
   ViewDigest,
 } from '../wire/message.js';
 import { type Self, selfInfo } from './self.js';
@@ -133,12 +133,12 @@ export class Composer {
   }
 
   /** Introduces this node and requests the receiver's member list. Older nodes don't support this. */
-  ask(digest: ViewDigest, tasks: number): SyncMessage {
-    return { ...this.sync(), wantsReply: true, digest, tasks };
+  ask(digest: ViewDigest, operations: number): SyncMessage {
+    return { ...this.sync(), wantsReply: true, digest, tasks: operations };
   }
 
-  /** @param updates the tasks that stop with this node. This is its last chance to report their progress. */
-  leave(updates: readonly TaskUpdate[] = []): LeaveMessage {
+  /** @param updates the operations that stop with this node. This is its last chance to report their progress. */
+  leave(updates: readonly OperationUpdate[] = []): LeaveMessage {
     const { incarnation } = this.#self;
     return { type: 'LEAVE', ...this.#envelope(), incarnation, ...(updates.length > 0 && { updates }) };
   }

@@ -1,12 +1,12 @@
 import { formatHostPort, type HostPort, parseHostPort } from '../basics/address.js';
 import { MAX_INSTANCE_BYTES, MAX_JOIN_TOKEN_BYTES, MAX_MESSAGE_VALUES, MAX_TIMESTAMP_MS } from '../basics/limits.js';
-import { CREATE_TOKENS, MAX_TOKEN_TTL_MS, type TaskBook } from '../membership/task-book.js';
+import { CREATE_TOKENS, MAX_TOKEN_TTL_MS, type OperationBook } from '../membership/operation-book.js';
 import { isForeign, type Self } from '../peers/self.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import { EventQueue } from '../ports/event-queue.js';
 import { type Ports, randomHex } from '../ports/ports.js';
 import { FieldReader, parseJsonObject } from '../wire/fields.js';
-import type { BootstrapRequest, Task } from '../wire/message.js';
+import type { BootstrapRequest, Operation } from '../wire/message.js';
 
 /** Signs and verifies join tokens with the cluster secrets. The signatures aren't valid for any other purpose. */
 export interface TokenKeys {
@@ -81,7 +81,7 @@ export interface MadeToken {
  * Creates and checks join tokens, and remembers which single-use tokens have been used.
  *
  * A token is a fixed text, so it can't carry the time that it has left. Instead it counts from the moment when its
- * issuer created its first token. A task tells all members how long ago that was (see `shareTokenUses`).
+ * issuer created its first token. An operation tells all members how long ago that was (see `shareTokenUses`).
  */
 export class JoinTokens {
   /** Fires for each token that this process creates. `firstMs` is the local time of its first token. */
@@ -213,27 +213,32 @@ export class JoinTokens {
   }
 }
 
-/** The task kind that records the admission of a node with a single-use token. */
+/** The operation kind that records the admission of a node with a single-use token. */
 const KIND = 'join';
 const ID_PREFIX = `${KIND}-`;
 const ISSUER_PREFIX = 'tokens-';
 
-interface TaskSharing {
-  readonly tasks: TaskBook;
-  tell(task: Task): void;
+interface OperationSharing {
+  readonly operations: OperationBook;
+  tell(operation: Operation): void;
 }
 
 /** Replicates what members need to know to check a token: when its issuer started counting, and whether it was used. */
-export function shareTokenUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: TaskSharing): void {
+export function shareTokenUses(
+  clock: ClusterClock,
+  selfId: string,
+  tokens: JoinTokens,
+  cluster: OperationSharing,
+): void {
   shareIssuers(clock, selfId, tokens, cluster);
   shareUses(clock, selfId, tokens, cluster);
 }
 
 /**
- * Keeps one completed task per issuing process, which begins with its first token and changes with each later one. A
- * task per token would crowd out other tasks.
+ * Keeps one completed operation per issuing process, which begins with its first token and changes with each later one.
+ * An operation per token would crowd out other operations.
  */
-function shareIssuers(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: TaskSharing): void {
+function shareIssuers(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: OperationSharing): void {
   let count = 0;
   tokens.created.subscribe(({ instance, firstMs }) => {
     count++;
@@ -249,16 +254,16 @@ function shareIssuers(clock: ClusterClock, selfId: string, tokens: JoinTokens, c
       changedMs: clock.clusterMs(),
     });
   });
-  cluster.tasks.changes.subscribe(({ id, kind, beganMs }) => {
+  cluster.operations.changes.subscribe(({ id, kind, beganMs }) => {
     if (kind === CREATE_TOKENS) tokens.learnIssuer(id.slice(ISSUER_PREFIX.length), clock.ownAt(beganMs));
   });
 }
 
 /**
- * Replicates each use of a single-use token to all members, as a completed task. If two nodes present the same token to
- * different members before the task has spread, both are admitted.
+ * Replicates each use of a single-use token to all members, as a completed operation. If two nodes present the same
+ * token to different members before the operation has spread, both are admitted.
  */
-function shareUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: TaskSharing): void {
+function shareUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, cluster: OperationSharing): void {
   tokens.uses.subscribe(({ id, nodeId }) => {
     const atMs = clock.clusterMs();
     const detail = 'admitted with a single-use join token';
@@ -274,7 +279,7 @@ function shareUses(clock: ClusterClock, selfId: string, tokens: JoinTokens, clus
       changedMs: atMs,
     });
   });
-  cluster.tasks.changes.subscribe(({ id, kind, target, changedMs }) => {
+  cluster.operations.changes.subscribe(({ id, kind, target, changedMs }) => {
     if (kind !== KIND || !id.startsWith(ID_PREFIX)) return;
     const expiresMs = clock.ownAt(changedMs) + MAX_TOKEN_TTL_MS;
     tokens.learnUse({ id: id.slice(ID_PREFIX.length), nodeId: target, expiresMs });

@@ -4,7 +4,7 @@ import { isGone, type Member, type MemberEvent, supports } from '../peers/member
 import type { Peers } from '../peers/peers.js';
 import { FULL_FAN_OUT } from '../peers/quorum.js';
 import { counters, type Ports, randomInt, sample, type Timer } from '../ports/ports.js';
-import type { MembershipUpdate, NodeInfo, SyncMessage, Task } from '../wire/message.js';
+import type { MembershipUpdate, NodeInfo, Operation, SyncMessage } from '../wire/message.js';
 import { syncOneByOne } from './one-by-one-sync.js';
 import { View, type ViewAnswer } from './view.js';
 
@@ -19,7 +19,10 @@ const FIRST_SYNC_MS = 1000;
  */
 const MAX_DOUBTED = 8;
 
-/** Maximum number of recent tasks to send to an earlier release, which doesn't report the tasks it already has. */
+/**
+ * Maximum number of recent operations to send to an earlier release, which doesn't report the operations it already
+ * has.
+ */
 const MAX_TOLD_BLINDLY = 16;
 
 /**
@@ -47,7 +50,7 @@ interface SyncSent {
 export class TopologySync {
   readonly #ports: Ports;
   readonly #peers: Peers;
-  readonly #membership: Pick<Membership, 'detector' | 'updateReceiver' | 'tasks'>;
+  readonly #membership: Pick<Membership, 'detector' | 'updateReceiver' | 'operations'>;
   readonly #intervalMs: number;
   readonly #view: View;
   readonly #counters;
@@ -64,7 +67,7 @@ export class TopologySync {
   constructor(
     ports: Ports,
     peers: Peers,
-    membership: Pick<Membership, 'detector' | 'updateReceiver' | 'tasks'>,
+    membership: Pick<Membership, 'detector' | 'updateReceiver' | 'operations'>,
     intervalMs: number,
   ) {
     this.#ports = ports;
@@ -126,7 +129,7 @@ export class TopologySync {
     this.#ask(member);
   }
 
-  #answer(member: Member, { wantsReply, digest, tasks }: SyncMessage): ViewAnswer | undefined {
+  #answer(member: Member, { wantsReply, digest, tasks: operations }: SyncMessage): ViewAnswer | undefined {
     if (!this.#claim(this.#answered, member)) {
       this.#counters.repram_syncs_suppressed_total.inc();
       return undefined;
@@ -136,26 +139,26 @@ export class TopologySync {
       return undefined;
     }
     const { nodes, updates } = this.#view.answer(member.id, digest);
-    const answer = { nodes, updates: [...updates, ...this.#tasksFor(tasks)].slice(0, MAX_UPDATES) };
+    const answer = { nodes, updates: [...updates, ...this.#operationsFor(operations)].slice(0, MAX_UPDATES) };
     const isDifferent = nodes.length > 0 || answer.updates.length > 0;
     if (isDifferent && this.#claim(this.#asked, member)) this.#ask(member);
     return answer;
   }
 
   /**
-   * Returns the tasks to send to a peer. If the peer's task hash differs from ours, returns all tasks, starting at a
-   * random one.
+   * Returns the operations to send to a peer. If the peer's operation hash differs from ours, returns all operations,
+   * starting at a random one.
    */
-  #tasksFor(theirs: number | undefined): readonly MembershipUpdate[] {
-    const tasks = this.#membership.tasks.all();
-    const toTell = theirs === undefined ? tasks.slice(0, MAX_TOLD_BLINDLY) : this.#rotated(tasks, theirs);
-    return this.#membership.tasks.updatesOf(toTell);
+  #operationsFor(theirs: number | undefined): readonly MembershipUpdate[] {
+    const operations = this.#membership.operations.all();
+    const toTell = theirs === undefined ? operations.slice(0, MAX_TOLD_BLINDLY) : this.#rotated(operations, theirs);
+    return this.#membership.operations.updatesOf(toTell);
   }
 
-  #rotated(tasks: readonly Task[], theirs: number): readonly Task[] {
-    if (theirs === this.#membership.tasks.hash()) return [];
-    const start = randomInt(this.#ports.rng, Math.max(1, tasks.length));
-    return [...tasks.slice(start), ...tasks.slice(0, start)];
+  #rotated(operations: readonly Operation[], theirs: number): readonly Operation[] {
+    if (theirs === this.#membership.operations.hash()) return [];
+    const start = randomInt(this.#ports.rng, Math.max(1, operations.length));
+    return [...operations.slice(start), ...operations.slice(0, start)];
   }
 
   /**
@@ -165,8 +168,8 @@ export class TopologySync {
   #ask(member: Member): void {
     const { sender, composer } = this.#peers;
     const digest = this.#view.digest();
-    const { detector, tasks, updateReceiver } = this.#membership;
-    const message = supports(member, 'digests') ? composer.ask(digest, tasks.hash()) : composer.sync();
+    const { detector, operations, updateReceiver } = this.#membership;
+    const message = supports(member, 'digests') ? composer.ask(digest, operations.hash()) : composer.sync();
     void sender.send(member, message).then((outcome) => {
       if (outcome.kind !== 'ok') return;
       if (outcome.updates !== undefined) updateReceiver.receive(outcome.updates);

@@ -77,7 +77,10 @@ export interface HeldSlot {
    * it first keeps it.
    */
   readonly since: number;
-  /** Id of the task that started this node through a provisioner, if any. Contains only letters, digits and hyphens. */
+  /**
+   * Id of the operation that started this node through a provisioner, if any. Contains only letters, digits and
+   * hyphens.
+   */
   readonly start?: string;
 }
 
@@ -100,39 +103,39 @@ export interface Tombstone {
   readonly by: string;
 }
 
-/** The state of a task or of one of its steps. */
-export type TaskState = 'running' | 'done' | 'failed';
+/** The state of an operation or of one of its steps. */
+export type OperationState = 'running' | 'done' | 'failed';
 
-export interface TaskStep {
+export interface OperationStep {
   readonly name: string;
-  readonly state: TaskState | 'skipped';
+  readonly state: OperationState | 'skipped';
   /** A human-readable summary of what the step found or did. */
   readonly detail: string;
 }
 
-/** An operation that an operator requested or a node started on its own. Tasks are gossiped to every node. */
-export interface Task {
+/** Work that an operator requested or a node started on its own. It is gossiped to every node. */
+export interface Operation {
   readonly id: string;
-  /** The operation, such as `remove`. Later releases may add more kinds. */
+  /** What it does, such as `remove`. Later releases may add more kinds. */
   readonly kind: string;
-  /** Id of the node that the task acts on. */
+  /** Id of the node that the operation acts on. */
   readonly target: string;
-  /** Id of the node that runs the task. */
+  /** Id of the node that runs the operation. */
   readonly by: string;
-  readonly state: TaskState;
-  readonly steps: readonly TaskStep[];
+  readonly state: OperationState;
+  readonly steps: readonly OperationStep[];
   /** Increases with each change. */
   readonly revision: number;
-  /** `beganMs` and `changedMs` are in cluster time. `TaskBook` moves them along when cluster time jumps. */
+  /** `beganMs` and `changedMs` are in cluster time. `OperationBook` moves them along when cluster time jumps. */
   readonly beganMs: number;
   readonly changedMs: number;
 }
 
-/** A task on the wire, with the times that its author wrote. */
-export interface TaskUpdate {
+/** An operation on the wire, with the times that its author wrote. */
+export interface OperationUpdate {
   readonly kind: 'task';
-  readonly task: Task;
-  /** The time since the task's last change. Absent if an earlier release sent the update. */
+  readonly operation: Operation;
+  /** The time since the operation's last change. Absent if an earlier release sent the update. */
   readonly ageMs?: number;
 }
 
@@ -146,7 +149,7 @@ export interface TaskUpdate {
  * - `left`: the node announced that it is leaving.
  * - `removed`: an operator removed the node.
  * - `restored`: a removal was undone because two halves of the cluster had removed each other.
- * - `task`: the current state of a task.
+ * - `task`: the current state of an operation.
  */
 export type MembershipUpdate =
   | { readonly kind: 'alive'; readonly info: NodeInfo }
@@ -160,7 +163,7 @@ export type MembershipUpdate =
   | { readonly kind: 'heard'; readonly id: string; readonly incarnation: number; readonly silentMs: number }
   | { readonly kind: 'left'; readonly id: string; readonly incarnation: number }
   | { readonly kind: 'removed' | 'restored'; readonly tombstone: Tombstone }
-  | TaskUpdate;
+  | OperationUpdate;
 
 /**
  * A digest of a node's member list, with one unsigned 32-bit number per bucket. The number of buckets is a power of
@@ -294,7 +297,8 @@ export interface SyncMessage extends MessageBase {
    */
   readonly digest?: ViewDigest;
   /**
-   * A hash of the tasks that the sender knows (`x.tasks`). The response includes tasks if the receiver's hash differs.
+   * A hash of the operations that the sender knows (`x.tasks`). The response includes operations if the receiver's hash
+   * differs.
    */
   readonly tasks?: number;
   readonly updates?: readonly MembershipUpdate[];
@@ -304,7 +308,7 @@ export interface SyncMessage extends MessageBase {
 export interface LeaveMessage extends MessageBase {
   readonly type: 'LEAVE';
   readonly incarnation: number;
-  /** The final state of the tasks that the sender was running. */
+  /** The final state of the operations that the sender was running. */
   readonly updates?: readonly MembershipUpdate[];
 }
 

@@ -6,7 +6,7 @@ export const PROTOCOL = 8;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
-  /** Incarnations, membership updates, indirect probes, goodbyes, removals and tasks. */
+  /** Incarnations, membership updates, indirect probes, goodbyes, removals and operations. */
   membership: 1,
   /** Topology sync by digest, answered in one response. */
   digests: 1,

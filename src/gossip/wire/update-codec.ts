@@ -1,14 +1,14 @@
 import {
   MAX_INSTANCE_BYTES,
-  MAX_TASK_DETAIL_BYTES,
-  MAX_TASK_NAME_BYTES,
-  MAX_TASK_STEPS,
+  MAX_OPERATION_DETAIL_BYTES,
+  MAX_OPERATION_NAME_BYTES,
+  MAX_OPERATION_STEPS,
   MAX_TIMESTAMP_MS,
   MAX_UPDATES,
 } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
 import { FieldReader, isJsonObject } from './fields.js';
-import type { MembershipUpdate, Task, TaskState, TaskStep, Tombstone } from './message.js';
+import type { MembershipUpdate, Operation, OperationState, OperationStep, Tombstone } from './message.js';
 import { nodeInfoJson, readNodeInfo } from './node-info.js';
 
 /** Reads the membership updates of a message, skipping any that are malformed or unknown. Never throws. */
@@ -44,17 +44,21 @@ export function updateJson(update: MembershipUpdate): Readonly<Record<string, un
     case 'restored':
       return { k: update.kind, ...tombstoneJson(update.tombstone) };
     case 'task':
-      return { k: update.kind, ...taskJson(update.task), ...(update.ageMs !== undefined && { age: update.ageMs }) };
+      return {
+        k: update.kind,
+        ...operationJson(update.operation),
+        ...(update.ageMs !== undefined && { age: update.ageMs }),
+      };
   }
 }
 
 /**
- * Returns the member or task that an update is about. Task ids get a newline prefix so that they can't collide with
- * node ids.
+ * Returns the member or operation that an update is about. Operation ids get a newline prefix so that they can't
+ * collide with node ids.
  */
 export function subjectOf(update: MembershipUpdate): { readonly id: string; readonly incarnation: number } {
   if ('tombstone' in update) return update.tombstone;
-  if (update.kind === 'task') return { id: `\n${update.task.id}`, incarnation: update.task.revision };
+  if (update.kind === 'task') return { id: `\n${update.operation.id}`, incarnation: update.operation.revision };
   return update.kind === 'alive'
     ? { id: update.info.id, incarnation: update.info.extension?.incarnation ?? 0 }
     : update;
@@ -80,7 +84,7 @@ const READERS = {
   restored: (fields) => ({ kind: 'restored', tombstone: readTombstone(fields) }),
   task: (fields) => ({
     kind: 'task',
-    task: readTask(fields),
+    operation: readOperation(fields),
     ...(fields.has('age') && { ageMs: fields.count('age', MAX_TIMESTAMP_MS) }),
   }),
 } as const satisfies Record<MembershipUpdate['kind'], UpdateDecoder>;
@@ -124,27 +128,27 @@ function tombstoneJson(tombstone: Tombstone): Readonly<Record<string, unknown>> 
   };
 }
 
-function taskJson(task: Task): Readonly<Record<string, unknown>> {
+function operationJson(operation: Operation): Readonly<Record<string, unknown>> {
   return {
-    id: task.id,
-    do: task.kind,
-    to: task.target,
-    by: task.by,
-    state: task.state,
-    rev: task.revision,
-    at: task.beganMs,
-    changed: task.changedMs,
-    steps: task.steps.map(({ name, state, detail }) => [name, state, detail]),
+    id: operation.id,
+    do: operation.kind,
+    to: operation.target,
+    by: operation.by,
+    state: operation.state,
+    rev: operation.revision,
+    at: operation.beganMs,
+    changed: operation.changedMs,
+    steps: operation.steps.map(({ name, state, detail }) => [name, state, detail]),
   };
 }
 
-const TASK_STATES: readonly unknown[] = ['running', 'done', 'failed'] satisfies TaskState[];
-const STEP_STATES: readonly unknown[] = [...TASK_STATES, 'skipped'];
+const OPERATION_STATES: readonly unknown[] = ['running', 'done', 'failed'] satisfies OperationState[];
+const STEP_STATES: readonly unknown[] = [...OPERATION_STATES, 'skipped'];
 
-function readTask(fields: FieldReader): Task {
+function readOperation(fields: FieldReader): Operation {
   return {
     id: fields.id('id', MAX_INSTANCE_BYTES),
-    kind: fields.id('do', MAX_TASK_NAME_BYTES),
+    kind: fields.id('do', MAX_OPERATION_NAME_BYTES),
     target: fields.id('to'),
     by: fields.id('by'),
     state: fields.certain('state', readState) ?? 'failed',
@@ -155,19 +159,19 @@ function readTask(fields: FieldReader): Task {
   };
 }
 
-function readState(state: unknown): TaskState | undefined {
-  return TASK_STATES.includes(state) ? (state as TaskState) : undefined;
+function readState(state: unknown): OperationState | undefined {
+  return OPERATION_STATES.includes(state) ? (state as OperationState) : undefined;
 }
 
-function readSteps(steps: unknown): readonly TaskStep[] | undefined {
-  if (!Array.isArray(steps) || steps.length > MAX_TASK_STEPS) return undefined;
+function readSteps(steps: unknown): readonly OperationStep[] | undefined {
+  if (!Array.isArray(steps) || steps.length > MAX_OPERATION_STEPS) return undefined;
   const read = steps.map(readStep).filter((step) => step !== undefined);
   return read.length === steps.length ? read : undefined;
 }
 
-function readStep(step: unknown): TaskStep | undefined {
+function readStep(step: unknown): OperationStep | undefined {
   const [name, state, detail] = Array.isArray(step) ? (step as readonly unknown[]) : [];
-  if (!isName(name, MAX_TASK_NAME_BYTES) || !STEP_STATES.includes(state)) return undefined;
-  if (detail !== '' && !isName(detail, MAX_TASK_DETAIL_BYTES)) return undefined;
-  return { name, state: state as TaskStep['state'], detail };
+  if (!isName(name, MAX_OPERATION_NAME_BYTES) || !STEP_STATES.includes(state)) return undefined;
+  if (detail !== '' && !isName(detail, MAX_OPERATION_DETAIL_BYTES)) return undefined;
+  return { name, state: state as OperationStep['state'], detail };
 }

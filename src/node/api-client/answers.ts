@@ -134,31 +134,37 @@ export interface ClusterNode extends Infer<typeof clusterNode> {}
 export const clusterNodes = z.object({ nodes: z.array(clusterNode) });
 export const alreadyRemoved = z.object({ status: z.literal('already_removed') });
 
-const taskState = z.string().describe('`running`, `done` or `failed`.');
-const taskStep = object(texts('name', 'state', 'detail'));
-/** A step of a task. Its `state` is `running`, `done`, `failed` or `skipped`. */
-export interface ClusterTaskStep extends Infer<typeof taskStep> {}
+const operationState = z.string().describe('`running`, `done` or `failed`.');
+const operationStep = object(texts('name', 'state', 'detail'));
+/** A step of an operation. Its `state` is `running`, `done`, `failed` or `skipped`. */
+export interface ClusterOperationStep extends Infer<typeof operationStep> {}
 
-export const clusterTask = openObject({
+export const clusterOperation = openObject({
   id: z.string(),
   kind: z.string(),
-  target: z.string().describe('What the task acts on: a node id or a manager group.'),
-  state: taskState,
-  by: z.string().describe('Id of the node that runs the task.'),
+  target: z.string().describe('What the operation acts on: a node id or a manager group.'),
+  state: operationState,
+  by: z.string().describe('Id of the node that runs the operation.'),
   /** ISO 8601 timestamp, like `changed_at`. */
   began_at: time,
   changed_at: time,
-  steps: z.array(taskStep),
+  steps: z.array(operationStep),
 });
 /**
  * An operation that an operator asked the cluster to perform. The node `by` runs it on `target`: a node id, a manager
  * group, or a slot in a group. Its `state` is `running`, `done` or `failed`. Nodes may add fields and kinds.
  */
-export interface ClusterTask extends Infer<typeof clusterTask> {}
-export const clusterTasks = z.object({ tasks: z.array(clusterTask) });
+export interface ClusterOperation extends Infer<typeof clusterOperation> {}
+/** @deprecated Use `ClusterOperation`. */
+export type ClusterTask = ClusterOperation;
+
+/** @deprecated Use `ClusterOperationStep`. */
+export type ClusterTaskStep = ClusterOperationStep;
+
+export const clusterOperations = z.object({ tasks: z.array(clusterOperation) });
 
 export const clusterMigration = openObject({
-  /** Id of the migration, which is also its task id. */
+  /** Id of the migration, which is also its operation id. */
   id: z.string(),
   /** Id of the node being replaced. */
   source: z.string(),
@@ -166,13 +172,13 @@ export const clusterMigration = openObject({
   target: z.string(),
   /** The current phase: `AddLearner`, `CatchUp`, `PromoteLearner`, `LeadershipTransfer`, `Cutover` or `Complete`. */
   phase: z.string(),
-  state: taskState,
+  state: operationState,
   /** ISO 8601 timestamp, like `changed_at`. */
   began_at: time,
   changed_at: time,
   /** Keys, bytes, rate and time left, or `null` if nothing is being copied. */
   progress: z.string().nullable().describe('Human-readable progress.'),
-  steps: z.array(taskStep),
+  steps: z.array(operationStep),
 });
 /**
  * A migration, in which one node replaces another. Its `state` is `running`, `done` or `failed`. Later releases may add

@@ -28,7 +28,7 @@ import {
   MIGRATIONS_PATH,
   NEXT_PATH,
   NODES_PATH,
-  TASKS_PATH,
+  OPERATIONS_PATH,
   TOPOLOGY_PATH,
 } from '../envelope/paths.js';
 import type { StreamEvent } from '../events/node-event.js';
@@ -38,7 +38,7 @@ import type {
   ClusterGroupPlan,
   ClusterMigration,
   ClusterNode,
-  ClusterTask,
+  ClusterOperation,
   Joined,
   JoinToken,
   Merged,
@@ -195,34 +195,46 @@ export class ApiClient {
   }
 
   /**
-   * Removes a node from the cluster and returns the removal task. Unless `force` is set, rejects with status 409 in
-   * `meta` if the node may be alive or if its enclave would lose its quorum.
+   * Removes a node from the cluster and returns the removal operation. Unless `force` is set, rejects with status 409
+   * in `meta` if the node may be alive or if its enclave would lose its quorum.
    */
   async removeNode(
     id: string,
     { force = false }: { readonly force?: boolean | undefined } = {},
-  ): Promise<ClusterTask | 'already-removed'> {
+  ): Promise<ClusterOperation | 'already-removed'> {
     const path = idPath(NODES_PATH, id);
     const answer = await this.#manage('DELETE', force ? `${path}?force=true` : path);
-    if (answer.status !== 200) return this.#read(answer, path, ({ clusterTask }) => clusterTask, 202);
+    if (answer.status !== 200) return this.#read(answer, path, ({ clusterOperation }) => clusterOperation, 202);
     await this.#read(answer, path, ({ alreadyRemoved }) => alreadyRemoved);
     return 'already-removed';
   }
 
-  /** Lists running and finished tasks, newest first. */
-  async tasks(): Promise<readonly ClusterTask[]> {
-    return (await this.#order('GET', TASKS_PATH, ({ clusterTasks }) => clusterTasks)).tasks;
+  /** Lists running and finished operations, newest first. */
+  async operations(): Promise<readonly ClusterOperation[]> {
+    return (await this.#order('GET', OPERATIONS_PATH, ({ clusterOperations }) => clusterOperations)).tasks;
   }
 
   /** Returns `undefined` if the id is unknown. */
-  async task(id: string): Promise<ClusterTask | undefined> {
-    return this.#find(idPath(TASKS_PATH, id), ({ clusterTask }) => clusterTask);
+  async operation(id: string): Promise<ClusterOperation | undefined> {
+    return this.#find(idPath(OPERATIONS_PATH, id), ({ clusterOperation }) => clusterOperation);
   }
 
-  /** Stops the queried node gracefully. Returns the drain task when it starts or, with `wait`, when it finishes. */
-  drain({ wait = false }: { readonly wait?: boolean } = {}): Promise<ClusterTask> {
+  /** @deprecated Use `operations`. */
+  tasks(): Promise<readonly ClusterOperation[]> {
+    return this.operations();
+  }
+
+  /** @deprecated Use `operation`. */
+  task(id: string): Promise<ClusterOperation | undefined> {
+    return this.operation(id);
+  }
+
+  /**
+   * Stops the queried node gracefully. Returns the drain operation when it starts or, with `wait`, when it finishes.
+   */
+  drain({ wait = false }: { readonly wait?: boolean } = {}): Promise<ClusterOperation> {
     const path = wait ? `${DRAIN_PATH}?wait=true` : DRAIN_PATH;
-    return this.#order('POST', path, ({ clusterTask }) => clusterTask, wait ? 200 : 202);
+    return this.#order('POST', path, ({ clusterOperation }) => clusterOperation, wait ? 200 : 202);
   }
 
   /** Lists the manager groups, sorted by name. */

@@ -32,7 +32,7 @@ export function dataPath(key: string): string {
   return DATA_PREFIX + pathSegment(key);
 }
 
-/** Returns the URL path for a node, task or group. Throws `BAD_USAGE` if the id is invalid. */
+/** Returns the URL path for a node, operation or group. Throws `BAD_USAGE` if the id is invalid. */
 export function idPath(parent: string, id: string): string {
   if (isName(id)) return `${parent}/${pathSegment(id)}`;
   throw new RepramError('BAD_USAGE', `id must be 1 to ${MAX_ID_BYTES} bytes of text without control characters`);

@@ -25,7 +25,7 @@ export const TOPOLOGY_PATH = '/v1/topology';
  */
 export const CLUSTER_PREFIX = '/v1/cluster/';
 export const NODES_PATH: string = `${CLUSTER_PREFIX}nodes`;
-export const TASKS_PATH: string = `${CLUSTER_PREFIX}tasks`;
+export const OPERATIONS_PATH: string = `${CLUSTER_PREFIX}tasks`;
 export const GROUPS_PATH: string = `${CLUSTER_PREFIX}groups`;
 export const MIGRATIONS_PATH: string = `${CLUSTER_PREFIX}migrations`;
 export const DRAIN_PATH: string = `${CLUSTER_PREFIX}drain`;

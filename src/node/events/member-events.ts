@@ -1,5 +1,5 @@
 import { formatHostPort } from '../../gossip/basics/address.js';
-import type { TaskBook } from '../../gossip/membership/task-book.js';
+import type { OperationBook } from '../../gossip/membership/operation-book.js';
 import {
   evictionCause,
   isAnotherProcess,
@@ -8,7 +8,7 @@ import {
   type MemberEventKind,
 } from '../../gossip/peers/member.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
-import type { Task } from '../../gossip/wire/message.js';
+import type { Operation } from '../../gossip/wire/message.js';
 import { startedSlot } from '../../operations/healing/cluster-groups.js';
 import type { Core } from '../core.js';
 import type { EventMember } from './event-json.js';
@@ -86,7 +86,7 @@ function restarted({ member, previous }: MemberEvent): readonly NodeEventDraft[]
   ];
 }
 
-/** Subscribes to the tree, membership, recovery and tasks, and emits their changes to `events`. */
+/** Subscribes to the tree, membership, recovery and operations, and emits their changes to `events`. */
 export function observeCore({ clock, gossip, search, tree }: Core, events: EventLog): void {
   tree.substrate.subscribe(({ kind, child: { id, enclave }, cause }) => {
     events.emit({ kind: `child-${kind}`, child: { id, enclave }, cause });
@@ -105,55 +105,65 @@ export function observeCore({ clock, gossip, search, tree }: Core, events: Event
     if (change.kind === 'started') events.emit({ kind: 'recovery-started' });
     else events.emit({ kind: 'recovery-ended', outcome: change.outcome });
   });
-  const healing = new HealingEvents(clock, gossip.tasks);
-  gossip.tasks.changes.subscribe((task) => {
-    const draft = healing.of(task);
+  const healing = new HealingEvents(clock, gossip.operations);
+  gossip.operations.changes.subscribe((operation) => {
+    const draft = healing.of(operation);
     if (draft !== undefined) events.emit(draft);
   });
 }
 
 const KINDS = { running: 'healing-started', done: 'healing-done', failed: 'healing-failed' } as const;
 
-/** Turns tasks that start a manager into healing events: one when the task starts and one when it finishes. */
+/**
+ * Turns operations that start a manager into healing events: one when the operation starts and one when it finishes.
+ */
 export class HealingEvents {
   readonly #clock: Pick<ClusterClock, 'monotonicMs' | 'sinceMs'>;
-  readonly #tasks: Pick<TaskBook, 'get'>;
+  readonly #operations: Pick<OperationBook, 'get'>;
   readonly #createdMs: number;
-  /** Ids of the tasks for which `healing-started` was emitted. Bounded by the number of tasks that the node retains. */
+  /**
+   * Ids of the operations for which `healing-started` was emitted. Bounded by the number of operations that the node
+   * retains.
+   */
   readonly #begun = new Set<string>();
 
-  constructor(clock: Pick<ClusterClock, 'monotonicMs' | 'sinceMs'>, tasks: Pick<TaskBook, 'get'>) {
+  constructor(clock: Pick<ClusterClock, 'monotonicMs' | 'sinceMs'>, operations: Pick<OperationBook, 'get'>) {
     this.#clock = clock;
-    this.#tasks = tasks;
+    this.#operations = operations;
     this.#createdMs = clock.monotonicMs();
   }
 
-  /** Returns the event for a new or changed task, or `undefined` if there is nothing to report. */
-  of(task: Task): NodeEventDraft | undefined {
-    const slot = startedSlot(task);
-    if (slot === undefined || this.#isHistory(task) || !this.#isNews(task)) return undefined;
-    const cause = task.steps.findLast(({ state }) => state === task.state)?.detail;
+  /** Returns the event for a new or changed operation, or `undefined` if there is nothing to report. */
+  of(operation: Operation): NodeEventDraft | undefined {
+    const slot = startedSlot(operation);
+    if (slot === undefined || this.#isHistory(operation) || !this.#isNews(operation)) return undefined;
+    const cause = operation.steps.findLast(({ state }) => state === operation.state)?.detail;
     const manager = { group: slot.group, logical_id: slot.logicalId };
-    return { kind: KINDS[task.state], manager, by: task.by, ...(cause && task.state !== 'running' && { cause }) };
+    return {
+      kind: KINDS[operation.state],
+      manager,
+      by: operation.by,
+      ...(cause && operation.state !== 'running' && { cause }),
+    };
   }
 
   /**
-   * Whether a task change happened before this node started. A joining node receives all tasks of the last day, and we
-   * don't report those as new events.
+   * Whether an operation change happened before this node started. A joining node receives all operations of the last
+   * day, and we don't report those as new events.
    */
-  #isHistory({ state, beganMs, changedMs }: Task): boolean {
+  #isHistory({ state, beganMs, changedMs }: Operation): boolean {
     const agoMs = this.#clock.sinceMs(state === 'running' ? beganMs : changedMs);
     return agoMs > this.#clock.monotonicMs() - this.#createdMs;
   }
 
-  /** A running task changes at every step, but only its start and its result are reported. */
-  #isNews({ id, state }: Task): boolean {
+  /** A running operation changes at every step, but only its start and its result are reported. */
+  #isNews({ id, state }: Operation): boolean {
     if (state !== 'running') {
       this.#begun.delete(id);
       return true;
     }
     if (this.#begun.has(id)) return false;
-    for (const known of this.#begun) if (this.#tasks.get(known) === undefined) this.#begun.delete(known);
+    for (const known of this.#begun) if (this.#operations.get(known) === undefined) this.#begun.delete(known);
     this.#begun.add(id);
     return true;
   }

@@ -10,14 +10,14 @@ import {
   MIGRATIONS_PATH,
   NEXT_PATH,
   NODES_PATH,
-  TASKS_PATH,
+  OPERATIONS_PATH,
 } from '../envelope/paths.js';
 import { type ApiOperation, type ApiResponse, FLAG, inPath, json, optional, type Paths, text } from './elements.js';
 import { refTo } from './json.js';
 import type { SchemaName } from './schemas.js';
 
 const NODE = inPath('id', 'Node id.', MAX_ID_BYTES, 'node-2');
-const TASK = inPath('id', 'Task id.', MAX_ID_BYTES, 'remove-5f2a9c01b7de');
+const OPERATION = inPath('id', 'Operation id.', MAX_ID_BYTES, 'remove-5f2a9c01b7de');
 const GROUP = inPath('name', 'Name of the manager group.', MAX_ID_BYTES, 'managers');
 const MIGRATION = inPath('id', 'Migration id.', MAX_ID_BYTES, 'move-5f2a9c01b7de');
 
@@ -200,12 +200,12 @@ export const CLUSTER_PATHS: Paths = {
       },
     },
   },
-  [TASKS_PATH]: {
+  [OPERATIONS_PATH]: {
     get: {
       operationId: 'listTasks',
-      summary: 'List tasks',
-      responses: { 200: json('All tasks, newest first.', 'Tasks') },
+      summary: 'List operations',
+      responses: { 200: json('All operations, newest first.', 'Tasks') },
     },
   },
-  [`${TASKS_PATH}/{id}`]: { get: one('getTask', 'Get the progress of a task', TASK, 'Task') },
+  [`${OPERATIONS_PATH}/{id}`]: { get: one('getTask', 'Get the progress of an operation', OPERATION, 'Task') },
 };

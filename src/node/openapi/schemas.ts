@@ -46,8 +46,8 @@ const SCHEMAS = {
   Peer: answers.topologyPeer,
   Status: answers.nodeStatus,
   Storage: storage,
-  Task: answers.clusterTask,
-  Tasks: answers.clusterTasks,
+  Task: answers.clusterOperation,
+  Tasks: answers.clusterOperations,
   Topology: answers.topology,
   ...VALUE_SCHEMAS,
 };

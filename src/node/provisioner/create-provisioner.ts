@@ -6,12 +6,14 @@ import { printable } from '../text.js';
 import { CommandProvisioner } from './command.js';
 import { HttpHook } from './http-hook.js';
 
-/** Maximum number of output characters to report. They must fit in a task's detail together with the exit status. */
+/**
+ * Maximum number of output characters to report. They must fit in an operation's detail together with the exit status.
+ */
 export const MAX_CHARACTERS = 140;
 
 /**
- * Builds a one-line task detail from the outcome (`how`) and the start or end of the output (`said`). Redacts
- * `secrets`, because anyone with access to the log or the tasks can read the result.
+ * Builds a one-line operation detail from the outcome (`how`) and the start or end of the output (`said`). Redacts
+ * `secrets`, because anyone with access to the log or the operations can read the result.
  */
 function detailOf(how: string, said: string, part: 'start' | 'end', secrets: readonly string[]): string {
   // Redact the longest first, since a new secret may start with the old one.

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MAX_ID_BYTES } from '../../gossip/basics/limits.js';
 import { isName } from '../../gossip/basics/text.js';
 import type { Metrics } from '../../gossip/ports/ports.js';
-import type { Task } from '../../gossip/wire/message.js';
+import type { Operation } from '../../gossip/wire/message.js';
 import type { NodeReport, Operations, RemovalAnswer } from '../../operations/operations.js';
 import type { ClusterNode } from '../api-client/answers.js';
 import {
@@ -15,8 +15,8 @@ import {
   MIGRATIONS_PATH,
   NEXT_PATH,
   NODES_PATH,
+  OPERATIONS_PATH,
   pathSegment,
-  TASKS_PATH,
 } from '../envelope/paths.js';
 import { AdminAccess } from '../http/admin-access.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyRemoved, replyText } from '../http/replies.js';
@@ -24,7 +24,7 @@ import { countMalformed, flagIn, percentDecode, type RequestTarget } from '../ht
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 import type { GroupRoutes } from './group-routes.js';
 import type { InvitationRoutes } from './invitation-routes.js';
-import { type MigrationRoutes, type TaskClock, taskJson } from './migration-routes.js';
+import { type MigrationRoutes, type OperationClock, operationJson } from './migration-routes.js';
 import type { RolloutRoutes } from './rollout-routes.js';
 
 /** Handles a request. `id` is the value of the route's path parameter. */
@@ -37,7 +37,7 @@ type ClusterRouteHandler = (
 
 /**
  * The admin API, with which operators inspect and manage the cluster. This class checks admin access for every request
- * and handles nodes, tasks and drain itself. It delegates the other paths to their own route classes.
+ * and handles nodes, operations and drain itself. It delegates the other paths to their own route classes.
  */
 export class ClusterRoutes {
   /** The first matching pattern wins. */
@@ -46,13 +46,13 @@ export class ClusterRoutes {
     readonly pattern: RegExp;
     readonly answer: ClusterRouteHandler;
   }[];
-  readonly #clock: TaskClock;
+  readonly #clock: OperationClock;
   readonly #malformed;
   readonly #access: AdminAccess;
   readonly #operations: Operations;
 
   constructor(
-    ports: { readonly clock: TaskClock; readonly metrics: Metrics },
+    ports: { readonly clock: OperationClock; readonly metrics: Metrics },
     { adminToken }: { readonly adminToken?: string | undefined },
     operations: Operations,
     {
@@ -88,8 +88,8 @@ export class ClusterRoutes {
       [MIGRATIONS_PATH, (req, res) => migrations.all(req, res)],
       [`${MIGRATIONS_PATH}/{id}/cancel`, (req, res, _, id) => migrations.cancel(req, res, id)],
       [`${MIGRATIONS_PATH}/{id}`, (req, res, _, id) => migrations.one(req, res, id)],
-      [TASKS_PATH, (req, res) => this.#tasks(req, res)],
-      [`${TASKS_PATH}/{id}`, (req, res, _, id) => this.#task(req, res, id)],
+      [OPERATIONS_PATH, (req, res) => this.#listOperations(req, res)],
+      [`${OPERATIONS_PATH}/{id}`, (req, res, _, id) => this.#showOperation(req, res, id)],
     ];
     this.#routes = answers.map(([route, answer]) => ({ route, pattern: patternOf(route), answer }));
   }
@@ -137,36 +137,41 @@ export class ClusterRoutes {
     const force = flagIn(query, 'force');
     if (!force.ok) return this.#refuse(req, res, force.detail);
     const answer = await this.#operations.remove(id, { force: force.value });
-    if (answer.kind === 'accepted') return this.#accepted(req, res, answer.task);
+    if (answer.kind === 'accepted') return this.#accepted(req, res, answer.operation);
     if (answer.kind === 'outside') return replyRemoved(req, res);
     if (answer.kind === 'already-removed') return replyJson(req, res, 200, { status: 'already_removed' });
     const [status, text] = refusalOf(id, answer);
     replyText(req, res, status, text);
   }
 
-  #tasks(req: IncomingMessage, res: ServerResponse): void {
+  #listOperations(req: IncomingMessage, res: ServerResponse): void {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    replyJson(req, res, 200, { tasks: this.#operations.tasks().map((task) => taskJson(this.#clock, task)) });
+    replyJson(req, res, 200, {
+      tasks: this.#operations.all().map((operation) => operationJson(this.#clock, operation)),
+    });
   }
 
-  #task(req: IncomingMessage, res: ServerResponse, id: string): void {
+  #showOperation(req: IncomingMessage, res: ServerResponse, id: string): void {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    const task = this.#operations.task(id);
-    if (task === undefined) return replyText(req, res, 404, `Task ${quoted(id)} not found`);
-    replyJson(req, res, 200, taskJson(this.#clock, task));
+    const operation = this.#operations.get(id);
+    if (operation === undefined) return replyText(req, res, 404, `Operation ${quoted(id)} not found`);
+    replyJson(req, res, 200, operationJson(this.#clock, operation));
   }
 
   async #drain(req: IncomingMessage, res: ServerResponse, query: string): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
     const wait = flagIn(query, 'wait');
     if (!wait.ok) return this.#refuse(req, res, wait.detail);
-    const task = this.#operations.drain();
-    if (!wait.value) return this.#accepted(req, res, task);
-    replyJson(req, res, 200, taskJson(this.#clock, await this.#operations.drained));
+    const operation = this.#operations.drain();
+    if (!wait.value) return this.#accepted(req, res, operation);
+    replyJson(req, res, 200, operationJson(this.#clock, await this.#operations.drained));
   }
 
-  #accepted(req: IncomingMessage, res: ServerResponse, task: Task): void {
-    replyJson(req, res, 202, taskJson(this.#clock, task), ['Location', `${TASKS_PATH}/${pathSegment(task.id)}`]);
+  #accepted(req: IncomingMessage, res: ServerResponse, operation: Operation): void {
+    replyJson(req, res, 202, operationJson(this.#clock, operation), [
+      'Location',
+      `${OPERATIONS_PATH}/${pathSegment(operation.id)}`,
+    ]);
   }
 }
 

@@ -3,14 +3,14 @@ import { MAX_ID_BYTES } from '../../gossip/basics/limits.js';
 import { isName } from '../../gossip/basics/text.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import { type JsonObject, parseJsonObject } from '../../gossip/wire/fields.js';
-import type { Task } from '../../gossip/wire/message.js';
+import type { Operation } from '../../gossip/wire/message.js';
 import type {
   CancelAnswer,
   MigrationAnswer,
   Migrations,
   MigrationWish,
 } from '../../operations/migration/migrations.js';
-import type { ClusterMigration, ClusterTask } from '../api-client/answers.js';
+import type { ClusterMigration, ClusterOperation } from '../api-client/answers.js';
 import { migrationOf } from '../api-client/migration.js';
 import { didYouMean } from '../config/similar-names.js';
 import { MIGRATIONS_PATH, pathSegment } from '../envelope/paths.js';
@@ -19,14 +19,14 @@ import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } fro
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 import { replyToBadBody } from './data-routes.js';
 
-/** Converts task timestamps from cluster time to this machine's wall clock. */
-export type TaskClock = Pick<ClusterClock, 'ownAt' | 'wallAt'>;
+/** Converts operation timestamps from cluster time to this machine's wall clock. */
+export type OperationClock = Pick<ClusterClock, 'ownAt' | 'wallAt'>;
 
-/** Converts a task to its JSON form for clients. */
-export function taskJson(
-  clock: TaskClock,
-  { id, kind, target, state, steps, by, beganMs, changedMs }: Task,
-): ClusterTask {
+/** Converts an operation to its JSON form for clients. */
+export function operationJson(
+  clock: OperationClock,
+  { id, kind, target, state, steps, by, beganMs, changedMs }: Operation,
+): ClusterOperation {
   return {
     id,
     kind,
@@ -39,7 +39,7 @@ export function taskJson(
   };
 }
 
-function isoTime(clock: TaskClock, clusterMs: number): string {
+function isoTime(clock: OperationClock, clusterMs: number): string {
   return new Date(clock.wallAt(clock.ownAt(clusterMs))).toISOString();
 }
 
@@ -59,11 +59,11 @@ const REFUSAL_STATUS: Readonly<Record<Exclude<MigrationAnswer['kind'], 'accepted
 
 /** Admin routes for migrations, in which one node replaces another. `ClusterRoutes` has already checked access. */
 export class MigrationRoutes {
-  readonly #clock: TaskClock;
+  readonly #clock: OperationClock;
   readonly #migrations: MigrationControl;
   readonly #bodies: Pick<BodyReader, 'read'>;
 
-  constructor(clock: TaskClock, migrations: MigrationControl, bodies: Pick<BodyReader, 'read'>) {
+  constructor(clock: OperationClock, migrations: MigrationControl, bodies: Pick<BodyReader, 'read'>) {
     this.#clock = clock;
     this.#migrations = migrations;
     this.#bodies = bodies;
@@ -72,14 +72,14 @@ export class MigrationRoutes {
   async all(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (req.method === 'POST') return this.#begin(req, res);
     if (!isRead(req)) return replyMethodNotAllowed(req, res, 'GET, HEAD, POST, OPTIONS');
-    replyJson(req, res, 200, { migrations: this.#migrations.all().map((task) => this.#json(task)) });
+    replyJson(req, res, 200, { migrations: this.#migrations.all().map((operation) => this.#json(operation)) });
   }
 
   one(req: IncomingMessage, res: ServerResponse, id: string): void {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
-    const task = this.#migrations.get(id);
-    if (task === undefined) return replyText(req, res, 404, unknownMigration(id));
-    replyJson(req, res, 200, this.#json(task));
+    const operation = this.#migrations.get(id);
+    if (operation === undefined) return replyText(req, res, 404, unknownMigration(id));
+    replyJson(req, res, 200, this.#json(operation));
   }
 
   async #begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
@@ -92,22 +92,22 @@ export class MigrationRoutes {
     if (answer.kind === 'possible') return replyJson(req, res, 200, { status: 'possible', source, target });
     if (answer.kind !== 'accepted')
       return replyText(req, res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
-    const { task } = answer;
-    replyJson(req, res, 202, this.#json(task), ['Location', `${MIGRATIONS_PATH}/${pathSegment(task.id)}`]);
+    const { operation } = answer;
+    replyJson(req, res, 202, this.#json(operation), ['Location', `${MIGRATIONS_PATH}/${pathSegment(operation.id)}`]);
   }
 
   async cancel(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
     const answer = await this.#migrations.cancel(id);
-    const task = this.#migrations.get(id);
-    if (answer === 'unknown' || task === undefined) return replyText(req, res, 404, unknownMigration(id));
-    if (answer === 'cancelled') return replyJson(req, res, 202, this.#json(task));
-    const [status, text] = cancelRefusal(answer, task);
+    const operation = this.#migrations.get(id);
+    if (answer === 'unknown' || operation === undefined) return replyText(req, res, 404, unknownMigration(id));
+    if (answer === 'cancelled') return replyJson(req, res, 202, this.#json(operation));
+    const [status, text] = cancelRefusal(answer, operation);
     replyText(req, res, status, text);
   }
 
-  #json(task: Task): ClusterMigration {
-    return migrationOf(taskJson(this.#clock, task));
+  #json(operation: Operation): ClusterMigration {
+    return migrationOf(operationJson(this.#clock, operation));
   }
 }
 
@@ -117,7 +117,7 @@ function unknownMigration(id: string): string {
 
 function cancelRefusal(
   answer: Exclude<CancelAnswer, 'cancelled' | 'unknown'>,
-  { by, state }: Task,
+  { by, state }: Operation,
 ): readonly [status: number, text: string] {
   if (answer === 'unreachable') return [504, `The migration target ${quoted(by)} is not responding: try again`];
   const why = state === 'running' ? 'it has already reached the cutover' : `it has already finished (${state})`;

@@ -33,7 +33,7 @@ export class RolloutRoutes {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
     const { self, gossip, operations } = this.#core;
     const nodes = await operations.nodes();
-    const ofNodes = nextNode(nodes, operations.tasks(), gossip.replication);
+    const ofNodes = nextNode(nodes, operations.all(), gossip.replication);
     const answer = gossip.serving.isDraining ? STOPPING : ofNodes.ok && gossip.repair.isMerging ? MERGING : ofNodes;
     // A transient's copies don't count towards a quorum, so stopping it can't break one.
     const warning = nodes[0]?.answer?.role === 'transient' ? undefined : stopWarning(nodes, gossip.replication);

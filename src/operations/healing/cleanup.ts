@@ -1,15 +1,15 @@
 import { majorityOf } from '../../gossip/basics/majority.js';
 import { isGone, type Member } from '../../gossip/peers/member.js';
 import type { Log } from '../../gossip/ports/ports.js';
-import type { Task } from '../../gossip/wire/message.js';
-import { type StepResult, taskIdOf } from '../task-runner.js';
+import type { Operation } from '../../gossip/wire/message.js';
+import { operationIdOf, type StepResult } from '../operation-runner.js';
 import { type ClusterGroups, type GroupNow, type GroupsParts, START, startedSlot, targetOf } from './cluster-groups.js';
 import { bySeniority, isLiveManager, logicalIdOf, type Manager, replacedIn } from './managers.js';
 import type { ProvisionerAnswer } from './provisioner.js';
 
 const DESTROY = 'destroy';
 /** A well-formed start id that no provisioner has seen. */
-const UNUSED_START = taskIdOf(START, '');
+const UNUSED_START = operationIdOf(START, '');
 
 export interface CleanupParts extends GroupsParts {
   readonly log: Log;
@@ -21,7 +21,7 @@ type AskProvisioner = (verb: 'describe' | 'destroy', slot: number, start: string
 
 /** A machine that may have to be destroyed. */
 interface Leftover {
-  /** Id of the task that destroys it. */
+  /** Id of the operation that destroys it. */
   readonly id: string;
   readonly cleanUp: () => Promise<void> | void;
 }
@@ -33,16 +33,18 @@ interface Leftover {
  * each, and `destroy` passes back the id that the manager announced. An id without a suffix means every machine of that
  * start, so it is never destroyed while one of them is a live member.
  *
- * The work is derived from the member table and the task list, so another manager continues if this one dies.
+ * The work is derived from the member table and the operation list, so another manager continues if this one dies.
  */
 export class Cleanup {
   readonly #parts: CleanupParts;
   readonly #group: string;
   readonly #ask: AskProvisioner;
   readonly #createdMs: number;
-  /** The next attempt for each leftover. Bounded by the member table and the task list, which keep a day's history. */
+  /**
+   * The next attempt for each leftover. Bounded by the member table and the operation list, which keep a day's history.
+   */
   readonly #retries = new Map<string, { atMs: number; waitMs: number }>();
-  /** Ids of finished destroy tasks, which a full task list may drop. Bounded by the member table. */
+  /** Ids of finished destroy operations, which a full operation list may drop. Bounded by the member table. */
   #done: ReadonlySet<string> = new Set();
 
   constructor(parts: CleanupParts, group: string, ask: AskProvisioner) {
@@ -59,7 +61,7 @@ export class Cleanup {
     for (const id of this.#retries.keys()) if (!leftovers.some((other) => other.id === id)) this.#retries.delete(id);
     for (const { id, cleanUp } of leftovers) {
       const { atMs, waitMs } = this.#retries.get(id) ?? { atMs: Number.NEGATIVE_INFINITY, waitMs: healAfterMs };
-      if (clock.monotonicMs() < atMs || gossip.tasks.get(id)?.state === 'running') continue;
+      if (clock.monotonicMs() < atMs || gossip.operations.get(id)?.state === 'running') continue;
       const retry = { atMs: Number.POSITIVE_INFINITY, waitMs: 2 * waitMs };
       this.#retries.set(id, retry);
       void Promise.resolve(cleanUp()).then(() => {
@@ -70,7 +72,8 @@ export class Cleanup {
 
   /** Destroys every machine of a start, unless one of them is a live member. */
   abandon(slot: number, start: string): void {
-    if (!this.#hits(start, this.#parts.gossip.members.live())) this.#destroy(taskIdOf(DESTROY, start), slot, start);
+    if (!this.#hits(start, this.#parts.gossip.members.live()))
+      this.#destroy(operationIdOf(DESTROY, start), slot, start);
   }
 
   /**
@@ -79,15 +82,16 @@ export class Cleanup {
    */
   #surplus(group: GroupNow): readonly Leftover[] {
     const { gossip, self } = this.#parts;
-    const isDone = (id: string): boolean => this.#done.has(id) || gossip.tasks.get(id)?.state === 'done';
+    const isDone = (id: string): boolean => this.#done.has(id) || gossip.operations.get(id)?.state === 'done';
     this.#done = new Set(group.managers.map(destroyIdOf).filter(isDone));
     return group.managers.flatMap((manager) => {
       const { slot, start } = manager.heldSlot;
       const holder = group.holders.get(slot);
       if (start === undefined || isLiveManager(manager) || holder === undefined) return [];
       const id = destroyIdOf(manager);
-      if (this.#done.has(id) || (gossip.tasks.get(id) === undefined && bySeniority(holder, manager) > 0)) return [];
-      const by = gossip.tasks.get(startTaskOf(start))?.by;
+      if (this.#done.has(id) || (gossip.operations.get(id) === undefined && bySeniority(holder, manager) > 0))
+        return [];
+      const by = gossip.operations.get(startOperationOf(start))?.by;
       const starter = group.managers.find((other) => other.nodeId === by && isLiveManager(other));
       if ((starter ?? holder).nodeId !== self.id) return [];
       const needed = [...gossip.members.live(), ...deadElders(group, holder)];
@@ -99,9 +103,9 @@ export class Cleanup {
   /** Tells the operator, once, about a machine that can't be destroyed without the slot's holder. */
   #reportShared({ nodeId, address, heldSlot }: Manager, holder: Manager): void {
     const { gossip, log } = this.#parts;
-    // One task per machine, because a machine may restart its surplus manager again and again.
-    const id = taskIdOf(DESTROY, `${heldSlot.start} on ${address.host}`);
-    if (gossip.tasks.get(id) !== undefined) return;
+    // One operation per machine, because a machine may restart its surplus manager again and again.
+    const id = operationIdOf(DESTROY, `${heldSlot.start} on ${address.host}`);
+    if (gossip.operations.get(id) !== undefined) return;
     const detail = `remove the machine of ${nodeId} by hand: it has the same start id as the slot's holder`;
     log.warn('not destroying a surplus manager; the provisioner must give each machine its own start id', {
       peer: nodeId,
@@ -113,46 +117,47 @@ export class Cleanup {
 
   /** A failed start may still create a machine. If that machine never joins, only the provisioner knows about it. */
   #strays(group: GroupNow): readonly Leftover[] {
-    return this.#parts.gossip.tasks.all().flatMap((task) => {
-      const slot = this.#straySlot(task, group);
+    return this.#parts.gossip.operations.all().flatMap((operation) => {
+      const slot = this.#straySlot(operation, group);
       if (slot === undefined) return [];
-      return [{ id: taskIdOf(DESTROY, task.id), cleanUp: () => this.#destroyIfRunning(task, slot) }];
+      return [{ id: operationIdOf(DESTROY, operation.id), cleanUp: () => this.#destroyIfRunning(operation, slot) }];
     });
   }
 
   /** Returns the slot of a failed start, if this node is responsible for it and is sure that no manager came of it. */
-  #straySlot(task: Task, group: GroupNow): number | undefined {
+  #straySlot(operation: Operation, group: GroupNow): number | undefined {
     const { clock, gossip, self } = this.#parts;
     const { size, holders } = group;
-    const started = task.state === 'failed' ? startedSlot(task) : undefined;
-    if (started?.group !== this.#group || this.#hits(task.id, gossip.members.all())) return undefined;
+    const started = operation.state === 'failed' ? startedSlot(operation) : undefined;
+    if (started?.group !== this.#group || this.#hits(operation.id, gossip.members.all())) return undefined;
     // A minority, or a node that is younger than the start, may have missed the manager.
     if (size === undefined || holders.size < majorityOf(size)) return undefined;
-    if (clock.sinceMs(task.beganMs) > clock.monotonicMs() - this.#createdMs) return undefined;
+    if (clock.sinceMs(operation.beganMs) > clock.monotonicMs() - this.#createdMs) return undefined;
     // A cut-off minority fills its empty slots too, but it can't remove the managers that it replaced.
     if (replacedIn(group, self.enclave).length > 0) return undefined;
     const slot = Number(started.logicalId.slice(1));
     // The provisioner may not pass the start id on, so a holder without one could be that manager.
     if (holders.has(slot) && holders.get(slot)?.heldSlot.start === undefined) return undefined;
     // A starter that is only marked dead may be cut off together with its new manager.
-    const starter = gossip.members.get(task.by);
-    const by = starter !== undefined && isGone(starter) ? [...holders.values()].sort(bySeniority)[0]?.nodeId : task.by;
+    const starter = gossip.members.get(operation.by);
+    const by =
+      starter !== undefined && isGone(starter) ? [...holders.values()].sort(bySeniority)[0]?.nodeId : operation.by;
     return by === self.id ? slot : undefined;
   }
 
-  async #destroyIfRunning(task: Task, slot: number): Promise<void> {
+  async #destroyIfRunning(operation: Operation, slot: number): Promise<void> {
     const { clock, groups, healTimeoutMs } = this.#parts;
     const isStray = (): boolean => {
       const group = groups.now(this.#group);
-      return group !== undefined && this.#straySlot(task, group) !== undefined;
+      return group !== undefined && this.#straySlot(operation, group) !== undefined;
     };
     const describe = async (start: string) => (await this.#ask('describe', slot, start)).kind;
-    if ((await describe(task.id)) !== 'done') return;
+    if ((await describe(operation.id)) !== 'done') return;
     // Like any new manager, it gets time to take its slot.
     await clock.sleep(healTimeoutMs);
-    if (!isStray() || (await describe(task.id)) !== 'done') return;
+    if (!isStray() || (await describe(operation.id)) !== 'done') return;
     // A provisioner that ignores the start id is describing the slot's holder, and would destroy it.
-    if ((await describe(UNUSED_START)) === 'absent' && isStray()) this.abandon(slot, task.id);
+    if ((await describe(UNUSED_START)) === 'absent' && isStray()) this.abandon(slot, operation.id);
   }
 
   /** Whether `destroy` with this start id would hit this node or one of `members`. */
@@ -174,9 +179,9 @@ export class Cleanup {
   }
 }
 
-/** There is one task per process, because a machine can appear after its start was destroyed. */
+/** There is one operation per process, because a machine can appear after its start was destroyed. */
 function destroyIdOf({ heldSlot, member }: Manager): string {
-  return taskIdOf(DESTROY, `${heldSlot.start} ${member?.extension?.instance}`);
+  return operationIdOf(DESTROY, `${heldSlot.start} ${member?.extension?.instance}`);
 }
 
 /** Returns the dead managers that would get the holder's slot back if they were only cut off. */
@@ -187,7 +192,7 @@ function deadElders({ managers }: GroupNow, holder: Manager): readonly Member[] 
   return elders.flatMap(({ member }) => (member?.state === 'dead' ? [member] : []));
 }
 
-/** Strips the provisioner's suffix from a start id. Task ids have the form `kind-hash`. */
-function startTaskOf(start: string): string {
+/** Strips the provisioner's suffix from a start id. Operation ids have the form `kind-hash`. */
+function startOperationOf(start: string): string {
   return start.split('-', 2).join('-');
 }

@@ -3,8 +3,8 @@ import type { Gossip } from '../../gossip/gossip.js';
 import { isLive, type MemberState } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
-import type { Task } from '../../gossip/wire/message.js';
-import { type TaskRunner, taskIdOf } from '../task-runner.js';
+import type { Operation } from '../../gossip/wire/message.js';
+import { type OperationRunner, operationIdOf } from '../operation-runner.js';
 import {
   bySeniority,
   holdersOf,
@@ -16,7 +16,7 @@ import {
 } from './managers.js';
 import { type Act, HOUR_MS, mostStartsAnHour, plan, type Start } from './plan.js';
 
-/** The task kinds used by healing. */
+/** The operation kinds used by healing. */
 export const START = 'start';
 export const PAUSE = 'pause-healing';
 const RESUME = 'resume-healing';
@@ -25,7 +25,7 @@ export interface GroupsParts {
   readonly clock: ClusterClock;
   readonly self: Self;
   readonly gossip: Gossip;
-  readonly runner: TaskRunner;
+  readonly runner: OperationRunner;
   readonly healAfterMs: number;
 }
 
@@ -40,7 +40,7 @@ export interface GroupNow {
 }
 
 /**
- * Derives the state of the manager groups from the member table and the task list, so any node can report on them.
+ * Derives the state of the manager groups from the member table and the operation list, so any node can report on them.
  * `Healer` uses it to find out which managers to start.
  */
 export class ClusterGroups implements Groups {
@@ -126,12 +126,14 @@ export class ClusterGroups implements Groups {
     return this.#orderOf(name)?.kind === PAUSE;
   }
 
-  /** Returns the group's start tasks that are running, or that started since healing was last resumed. */
-  #startTasks(name: string): readonly Task[] {
+  /** Returns the group's start operations that are running, or that started since healing was last resumed. */
+  #startOperations(name: string): readonly Operation[] {
     const order = this.#orderOf(name);
     const sinceMs = order?.kind === RESUME ? order.changedMs : 0;
-    const isCounted = ({ state, beganMs }: Task): boolean => state === 'running' || beganMs >= sinceMs;
-    return this.#parts.gossip.tasks.all().filter((task) => startedSlot(task)?.group === name && isCounted(task));
+    const isCounted = ({ state, beganMs }: Operation): boolean => state === 'running' || beganMs >= sinceMs;
+    return this.#parts.gossip.operations
+      .all()
+      .filter((operation) => startedSlot(operation)?.group === name && isCounted(operation));
   }
 
   /** Returns when this node last saw the set of live slots change. */
@@ -148,12 +150,12 @@ export class ClusterGroups implements Groups {
 
   /**
    * Returns the group's attempts to start a manager. A running attempt counts as failed as soon as the node performing
-   * it is dead or gone, even before the task is updated.
+   * it is dead or gone, even before the operation is updated.
    */
   #starts(name: string): readonly Start[] {
     const { clock, self, gossip } = this.#parts;
     const nowMs = clock.monotonicMs();
-    return this.#startTasks(name).map(({ target, by, state, beganMs, changedMs }) => {
+    return this.#startOperations(name).map(({ target, by, state, beganMs, changedMs }) => {
       const member = gossip.members.get(by);
       const isOver = state === 'running' && by !== self.id && (member === undefined || !isLive(member));
       return {
@@ -212,15 +214,15 @@ export class ClusterGroups implements Groups {
   }
 
   #lastFailureOf(name: string): string {
-    const [last] = this.#startTasks(name);
+    const [last] = this.#startOperations(name);
     if (last?.state !== 'failed') return '';
     const reason = last.steps.find(({ state }) => state === 'failed')?.detail;
     return `; the last attempt to start ${logicalIdOf(slotIn(last.target))} failed${reason ? `: ${reason}` : ''}`;
   }
 
   /**
-   * Records a pause or a resume as a task. A pause stays in the `running` state, because running tasks are evicted last
-   * when the task list is full.
+   * Records a pause or a resume as an operation. A pause stays in the `running` state, because running operations are
+   * evicted last when the operation list is full.
    */
   async #order(name: string, kind: typeof PAUSE | typeof RESUME, detail: string): Promise<boolean> {
     const { clock, self, gossip, runner } = this.#parts;
@@ -233,8 +235,8 @@ export class ClusterGroups implements Groups {
     return true;
   }
 
-  #orderOf(name: string): Task | undefined {
-    return this.#parts.gossip.tasks.get(orderIdOf(name));
+  #orderOf(name: string): Operation | undefined {
+    return this.#parts.gossip.operations.get(orderIdOf(name));
   }
 }
 
@@ -243,19 +245,19 @@ function liveSlots({ holders }: GroupNow): readonly number[] {
 }
 
 function orderIdOf(group: string): string {
-  return taskIdOf('healing', group);
+  return operationIdOf('healing', group);
 }
 
-/** Returns the `target` of a start task. */
+/** Returns the `target` of a start operation. */
 export function targetOf(group: string, logicalId: string): string {
   return `${group}/${logicalId}`;
 }
 
-/** Returns the slot that a start task fills, or `undefined` for other tasks. */
+/** Returns the slot that a start operation fills, or `undefined` for other operations. */
 export function startedSlot({
   kind,
   target,
-}: Pick<Task, 'kind' | 'target'>): { readonly group: string; readonly logicalId: string } | undefined {
+}: Pick<Operation, 'kind' | 'target'>): { readonly group: string; readonly logicalId: string } | undefined {
   const [, group, logicalId] = (kind === START && /^(.+)\/(L\d+)$/.exec(target)) || [];
   return group === undefined || logicalId === undefined ? undefined : { group, logicalId };
 }

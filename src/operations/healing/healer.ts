@@ -125,8 +125,8 @@ export class Healer {
     // Advance the clock past the times at which all known managers took their slots. A later manager then always ranks
     // below earlier ones, even if its wall clock is behind.
     for (const { heldSlot } of group?.managers ?? []) clock.follow({ ms: heldSlot.since, logical: 0 });
-    // Announce our slot even if another node already holds it, so that other managers learn which task started this
-    // node.
+    // Announce our slot even if another node already holds it, so that other managers learn which operation started
+    // this node.
     if (self.heldSlot === undefined) return this.#isLetIn ? this.#takeSlot() : undefined;
     const elder = group && this.#elderIn(group);
     const isHeld = elder?.member !== undefined && (await this.#isThere(elder.member));

@@ -1,5 +1,5 @@
 import { majorityOf } from '../../gossip/basics/majority.js';
-import type { TaskState } from '../../gossip/wire/message.js';
+import type { OperationState } from '../../gossip/wire/message.js';
 
 export const HOUR_MS: number = 60 * 60 * 1000;
 
@@ -24,7 +24,7 @@ export interface Start {
   readonly slot: number;
   /** Slot of the manager that performs the start, if known. */
   readonly by?: number | undefined;
-  readonly state: TaskState;
+  readonly state: OperationState;
   readonly beganMs: number;
   readonly changedMs: number;
 }

@@ -3,7 +3,7 @@ import { isAvailableFor, isLive } from '../../gossip/peers/member.js';
 import type { Log, Metrics } from '../../gossip/ports/ports.js';
 import type { Seeds } from '../../omega/seeds.js';
 import type { Invitations } from '../invitations.js';
-import { type RunnableStep, type StepResult, taskIdOf } from '../task-runner.js';
+import { operationIdOf, type RunnableStep, type StepResult } from '../operation-runner.js';
 import { Cleanup } from './cleanup.js';
 import { type ClusterGroups, type GroupNow, type GroupsParts, START, targetOf } from './cluster-groups.js';
 import { logicalIdOf } from './managers.js';
@@ -20,7 +20,7 @@ export interface ConfiguredSlot {
   readonly size: number;
   /** The slot number, from 1 to `size`, or `SPARE`. */
   readonly slot: number;
-  /** Id of the task that started this node, if any. */
+  /** Id of the operation that started this node, if any. */
   readonly start: string | undefined;
 }
 
@@ -38,7 +38,10 @@ export interface ProvisioningParts extends GroupsParts {
   readonly invitations: Pick<Invitations, 'create'>;
 }
 
-/** Starts and destroys managers of this node's group through the provisioner. Each start or destroy runs as a task. */
+/**
+ * Starts and destroys managers of this node's group through the provisioner. Each start or destroy runs as an
+ * operation.
+ */
 export class Provisioning {
   readonly #parts: ProvisioningParts;
   readonly #own: ConfiguredSlot;
@@ -60,7 +63,7 @@ export class Provisioning {
     const { runner, clock, self, log } = this.#parts;
     const { group } = this.#own;
     const logicalId = logicalIdOf(slot);
-    const id = taskIdOf(START, `${group} ${slot} ${self.instance} ${clock.clusterMs()}`);
+    const id = operationIdOf(START, `${group} ${slot} ${self.instance} ${clock.clusterMs()}`);
     log.info('starting a manager', { group, logicalId, task: id });
     const steps: readonly RunnableStep[] = [
       { name: 'start', isVital: true, run: () => this.#start(slot, id) },
@@ -149,7 +152,7 @@ export class Provisioning {
   }
 }
 
-const STOPPED: ProvisionerAnswer = { kind: 'failed', detail: 'the manager running this task has stopped' };
+const STOPPED: ProvisionerAnswer = { kind: 'failed', detail: 'the manager running this operation has stopped' };
 
 const NO_PROVISIONER: ProvisionerAnswer = {
   kind: 'failed',

@@ -3,8 +3,8 @@ import { isLive } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
-import type { Task } from '../../gossip/wire/message.js';
-import type { TaskRunner } from '../task-runner.js';
+import type { Operation } from '../../gossip/wire/message.js';
+import type { OperationRunner } from '../operation-runner.js';
 import { MIGRATION } from './record.js';
 
 /** Replaces the progress text while the target is down, since the remaining time is unknown. */
@@ -23,7 +23,7 @@ interface AwayTargetsParts {
   readonly clock: ClusterClock;
   readonly self: Self;
   readonly gossip: Gossip;
-  readonly runner: TaskRunner;
+  readonly runner: OperationRunner;
   /** How long a migration's target may be down. */
   readonly abortAfterMs: number;
 }
@@ -38,7 +38,7 @@ export class AwayTargets {
 
   constructor(parts: AwayTargetsParts) {
     this.#parts = parts;
-    parts.gossip.tasks.changes.subscribe(({ kind }) => {
+    parts.gossip.operations.changes.subscribe(({ kind }) => {
       if (kind === MIGRATION) this.#look();
     });
     parts.gossip.members.subscribe(({ member }) => {
@@ -49,8 +49,10 @@ export class AwayTargets {
   #look(): void {
     const { clock, gossip } = this.#parts;
     this.#timer?.cancel();
-    const orphans = gossip.tasks.all().filter((task) => task.kind === MIGRATION && task.state === 'running');
-    const leftMs = Math.min(...orphans.filter(({ by }) => this.#isAway(by)).map((task) => this.#judge(task)));
+    const orphans = gossip.operations
+      .all()
+      .filter((operation) => operation.kind === MIGRATION && operation.state === 'running');
+    const leftMs = Math.min(...orphans.filter(({ by }) => this.#isAway(by)).map((operation) => this.#judge(operation)));
     this.#timer = Number.isFinite(leftMs) ? clock.setTimer(leftMs, () => this.#look()) : undefined;
   }
 
@@ -63,21 +65,21 @@ export class AwayTargets {
   /**
    * Aborts the migration if the target has been down too long. Returns the milliseconds left, or Infinity if aborted.
    */
-  #judge(task: Task): number {
+  #judge(operation: Operation): number {
     const { abortAfterMs, clock, gossip, runner } = this.#parts;
-    const unchangedMs = clock.sinceMs(task.changedMs);
+    const unchangedMs = clock.sinceMs(operation.changedMs);
     const leftMs = abortAfterMs - unchangedMs;
     if (leftMs <= 0) {
       const detail = 'the new node did not come back';
-      runner.note(task, [...task.steps, { name: 'end', state: 'failed', detail }], 'failed');
+      runner.note(operation, [...operation.steps, { name: 'end', state: 'failed', detail }], 'failed');
       return Number.POSITIVE_INFINITY;
     }
-    // Other nodes may still reach the target. Report the target as down only if the task hasn't changed since this node
-    // lost contact with it.
-    const lostMs = clock.monotonicMs() - (gossip.members.get(task.by)?.sinceMs ?? Number.POSITIVE_INFINITY);
-    const step = task.steps.at(-1);
+    // Other nodes may still reach the target. Report the target as down only if the operation hasn't changed since this
+    // node lost contact with it.
+    const lostMs = clock.monotonicMs() - (gossip.members.get(operation.by)?.sinceMs ?? Number.POSITIVE_INFINITY);
+    const step = operation.steps.at(-1);
     if (step?.state === 'running' && !AWAY_TEXTS.includes(step.detail) && unchangedMs >= lostMs) {
-      runner.note(task, [...task.steps.slice(0, -1), { ...step, detail: AWAY }]);
+      runner.note(operation, [...operation.steps.slice(0, -1), { ...step, detail: AWAY }]);
     }
     return leftMs;
   }

@@ -2,7 +2,7 @@ import { majorityOf } from '../../gossip/basics/majority.js';
 import { isLive } from '../../gossip/peers/member.js';
 import { isAlive } from '../../gossip/peers/voter-table.js';
 import { randomHex } from '../../gossip/ports/ports.js';
-import type { HeldSlot, MigrationMessage, Task, TaskStep } from '../../gossip/wire/message.js';
+import type { HeldSlot, MigrationMessage, Operation, OperationStep } from '../../gossip/wire/message.js';
 import type { Storage } from '../node-answer.js';
 import { ASK_MS } from '../removal.js';
 import { AwayTargets } from './away-targets.js';
@@ -25,8 +25,8 @@ import { MigrationTarget } from './target.js';
 /** Maximum number of concurrent migrations in a cluster. */
 const MAX_MIGRATIONS = 3;
 /**
- * A cancellation raises the task's revision by this much. That way it overrides any updates that the target made while
- * it was unreachable.
+ * A cancellation raises the operation's revision by this much. That way it overrides any updates that the target made
+ * while it was unreachable.
  */
 const MAX_UNHEARD = 10_000;
 
@@ -46,7 +46,7 @@ export interface MigrationWish {
  * - `no-answer`: the target didn't answer, but may have started the migration.
  */
 export type MigrationAnswer =
-  | { readonly kind: 'accepted'; readonly task: Task }
+  | { readonly kind: 'accepted'; readonly operation: Operation }
   | { readonly kind: 'possible' }
   | { readonly kind: 'unknown' | 'refused' | 'no-answer'; readonly reason: string };
 
@@ -64,8 +64,8 @@ interface Participant {
 /**
  * Starts, cancels and resumes migrations, in which a new node (the target) replaces an existing one (the source).
  *
- * Any node can validate a request and forward it to the target, which drives the migration as a task. This node's own
- * role is handled by `MigrationTarget` or `MigrationSource`. The methods never throw or reject.
+ * Any node can validate a request and forward it to the target, which drives the migration as an operation. This node's
+ * own role is handled by `MigrationTarget` or `MigrationSource`. The methods never throw or reject.
  */
 export class Migrations {
   /** Without `memory` (a data directory), this node can't be a source or target. */
@@ -79,17 +79,17 @@ export class Migrations {
     this.#startedMs = parts.clock.monotonicMs();
     new AwayTargets(parts);
     parts.gossip.onMigration = (message) => this.#does(message);
-    parts.gossip.tasks.changes.subscribe((task) => this.#taskChanged(task));
+    parts.gossip.operations.changes.subscribe((operation) => this.#operationChanged(operation));
   }
 
   /** Returns all migrations, most recently changed first. */
-  all(): readonly Task[] {
-    return this.#parts.gossip.tasks.all().filter(({ kind }) => kind === MIGRATION);
+  all(): readonly Operation[] {
+    return this.#parts.gossip.operations.all().filter(({ kind }) => kind === MIGRATION);
   }
 
-  get(id: string): Task | undefined {
-    const task = this.#parts.gossip.tasks.get(id);
-    return task?.kind === MIGRATION ? task : undefined;
+  get(id: string): Operation | undefined {
+    const operation = this.#parts.gossip.operations.get(id);
+    return operation?.kind === MIGRATION ? operation : undefined;
   }
 
   /** Validates the request and forwards it to the target. Works on any node. */
@@ -113,22 +113,22 @@ export class Migrations {
 
   async cancel(id: string): Promise<CancelAnswer> {
     const { gossip, self } = this.#parts;
-    const task = this.get(id);
-    if (task === undefined) return 'unknown';
-    if (task.state !== 'running') return 'too-late';
-    if (task.by === self.id) return this.#cancels(id) ? 'cancelled' : 'too-late';
-    const target = gossip.members.get(task.by);
-    if (target === undefined || !isLive(target)) return this.#cancelWithout(task);
-    const { kind } = await gossip.notices.askMigration(target, 'cancel', id, task.target);
+    const operation = this.get(id);
+    if (operation === undefined) return 'unknown';
+    if (operation.state !== 'running') return 'too-late';
+    if (operation.by === self.id) return this.#cancels(id) ? 'cancelled' : 'too-late';
+    const target = gossip.members.get(operation.by);
+    if (target === undefined || !isLive(target)) return this.#cancelWithout(operation);
+    const { kind } = await gossip.notices.askMigration(target, 'cancel', id, operation.target);
     if (kind === 'ok') return 'cancelled';
     return kind === 'rejected' ? 'too-late' : 'unreachable';
   }
 
   /** Cancels while the target is down. The target learns about the cancellation when it comes back. */
-  #cancelWithout(task: Task): CancelAnswer {
-    if (RULES[phaseAfter(task.steps)].undo === undefined) return 'too-late';
-    const steps = [...task.steps, { name: 'cancel', state: 'failed', detail: 'the new node was down' }] as const;
-    this.#parts.runner.note({ ...task, revision: task.revision + MAX_UNHEARD }, steps, 'failed');
+  #cancelWithout(operation: Operation): CancelAnswer {
+    if (RULES[phaseAfter(operation.steps)].undo === undefined) return 'too-late';
+    const steps = [...operation.steps, { name: 'cancel', state: 'failed', detail: 'the new node was down' }] as const;
+    this.#parts.runner.note({ ...operation, revision: operation.revision + MAX_UNHEARD }, steps, 'failed');
     return 'cancelled';
   }
 
@@ -180,7 +180,9 @@ export class Migrations {
 
   #busyObjection({ source, target }: MigrationWish): MigrationAnswer | undefined {
     const running = this.all().filter(({ state }) => state === 'running');
-    const other = running.find((task) => [source, target].some((id) => id === task.by || id === task.target));
+    const other = running.find((operation) =>
+      [source, target].some((id) => id === operation.by || id === operation.target),
+    );
     if (other !== undefined) return refused(`${other.by} is already replacing ${other.target} (${other.id})`);
     return running.length < MAX_MIGRATIONS
       ? undefined
@@ -213,7 +215,7 @@ export class Migrations {
     return member && (await askNode(member.address, ASK_MS))?.storage;
   }
 
-  /** Creates a placeholder task, because the target's update may not have arrived yet. */
+  /** Creates a placeholder operation, because the target's update may not have arrived yet. */
   #accepted(id: string, { source, target }: MigrationWish): MigrationAnswer {
     const { clock, gossip } = this.#parts;
     const nowMs = clock.clusterMs();
@@ -226,9 +228,9 @@ export class Migrations {
       steps: [],
       revision: 0,
     } as const;
-    const task = { ...begun, beganMs: nowMs, changedMs: nowMs };
-    gossip.tasks.set(task);
-    return { kind: 'accepted', task: this.get(id) ?? task };
+    const operation = { ...begun, beganMs: nowMs, changedMs: nowMs };
+    gossip.operations.set(operation);
+    return { kind: 'accepted', operation: this.get(id) ?? operation };
   }
 
   #nodeOf(id: string): Participant | undefined {
@@ -297,12 +299,13 @@ export class Migrations {
     return this.#asTarget?.record.id === id && this.#asTarget.cancel();
   }
 
-  /** The source learns the migration's outcome from the task, even if it was down at the time. */
-  #taskChanged(task: Task): void {
-    if (task.state === 'failed' && task.id === this.#asTarget?.record.id) this.#asTarget.wasGivenUp();
-    if (task.kind !== MIGRATION || task.state === 'running' || task.target !== this.#parts.self.id) return;
-    if (task.state === 'done') return this.#wasReplaced(task);
-    if (task.id !== this.#asSource?.id || this.#asSource.isForward || this.#asSource.isOver) return;
+  /** The source learns the migration's outcome from the operation, even if it was down at the time. */
+  #operationChanged(operation: Operation): void {
+    if (operation.state === 'failed' && operation.id === this.#asTarget?.record.id) this.#asTarget.wasGivenUp();
+    if (operation.kind !== MIGRATION || operation.state === 'running' || operation.target !== this.#parts.self.id)
+      return;
+    if (operation.state === 'done') return this.#wasReplaced(operation);
+    if (operation.id !== this.#asSource?.id || this.#asSource.isForward || this.#asSource.isOver) return;
     this.#asSource.restore();
   }
 
@@ -310,14 +313,14 @@ export class Migrations {
    * Handles a completed migration that replaced this node. If this node was down during the cutover, it must leave now
    * that it is back. If it has already left gracefully and been restarted, it stays as a normal member.
    */
-  #wasReplaced(task: Task): void {
+  #wasReplaced(operation: Operation): void {
     const { clock, gossip, runner } = this.#parts;
-    const target = gossip.members.get(task.by);
-    const isNew = clock.sinceMs(task.changedMs) >= clock.monotonicMs() - this.#startedMs;
-    const hasToLeave = !isNew || wasGone(task) || this.#asSource?.id === task.id;
+    const target = gossip.members.get(operation.by);
+    const isNew = clock.sinceMs(operation.changedMs) >= clock.monotonicMs() - this.#startedMs;
+    const hasToLeave = !isNew || wasGone(operation) || this.#asSource?.id === operation.id;
     if (!hasToLeave || target === undefined || !isLive(target)) return;
-    this.#yield(task.id, task.by, 'cut-over');
-    if (wasGone(task)) runner.note(task, task.steps.map(asLeft), 'done');
+    this.#yield(operation.id, operation.by, 'cut-over');
+    if (wasGone(operation)) runner.note(operation, operation.steps.map(asLeft), 'done');
   }
 
   #migrationNode(id: string): MigrationNode | undefined {
@@ -339,24 +342,24 @@ export class Migrations {
     log.error('cannot read the migration record; it was moved aside', { reason });
     const steps = [{ name: 'read-record', state: 'failed', detail: reason }] as const;
     const nowMs = clock.clusterMs();
-    const task = {
+    const operation = {
       id: `${MIGRATION}-record-${self.instance}`,
       kind: 'move-record',
       target: self.id,
       by: self.id,
       steps,
     } as const;
-    runner.note({ ...task, state: 'failed', revision: 0, beganMs: nowMs, changedMs: nowMs }, steps, 'failed');
+    runner.note({ ...operation, state: 'failed', revision: 0, beganMs: nowMs, changedMs: nowMs }, steps, 'failed');
   }
 }
 
 /** Whether the migration completed while the source was down. */
-function wasGone({ steps }: Task): boolean {
+function wasGone({ steps }: Operation): boolean {
   return steps.some(({ name, state }) => name === STEPS.Cutover && state === 'skipped');
 }
 
 /** Marks the skipped cutover step as done. Used once the source has come back. */
-function asLeft(step: TaskStep): TaskStep {
+function asLeft(step: OperationStep): OperationStep {
   return step.name === STEPS.Cutover ? { ...step, state: 'done', detail: 'the source came back and is leaving' } : step;
 }
 

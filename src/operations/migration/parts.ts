@@ -4,7 +4,7 @@ import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Log, Metrics, Rng } from '../../gossip/ports/ports.js';
 import type { Healer } from '../healing/healer.js';
 import type { AskNode, NodeAnswer } from '../node-answer.js';
-import type { TaskRunner } from '../task-runner.js';
+import type { OperationRunner } from '../operation-runner.js';
 import type { OwnRecord, Reached } from './record.js';
 
 export interface MigrationParts {
@@ -15,7 +15,7 @@ export interface MigrationParts {
   readonly self: Self;
   readonly gossip: Gossip;
   readonly store: { readonly held: { readonly values: number; readonly bytes: number } };
-  readonly runner: TaskRunner;
+  readonly runner: OperationRunner;
   readonly healer: Healer | undefined;
   readonly memory: OwnRecord;
   readonly reached: Reached;

@@ -103,7 +103,7 @@ function readPayload(fields: FieldReader): MigrationRecord['payload'] {
   };
 }
 
-/** The task kind of a migration. */
+/** The operation kind of a migration. */
 export const MIGRATION = 'move';
 
 /**
@@ -138,7 +138,7 @@ export const RULES: Readonly<Record<MigrationPhase, Rules>> = {
   Complete: { next: undefined, undo: undefined },
 };
 
-/** The task step name for each phase. */
+/** The operation step name for each phase. */
 export const STEPS: Readonly<Record<MigrationPhase, string>> = {
   AddLearner: 'add-learner',
   CatchUp: 'catch-up',
@@ -148,7 +148,7 @@ export const STEPS: Readonly<Record<MigrationPhase, string>> = {
   Complete: 'complete',
 };
 
-/** Returns the latest phase that appears in a task's steps. */
+/** Returns the latest phase that appears in an operation's steps. */
 export function phaseAfter(steps: readonly { readonly name: string }[]): MigrationPhase {
   return PHASES.findLast((phase) => steps.some(({ name }) => name === STEPS[phase])) ?? 'AddLearner';
 }

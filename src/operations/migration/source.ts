@@ -66,13 +66,13 @@ export class MigrationSource {
     void memory.forget();
   }
 
-  /** Rolls back if the target stays down or the task stops running. Checks every `abortAfterMs`. */
+  /** Rolls back if the target stays down or the operation stops running. Checks every `abortAfterMs`. */
   #await(): void {
     const { abortAfterMs, clock, gossip } = this.#parts;
     clock.setTimer(abortAfterMs, () => {
       if (this.isOver || this.#isLeaving) return;
       const target = gossip.members.get(this.target.id);
-      const isUnderWay = gossip.tasks.get(this.id)?.state === 'running';
+      const isUnderWay = gossip.operations.get(this.id)?.state === 'running';
       if (isUnderWay && target !== undefined && isLive(target)) this.#await();
       else this.restore();
     });

@@ -1,8 +1,8 @@
 import { holdsForMajority } from '../../gossip/basics/majority.js';
 import { isLive, type Member } from '../../gossip/peers/member.js';
 import { isAlive } from '../../gossip/peers/voter-table.js';
+import type { RunnableStep, StepResult } from '../operation-runner.js';
 import { ASK_MS } from '../removal.js';
-import type { RunnableStep, StepResult } from '../task-runner.js';
 import type { MigrationParts } from './parts.js';
 import { CatchUpProgress, sizeText } from './progress.js';
 import {
@@ -21,7 +21,7 @@ const LOOK_MS = 200;
 const TELL_MS = 1000;
 /** Timeout for checking whether the source is up. */
 const CONFIRM_MS = 1000;
-/** Time for task updates to reach all members. */
+/** Time for operation updates to reach all members. */
 const NEWS_MS = 5000;
 /** How long the source may keep declining before the migration is aborted. */
 const PATIENCE_MS = 10_000;
@@ -37,8 +37,8 @@ type Tell = Parameters<RunnableStep['run']>[0];
 type Effects = Readonly<Record<MigrationPhase, (tell: Tell) => Promise<StepResult>>>;
 
 /**
- * The target's side of a migration, which drives the process. Each phase is one task step: it persists the record, then
- * applies the phase's effect. If a step fails or the migration is cancelled, the earlier phases are rolled back.
+ * The target's side of a migration, which drives the process. Each phase is one operation step: it persists the record,
+ * then applies the phase's effect. If a step fails or the migration is cancelled, the earlier phases are rolled back.
  */
 export class MigrationTarget {
   readonly #parts: MigrationParts;
@@ -126,7 +126,7 @@ export class MigrationTarget {
     await memory.forget();
   }
 
-  /** Only undoes the target's part. The source rolls back its own part when it sees the task fail. */
+  /** Only undoes the target's part. The source rolls back its own part when it sees the operation fail. */
   #compensate(compensation: Compensation): void {
     const { gossip, healer } = this.#parts;
     if (compensation === 'GiveBack') healer?.giveUp();
@@ -160,7 +160,7 @@ export class MigrationTarget {
       const { catchUp, status } = gossip.repair;
       if (this.#isCancelled) return CANCELLED;
       const isEqual = status.kind === 'equal' && clock.monotonicMs() - status.ageMs > sinceMs;
-      // After a restart, wait for task updates: the migration may have been cancelled while this node was down.
+      // After a restart, wait for operation updates: the migration may have been cancelled while this node was down.
       const hasNews = !this.#isResumed || clock.monotonicMs() - sinceMs >= NEWS_MS;
       if (hasNews && catchUp.kind === 'over' && (isEqual || status.kind === 'alone')) {
         const held = `${store.held.values} keys, ${sizeText(store.held.bytes)}`;
@@ -273,11 +273,14 @@ export class MigrationTarget {
   #isSecond(): boolean {
     const { gossip } = this.#parts;
     const { id, payload } = this.#record;
-    return gossip.tasks
+    return gossip.operations
       .all()
       .filter(
-        (task) =>
-          task.kind === MIGRATION && task.target === payload.source.id && task.state !== 'failed' && task.id !== id,
+        (operation) =>
+          operation.kind === MIGRATION &&
+          operation.target === payload.source.id &&
+          operation.state !== 'failed' &&
+          operation.id !== id,
       )
       .some(
         ({ state, steps, id: other }) =>

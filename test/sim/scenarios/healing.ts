@@ -59,7 +59,7 @@ function sinceOf({ self }: SimNode): number {
 }
 
 function hasSteppedDown({ id, core }: SimNode): boolean {
-  return core.operations.tasks().some(({ target, steps }) => target === id && steps[0]?.name === 'step-down');
+  return core.operations.all().some(({ target, steps }) => target === id && steps[0]?.name === 'step-down');
 }
 
 /**

@@ -107,7 +107,7 @@ export class Movers {
   /** Whether a migration has replaced this node, in which case it isn't restarted. */
   #hasMoved({ id }: MachineState): boolean {
     return this.nodes.some(({ core }) =>
-      core.migrations.all().some((task) => task.target === id && task.state === 'done'),
+      core.migrations.all().some((operation) => operation.target === id && operation.state === 'done'),
     );
   }
 
@@ -127,7 +127,9 @@ export class Movers {
   }
 }
 
-/** Describes any migration state that should be gone by now. A task whose target is permanently gone may remain. */
+/**
+ * Describes any migration state that should be gone by now. An operation whose target is permanently gone may remain.
+ */
 function leftOver(movers: Movers): string | undefined {
   const ids = new Set(movers.nodes.map(({ id }) => id));
   for (const { id, self, core } of movers.nodes) {

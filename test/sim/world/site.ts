@@ -88,7 +88,7 @@ export class Site {
 
   async next(node: SimNode): Promise<NextAnswer> {
     const { operations, gossip } = node.core;
-    return nextNode(await this.result(operations.nodes()), operations.tasks(), gossip.replication);
+    return nextNode(await this.result(operations.nodes()), operations.all(), gossip.replication);
   }
 
   /**

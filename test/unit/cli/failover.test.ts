@@ -15,7 +15,16 @@ const FAILING_OVER = [
   ...['queue add q v', 'queue stats q', 'queue set-aside q', 'queue restore q t'],
   ...['queue get q t', 'queue wait q t', 'queue cancel q t', 'queue clear q', 'queue ls'],
   ...['status', 'peers', 'watch', 'omega show --url a,b', 'join-token', 'next'],
-  ...['nodes ls', 'nodes show n', 'tasks ls', 'tasks show t', 'tasks watch', 'migrate status', 'migrate watch'],
+  ...[
+    'nodes ls',
+    'nodes show n',
+    'tasks ls',
+    'operations ls',
+    'operations show t',
+    'operations watch',
+    'migrate status',
+    'migrate watch',
+  ],
   ...['group status', 'group plan', 'group pause', 'group resume', ...CHANGES],
 ];
 const STOPPING = ['drain -y', 'join', 'begin', 'merge c:1 -y', 'nodes rm n -y --force', 'bench -y'];

@@ -27,7 +27,7 @@ export const COMMANDS: readonly string[] = [
     'secret',
     'bench',
     'nodes',
-    'tasks',
+    'operations',
   ],
   ...['group', 'migrate', 'next', 'begin', 'merge', 'drain', 'join-token', 'join'],
   ...['healthy', 'omega', 'tls', 'completion', 'man'],
@@ -99,7 +99,7 @@ export function jsonAnswer(body: unknown): HttpAnswer {
   return answer(200, JSON.stringify(body));
 }
 
-/** The response to a request that started a task. */
+/** The response to a request that started an operation. */
 export const accepted = (body: unknown): HttpAnswer => answer(202, JSON.stringify(body));
 
 /**

@@ -1,7 +1,7 @@
 import { PassThrough } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { textLines } from '../../../src/cli/cluster/task-view.js';
+import { textLines } from '../../../src/cli/cluster/operation-view.js';
 import { EXAMPLES } from '../../../src/cli/help/help.js';
 import { renderTable } from '../../../src/cli/io.js';
 import { outputOf } from '../../../src/cli/process-io.js';
@@ -67,20 +67,29 @@ describe('a table on a terminal', () => {
   });
 });
 
-describe('a task', () => {
+describe('an operation', () => {
   const steps = [
     { name: 'one', state: 'done', detail: '\u001b[31m' },
     { name: 'two', state: 'failed', detail: '' },
   ];
-  const task = { id: 't', kind: 'k', target: 'dead', state: 'failed', steps, by: 'a', began_at: '', changed_at: '' };
+  const operation = {
+    id: 't',
+    kind: 'k',
+    target: 'dead',
+    state: 'failed',
+    steps,
+    by: 'a',
+    began_at: '',
+    changed_at: '',
+  };
 
   test('colours its marks and its result on a terminal, and escapes text from the network', async () => {
     const written: unknown[] = [];
     const { stdout } = new FakeWorld({ tty: true, screen: { hasColors: true } });
     const write = async (chunk: unknown) => void written.push(chunk);
-    await textLines({ ...stdout, write }).show(task);
+    await textLines({ ...stdout, write }).show(operation);
     expect(written.join('')).toBe(
-      `k dead (task t)\n  ${green('✓')} one: \\x1b[31m\n  ${red('✗')} two\nk dead: ${red('failed')}\n`,
+      `k dead (operation t)\n  ${green('✓')} one: \\x1b[31m\n  ${red('✗')} two\nk dead: ${red('failed')}\n`,
     );
   });
 });

@@ -23,7 +23,7 @@ import {
 import { MAX_CLUSTERS } from '../../../src/gossip/belonging/sightings.js';
 import { MAX_PROBES_IN_FLIGHT } from '../../../src/gossip/membership/failure-detector.js';
 import { MAX_INDIRECT_PROBES } from '../../../src/gossip/membership/indirect-probes.js';
-import { MAX_TASKS, MAX_TOKEN_TTL_MS } from '../../../src/gossip/membership/task-book.js';
+import { MAX_OPERATIONS, MAX_TOKEN_TTL_MS } from '../../../src/gossip/membership/operation-book.js';
 import { ALONE, ALONG, MAX_QUEUED_UPDATES } from '../../../src/gossip/membership/update-sender.js';
 import { MAX_MEMBERS } from '../../../src/gossip/peers/member-table.js';
 import { MAX_WAITING_MESSAGES } from '../../../src/gossip/peers/sender.js';
@@ -183,7 +183,7 @@ const REMEMBERED: readonly Row[] = [
   ['Members, tombstones', MAX_MEMBERS],
   ['Removals undone after a partition', MAX_TOMBSTONES],
   ['Used join tokens', MAX_USED_TOKENS],
-  ['Tasks', MAX_TASKS],
+  ['Operations', MAX_OPERATIONS],
   ['Other clusters', MAX_CLUSTERS],
   ['Queued membership updates, peer connections', MAX_QUEUED_UPDATES],
   ['Queued membership updates, peer connections', MAX_CONNECTED_PEERS],

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { RETURN_MS } from '../../../src/gossip/belonging/belonging.js';
 import * as rollout from '../../../src/operations/rollout.js';
 
-const nextNode = (nodes, tasks) => rollout.nextNode(nodes, tasks, 3);
+const nextNode = (nodes, operations) => rollout.nextNode(nodes, operations, 3);
 
 const IDS = ['a', 'b', 'c'];
 
@@ -83,13 +83,13 @@ test.each([
   expect(nextNode(nodes, []).ok).toBe(true);
 });
 
-test('no while a task is running, unless it only pauses healing', () => {
-  const task = { id: 'remove-x', kind: 'remove', state: 'running' };
-  expect(nextNode(three(), [task])).toEqual({ ok: false, detail: 'task remove-x is still running' });
+test('no while an operation is running, unless it only pauses healing', () => {
+  const operation = { id: 'remove-x', kind: 'remove', state: 'running' };
+  expect(nextNode(three(), [operation])).toEqual({ ok: false, detail: 'operation remove-x is still running' });
   expect(
     nextNode(three(), [
-      { ...task, kind: 'pause-healing' },
-      { ...task, state: 'done' },
+      { ...operation, kind: 'pause-healing' },
+      { ...operation, state: 'done' },
     ]).ok,
   ).toBe(true);
 });

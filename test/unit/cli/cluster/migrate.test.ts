@@ -21,17 +21,17 @@ function migration(id, parts = {}) {
   };
 }
 
-const taskOf = ({ id, source, target, state, steps }) => ({
+const operationOf = ({ id, source, target, state, steps }) => ({
   ...{ id, kind: 'move', target: source, by: target, state, steps, ...TIMES },
 });
 
-/** A fake node with these migrations. The first migration finishes on the second poll of its task. */
+/** A fake node with these migrations. The first migration finishes on the second poll of its operation. */
 function nodeWith(migrations, answers = {}) {
   const known = migrations.flatMap((one, index) => [
     [`GET ${PATH}/${one.id}`, [jsonAnswer(one)]],
     [
       `GET /v1/cluster/tasks/${one.id}`,
-      [one, index === 0 ? { ...one, state: 'done', steps: [COMPARED] } : one].map(taskOf).map(jsonAnswer),
+      [one, index === 0 ? { ...one, state: 'done', steps: [COMPARED] } : one].map(operationOf).map(jsonAnswer),
     ],
   ]);
   const status = { status: 'healthy', node_id: 'a', network: 'private', enclave: 'x' };
@@ -132,8 +132,8 @@ test('watch defaults to the only running migration', async () => {
 
 test('watch exits when the replaced node stops and no other node is available', async () => {
   const status = jsonAnswer({ status: 'healthy', node_id: 'c', network: 'private', enclave: 'x' });
-  const tasks = [jsonAnswer(taskOf(migration('move-1'))), failing('ECONNREFUSED')];
-  const answers = { 'GET /v1/status': [status], 'GET /v1/cluster/tasks/move-1': tasks };
+  const operations = [jsonAnswer(operationOf(migration('move-1'))), failing('ECONNREFUSED')];
+  const answers = { 'GET /v1/status': [status], 'GET /v1/cluster/tasks/move-1': operations };
   const ran = await run(nodeWith([migration('move-1')], answers), 'migrate', 'watch', 'move-1');
   expect(ran).toMatchObject({
     code: 0,

@@ -15,7 +15,7 @@ const NODES = [
 
 type StepRow = readonly [name: string, state: string, detail?: string];
 
-function task(state: string, ...steps: readonly StepRow[]) {
+function operation(state: string, ...steps: readonly StepRow[]) {
   return {
     ...{ id: 't1', kind: 'remove', target: 'b', state, by: 'a', began_at: '2026-01-01T00:00:00.000Z' },
     changed_at: '2026-01-01T00:00:01.000Z',
@@ -106,7 +106,7 @@ describe('the admin token', () => {
   test('is read from the same variables that a node uses', async () => {
     const answered = () => jsonAnswer({ tasks: [] });
     for (const env of [{ REPRAM_ADMIN_TOKEN: token }, { REPRAM_ADMIN_TOKEN_FILE: join(directory, 'token') }]) {
-      const { calls } = await run({ env, answer: answered }, 'tasks', 'ls');
+      const { calls } = await run({ env, answer: answered }, 'operations', 'ls');
       expect(calls).toMatchObject([{ headers: { authorization: `Bearer ${token}` } }]);
     }
   });
@@ -133,17 +133,17 @@ describe('the admin token', () => {
 
 describe('nodes rm', () => {
   const removal = (...states: readonly unknown[]) => ({
-    'DELETE /v1/cluster/nodes/b': [accepted(task('running'))],
+    'DELETE /v1/cluster/nodes/b': [accepted(operation('running'))],
     'GET /v1/cluster/tasks/t1': states.map(jsonAnswer),
   });
   const steps: readonly StepRow[] = [
     ['tell', 'done', 'all of 3'],
     ['check', 'running', '1 of 2'],
   ];
-  const done = task('done', ['tell', 'done', 'all of 3'], ['check', 'done'], ['wipe', 'skipped', 'not needed']);
+  const done = operation('done', ['tell', 'done', 'all of 3'], ['check', 'done'], ['wipe', 'skipped', 'not needed']);
 
   test('prints a row for each finished step, and exits with 0', async () => {
-    const world = { answer: script(removal(task('running', ...steps), task('running', ...steps), done)) };
+    const world = { answer: script(removal(operation('running', ...steps), operation('running', ...steps), done)) };
     const { code, stdout, stderr } = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout.split('\n')).toEqual([
@@ -157,11 +157,11 @@ describe('nodes rm', () => {
   });
 
   test('shows the running step on a terminal, truncated to its width', async () => {
-    const long = task('running', ['tell', 'running', 'x'.repeat(200)]);
-    const world = { answer: script(removal(long, task('running', ...steps), done)), tty: true };
+    const long = operation('running', ['tell', 'running', 'x'.repeat(200)]);
+    const world = { answer: script(removal(long, operation('running', ...steps), done)), tty: true };
     const { stdout } = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(stdout.split('\n')).toEqual([
-      'remove b (task t1)',
+      'remove b (operation t1)',
       `  … Notify the other nodes: ${'x'.repeat(70)}…\r\u001b[K  ✓ Notify the other nodes: all of 3`,
       '  … check: 1 of 2\r\u001b[K  ✓ check',
       '  – wipe: not needed',
@@ -170,8 +170,8 @@ describe('nodes rm', () => {
     ]);
   });
 
-  test('exits with 3 if the task fails', async () => {
-    const world = { answer: script(removal(task('failed', ['tell', 'failed', 'no node answered']))) };
+  test('exits with 3 if the operation fails', async () => {
+    const world = { answer: script(removal(operation('failed', ['tell', 'failed', 'no node answered']))) };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code: 3, stdout: expect.stringContaining('tell\tfailed\tno node answered\n') });
   });
@@ -197,13 +197,13 @@ describe('nodes rm', () => {
     expect(ran).toMatchObject({ code: 0, stdout: '', stderr: 'repram-node: "b" was already removed\n' });
   });
 
-  test('--no-wait prints the task id, and --json prints the finished task', async () => {
-    const world = () => ({ answer: script(removal(task('running', ...steps), done)) });
+  test('--no-wait prints the operation id, and --json prints the finished operation', async () => {
+    const world = () => ({ answer: script(removal(operation('running', ...steps), done)) });
     expect(await run(world(), 'nodes', 'rm', 'b', '--yes', '--no-wait')).toMatchObject({ code: 0, stdout: 't1\n' });
     const { stdout } = await run(world(), 'nodes', 'rm', 'b', '--yes', '--json');
     expect(JSON.parse(stdout)).toEqual(done);
     const atOnce = await run(world(), 'nodes', 'rm', 'b', '--yes', '--json', '--no-wait');
-    expect(JSON.parse(atOnce.stdout)).toEqual(task('running'));
+    expect(JSON.parse(atOnce.stdout)).toEqual(operation('running'));
   });
 
   test('asks for confirmation on a terminal, and does nothing without it', async () => {
@@ -231,7 +231,7 @@ describe('nodes rm --dead', () => {
     ...Object.fromEntries(
       nodes.flatMap((node) => [
         [`GET /v1/cluster/nodes/${node.id}`, [jsonAnswer(node)]],
-        [`DELETE /v1/cluster/nodes/${node.id}${query}`, [accepted({ ...task('done'), target: node.id })]],
+        [`DELETE /v1/cluster/nodes/${node.id}${query}`, [accepted({ ...operation('done'), target: node.id })]],
       ]),
     ),
   });
@@ -286,7 +286,7 @@ describe('nodes rm --dead', () => {
   });
 });
 
-describe('following a task', () => {
+describe('following an operation', () => {
   const [a, b] = ['http://a:8080', 'http://b:8080'];
   const path = 'GET /v1/cluster/tasks/t1';
 
@@ -295,40 +295,40 @@ describe('following a task', () => {
       env: { REPRAM_URL: 'a,b' },
       answer: script({
         'GET /v1/cluster/tasks': [jsonAnswer({ tasks: [] })],
-        [`${a} DELETE /v1/cluster/nodes/b`]: [accepted(task('running'))],
-        [`${a} ${path}`]: [jsonAnswer(task('running')), failing('ECONNREFUSED')],
-        [`${b} ${path}`]: [answer(404), jsonAnswer(task('done'))],
+        [`${a} DELETE /v1/cluster/nodes/b`]: [accepted(operation('running'))],
+        [`${a} ${path}`]: [jsonAnswer(operation('running')), failing('ECONNREFUSED')],
+        [`${b} ${path}`]: [answer(404), jsonAnswer(operation('done'))],
       }),
     };
     const ran = await run(world, 'nodes', 'rm', 'b', '--yes');
     expect(ran).toMatchObject({ code: 0, stdout: expect.stringMatching(/\tdone\tt1\n$/) });
-    expect(ran.stderr).toBe(`repram-node: task "t1" not found at ${b} (retrying)\n`);
+    expect(ran.stderr).toBe(`repram-node: operation "t1" not found at ${b} (retrying)\n`);
   });
 
   test('uses the next node if the first is down from the start', async () => {
-    const answers = { [`${a} ${path}`]: [failing('ECONNREFUSED')], [`${b} ${path}`]: [jsonAnswer(task('done'))] };
+    const answers = { [`${a} ${path}`]: [failing('ECONNREFUSED')], [`${b} ${path}`]: [jsonAnswer(operation('done'))] };
     const world = { answer: script(answers) };
-    expect(await run(world, 'tasks', 'watch', 't1', '--url', 'a,b')).toMatchObject({ code: 0, stderr: '' });
+    expect(await run(world, 'operations', 'watch', 't1', '--url', 'a,b')).toMatchObject({ code: 0, stderr: '' });
   });
 
   test('fails with a hint once no node answers', async () => {
     const world = {
-      answer: script({ [path]: [jsonAnswer(task('running')), failing('ECONNREFUSED')] }),
+      answer: script({ [path]: [jsonAnswer(operation('running')), failing('ECONNREFUSED')] }),
     };
-    const ran = await run(world, 'tasks', 'watch', 't1');
+    const ran = await run(world, 'operations', 'watch', 't1');
     expect(ran.code).toBe(1);
-    expect(ran.stderr).toContain("follow it on any node with: repram-node tasks watch 't1' --url NODE\n");
+    expect(ran.stderr).toContain("follow it on any node with: repram-node operations watch 't1' --url NODE\n");
   });
 
-  test('stops on a signal and leaves the task running', async () => {
+  test('stops on a signal and leaves the operation running', async () => {
     const world: FakeWorld = new FakeWorld({
       answer: async () => {
         if (world.calls.length === 2) world.signal('SIGINT');
-        return jsonAnswer(task('running'));
+        return jsonAnswer(operation('running'));
       },
     });
-    const ran = await world.run('tasks', 'watch', 't1');
-    expect(ran).toMatchObject({ code: 130, stderr: expect.stringContaining('the task may still be running') });
+    const ran = await world.run('operations', 'watch', 't1');
+    expect(ran).toMatchObject({ code: 130, stderr: expect.stringContaining('the operation may still be running') });
   });
 });
 
@@ -452,7 +452,7 @@ describe('merge', () => {
 });
 
 describe('drain', () => {
-  const drained = { ...task('running', ['leave', 'running']), kind: 'drain', target: 'a' };
+  const drained = { ...operation('running', ['leave', 'running']), kind: 'drain', target: 'a' };
   const path = 'GET /v1/cluster/tasks/t1';
 
   test('exits when the node stops, if no other node is known', async () => {
@@ -460,7 +460,7 @@ describe('drain', () => {
     const ran = await run({ answer: script(answers) }, 'drain', '--yes');
     expect(ran).toMatchObject({
       code: 0,
-      stderr: `repram-node: "a" has stopped; get the result from another node with: repram-node tasks show 't1' --url NODE\n`,
+      stderr: `repram-node: "a" has stopped; get the result from another node with: repram-node operations show 't1' --url NODE\n`,
     });
   });
 
@@ -507,28 +507,34 @@ describe('drain', () => {
   });
 });
 
-describe('tasks', () => {
-  const failed = task('failed', ['tell', 'failed', 'no node answered']);
+describe('operations', () => {
+  const failed = operation('failed', ['tell', 'failed', 'no node answered']);
 
-  test('ls and show print tasks', async () => {
+  test.each(['tasks ls', '--json tasks ls', 'help tasks'])('the former name works in "%s"', async (line) => {
+    const world = { answer: () => jsonAnswer({ tasks: [failed] }) };
+    const { stdout } = await run(world, ...line.replace('tasks', 'operations').split(' '));
+    expect(await run(world, ...line.split(' '))).toMatchObject({ code: 0, stdout });
+  });
+
+  test('ls and show print operations', async () => {
     const world = {
       answer: script({
         'GET /v1/cluster/tasks': [jsonAnswer({ tasks: [failed] })],
         'GET /v1/cluster/tasks/t1': [jsonAnswer(failed)],
       }),
     };
-    expect((await run(world, 'tasks', 'ls')).stdout).toBe(
+    expect((await run(world, 'operations', 'ls')).stdout).toBe(
       't1\tremove\tb\tfailed\ta\t2026-01-01T00:00:00.000Z\t0 done, failed: Notify the other nodes\n',
     );
-    expect((await run(world, 'tasks', 'show', 't1')).stdout).toMatch(
+    expect((await run(world, 'operations', 'show', 't1')).stdout).toMatch(
       /state\tfailed\n(?:.*\n)*tell\tfailed\tno node answered\n$/,
     );
-    expect(await run(world, 'tasks', 'show', 't2')).toMatchObject({ code: 1 });
+    expect(await run(world, 'operations', 'show', 't2')).toMatchObject({ code: 1 });
   });
 
-  test('watch reports tasks as they start and finish, survives an outage, and exits on a signal', async () => {
-    const [other, again] = [failed, task('running')].map((known) => ({ ...known, id: 't0' }));
-    const states = [[other], [task('running'), other], [failed, other], [failed, again]];
+  test('watch reports operations as they start and finish, survives an outage, and exits on a signal', async () => {
+    const [other, again] = [failed, operation('running')].map((known) => ({ ...known, id: 't0' }));
+    const states = [[other], [operation('running'), other], [failed, other], [failed, again]];
     const world: FakeWorld = new FakeWorld({
       answer: async () => {
         if (world.calls.length === 3) return failing('ECONNREFUSED')();
@@ -537,7 +543,7 @@ describe('tasks', () => {
         return jsonAnswer({ tasks: next ?? [] });
       },
     });
-    const ran = await world.run('tasks', 'watch');
+    const ran = await world.run('operations', 'watch');
     expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('retrying') });
     expect(ran.stdout.split('\n')).toEqual([
       'remove\tb\t\trunning\tt1',
@@ -549,15 +555,15 @@ describe('tasks', () => {
   });
 
   test('watch --json prints each change as a line', async () => {
-    const states = [task('running'), task('running'), failed];
+    const states = [operation('running'), operation('running'), failed];
     const world = { answer: script({ 'GET /v1/cluster/tasks/t1': states.map(jsonAnswer) }) };
-    const { code, stdout } = await run(world, 'tasks', 'watch', 't1', '--json');
+    const { code, stdout } = await run(world, 'operations', 'watch', 't1', '--json');
     expect(code).toBe(3);
     expect(
       stdout
         .trim()
         .split('\n')
         .map((line) => JSON.parse(line)),
-    ).toEqual([task('running'), failed]);
+    ).toEqual([operation('running'), failed]);
   });
 });

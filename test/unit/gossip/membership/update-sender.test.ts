@@ -116,8 +116,8 @@ describe('update-queue', () => {
       expect(everything()).toEqual([heard(530), suspect('a', 5, 1700)]);
     });
 
-    it('counts the time in the queue towards the age of a task and the expiry of a tombstone', () => {
-      const task = {
+    it('counts the time in the queue towards the age of an operation and the expiry of a tombstone', () => {
+      const operation = {
         id: 't',
         kind: 'k',
         target: 'n',
@@ -129,7 +129,7 @@ describe('update-queue', () => {
         changedMs: 1,
       };
       const tombstone = { id: 'n', incarnation: 5, removedAtMs: 1, expiresAtMs: 2, by: 'a' };
-      queue.add({ kind: 'task', task, ageMs: 30 });
+      queue.add({ kind: 'task', operation, ageMs: 30 });
       queue.add({ kind: 'removed', tombstone: { ...tombstone, leftMs: 1000 } });
       clock.advance(400);
       expect(everything()).toMatchObject([{ tombstone: { leftMs: 600 } }, { ageMs: 430 }]);

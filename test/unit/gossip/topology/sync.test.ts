@@ -118,19 +118,19 @@ describe('TopologySync', () => {
     expect(bench.transport.of('PING').map(({ to }) => to.host)).toEqual(['c.test']);
   });
 
-  it('sends all tasks if the task hashes differ, and only the latest to an earlier release', () => {
-    const { tasks } = bench.gossip;
+  it('sends all operations if the operation hashes differ, and only the latest to an earlier release', () => {
+    const { operations } = bench.gossip;
     const nowMs = bench.clock.nowMs();
     for (let n = 0; n < 20; n++) {
       const times = { revision: 1, beganMs: nowMs, changedMs: nowMs + n };
-      tasks.set({ id: `${n}`, kind: 'join', target: 'x', by: 'a', state: 'done', steps: [], ...times });
+      operations.set({ id: `${n}`, kind: 'join', target: 'x', by: 'a', state: 'done', steps: [], ...times });
     }
     const toldTo = (id: string, known?: number) => {
       const message = { ...asking(infoOf(id, { incarnation: 1 })), ...(known !== undefined && { tasks: known }) };
       const receipt = bench.gossip.receive(message);
       return receipt.kind === 'ok' ? receipt.updates?.length : undefined;
     };
-    expect([toldTo('b', tasks.hash()), toldTo('c', 0), toldTo('d')]).toEqual([0, 20, 16]);
+    expect([toldTo('b', operations.hash()), toldTo('c', 0), toldTo('d')]).toEqual([0, 20, 16]);
   });
 
   it('sends a removal to a peer that still lists the removed node', async () => {

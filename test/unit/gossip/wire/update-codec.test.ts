@@ -77,7 +77,7 @@ describe('an update on the wire', () => {
       task,
       {
         kind: 'task',
-        task: {
+        operation: {
           id: 'remove-1',
           kind: 'remove',
           target: 'n',

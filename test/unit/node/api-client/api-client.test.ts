@@ -39,7 +39,7 @@ test('rejects an invalid TTL or id without sending a request', async () => {
     ...lifetimes.map((options) => client.put('k', new Uint8Array(), options)),
     ...['', 'a\nb', '\ud800', 'x'.repeat(257)].flatMap((id) => [
       client.node(id),
-      client.task(id),
+      client.operation(id),
       client.removeNode(id),
     ]),
   ];
@@ -84,7 +84,9 @@ test('retries a rate-limited event stream', async () => {
 
 test('sends the admin token only with cluster requests', async () => {
   const { client, calls } = bench(() => ({ status: 404 }), { adminToken: `${adminToken}\n` });
-  expect([await client.node('b'), await client.task('t'), await client.get('k')]).toEqual(Array(3).fill(undefined));
+  expect([await client.node('b'), await client.operation('t'), await client.get('k')]).toEqual(
+    Array(3).fill(undefined),
+  );
   const headers = { authorization: `Bearer ${adminToken}` };
   expect(calls).toMatchObject([{ path: '/v1/cluster/nodes/b', headers }, { path: '/v1/cluster/tasks/t', headers }, {}]);
   expect(calls[2]).not.toHaveProperty('headers');

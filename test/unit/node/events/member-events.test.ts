@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, it, test } from 'vitest';
 import type { Member, MemberEvent } from '../../../../src/gossip/peers/member.js';
 import { newMember } from '../../../../src/gossip/peers/transitions.js';
-import type { Task } from '../../../../src/gossip/wire/message.js';
+import type { Operation } from '../../../../src/gossip/wire/message.js';
 import { HealingEvents, memberEvents } from '../../../../src/node/events/member-events.js';
 import { infoOf } from '../../../support/gossip-bench.js';
-import { task } from '../../../support/scripted-operations.js';
+import { operation } from '../../../support/scripted-operations.js';
 
 const member = (overrides: Partial<Member> = {}): Member => ({
   ...newMember(infoOf('a', { incarnation: 5 }), 'direct', 0),
@@ -70,7 +70,7 @@ describe('memberEvents', () => {
 const CREATED_MS = 1000;
 
 let nowMs: number;
-let known: Map<string, Task>;
+let known: Map<string, Operation>;
 let events: HealingEvents;
 beforeEach(() => {
   nowMs = CREATED_MS;
@@ -80,14 +80,14 @@ beforeEach(() => {
   nowMs += 5000;
 });
 
-function start(state: Task['state'], parts: Partial<Task> = {}): Task {
+function start(state: Operation['state'], parts: Partial<Operation> = {}): Operation {
   const step = { name: 'appear', state, detail: state === 'running' ? '' : `it is ${state}` };
   const times = { beganMs: CREATED_MS + 100, changedMs: CREATED_MS + 200 };
-  return task('s', { kind: 'start', target: 'g/x/L3', state, steps: [step], ...times, ...parts });
+  return operation('s', { kind: 'start', target: 'g/x/L3', state, steps: [step], ...times, ...parts });
 }
 
-function kindsOf(...tasks: readonly Task[]) {
-  return tasks.map((next) => {
+function kindsOf(...operations: readonly Operation[]) {
+  return operations.map((next) => {
     known.set(next.id, next);
     return events.of(next)?.kind;
   });
@@ -113,8 +113,8 @@ test('ignores healing that happened before this node started', () => {
   expect(kindsOf(start('done', { beganMs: 10 }))).toEqual(['healing-done']);
 });
 
-test('ignores tasks other than manager starts', () => {
-  expect(kindsOf(task('r'), start('running', { target: 'L3' }), start('running', { target: 'g/b' }))).toEqual([
+test('ignores operations other than manager starts', () => {
+  expect(kindsOf(operation('r'), start('running', { target: 'L3' }), start('running', { target: 'g/b' }))).toEqual([
     undefined,
     undefined,
     undefined,

@@ -1,5 +1,5 @@
 import { RepramError } from '../../gossip/basics/error.js';
-import type { ClusterMigration, ClusterTask } from '../../node/api-client/answers.js';
+import type { ClusterMigration, ClusterOperation } from '../../node/api-client/answers.js';
 import type { ApiClient } from '../../node/api-client/api-client.js';
 import { migrationOf } from '../../node/api-client/migration.js';
 import { quoted } from '../../node/text.js';
@@ -9,36 +9,43 @@ import { type ClientFlags, print } from '../client-options.js';
 import { EXIT } from '../errors.js';
 import { type CliIo, endOnSignal } from '../io.js';
 import { askAgain, type ChangeFlags, conclude, type Followed, follow, followDrain, report } from './following.js';
+import { jsonLines, type OperationView, textLines } from './operation-view.js';
 import { clientsForChange, found, isConfirmed, operatorClients, tell } from './operator-options.js';
 import { progressOf, titleOf } from './step-titles.js';
-import { jsonLines, type TaskView, textLines } from './task-view.js';
 
-/** `tasks ls`: prints running and finished tasks. */
-export async function runTasksLs(io: CliIo, flags: ClientFlags): Promise<number> {
-  const tasks = await askAny(operatorClients(io, flags), (client) => client.tasks());
-  const rows = tasks.map((task) => {
-    const { id, kind, target, state, by, began_at } = task;
-    return [id, kind, target, state, by, began_at, progressOf(task)];
+/** `operations ls`: prints running and finished operations. */
+export async function runOperationsLs(io: CliIo, flags: ClientFlags): Promise<number> {
+  const operations = await askAny(operatorClients(io, flags), (client) => client.operations());
+  const rows = operations.map((operation) => {
+    const { id, kind, target, state, by, began_at } = operation;
+    return [id, kind, target, state, by, began_at, progressOf(operation)];
   });
-  return print(io, flags, { tasks }, ['ID', 'KIND', 'TARGET', 'STATE', 'BY', 'BEGAN', 'STEPS'], rows, 'no tasks found');
+  return print(
+    io,
+    flags,
+    { tasks: operations },
+    ['ID', 'KIND', 'TARGET', 'STATE', 'BY', 'BEGAN', 'STEPS'],
+    rows,
+    'no operations found',
+  );
 }
 
-/** Fetches a task from the first node that responds. */
-function findTask(clients: NodeClients, id: string): Promise<ClusterTask> {
-  return askAny(clients, async (client) => found(client, `task ${quoted(id)}`, await client.task(id)));
+/** Fetches an operation from the first node that responds. */
+function findOperation(clients: NodeClients, id: string): Promise<ClusterOperation> {
+  return askAny(clients, async (client) => found(client, `operation ${quoted(id)}`, await client.operation(id)));
 }
 
-/** `tasks show`: prints a task and its steps. */
-export async function runTasksShow(io: CliIo, id: string, flags: ClientFlags): Promise<number> {
-  const task = await findTask(operatorClients(io, flags), id);
-  return printWithSteps(io, flags, task.kind, task);
+/** `operations show`: prints an operation and its steps. */
+export async function runOperationsShow(io: CliIo, id: string, flags: ClientFlags): Promise<number> {
+  const operation = await findOperation(operatorClients(io, flags), id);
+  return printWithSteps(io, flags, operation.kind, operation);
 }
 
 function printWithSteps(
   io: CliIo,
   flags: ClientFlags,
   kind: string,
-  shown: ClusterTask | ClusterMigration,
+  shown: ClusterOperation | ClusterMigration,
 ): Promise<number> {
   const { steps, ...facts } = shown;
   return print(io, flags, shown, undefined, [
@@ -47,15 +54,22 @@ function printWithSteps(
   ]);
 }
 
-/** `tasks watch`: follows one task until it finishes, or all tasks until a signal arrives or stdout is closed. */
-export async function runTasksWatch(io: CliIo, id: string | undefined, flags: ClientFlags): Promise<number> {
+/**
+ * `operations watch`: follows one operation until it finishes, or all operations until a signal arrives or stdout is
+ * closed.
+ */
+export async function runOperationsWatch(io: CliIo, id: string | undefined, flags: ClientFlags): Promise<number> {
   const clients = operatorClients(io, flags);
   if (id === undefined) return watchAll(io, clients, flags);
-  const task = await findTask(clients, id);
-  return conclude(io, await follow(io, clients, task, viewOf(io, flags)));
+  const operation = await findOperation(clients, id);
+  return conclude(io, await follow(io, clients, operation, viewOf(io, flags)));
 }
 
-function viewOf({ stdout }: CliIo, { json }: ClientFlags, shown?: (task: ClusterTask) => object): TaskView {
+function viewOf(
+  { stdout }: CliIo,
+  { json }: ClientFlags,
+  shown?: (operation: ClusterOperation) => object,
+): OperationView {
   return json ? jsonLines(stdout, shown) : textLines(stdout);
 }
 
@@ -64,15 +78,15 @@ async function watchAll(io: CliIo, clients: NodeClients, flags: ClientFlags): Pr
   const view = viewOf(io, flags);
   const ask = askAgain(io, clients, view, Number.POSITIVE_INFINITY);
   // Don't retry the first request: if it fails, the URL is probably wrong.
-  let tasks: readonly ClusterTask[] | undefined = await askAny(clients, (client) => client.tasks());
-  // Hide tasks that had already finished, unless they are restarted.
-  const former = new Set(tasks.filter(({ state }) => state !== 'running').map((task) => task.id));
+  let operations: readonly ClusterOperation[] | undefined = await askAny(clients, (client) => client.operations());
+  // Hide operations that had already finished, unless they are restarted.
+  const former = new Set(operations.filter(({ state }) => state !== 'running').map((operation) => operation.id));
   while (!signal.aborted && !io.stdout.isClosed) {
-    for (const { id, state } of tasks ?? []) if (state === 'running') former.delete(id);
-    const oldestFirst = (tasks ?? []).filter((task) => !former.has(task.id)).reverse();
-    for (const task of oldestFirst) await view.show(task);
-    if (tasks !== undefined) view.retain(tasks);
-    tasks = await ask(signal, (client) => client.tasks());
+    for (const { id, state } of operations ?? []) if (state === 'running') former.delete(id);
+    const oldestFirst = (operations ?? []).filter((operation) => !former.has(operation.id)).reverse();
+    for (const operation of oldestFirst) await view.show(operation);
+    if (operations !== undefined) view.retain(operations);
+    operations = await ask(signal, (client) => client.operations());
   }
   await view.break();
   return EXIT.ok;
@@ -145,11 +159,11 @@ async function followToItsEnd(
   io: CliIo,
   clients: NodeClients,
   { id, source }: ClusterMigration,
-  view: TaskView,
+  view: OperationView,
 ): Promise<Followed> {
-  const task = await findTask(clients, id);
+  const operation = await findOperation(clients, id);
   const asked = await reach(io, clients, (client) => client.status());
-  return (asked.answer.node_id === source ? followDrain : follow)(io, asked.clients, task, view);
+  return (asked.answer.node_id === source ? followDrain : follow)(io, asked.clients, operation, view);
 }
 
 function rowOf({ id, source, target, state, phase, progress }: ClusterMigration): string[] {
