@@ -25,9 +25,22 @@ const HANGS_MS = 120_000;
 
 /** Slow contract tests. They run with the cluster tests, to keep `npm test` well under three minutes on two cores. */
 const LONG_CONTRACT = [
-  ...['claims-of-nodes', 'client-sessions', 'client-tokens', 'consistency', 'fast-lane', 'forward-proxy'],
-  ...['neighbouring-rounds', 'old-peers', 'rollout', 'rotation', 'sessions', 'stalled-clients', 'transport', 'tree'],
-  ...['scoped-tokens', 'ws-links'],
+  'access/client-tokens',
+  'access/rotation',
+  'access/scoped-tokens',
+  'claims/claims-of-nodes',
+  'clients/client-sessions',
+  'http/fast-lane',
+  'http/sessions',
+  'http/stalled-clients',
+  'membership/neighbouring-rounds',
+  'membership/old-peers',
+  'operations/rollout',
+  'proxies/forward-proxy',
+  'transport/transport',
+  'transport/tree',
+  'transport/ws-links',
+  'values/consistency',
 ].map((name) => `test/contract/${name}.test.ts`);
 
 /** The simulated clusters that a plain `npm test` runs. */

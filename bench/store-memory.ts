@@ -5,7 +5,7 @@
  * Run the compiled file once per size: node --expose-gc store-memory.js ENTRIES VALUE_BYTES
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { keyList } from '../src/node/routes/key-routes.js';
+import { keyList } from '../src/node/routes/data/key-routes.js';
 import { MemoryStore } from '../src/node/store/memory-store.js';
 import { MAX_PAGED_BYTES } from '../src/node/store/value-pages.js';
 

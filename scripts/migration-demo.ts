@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { PHASES, STEPS } from '../src/operations/migration/record.js';
-import { MovingCluster } from './drills/drills/moves.js';
+import { MovingCluster } from './drills/drills/operations/moves.js';
 import { fill } from './drills/load.js';
 import type { DrillNode } from './drills/nodes.js';
 import { CheckedTraffic } from './drills/traffic.js';

@@ -14,7 +14,7 @@ export function selfContained(version) {
     // Replaces the modules that need other files.
     load(id) {
       if (id === join(SOURCE, 'version.ts')) return constant('VERSION', version);
-      if (id === join(SOURCE, 'routes', 'page-html.ts'))
+      if (id === join(SOURCE, 'routes', 'monitoring', 'page-html.ts'))
         return constant('PAGE_HTML', readFileSync(join(ROOT, 'dist', 'page', 'index.html'), 'utf8'));
       // We use no pino transports. Their workers are separate files, which some bundlers try to find.
       if (id.endsWith(join('pino', 'lib', 'transport.js'))) return 'module.exports = undefined;';

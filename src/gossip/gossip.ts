@@ -36,7 +36,7 @@ import type { JoinTokens } from './topology/join-tokens.js';
 import { Joiner } from './topology/joiner.js';
 import { TopologySync } from './topology/sync.js';
 import type { ConditionalWriter } from './voting/conditional-writer.js';
-import type { VoterKeeper } from './voting/voter-keeper.js';
+import type { ListChanger } from './voting/list/list-changer.js';
 import { Voting, type VotingOptions } from './voting/voting.js';
 import type {
   ConsentMessage,
@@ -90,7 +90,7 @@ export class Gossip {
   /** Performs conditional writes and deletes. */
   readonly conditional: ConditionalWriter;
   /** Maintains the voter list. */
-  readonly voters: VoterKeeper;
+  readonly voters: ListChanger;
   readonly reader: QuorumReader;
   /** Forwards the writes of attached nodes to the cluster. */
   readonly proxyWriter: ProxyWriter;
@@ -177,7 +177,7 @@ export class Gossip {
       claimsFile: options.claimsFile,
     });
     this.conditional = voting.writer;
-    this.voters = voting.keeper;
+    this.voters = voting.changer;
     this.polls = voting.polls;
     this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair);
     this.replication = options.replication;

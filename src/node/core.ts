@@ -4,7 +4,7 @@ import { PROFILES, tuned } from '../gossip/membership/timing.js';
 import type { Self } from '../gossip/peers/self.js';
 import { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
-import type { ClaimsFile } from '../gossip/voting/claims-memory.js';
+import type { ClaimsFile } from '../gossip/voting/memory/claims-memory.js';
 import { Jobs } from '../jobs/jobs.js';
 import { buildDiscovery } from '../omega/build.js';
 import type { ResolveName } from '../omega/seed-names.js';

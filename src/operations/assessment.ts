@@ -4,8 +4,8 @@ import type { Gossip } from '../gossip/gossip.js';
 import type { Member, MemberState } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
-import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/blocks.js';
-import type { VotersReport } from '../gossip/voting/voter-keeper.js';
+import type { VotersReport } from '../gossip/voting/list/list-changer.js';
+import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
 

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { compareVersions } from '../../src/gossip/basics/version.js';
-import { Registers } from '../../src/gossip/voting/registers.js';
+import { Registers } from '../../src/gossip/voting/memory/registers.js';
 import type { Told } from '../../src/gossip/wire/votes.js';
 import { method, type Plant } from '../sim/mutations/patch.js';
 import { checkRegisters } from '../support/history/register/checker.js';

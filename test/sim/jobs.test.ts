@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { HEAD_BYTES, keyOfTask } from '../../src/jobs/task.js';
+import { HEAD_BYTES, keyOfTask } from '../../src/jobs/queues/task.js';
 import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
 
 describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {

@@ -7,9 +7,9 @@ import {
   REPLICA_PATH,
   TREE_PATH,
 } from '../../src/node/envelope/paths.js';
-import { JOB_CALLS } from '../../src/node/routes/job-calls.js';
-import { MEANT, METRICS_PATH, WATCH_PATH } from '../../src/node/routes/paths.js';
-import { VALUE_CALLS } from '../../src/node/routes/value-calls.js';
+import { JOB_CALLS } from '../../src/node/routes/calls/job-calls.js';
+import { MEANT, METRICS_PATH, WATCH_PATH } from '../../src/node/routes/calls/paths.js';
+import { VALUE_CALLS } from '../../src/node/routes/calls/value-calls.js';
 
 export interface ProxyRoute {
   readonly method: string;

@@ -24,7 +24,8 @@ interface Counts {
 }
 
 /**
- * Holds the voter list of this node's enclave, and answers every question about a majority. `Voters` changes the list.
+ * Holds the voter list of this node's enclave, and answers every question about a majority. `ListAdopter` changes the
+ * list.
  *
  * A majority is a majority of the list. The replicas in the member table count instead if this node has no list for the
  * enclave, or if the enclave is mixed, because its list then leaves nodes out.

@@ -51,7 +51,7 @@ type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }
 /** What a read needs to know about the voters and their decisions. `Voting` implements it. */
 export interface ReadVoting {
   readonly writer: { recall(key: string): Promise<Recalled | 'undecided' | undefined> };
-  readonly keeper: { search(): Promise<'found' | 'none' | 'unknown'> };
+  readonly changer: { search(): Promise<'found' | 'none' | 'unknown'> };
   readonly voters: { readonly mayRead: boolean; readonly mayUseList: boolean };
 }
 
@@ -159,7 +159,7 @@ export class QuorumReader {
     const { isSettled, mayBeAlone, settled } = this.#belonging;
     // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
     if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#timeoutMs);
-    if (this.#peers.voters.list === undefined && (await this.#voting.keeper.search()) === 'unknown') return NO_LIST;
+    if (this.#peers.voters.list === undefined && (await this.#voting.changer.search()) === 'unknown') return NO_LIST;
     const asksVoters = this.#quorums.readsAskVoters;
     const reading = asksVoters ? this.#askVoters(key) : this.#askReplicas(key);
     // Without enough voters, the recall would only time out.

@@ -17,7 +17,6 @@ import {
   type PresentValue,
 } from '../wire/conditional-change.js';
 import { isLive } from '../wire/votes.js';
-import { BEGIN_ADVICE, blockedText, waitText } from './blocks.js';
 import {
   CONCLUDE,
   type Decider,
@@ -26,11 +25,12 @@ import {
   type Proposal,
   type ProposalResult,
   RECALL,
-} from './decider.js';
-import type { KeyState } from './key-state.js';
-import type { Registers } from './registers.js';
-import type { VoterKeeper } from './voter-keeper.js';
-import type { Voters } from './voters.js';
+} from './deciding/decider.js';
+import type { KeyState } from './deciding/key-state.js';
+import type { ListAdopter } from './list/list-adopter.js';
+import type { ListChanger } from './list/list-changer.js';
+import { BEGIN_ADVICE, blockedText, waitText } from './memory/blocks.js';
+import type { Registers } from './memory/registers.js';
 
 /** Maximum number of concurrent conditional writes. */
 export const MAX_PENDING_CHANGES = 10_000;
@@ -75,8 +75,8 @@ interface Turn {
 export class ConditionalWriter {
   readonly #ports: Pick<GossipPorts, 'clock' | 'store'>;
   readonly #options: ConditionalOptions;
-  readonly #voters: Pick<Voters, 'blocked' | 'waitMs' | 'waitMsOf'>;
-  readonly #keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
+  readonly #voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>;
+  readonly #changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>;
   readonly #decider: Decider;
   readonly #outcomes;
   /** For each key, the result of this node's latest proposal. Bounded by `MAX_PENDING_CHANGES`. */
@@ -94,15 +94,15 @@ export class ConditionalWriter {
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'store' | 'metrics' | 'budgets'>,
     options: ConditionalOptions,
-    voters: Pick<Voters, 'blocked' | 'waitMs' | 'waitMsOf'>,
-    keeper: Pick<VoterKeeper, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
+    voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>,
+    changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
     decider: Decider,
     registers: Pick<Registers, 'unsharedBytes' | 'unsharedKeys'>,
   ) {
     this.#ports = ports;
     this.#options = options;
     this.#voters = voters;
-    this.#keeper = keeper;
+    this.#changer = changer;
     this.#decider = decider;
     this.#values = new PendingValues(ports);
     this.#registers = registers;
@@ -160,7 +160,7 @@ export class ConditionalWriter {
 
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
   async update(key: string, { plan, ttlSeconds, isUnfenced = false, isLikelyKept }: Update): Promise<UpdateOutcome> {
-    if (!this.#keeper.areThere) return this.#noVoters();
+    if (!this.#changer.areThere) return this.#noVoters();
     const verdict = await this.#vote(
       key,
       { plan, ttlSeconds, holdSeconds: 0, isUnfenced, readsValue: true },
@@ -180,7 +180,7 @@ export class ConditionalWriter {
    * Never rejects.
    */
   async recall(key: string): Promise<Recalled | 'undecided' | undefined> {
-    const voters = await this.#keeper.search();
+    const voters = await this.#changer.search();
     if (voters !== 'found') return voters === 'none' ? undefined : 'undecided';
     const seen = await this.#decider.look(key, true);
     const isAbsent = seen && !(seen.newest && isLive(seen.newest, this.#ports.clock.nowMs()));
@@ -207,7 +207,7 @@ export class ConditionalWriter {
   /** See `Lineage`. Any conditional write in progress is either completed or aborted first. Never rejects. */
   async lineage(key: string): Promise<readonly Version[] | undefined> {
     if (this.#uplink !== undefined) return this.#uplink.lineage(key);
-    const voters = await this.#keeper.search();
+    const voters = await this.#changer.search();
     if (voters !== 'found') return voters === 'none' ? [] : undefined;
     const verdict = await (this.#conclusions.get(key) ?? this.#conclude(key));
     // If only a minority waits, the others may have decided something that this node can't see.
@@ -232,7 +232,7 @@ export class ConditionalWriter {
   }
 
   async #decide({ key, condition, value }: ConditionalChange): Promise<ChangeOutcome> {
-    if (!this.#keeper.areThere) return this.#noVoters();
+    if (!this.#changer.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
     const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? undefined : value?.ttlSeconds;
@@ -257,7 +257,7 @@ export class ConditionalWriter {
   async #vote(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
     const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
     let verdict = kept ?? (await this.#inTurn(key, proposal));
-    while (verdict.kind === 'too-long' && (await this.#keeper.allow(verdict.seconds)))
+    while (verdict.kind === 'too-long' && (await this.#changer.allow(verdict.seconds)))
       verdict = await this.#inTurn(key, proposal);
     return verdict;
   }
@@ -299,7 +299,7 @@ export class ConditionalWriter {
       case 'lost':
         return { kind: 'undecided', why: lostText(verdict.waitMs), blockedMs: verdict.waitMs, isOneKey: true };
       case 'too-long':
-        return undecided(this.#keeper.cannotSave ? UNSAVED : 'no majority of the voters is answering');
+        return undecided(this.#changer.cannotSave ? UNSAVED : 'no majority of the voters is answering');
       case 'unsaved':
         return undecided(UNSAVED);
       default:

@@ -5,14 +5,14 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import type { Repair } from '../replication/repair/repair.js';
 import type { ReplicaClient } from '../replication/replica-client.js';
 import { PendingValues, type Writer } from '../replication/writes/writer.js';
-import type { KeyHash } from './blocks.js';
-import { type ClaimsFile, ClaimsMemory } from './claims-memory.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
-import { Decider, RECALL, type WonVote } from './decider.js';
-import { Polls } from './polls.js';
-import { Registers } from './registers.js';
-import { VoterKeeper } from './voter-keeper.js';
-import { Voters } from './voters.js';
+import { Decider, RECALL, type WonVote } from './deciding/decider.js';
+import { Polls } from './deciding/polls.js';
+import { ListAdopter } from './list/list-adopter.js';
+import { ListChanger } from './list/list-changer.js';
+import type { KeyHash } from './memory/blocks.js';
+import { type ClaimsFile, ClaimsMemory } from './memory/claims-memory.js';
+import { Registers } from './memory/registers.js';
 
 /** The memory that a running recall takes besides its value. */
 const RECALL_BYTES = 8192;
@@ -26,14 +26,14 @@ export interface VotingOptions extends ConditionalOptions {
 
 /**
  * Wires together the components that decide conditional writes. `ConditionalWriter` is the entry point, `Decider` and
- * `Registers` are the CASPaxos proposer and acceptor, and `Voters` and `VoterKeeper` maintain the voter list.
+ * `Registers` are the CASPaxos proposer and acceptor, and `ListAdopter` and `ListChanger` maintain the voter list.
  *
  * Read `docs/voting.md` first. `docs/protocol.md` defines this folder's terms, such as offer, block, lesson and rival.
  */
 export class Voting {
   readonly registers: Registers;
-  readonly voters: Voters;
-  readonly keeper: VoterKeeper;
+  readonly voters: ListAdopter;
+  readonly changer: ListChanger;
   readonly writer: ConditionalWriter;
   readonly decider: Decider;
   /** Stores decisions and sends them to the replicas. Set once the write path exists, which needs the voters too. */
@@ -49,7 +49,7 @@ export class Voting {
     options: VotingOptions,
   ) {
     this.registers = new Registers(ports, options.timeoutMs, peers.self.instance);
-    this.voters = new Voters(
+    this.voters = new ListAdopter(
       ports,
       peers,
       client,
@@ -59,14 +59,14 @@ export class Voting {
       repair,
       options.hashOf,
     );
-    this.keeper = new VoterKeeper(ports, peers, client, this.voters, belonging.isFirstRun);
+    this.changer = new ListChanger(ports, peers, client, this.voters, belonging.isFirstRun);
     this.polls = new Polls(ports.clock, peers, this.voters);
     const proposing = { clock: ports.clock, rng: ports.rng, registers: this.registers };
     this.decider = new Decider(proposing, peers.self, this.polls, options.timeoutMs, (entry, vote) =>
       this.#share(entry, vote),
     );
     this.voters.acceptor.onCommitted = (entry) => this.registers.moveToStore(entry, () => this.replicas?.keep(entry));
-    this.writer = new ConditionalWriter(ports, options, this.voters, this.keeper, this.decider, this.registers);
+    this.writer = new ConditionalWriter(ports, options, this.voters, this.changer, this.decider, this.registers);
     const recalls = new PendingValues(ports);
     // A value that doesn't reach the store may have lost its proposer, so finish its vote with a recall. That resends
     // the value to every voter. If there is no memory for it now, the registers report the key again later.

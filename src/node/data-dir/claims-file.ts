@@ -1,6 +1,6 @@
 import { MAX_TIMESTAMP_MS } from '../../gossip/basics/limits.js';
 import { isName } from '../../gossip/basics/text.js';
-import { type ClaimsRecord, type Clocks, leftSince, type Promised } from '../../gossip/voting/claims-memory.js';
+import { type ClaimsRecord, type Clocks, leftSince, type Promised } from '../../gossip/voting/memory/claims-memory.js';
 import { isCount, isJsonObject, parseJsonText } from '../../gossip/wire/fields.js';
 import { listOf, readVersion, versionFields } from '../../gossip/wire/replica-fields.js';
 import { eraRow, readEra, readVoterList, voterListFields } from '../../gossip/wire/voter-list-codec.js';

@@ -1,8 +1,8 @@
 import { NODE_HEADER } from '../../client/http-api.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { CLUSTER_PREFIX } from '../envelope/paths.js';
-import { openPathsOf } from '../routes/client-access.js';
-import { isSharedPath, MEANT, PROBES } from '../routes/paths.js';
+import { openPathsOf } from '../routes/calls/client-access.js';
+import { isSharedPath, MEANT, PROBES } from '../routes/calls/paths.js';
 import { VERSION } from '../version.js';
 import { CLUSTER_PATHS } from './cluster.js';
 import { type Answers, HEADERS, type PathItem, REFUSALS, type RefusalName } from './elements.js';

@@ -1,7 +1,7 @@
 import { TTL_HEADER } from '../../client/http-api.js';
 import { MAX_ERROR_BYTES, MAX_TASK_BYTES } from '../../jobs/calls.js';
-import { JOB_CALLS, type JobRoute } from '../routes/job-calls.js';
-import { PARAMETERS, type ParameterName } from '../routes/job-parameters.js';
+import { JOB_CALLS, type JobRoute } from '../routes/calls/job-calls.js';
+import { PARAMETERS, type ParameterName } from '../routes/calls/job-parameters.js';
 import { type ApiOperation, json, optional, type Paths, text, withHeaders } from './elements.js';
 import type { Json } from './json.js';
 

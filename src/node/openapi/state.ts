@@ -11,7 +11,7 @@ import {
   OVERVIEW_PATH,
   PAGE_PATH,
   STATUS_PATH,
-} from '../routes/paths.js';
+} from '../routes/calls/paths.js';
 import { type ApiOperation, json, optional, type Paths, stream, text } from './elements.js';
 import type { Json } from './json.js';
 import { POSITION } from './values.js';

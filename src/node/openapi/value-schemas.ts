@@ -1,8 +1,8 @@
 // The bodies that carry values inside JSON.
 import { z } from 'zod';
 import { time, whole } from '../api-client/schema-parts.js';
-import { OMISSIONS } from '../routes/inline-values.js';
-import { MAX_READ_KEYS } from '../routes/read-routes.js';
+import { OMISSIONS } from '../routes/calls/inline-values.js';
+import { MAX_READ_KEYS } from '../routes/data/read-routes.js';
 import { entryFacts, keyEvent } from '../store/key-json.js';
 
 const max_value_size = whole.describe('Values of up to this many bytes are included. Older nodes omit this field.');

@@ -12,11 +12,11 @@ import {
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../gossip/basics/limits.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { formatDuration, LIFETIME_FORM } from '../config/value-types.js';
-import { CONSISTENCIES, WAIT_FORM } from '../routes/data-routes.js';
-import { MAX_INLINE_BYTES } from '../routes/inline-values.js';
-import { KEYS_PATH, READ_PATH, WATCH_PATH } from '../routes/paths.js';
-import { ABOUT_EXACT } from '../routes/ttls.js';
-import type { VALUE_CALLS } from '../routes/value-calls.js';
+import { MAX_INLINE_BYTES } from '../routes/calls/inline-values.js';
+import { KEYS_PATH, READ_PATH, WATCH_PATH } from '../routes/calls/paths.js';
+import { ABOUT_EXACT } from '../routes/calls/ttls.js';
+import type { VALUE_CALLS } from '../routes/calls/value-calls.js';
+import { CONSISTENCIES, WAIT_FORM } from '../routes/data/data-routes.js';
 import {
   type ApiOperation,
   type ApiResponse,

@@ -25,7 +25,7 @@ import type { UnreadAnswers } from '../http/answers.js';
 import type { BodyReader } from '../http/bodies.js';
 import { type PeerReply, type RawHeaders, reply, replyMethodNotAllowed } from '../http/replies.js';
 import type { RequestAdmission } from '../http/request-admission.js';
-import { replyToBadBody } from './data-routes.js';
+import { replyToBadBody } from './data/data-routes.js';
 
 export type PeerPath = typeof MESSAGE_PATH | typeof BOOTSTRAP_PATH | typeof REPLICA_PATH;
 

@@ -32,21 +32,14 @@ import { SessionServer } from '../session/session-server.js';
 import { registerQueueGauges } from '../status/queue-gauges.js';
 import { readinessOf } from '../status/readiness.js';
 import { MuxServer } from '../transport/mux-server.js';
-import { CallCounts, NO_RESPONSE } from './call-counts.js';
-import { ClientAccess } from './client-access.js';
-import { ClusterRoutes } from './cluster-routes.js';
-import { type ControlRoutes, controlRoutes, type Handler } from './control-routes.js';
-import { DataRoutes, PlainRoutes } from './data-routes.js';
-import { descriptionRoute } from './description-route.js';
-import { EventRoutes } from './event-routes.js';
-import { GroupRoutes } from './group-routes.js';
-import { InvitationRoutes } from './invitation-routes.js';
-import { JOB_BY_PATH } from './job-calls.js';
-import { JobRoutes } from './job-routes.js';
-import { KeyRoutes } from './key-routes.js';
-import { McpRoutes } from './mcp-routes.js';
-import { MigrationRoutes } from './migration-routes.js';
-import { PageRoutes, wantsHtml } from './page-routes.js';
+import { ClusterRoutes } from './admin/cluster-routes.js';
+import { GroupRoutes } from './admin/group-routes.js';
+import { InvitationRoutes } from './admin/invitation-routes.js';
+import { MigrationRoutes } from './admin/migration-routes.js';
+import { RolloutRoutes } from './admin/rollout-routes.js';
+import { CallCounts, NO_RESPONSE } from './calls/call-counts.js';
+import { ClientAccess } from './calls/client-access.js';
+import { JOB_BY_PATH } from './calls/job-calls.js';
 import {
   EVENTS_PATH,
   isJobPath,
@@ -61,12 +54,19 @@ import {
   READ_PATH,
   STATUS_PATH,
   WATCH_PATH,
-} from './paths.js';
+} from './calls/paths.js';
+import { CALL_BY_METHOD } from './calls/value-calls.js';
+import { DataRoutes, PlainRoutes } from './data/data-routes.js';
+import { JobRoutes } from './data/job-routes.js';
+import { KeyRoutes } from './data/key-routes.js';
+import { McpRoutes } from './data/mcp-routes.js';
+import { ReadRoutes } from './data/read-routes.js';
+import { WatchRoutes } from './data/watch-routes.js';
+import { type ControlRoutes, controlRoutes, type Handler } from './monitoring/control-routes.js';
+import { descriptionRoute } from './monitoring/description-route.js';
+import { EventRoutes } from './monitoring/event-routes.js';
+import { PageRoutes, wantsHtml } from './monitoring/page-routes.js';
 import { PeerHandler, PeerRoutes } from './peer-handler.js';
-import { ReadRoutes } from './read-routes.js';
-import { RolloutRoutes } from './rollout-routes.js';
-import { CALL_BY_METHOD } from './value-calls.js';
-import { WatchRoutes } from './watch-routes.js';
 
 /** What Prometheus, `status` and the status page read. Like the admin routes, these use the operators' rate limit. */
 const MONITORING: ReadonlySet<string> = new Set([METRICS_PATH, STATUS_PATH, TOPOLOGY_PATH, OVERVIEW_PATH, PAGE_PATH]);

@@ -8,13 +8,12 @@ import type { Core } from '../core.js';
 import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
 import type { RequestAdmission } from '../http/request-admission.js';
 import { countMalformed } from '../http/request-target.js';
-import type { CallCounts } from '../routes/call-counts.js';
-import type { ClientAccess } from '../routes/client-access.js';
-import { JOB_BY_CODE, type JobRoute } from '../routes/job-calls.js';
-import type { JobRoutes } from '../routes/job-routes.js';
-import { grantTtl } from '../routes/ttls.js';
-import { CALL_BY_CODE, type ChangeCall, type ReadCall, type ValueCall } from '../routes/value-calls.js';
-import { NO_VALUE, type ValueChanges } from '../routes/value-changes.js';
+import type { CallCounts } from '../routes/calls/call-counts.js';
+import type { ClientAccess } from '../routes/calls/client-access.js';
+import { JOB_BY_CODE, type JobRoute } from '../routes/calls/job-calls.js';
+import { grantTtl } from '../routes/calls/ttls.js';
+import { CALL_BY_CODE, type ChangeCall, type ReadCall, type ValueCall } from '../routes/calls/value-calls.js';
+import { NO_VALUE, type ValueChanges } from '../routes/calls/value-changes.js';
 import {
   busy,
   departureOf,
@@ -23,9 +22,10 @@ import {
   keptExpiry,
   ttlRuleOf,
   type Unavailable,
-} from '../routes/value-checks.js';
-import type { Waits } from '../routes/waits.js';
-import type { WatchRoutes } from '../routes/watch-routes.js';
+} from '../routes/calls/value-checks.js';
+import type { JobRoutes } from '../routes/data/job-routes.js';
+import type { Waits } from '../routes/data/waits.js';
+import type { WatchRoutes } from '../routes/data/watch-routes.js';
 import { hasNews } from '../store/entry-facts.js';
 import { accept, type Parsed, refuse as refused } from '../text.js';
 import type { CallAnswer, DecodedCall } from './frames.js';

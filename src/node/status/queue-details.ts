@@ -1,6 +1,6 @@
 import { compareReadings } from '../../gossip/basics/version.js';
 import type { Jobs } from '../../jobs/jobs.js';
-import { asideJson, statsJson } from '../routes/job-answers.js';
+import { asideJson, statsJson } from '../routes/calls/job-answers.js';
 import { BACKLOG_STEP_S, type Backlogs } from './backlogs.js';
 import type { OverviewQueue, OverviewTask } from './overview-json.js';
 

@@ -1,5 +1,5 @@
 import type { QueueStats } from '../../jobs/calls.js';
-import type { TaskIndex } from '../../jobs/task-index.js';
+import type { TaskIndex } from '../../jobs/queues/task-index.js';
 import type { Scope } from '../config/scope.js';
 import type { PrometheusMetrics } from '../runtime/metrics.js';
 

@@ -2,7 +2,7 @@ import { formatHostPort } from '../../gossip/basics/address.js';
 import { listed } from '../../gossip/basics/text.js';
 import { sightingText } from '../../gossip/belonging/sightings.js';
 import type { CatchUpState, RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
-import type { VoterKeeper } from '../../gossip/voting/voter-keeper.js';
+import type { ListChanger } from '../../gossip/voting/list/list-changer.js';
 import { BRANCHES } from '../../gossip/wire/key-space.js';
 import type { Problems } from '../../operations/assessment.js';
 import type { DataPlane } from '../data-plane.js';
@@ -145,7 +145,7 @@ function dataCheck({ gossip: { repair, voters }, tree: { role, transient } }: Da
   return { name: 'data', ok, detail };
 }
 
-function joiningLine(repair: string, { awaited, list }: Pick<VoterKeeper, 'awaited' | 'list'>): string {
+function joiningLine(repair: string, { awaited, list }: Pick<ListChanger, 'awaited' | 'list'>): string {
   if (awaited.length === 0) return `${repair}; becoming a voter`;
   const [are, them] = awaited.length === 1 ? ['is', 'it'] : ['are', 'them'];
   if (list !== undefined) {

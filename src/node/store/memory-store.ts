@@ -5,7 +5,7 @@ import { compareVersions, type Version } from '../../gossip/basics/version.js';
 import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
 import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store, StoreObserver } from '../../gossip/ports/store.js';
 import { Ticker } from '../../gossip/ports/timers.js';
-import { isReceipt } from '../../jobs/receipts.js';
+import { isReceipt } from '../../jobs/queues/receipts.js';
 import { ExpiredVersions, ExpiryIndex } from './expiry.js';
 import { KeyIndex } from './key-index.js';
 import { RangeIndex } from './range-index.js';

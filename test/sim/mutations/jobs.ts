@@ -1,7 +1,7 @@
 // Deliberate bugs in counters and queues.
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
-import { Queues } from '../../../src/jobs/queues.js';
-import { Tickets } from '../../../src/jobs/tickets.js';
+import { Tickets } from '../../../src/jobs/forwarding/tickets.js';
+import { Queues } from '../../../src/jobs/queues/queues.js';
 import { COUNTS_ONCE } from '../scenarios/jobs/counting.js';
 import { ONE_OUTCOME } from '../scenarios/jobs/endings.js';
 import { ONE_LEASE } from '../scenarios/jobs/working.js';

@@ -1,12 +1,12 @@
 // Deliberate bugs in the voters, which decide conditional writes.
 import { compareVersions } from '../../../src/gossip/basics/version.js';
-import { Blocks } from '../../../src/gossip/voting/blocks.js';
-import { ClaimsMemory } from '../../../src/gossip/voting/claims-memory.js';
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
-import { Polls } from '../../../src/gossip/voting/polls.js';
-import { Registers } from '../../../src/gossip/voting/registers.js';
-import { Succession } from '../../../src/gossip/voting/succession.js';
-import { VoterKeeper } from '../../../src/gossip/voting/voter-keeper.js';
+import { Polls } from '../../../src/gossip/voting/deciding/polls.js';
+import { ListChanger } from '../../../src/gossip/voting/list/list-changer.js';
+import { Succession } from '../../../src/gossip/voting/list/succession.js';
+import { Blocks } from '../../../src/gossip/voting/memory/blocks.js';
+import { ClaimsMemory } from '../../../src/gossip/voting/memory/claims-memory.js';
+import { Registers } from '../../../src/gossip/voting/memory/registers.js';
 import { ExpiredVersions } from '../../../src/node/store/expiry.js';
 import { Slots } from '../../../src/node/store/slots.js';
 import { INVARIANTS } from '../oracle/invariant.js';
@@ -107,7 +107,7 @@ export const VOTERS: readonly Mutation[] = [
     name: 'unknown-voters-are-taken-for-none',
     caughtBy,
     scenario: 'careful-operator',
-    plant: method(VoterKeeper, 'search', ({ areThere }) => Promise.resolve(areThere ? 'found' : 'none')),
+    plant: method(ListChanger, 'search', ({ areThere }) => Promise.resolve(areThere ? 'found' : 'none')),
   },
   {
     name: 'voters-let-conditions-overtake-plain-writes',
@@ -130,8 +130,8 @@ export const VOTERS: readonly Mutation[] = [
     caughtBy: NEXT_IS_SAFE,
     scenario: 'stop-after-next',
     plant: both(
-      getter(VoterKeeper, 'report', () => ({ list: '', seats: 0, running: [], canVote: false })),
-      getter(VoterKeeper, 'isJoining', () => false),
+      getter(ListChanger, 'report', () => ({ list: '', seats: 0, running: [], canVote: false })),
+      getter(ListChanger, 'isJoining', () => false),
     ),
   },
 ];

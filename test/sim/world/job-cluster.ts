@@ -1,4 +1,4 @@
-import { decodeTask, nameOfTask } from '../../../src/jobs/task.js';
+import { decodeTask, nameOfTask } from '../../../src/jobs/queues/task.js';
 import { SimDisk } from './node.js';
 import { Site } from './site.js';
 

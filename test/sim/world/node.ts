@@ -10,7 +10,7 @@ import {
   type ClaimsRecord,
   type Clocks,
   leftSince,
-} from '../../../src/gossip/voting/claims-memory.js';
+} from '../../../src/gossip/voting/memory/claims-memory.js';
 import type { ChangeOutcome, ConditionalChange } from '../../../src/gossip/wire/conditional-change.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
@@ -22,8 +22,8 @@ import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH } from '../../../src/node/en
 import { InFlight } from '../../../src/node/http/connections.js';
 import { createSelf } from '../../../src/node/identity.js';
 import { createOmega, type Omega } from '../../../src/node/omega-io/create-omega.js';
+import { grantTtl, TTL_RULES } from '../../../src/node/routes/calls/ttls.js';
 import { PeerHandler } from '../../../src/node/routes/peer-handler.js';
-import { grantTtl, TTL_RULES } from '../../../src/node/routes/ttls.js';
 import type { StepListener } from '../../../src/node/shutdown.js';
 import { drainAndStop } from '../../../src/node/shutdown.js';
 import { waitingOf } from '../../../src/node/status/readiness.js';

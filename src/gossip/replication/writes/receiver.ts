@@ -159,7 +159,7 @@ export class Applier {
  */
 export type ReceiveOutcome = 'applied' | 'outdated' | 'repeated' | 'ignored' | 'full';
 
-/** What a replica needs to know about conditional writes. `Voters` implements it. */
+/** What a replica needs to know about conditional writes. `ListAdopter` implements it. */
 interface Decisions {
   mayOvertake(key: string, version: Version): boolean;
 }

@@ -1,6 +1,6 @@
 import type { Entry } from '../../../../src/gossip/basics/entry.js';
 import type { JobCall } from '../../../../src/jobs/calls.js';
-import { decodeTask, nameOfTask } from '../../../../src/jobs/task.js';
+import { decodeTask, nameOfTask } from '../../../../src/jobs/queues/task.js';
 import type { SimNode } from '../../world/node.js';
 import { chance } from '../random.js';
 import type { Callers } from './callers.js';

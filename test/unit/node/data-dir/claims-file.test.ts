@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { MAX_ID_BYTES, MAX_INSTANCE_BYTES } from '../../../../src/gossip/basics/limits.js';
-import type { ClaimsRecord } from '../../../../src/gossip/voting/claims-memory.js';
+import type { ClaimsRecord } from '../../../../src/gossip/voting/memory/claims-memory.js';
 import { MAX_VOTERS } from '../../../../src/gossip/wire/voter-list.js';
 import { claimsFileText, MAX_CLAIMS_BYTES, readClaimsFile } from '../../../../src/node/data-dir/claims-file.js';
 import { ERA, listOf } from '../../../support/voter-bench.js';

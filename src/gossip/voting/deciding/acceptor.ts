@@ -1,0 +1,172 @@
+import type { Entry } from '../../basics/entry.js';
+import { supports } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
+import { within } from '../../ports/timers.js';
+import type { ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
+import { compareLists } from '../../wire/voter-list.js';
+import { entryOf, holdLeftMs, type StepResult, VOTE_TIMEOUT_MS, type VoteStep } from '../../wire/votes.js';
+import type { RightToVote } from '../learning/right-to-vote.js';
+import type { ClaimsMemory } from '../memory/claims-memory.js';
+import type { Registers } from '../memory/registers.js';
+import type { TtlLimit } from './ttl-limit.js';
+
+/** The results of a request's steps, or `undefined` if this node didn't vote. */
+type Results = readonly StepResult[] | undefined;
+
+/** The part of `ListAdopter` that says what this node may vote on. */
+interface Standing {
+  readonly mayVote: boolean;
+  readonly rightToVote: RightToVote;
+  readonly ttlLimit: TtlLimit;
+}
+
+/**
+ * Casts this node's votes. It checks that the node may vote on a key, waits until the value's expiry is saved in the
+ * data directory, and then passes the step to `Registers`.
+ */
+export class Acceptor {
+  /** Stores a decision that another node has committed. */
+  onCommitted: ((entry: Entry) => void) | undefined;
+  readonly #clock: ClusterClock;
+  readonly #peers: Peers;
+  readonly #registers: Registers;
+  readonly #memory: ClaimsMemory;
+  readonly #standing: Standing;
+
+  constructor(clock: ClusterClock, peers: Peers, registers: Registers, memory: ClaimsMemory, standing: Standing) {
+    this.#clock = clock;
+    this.#peers = peers;
+    this.#registers = registers;
+    this.#memory = memory;
+    this.#standing = standing;
+    registers.onForgotten = (key) => memory.release({ key });
+  }
+
+  /**
+   * Votes on this node's own step. Returns `undefined` if it can't vote right now, and a promise if it must save first.
+   */
+  vote(step: VoteStep): StepResult | undefined | Promise<StepResult | undefined> {
+    const results = this.#vote([step], 0);
+    return results instanceof Promise ? results.then((saved) => saved?.[0]) : results?.[0];
+  }
+
+  /** Calls `Registers.vouch`, and starts saving the value's expiry so that the disk write overlaps the round trip. */
+  vouch(step: VoteStep): boolean {
+    if (!this.#standing.mayVote || this.#objectionTo(step) !== undefined || !this.#registers.vouch(step)) return false;
+    this.#memory.covers([step]);
+    return true;
+  }
+
+  isSaved(step: VoteStep): boolean {
+    return this.#standing.mayVote && this.#memory.covers(this.#toSave([step]));
+  }
+
+  /** Records a decision that this node has proposed. */
+  commit(step: VoteStep): void {
+    this.#registers.commit(step);
+    this.#release([step]);
+  }
+
+  /**
+   * Handles a vote request. A request older than the vote timeout is ignored, because its values would expire too late.
+   * If the request only looks old because the sender's clock is behind, the reply corrects that clock and the sender
+   * retries.
+   */
+  receive(request: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>> {
+    const { voters, members } = this.#peers;
+    const { list } = voters;
+    const transitMs = request.clusterMs === undefined ? 0 : this.#clock.sinceMs(request.clusterMs);
+    if (transitMs > VOTE_TIMEOUT_MS) return { op: 'vote' };
+    if (list === undefined || compareLists(list, request) !== 0) {
+      voters.doubts.add(members.get(request.from));
+      return { op: 'vote', ...(list && { list }) };
+    }
+    const results = this.#vote(request.steps, transitMs);
+    return results instanceof Promise
+      ? results.then((saved) => this.#reply(request, saved))
+      : this.#reply(request, results);
+  }
+
+  #reply({ from }: ReplicaRequest<'vote'>, results: Results): ReplicaReply<'vote'> {
+    if (results === undefined) {
+      const { waitMs } = this.#standing.rightToVote;
+      return { op: 'vote', ...(waitMs > 0 && { waitMs }) };
+    }
+    const proposer = this.#peers.members.get(from);
+    if (proposer !== undefined && supports(proposer, 'blockedKeys')) return { op: 'vote', results };
+    const waits = results.flatMap((result) => (result.kind === 'waiting' ? [result.waitMs] : []));
+    if (waits.length === 0) return { op: 'vote', results };
+    return { op: 'vote', ...(waits.length === results.length && { waitMs: Math.min(...waits) }) };
+  }
+
+  /** Returns a promise if the values' expiry times have to be saved first. */
+  #vote(steps: readonly VoteStep[], transitMs: number): Results | Promise<Results> {
+    if (!this.#standing.mayVote) return undefined;
+    if (this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
+    return this.#memory.isFailing ? undefined : this.#voteOnceSaved(steps, transitMs);
+  }
+
+  /**
+   * Returns the steps whose expiry must be on disk before this node answers. Commits aren't votes, so they don't wait.
+   */
+  #toSave(steps: readonly VoteStep[]): readonly VoteStep[] {
+    return steps.filter((step) => step.kind !== 'commit' && this.#objectionTo(step) === undefined);
+  }
+
+  async #voteOnceSaved(steps: readonly VoteStep[], transitMs: number): Promise<Results> {
+    const { voters } = this.#peers;
+    const { list } = voters;
+    const late = { aborted: false };
+    await within(this.#clock, this.#memory.cover(this.#toSave(steps), late), VOTE_TIMEOUT_MS);
+    late.aborted = true;
+    const mayVote = voters.list === list && this.#standing.mayVote;
+    if (mayVote && this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
+    this.#release(steps);
+    return undefined;
+  }
+
+  #take(steps: readonly VoteStep[], transitMs: number): Results {
+    const results = steps.map((step) => {
+      if (step.kind === 'commit') return this.#store(step, transitMs);
+      const objection = this.#objectionTo(step);
+      return step.kind === 'offer' ? this.#registers.take(step, !objection) : (objection ?? this.#registers.take(step));
+    });
+    this.#release(steps);
+    return results;
+  }
+
+  /**
+   * Stores a committed value. Subtracts the transit time from its expiry, so that all stored copies expire together.
+   */
+  #store(step: VoteStep, transitMs: number): StepResult {
+    const decided = this.#registers.commit(step);
+    if (decided === undefined) return { kind: 'declined' };
+    this.onCommitted?.(entryOf(step.key, { ...decided, expiresAtMs: decided.expiresAtMs - transitMs }));
+    return { kind: 'accepted' };
+  }
+
+  #objectionTo(step: VoteStep): StepResult | undefined {
+    const { kind, key, ballot, decided } = step;
+    const { rightToVote, ttlLimit } = this.#standing;
+    const waitMs = rightToVote.waitMsOf(key);
+    if (waitMs > 0) return { kind: 'waiting', waitMs };
+    if (!ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
+    // An offer needs only half of the list, which may include no other voter that knows the earlier decisions. So this
+    // voter must know them all.
+    if (kind === 'offer' && (!rightToVote.knowsAll || step.needsOthers || this.#registers.isContested(key)))
+      return { kind: 'declined' };
+    const isUnsaved = this.#memory.isFailing && kind !== 'accept' && holdLeftMs(decided, this.#clock.nowMs()) > 0;
+    return isUnsaved ? { kind: 'unsaved' } : undefined;
+  }
+
+  /** Removes keys from the journal if their long-lived value was replaced, or was announced but never accepted. */
+  #release(steps: readonly VoteStep[]): void {
+    for (const { kind, key, decided } of steps) {
+      if (kind !== 'accept' && decided === undefined) continue;
+      const register = this.#registers.get(key);
+      if (register === undefined) this.#memory.release({ key });
+      else if (kind !== 'prepare') this.#memory.release(register);
+    }
+  }
+}

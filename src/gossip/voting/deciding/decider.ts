@@ -1,0 +1,576 @@
+import type { Entry } from '../../basics/entry.js';
+import {
+  type ClockReading,
+  compareReadings,
+  compareVersions,
+  DELETED,
+  isDeletion,
+  isShareable,
+  readingAfter,
+  type Version,
+} from '../../basics/version.js';
+import type { Self } from '../../peers/self.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
+import type { Ports } from '../../ports/ports.js';
+import { backoffMs } from '../../ports/timers.js';
+import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
+import { KEEP_TTL, type NewValue } from '../../wire/conditional-change.js';
+import {
+  type Ballot,
+  type Decided,
+  entryOf,
+  holdLeftMs,
+  isLive,
+  MAX_FORMER,
+  MIN_FORMER,
+  NO_CHANGE_SUFFIX,
+  type Told,
+  type VoteStep,
+} from '../../wire/votes.js';
+import { REMEMBERED_MS, type Registers } from '../memory/registers.js';
+import { formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
+import type { PollOutcome, Polls } from './polls.js';
+import type { VoterLink } from './voter-links.js';
+
+/** Backoff between attempts, since other proposers may be competing for the key. */
+const PAUSE = { baseMs: 2, capMs: 200 } as const;
+
+/**
+ * The backoff grows by a millisecond for this many bytes of the value. Each attempt encodes the value again for every
+ * voter, so quick retries would fill memory and the queues to the voters.
+ */
+const PAUSE_BYTES_PER_MS = 32 * 1024;
+
+/** The key's current value according to a majority of the voters. */
+export type Present = Entry | undefined;
+
+/** A proposed change to a key. */
+export interface Proposal {
+  /**
+   * Chooses what replaces the current value: a new value, `nothing` to delete it, or `keep` to leave it unchanged.
+   *
+   * @param present its `bytes` are empty, unless `readsValue` is set or an older node wrote the value
+   * @param wasUsed whether the voters know of any version of the key, even a deleted one
+   */
+  plan(present: Present, wasUsed?: boolean): ProposedValue;
+  /** Whether `plan` needs the value's bytes, and a creation time that is never too early. */
+  readonly readsValue?: true;
+  /** Set if nobody gets the new version as a fencing number. It may then share a millisecond with the last version. */
+  readonly isUnfenced?: boolean;
+  /** The TTL of the value that `plan` is expected to choose. */
+  readonly ttlSeconds?: number | undefined;
+  readonly holdSeconds?: number | undefined;
+  /**
+   * Whether to announce the existing decision to all nodes, because its proposer may have died before announcing it.
+   */
+  readonly isToBeTold?: true;
+  /** The proposal only completes or aborts other proposals, and never creates a new version. */
+  readonly isConcluding?: true;
+  /** Whether to give up when the list changes. */
+  readonly endsWithList?: true;
+}
+
+/** A proposal that completes or aborts all earlier proposals, so that none of them can be decided later. */
+export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true };
+
+/** A proposal that changes nothing, but announces the latest decision to all nodes. */
+export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true };
+
+/** Whether the proposal needs a vote even if it changes nothing. */
+export function needsVote({ isToBeTold, isConcluding }: Proposal): boolean {
+  return isToBeTold === true || isConcluding === true;
+}
+
+export type ProposedValue = NewValue | 'nothing' | 'keep';
+
+/**
+ * - `changed`: the change was decided. `entry` is the new value or the deletion.
+ * - `kept`: no change was needed. `version` identifies the current value or its deletion. `lineage` lists the latest
+ *   decisions, newest first.
+ * - `undecided`: no majority was reachable. Nothing has changed.
+ * - `unknown`: the voters were asked to accept the change, but it isn't known whether a majority did.
+ * - `full`: the voters have no room. Nothing has changed.
+ * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
+ * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
+ * - `lost`: no voter has the value's bytes, but it may be held for `waitMs` longer. Nothing has changed.
+ * - `too-long`: the value would be held for `seconds`, which the voter list doesn't allow. Nothing has changed.
+ */
+export type ProposalResult =
+  | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
+  | {
+      readonly kind: 'kept';
+      readonly present: Present;
+      readonly version: Version | undefined;
+      readonly lineage: readonly Version[];
+    }
+  | Extract<PollOutcome, { readonly kind: 'waiting' }>
+  | { readonly kind: 'lost'; readonly waitMs: number }
+  | { readonly kind: 'too-long'; readonly seconds: number }
+  | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
+
+/** The step that decided a value, and the voters that have that value. */
+export interface WonVote {
+  readonly step: VoteStep & { readonly decided: Decided };
+  readonly holders: readonly VoterLink[];
+}
+
+/** Replicates a decided value or deletion. If it returns a promise, the verdict is delayed until that resolves. */
+type OnDecided = (entry: Entry, vote?: WonVote) => Promise<unknown> | undefined;
+
+interface DeciderPorts extends Pick<Ports, 'rng'> {
+  readonly clock: ClusterClock;
+  readonly registers: Pick<Registers, 'look' | 'withValue'>;
+}
+
+/**
+ * The CASPaxos proposer. It asks a majority of the voters for their last accepted value, applies the change to it, and
+ * asks a majority to accept the result. Unfinished proposals from other nodes are completed or aborted first. `Polls`
+ * carries the messages, and `Registers` is the acceptor on each voter.
+ *
+ * A voter usually knows the key's state already. On a short list it first offers the change, which takes one round.
+ */
+export class Decider {
+  readonly #ports: DeciderPorts;
+  readonly #self: Self;
+  readonly #polls: Polls;
+  readonly #timeoutMs: number;
+  readonly #onDecided: OnDecided;
+
+  constructor(ports: DeciderPorts, self: Self, polls: Polls, timeoutMs: number, onDecided: OnDecided) {
+    this.#ports = ports;
+    this.#self = self;
+    this.#polls = polls;
+    this.#timeoutMs = timeoutMs;
+    this.#onDecided = onDecided;
+  }
+
+  /**
+   * Runs a proposal, retrying until it is decided or times out. Run only one per key at a time, since concurrent
+   * proposals just delay each other. Never rejects.
+   *
+   * @param isLikelyKept whether to start with `keepWithoutVote`, because the proposal has probably lost a race
+   */
+  async decide(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
+    const attempt = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
+    const deadlineMs = this.#ports.clock.monotonicMs() + this.#timeoutMs;
+    const { list } = this.#polls;
+    let shortcut = isLikelyKept ? this.keepWithoutVote(key, proposal) : attempt.offer();
+    for (let attempts = 0; !proposal.endsWithList || this.#polls.list === list; attempts++) {
+      const verdict = (shortcut && (await shortcut)) ?? (await attempt.run());
+      if (typeof verdict === 'object') return this.#told(attempt, verdict);
+      if (this.#ports.clock.monotonicMs() >= deadlineMs) break;
+      if (verdict !== 'at-once') await this.#pause(attempt, attempts, verdict === 'refused');
+      shortcut = verdict === 'refused' ? this.#afterLoss(key, proposal, attempt) : undefined;
+    }
+    return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
+  }
+
+  #pause({ valueBytes, isOpen }: ProposalState, attempts: number, isRefused: boolean): Promise<void> {
+    // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
+    const pauseMs = backoffMs(this.#ports.rng, isRefused && isOpen ? 0 : attempts, PAUSE);
+    return this.#ports.clock.sleep(pauseMs + Math.floor(valueBytes / PAUSE_BYTES_PER_MS));
+  }
+
+  /** Tries to end a proposal that was refused, without competing for the key again. */
+  async #afterLoss(key: string, proposal: Proposal, attempt: ProposalState): Promise<ProposalResult | undefined> {
+    const changed = attempt.isOpen ? await attempt.lookForOwn() : undefined;
+    return changed ?? (attempt.isOpen ? undefined : this.keepWithoutVote(key, proposal));
+  }
+
+  #told({ finished, won }: ProposalState, verdict: ProposalResult): ProposalResult | Promise<ProposalResult> {
+    if (finished !== undefined) void this.#onDecided(finished);
+    const spreading = verdict.kind === 'changed' ? this.#onDecided(verdict.entry, won) : undefined;
+    return spreading?.then(() => verdict) ?? verdict;
+  }
+
+  /**
+   * Settles a proposal with a `look`, if its plan leaves the current value unchanged. Otherwise returns `undefined`.
+   * Unlike a `prepare`, a `look` outranks no ballot, so the losers of a race don't delay each other or the winner.
+   */
+  async keepWithoutVote(key: string, proposal: Proposal): Promise<ProposalResult | undefined> {
+    if (needsVote(proposal)) return undefined;
+    const seen = await this.look(key);
+    if (seen === undefined) return undefined;
+    const { decided, newest } = seen;
+    const present = presentOf(this.#ports, key, newest, proposal);
+    if (present === 'no-bytes' || proposal.plan(present, newest !== undefined) !== 'keep') return undefined;
+    return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided) };
+  }
+
+  /**
+   * Reads the key's state in one round trip, without changing anything. Returns `undefined` if only a full vote can
+   * tell.
+   *
+   * @param isRead true for a quorum read, which must also work while voters wait for old claims to expire
+   */
+  async look(key: string, isRead = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
+    const { clock } = this.#ports;
+    const askedMs = clock.nowMs();
+    const outcome = await this.#polls.ask({ kind: 'look', key, ballot: LOWEST }, isRead);
+    if (outcome.kind !== 'majority') return undefined;
+    const { decided, isAgreed, newest } = stateOf(outcome.told);
+    if (expiresBetween(newest, askedMs, clock.nowMs())) return undefined;
+    const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, clock.nowMs());
+    return newest !== decided || (isAgreed && !hasEnded) ? { decided, newest } : undefined;
+  }
+}
+
+const LOWEST: Ballot = { ms: 0, logical: 0, origin: 'look' };
+
+/** Why another attempt is needed. `at-once` means retry without backoff. */
+type Again = PollOutcome['kind'] | 'at-once';
+
+/** A value that the voters were asked to accept, and the value that it replaces. */
+interface AcceptRequest {
+  readonly decided: Decided;
+  readonly former: Present;
+}
+
+/** The state of one proposal across all its attempts. */
+class ProposalState {
+  /** Another proposer's unfinished write, if this proposal completed one. */
+  finished: Entry | undefined;
+  won: WonVote | undefined;
+  /** The size of the value that the voters were last asked to accept. */
+  valueBytes = 0;
+  readonly #ports: DeciderPorts;
+  readonly #self: Self;
+  readonly #polls: Polls;
+  readonly #key: string;
+  readonly #proposal: Proposal;
+  /** The values that this proposal has asked the voters to accept. At most one per attempt. */
+  #asked: AcceptRequest[] = [];
+  /** The next ballot must be higher than this. */
+  #above: ClockReading | undefined;
+  /** How many versions a new value records. Voters take offers only while nobody competes, so an offer needs few. */
+  #history = MIN_FORMER;
+  #needsValue = false;
+  #isFull = false;
+  /** The value that expired during an earlier attempt. */
+  #expired: Version | undefined;
+
+  constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
+    this.#ports = ports;
+    this.#self = self;
+    this.#polls = polls;
+    this.#key = key;
+    this.#proposal = proposal;
+  }
+
+  /** Whether a voter may have accepted one of this proposal's values, or still might. */
+  get isOpen(): boolean {
+    return this.#asked.length > 0;
+  }
+
+  /** Offers the change, if this node knows the key's last decision. */
+  offer(): Promise<ProposalResult | Again> | undefined {
+    const { registers } = this.#ports;
+    if (!this.#polls.takesOffers) return undefined;
+    const { decided: last, held, isDecided } = registers.look(this.#key);
+    if (last ? !isDecided : held && isShareable(held.version)) return undefined;
+    const newest = last ?? held;
+    const present = presentOf(this.#ports, this.#key, newest, this.#proposal);
+    // After a jump of cluster time, a stored copy may look older than it is. A register's copy never does.
+    if (present === 'no-bytes' || (present && this.#proposal.readsValue && !last)) return undefined;
+    const plan = this.#proposal.plan(present, newest !== undefined);
+    if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return undefined;
+    return this.#offer(newest, present, plan);
+  }
+
+  #offer(
+    newest: Decided | undefined,
+    present: Present,
+    plan: Exclude<ProposedValue, 'keep'>,
+  ): Promise<ProposalResult | Again> | undefined {
+    const { clock } = this.#ports;
+    const [now, least] = [{ ms: clock.clusterMs(), logical: 0 }, this.#leastAfter(newest)];
+    const ballot = clock.version(this.#self.instance, compareReadings(least, now) > 0 ? least : now);
+    const { key, decided, keepsExpiry } = this.#acceptStep(ballot, newest, plan);
+    const replacesValue = present !== undefined;
+    const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue } as const;
+    if (isShareable(ballot) || this.#isTooLong(step) || (step.decided.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES)
+      return undefined;
+    return this.#polls.offer(step)?.then((outcome) => {
+      if (outcome.kind === 'majority') return this.#win(step, present, outcome.holders);
+      if (outcome.kind !== 'void') this.#asked.push({ decided: step.decided, former: present });
+      return 'at-once';
+    });
+  }
+
+  async run(): Promise<ProposalResult | Again> {
+    this.#history = MAX_FORMER;
+    const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
+    const ballot = this.#ports.clock.version(origin, this.#above);
+    const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
+    const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot)));
+    if ((promises.kind === 'full' || promises.kind === 'unsaved') && !this.isOpen) return { kind: promises.kind };
+    if (promises.kind === 'waiting' && !this.isOpen) return promises;
+    if (promises.kind !== 'majority') return promises.kind;
+    // Start over if the list changed, because new voters learn accepted values but not promises.
+    if (this.#polls.list !== list) return 'at-once';
+    const state = stateOf(promises.told);
+    const lost = this.#lostIn(state, promises.told);
+    return lost ? this.#proposeWithout(lost, ballot, askedMs) : this.#propose(ballot, state, askedMs);
+  }
+
+  /**
+   * Returns the last decision if the voters have lost its bytes, as they do when `--max-ttl` is lowered. The poll has
+   * asked all of them. If some are silent, a majority must have had the value, and not merely have missed it.
+   */
+  #lostIn(state: KeyState, told: readonly Told[]): Decided | undefined {
+    const [{ clock, registers }, { decided, newest }] = [this.#ports, state];
+    if (!this.#needsValue || !decided || decided !== newest || !lacksBytes(state, clock.nowMs())) return undefined;
+    const isSure =
+      told.length === this.#polls.list?.voters.length ||
+      told.every((each) => isSame(decided.version, each.decided?.version));
+    return isSure && !this.#proposal.isConcluding && !this.isOpen && !registers.withValue(this.#key, decided).bytes
+      ? decided
+      : undefined;
+  }
+
+  /** A lost value counts as expired, unless somebody may hold it. */
+  async #proposeWithout(lost: Decided, ballot: Ballot, askedMs: number): Promise<ProposalResult | Again> {
+    const waitMs = holdLeftMs(lost, this.#ports.clock.nowMs());
+    const decided = waitMs > 0 ? lost : { ...lost, expiresAtMs: askedMs };
+    // The stored copies of a value may simply expire a little before its votes.
+    if (waitMs > REMEMBERED_MS && (this.#proposal.readsValue || this.#proposal.isToBeTold))
+      return { kind: 'lost', waitMs };
+    return this.#propose(ballot, { decided, isAgreed: false, newest: decided }, askedMs);
+  }
+
+  /** @param askedMs when the voters were asked for their promises */
+  async #propose(ballot: Ballot, state: KeyState, askedMs: number): Promise<ProposalResult | Again> {
+    const { decided, newest } = state;
+    const earlier = this.#fateOfEarlier(decided);
+    if (earlier === 'unknown') return { kind: 'unknown' };
+    if (earlier !== undefined)
+      return (await this.#finish(ballot, this.#restated(ballot, state))) ?? changed(this.#key, earlier);
+    const nowMs = this.#ports.clock.nowMs();
+    if (expiresBetween(newest, askedMs, nowMs) && !isSame(newest.version, this.#expired)) {
+      this.#expired = newest.version;
+      return 'at-once';
+    }
+    const present = presentOf(this.#ports, this.#key, newest, this.#proposal, nowMs);
+    if (present === 'no-bytes') return this.#askForValue();
+    const plan = this.#isFull ? 'keep' : this.#proposal.plan(present, newest !== undefined);
+    if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, state, present);
+    return this.#change(ballot, newest, present, plan);
+  }
+
+  /**
+   * Looks at the last decision. Returns the result if an earlier attempt has succeeded. If a later value was decided
+   * instead, no earlier attempt can succeed anymore, and the proposal is no longer open.
+   */
+  async lookForOwn(): Promise<ProposalResult | undefined> {
+    const outcome = await this.#polls.ask({ kind: 'look', key: this.#key, ballot: LOWEST });
+    if (outcome.kind !== 'majority') return undefined;
+    const { decided, isAgreed } = stateOf(outcome.told);
+    if (decided === undefined || !isAgreed) return undefined;
+    const earlier = this.#fateOfEarlier(decided);
+    if (typeof earlier === 'object') return changed(this.#key, earlier);
+    const isOutranked = ({ decided: own }: AcceptRequest): boolean => compareVersions(decided.version, own.version) > 0;
+    if (earlier === undefined && this.#asked.every(isOutranked)) this.#asked = [];
+    return undefined;
+  }
+
+  /**
+   * Announces the value's expiry, so that voters that can't save it say so before any voter has accepted the value.
+   * Otherwise the outcome would be unknown.
+   */
+  #prepareStep(ballot: Ballot): VoteStep {
+    const step = { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue } as const;
+    const { ttlSeconds, holdSeconds } = this.#proposal;
+    if (ttlSeconds === undefined || this.isOpen) return step;
+    const expiresAtMs = this.#ports.clock.nowMs() + ttlSeconds * 1000;
+    const decided = { version: ballot, former: [], ttlSeconds, holdSeconds, expiresAtMs, untilMs: expiresAtMs };
+    return { kind: 'prepare', key: this.#key, ballot, withValue: this.#needsValue, decided };
+  }
+
+  /**
+   * Returns the earlier attempt of this proposal that succeeded, if any. An attempt succeeded if it is the last
+   * accepted value or one of that value's predecessors.
+   */
+  #fateOfEarlier(decided: Decided | undefined): AcceptRequest | 'unknown' | undefined {
+    const [first] = this.#asked;
+    if (first === undefined) return undefined;
+    // After a pause or a jump of cluster time, the voters may have forgotten the key's history.
+    const isForgotten = this.#ports.clock.sinceMs(first.decided.version.ms) >= REMEMBERED_MS;
+    if (decided === undefined) return isForgotten ? 'unknown' : undefined;
+    const { version, former } = decided;
+    const own = this.#asked.find((each) => [version, ...former].some((known) => isSame(known, each.decided.version)));
+    // If the version history is too short to include the first attempt, there is no way to tell whether that attempt
+    // succeeded.
+    const oldest = former.length >= MIN_FORMER ? former.at(-1) : undefined;
+    const isBeyond = oldest !== undefined && compareVersions(oldest, first.decided.version) > 0;
+    return own ?? (isBeyond || isForgotten ? 'unknown' : undefined);
+  }
+
+  /**
+   * Makes sure that the current state is decided before reporting it, so that a later read can't return something
+   * older.
+   */
+  async #keep(ballot: Ballot, state: KeyState, present: Present): Promise<ProposalResult | Again> {
+    const { decided, isAgreed, newest } = state;
+    const { isToBeTold, isConcluding } = this.#proposal;
+    const isWhole = present === undefined || newest?.bytes !== undefined;
+    if (isToBeTold && !isWhole) return this.#askForValue();
+    const nowMs = this.#ports.clock.nowMs();
+    const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, nowMs);
+    const isOverwritten = newest !== decided;
+    const isCertain = isOverwritten || (isAgreed && !hasEnded);
+    const gone = hasEnded && !isOverwritten && !isConcluding ? this.#deletion(ballot, decided) : undefined;
+    const version = gone?.version ?? newest?.version;
+    const verdict: ProposalResult = this.#isFull
+      ? { kind: 'full' }
+      : { kind: 'kept', present, version, lineage: lineageOf(decided) };
+    if (isCertain && !this.isOpen && !needsVote(this.#proposal)) return verdict;
+    if (gone === undefined) return (await this.#finish(ballot, this.#restated(ballot, state))) ?? verdict;
+    // This deletion isn't announced, because watchers would take the expiry for a delete.
+    const votes = await this.#accept(ballot, gone);
+    return votes.kind === 'majority' ? verdict : votes.kind;
+  }
+
+  /**
+   * Returns what to accept in order to confirm the last decision. A write confirms a deletion with a new one. The store
+   * then records that lower ballots have lost, so the voters can forget the key.
+   */
+  #restated(ballot: Ballot, { decided, newest }: KeyState): Decided | undefined {
+    const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
+    return isDeleted && !needsVote(this.#proposal) ? this.#deletion(ballot, decided) : decided;
+  }
+
+  /**
+   * Arranges a retry that also requests the value's bytes. Backs off if they were already requested and no responding
+   * voter had them.
+   */
+  #askForValue(): Again {
+    const again = this.#needsValue ? 'silent' : 'at-once';
+    this.#needsValue = true;
+    return again;
+  }
+
+  /** Asks the voters to accept the key's current state again under this ballot. Returns `undefined` on success. */
+  async #finish(ballot: Ballot, decided: Decided | undefined): Promise<Again | undefined> {
+    const own = this.#asked.find((each) => isSame(each.decided.version, decided?.version));
+    const whole = own?.decided ?? decided;
+    const needsValue = whole !== undefined && whole.bytes === undefined && isLive(whole, this.#ports.clock.nowMs());
+    if (needsValue && !this.#needsValue) return this.#askForValue();
+    const votes = await this.#accept(ballot, whole);
+    if (votes.kind !== 'majority') return votes.kind;
+    if (whole !== undefined && own === undefined && (whole.bytes !== undefined || isDeletion(whole.version)))
+      this.finished = entryOf(this.#key, whole);
+    return undefined;
+  }
+
+  async #change(
+    ballot: Ballot,
+    newest: Decided | undefined,
+    present: Present,
+    plan: Exclude<ProposedValue, 'keep'>,
+  ): Promise<ProposalResult | Again> {
+    // Some versions need the value's bytes to form a unique entity tag. Skip them, because voters don't return the
+    // bytes.
+    const least = this.#leastAfter(newest);
+    const isLow = compareReadings(ballot, least) < 0;
+    this.#above = isLow ? least : ballot;
+    if (isLow || isShareable(ballot)) return 'at-once';
+    const step = this.#acceptStep(ballot, newest, plan);
+    const { decided, keepsExpiry } = step;
+    if (this.#isTooLong(step))
+      return this.isOpen
+        ? { kind: 'unknown' }
+        : { kind: 'too-long', seconds: decided.holdSeconds ?? decided.ttlSeconds };
+    this.#asked.push({ decided, former: present });
+    const votes = await this.#accept(ballot, decided, keepsExpiry);
+    if (votes.kind === 'majority') return this.#win(step, present, votes.holders);
+    this.#isFull = votes.kind === 'full';
+    return votes.kind;
+  }
+
+  /** Returns the lowest version that may follow. A fencing number is only the `ms` of a version, so `ms` must rise. */
+  #leastAfter(newest: Decided | undefined): ClockReading {
+    const { version = LOWEST } = newest ?? {};
+    return this.#proposal.isUnfenced ? readingAfter(version) : { ms: version.ms + 1, logical: 0 };
+  }
+
+  #acceptStep(ballot: Ballot, newest: Decided | undefined, plan: Exclude<ProposedValue, 'keep'>): WonVote['step'] {
+    const decided = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
+    const keepsExpiry = (plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL) || undefined;
+    return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry };
+  }
+
+  #isTooLong({ decided: { version, ttlSeconds, holdSeconds = ttlSeconds } }: WonVote['step']): boolean {
+    return !isDeletion(version) && holdSeconds > (this.#polls.list?.longestSeconds ?? holdSeconds);
+  }
+
+  #win(step: WonVote['step'], former: Present, holders: readonly VoterLink[] = []): ProposalResult {
+    this.won = { step, holders };
+    return changed(this.#key, { decided: step.decided, former });
+  }
+
+  #value({ ms, logical }: Ballot, newest: Decided | undefined, value: NewValue): Decided {
+    const { bytes, ttlSeconds: ttl } = value;
+    const nowMs = this.#ports.clock.nowMs();
+    const kept = ttl === KEEP_TTL ? newest : undefined;
+    // A kept TTL counts from now, because watchers and older nodes take a value's age from it.
+    const leftSeconds = Math.min(kept?.ttlSeconds ?? 1, Math.ceil(((kept?.expiresAtMs ?? nowMs) - nowMs) / 1000));
+    const ttlSeconds = ttl === KEEP_TTL ? Math.max(1, leftSeconds) : ttl;
+    // Add 1 ms because the current millisecond may be almost over, and the value must not expire early.
+    const expiresAtMs = kept?.expiresAtMs ?? nowMs + 1 + ttlSeconds * 1000;
+    const version = { ms, logical, origin: this.#self.id };
+    const untilMs = Math.max(expiresAtMs, newest?.untilMs ?? 0);
+    const holdSeconds = this.#polls.knowsHolds ? value.holdSeconds : undefined;
+    return { version, former: formerOf(newest, this.#history), ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes };
+  }
+
+  /** Builds a deletion. It expires only after the deleted value has expired on every replica. */
+  #deletion({ ms, logical, origin }: Ballot, newest: Decided | undefined): Decided {
+    const nowMs = this.#ports.clock.nowMs();
+    const ttlSeconds = Math.max(1, Math.ceil(((newest?.untilMs ?? nowMs) - nowMs) / 1000));
+    const untilMs = nowMs + ttlSeconds * 1000;
+    return {
+      version: { ms, logical, origin: DELETED + origin },
+      former: formerOf(newest, this.#history),
+      ttlSeconds,
+      expiresAtMs: untilMs,
+      untilMs,
+    };
+  }
+
+  async #accept(ballot: Ballot, decided: Decided | undefined, keepsExpiry = false): Promise<PollOutcome> {
+    this.valueBytes = decided?.bytes?.byteLength ?? 0;
+    const step = { kind: 'accept', key: this.#key, ballot, decided } as const;
+    return this.#heard(await this.#polls.ask(keepsExpiry ? { ...step, keepsExpiry } : step));
+  }
+
+  #heard(outcome: PollOutcome): PollOutcome {
+    if (outcome.kind === 'refused') this.#above = outcome.promised;
+    return outcome;
+  }
+}
+
+/** Returns the value that the proposal's plan gets, or `no-bytes` if the voters must send its bytes first. */
+function presentOf(
+  { clock, registers }: DeciderPorts,
+  key: string,
+  newest: Decided | undefined,
+  { readsValue }: Proposal,
+  nowMs = clock.nowMs(),
+): Present | 'no-bytes' {
+  if (newest === undefined || !isLive(newest, nowMs)) return undefined;
+  if (!readsValue) return entryOf(key, newest);
+  const whole = registers.withValue(key, newest);
+  return whole.bytes === undefined ? 'no-bytes' : entryOf(key, whole);
+}
+
+/**
+ * If a value expires while the voters answer, the key may never have been empty. A plain write may have replaced the
+ * value after the first answers, so the voters must be asked again.
+ */
+function expiresBetween(newest: Decided | undefined, askedMs: number, nowMs: number): newest is Decided {
+  return newest !== undefined && isLive(newest, askedMs) && !isLive(newest, nowMs);
+}
+
+function changed(key: string, { decided, former }: AcceptRequest): ProposalResult {
+  return { kind: 'changed', entry: entryOf(key, decided), former };
+}

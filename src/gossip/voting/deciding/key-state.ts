@@ -1,0 +1,77 @@
+import { compareVersions, type Version } from '../../basics/version.js';
+import {
+  type Decided,
+  INHERITED_MARK,
+  isLive,
+  MAX_FORMER,
+  MIN_FORMER,
+  type Told,
+  VOTE_TIMEOUT_MS,
+} from '../../wire/votes.js';
+
+/** The voters' replies about one key, combined. */
+export interface KeyState {
+  /** The most recently accepted proposal. It may or may not have reached a majority. */
+  readonly decided: Decided | undefined;
+  /**
+   * Whether `decided` is known to be final: every responding voter has accepted it, or one of them reports that a
+   * majority has.
+   */
+  readonly isAgreed: boolean;
+  /** The key's newest state: `decided`, or a later plain write. */
+  readonly newest: Decided | undefined;
+}
+
+export function stateOf(told: readonly Told[]): KeyState {
+  let [last] = told;
+  for (const each of told) if (each.accepted && isAfter(each.accepted, last?.accepted)) last = each;
+  const accepted = last?.accepted;
+  const isAgreed =
+    accepted === undefined ||
+    (!accepted.origin.includes(INHERITED_MARK) && told.every((each) => isSame(accepted, each.accepted)));
+  const same = told.filter((each) => each.decided && isSame(each.decided.version, last?.decided?.version));
+  // Voters may compute slightly different expiry times for the same decision. Each is at or after the true expiry, so
+  // use the earliest.
+  const decided = same.map((each) => each.decided).reduce(soonest, undefined);
+  let newest = decided;
+  for (const { held } of told)
+    if (held && isAfter(held.version, newest?.version)) newest = { ...held, former: formerOf(decided) };
+  const bytes = told.find(({ held }) => held?.bytes && isSame(held.version, newest?.version))?.held?.bytes;
+  const whole = newest && bytes && !newest.bytes ? { ...newest, bytes } : newest;
+  return {
+    decided: newest === decided ? whole : decided,
+    isAgreed: isAgreed || same.some((each) => each.isDecided),
+    newest: whole,
+  };
+}
+
+/** Whether the key has a value whose bytes are in none of the replies. */
+export function lacksBytes({ newest }: KeyState, nowMs: number): boolean {
+  return newest !== undefined && newest.bytes === undefined && isLive(newest, nowMs);
+}
+
+export function lineageOf(decided: Decided | undefined): readonly Version[] {
+  return decided === undefined ? [] : [decided.version, ...decided.former];
+}
+
+/** Returns the history for the value that replaces `newest`. Only a busy key needs a long one, which costs memory. */
+export function formerOf(newest: Decided | undefined, length: number = MAX_FORMER): readonly Version[] {
+  const recentMs = (newest?.version.ms ?? 0) - VOTE_TIMEOUT_MS;
+  return lineageOf(newest).filter(({ ms }, at) => at < MIN_FORMER || (at < length && ms > recentMs));
+}
+
+export function isSame(a: Version, b: Version | undefined): boolean {
+  return b !== undefined && compareVersions(a, b) === 0;
+}
+
+function isAfter(a: Version, b: Version | undefined): boolean {
+  return b === undefined || compareVersions(a, b) > 0;
+}
+
+/** Returns the decision that expires first, with the value if either one has it. */
+function soonest(a: Decided | undefined, b: Decided | undefined): Decided | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  const bytes = a.bytes ?? b.bytes;
+  const first = a.expiresAtMs <= b.expiresAtMs ? a : b;
+  return { ...first, untilMs: Math.max(a.untilMs, b.untilMs), ...(bytes && { bytes }) };
+}

@@ -1,0 +1,339 @@
+import { majorityOf } from '../../basics/majority.js';
+import { compareVersions } from '../../basics/version.js';
+import { isAvailableFor } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
+import { type Deadline, Deadlines } from '../../ports/timers.js';
+import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
+import { electorsOf, isIn, type VoterList } from '../../wire/voter-list.js';
+import type { Ballot, Decided, StepResult, Told, VoteStep } from '../../wire/votes.js';
+import { withBytes } from '../../wire/votes.js';
+import { lacksBytes, stateOf } from './key-state.js';
+import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
+
+/** If a poll has no majority after this long, it asks all remaining voters too. */
+const LATE_MS = 50;
+
+/**
+ * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
+ * - `refused`: a voter has promised a higher ballot.
+ * - `full`: the voters have no room for the value.
+ * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
+ * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
+ *   `isOneKey` is set if they vote on other keys. `isMinority` is set if the other voters could decide without them.
+ * - `silent`: too few voters answered.
+ * - `none`: there is no usable voter list yet.
+ */
+export type PollOutcome =
+  | { readonly kind: 'majority'; readonly told: readonly Told[]; readonly holders?: readonly VoterLink[] }
+  | { readonly kind: 'refused'; readonly promised: Ballot }
+  | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
+  | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
+
+/** `void` means that the offer can never be decided. After any other failure, it still may be. */
+export type OfferOutcome = PollOutcome | { readonly kind: 'void' };
+
+interface PollRules {
+  /** The number of votes that the step needs. */
+  readonly needed: number;
+  /** How many of the first voters have accepted the step's value already. */
+  readonly accepted?: number;
+  /** See `Polls.ask`. */
+  readonly countsWaiting?: boolean;
+  /** If this returns true for the replies of a majority, the poll asks the other voters too. */
+  readonly wantsMore?: ((told: readonly Told[]) => boolean) | undefined;
+}
+
+/** Counts the votes for one step. For each voter that fails, it asks another. */
+class Poll implements Asking {
+  readonly step: VoteStep;
+  /** The voters that have accepted the step's value. */
+  readonly holders: VoterLink[];
+  /** The voters, in the order in which they are asked. */
+  readonly #links: readonly VoterLink[];
+  #asked: number;
+  /** The voters that were asked and haven't answered. */
+  readonly #pending: VoterLink[] = [];
+  readonly #rules: PollRules;
+  readonly #told: Told[] = [];
+  #declined = 0;
+  #promised: Ballot | undefined;
+  #isFull = false;
+  /** Number of voters that haven't answered `unsaved`. */
+  #able: number;
+  #waitMs = 0;
+  #keyWaitMs = 0;
+  /** Number of voters that are waiting. */
+  #waiting = 0;
+  #isLate = false;
+  #settle: ((outcome: PollOutcome) => void) | undefined;
+
+  constructor(step: VoteStep, links: readonly VoterLink[], rules: PollRules, settle: (outcome: PollOutcome) => void) {
+    this.step = step;
+    this.#links = links;
+    this.#rules = rules;
+    this.#asked = rules.accepted ?? 0;
+    this.holders = links.slice(0, this.#asked);
+    this.#able = links.length;
+    this.#settle = settle;
+  }
+
+  get isOver(): boolean {
+    return this.#settle === undefined;
+  }
+
+  get haveAllDeclined(): boolean {
+    return this.#declined === this.#asked;
+  }
+
+  get #isMinorityWaiting(): boolean {
+    return this.#waiting > 0 && this.#links.length - this.#waiting >= this.#rules.needed;
+  }
+
+  /** After a refusal, a new ballot is faster than waiting for a voter that may be frozen. */
+  get #isStuck(): boolean {
+    if (this.#promised === undefined || this.#asked < this.#links.length) return false;
+    return this.#votes + this.#pending.filter((link) => !link.isSilent).length < this.#rules.needed;
+  }
+
+  get #votes(): number {
+    return this.#told.length + this.holders.length;
+  }
+
+  /** Ends the poll if its outcome is certain. Otherwise asks as many more voters as it needs. */
+  advance(): void {
+    const { needed, wantsMore } = this.#rules;
+    const open = this.#links.length - this.#asked + this.#pending.length;
+    const isShort = this.#votes >= needed && wantsMore?.(this.#told) === true;
+    this.#isLate ||= isShort;
+    if (this.#votes >= needed && !(isShort && open > 0))
+      this.#end({ kind: 'majority', told: this.#told, holders: this.holders });
+    // Even a lost poll finds out whether most voters are waiting, so that the caller can say how long that will last.
+    else if (this.#votes + open < needed && !(this.#isMinorityWaiting && open > 0)) this.#end(this.#failure);
+    while (!this.isOver && (this.#isLate || this.#votes + this.#pending.length < needed)) {
+      const link = this.#links[this.#asked];
+      if (link === undefined) break;
+      this.#asked++;
+      this.#pending.push(link);
+      link.ask(this);
+    }
+    if (this.#isStuck) this.#end(this.#failure);
+  }
+
+  /** Called when `LATE_MS` has passed without a result. */
+  late(): void {
+    for (const link of this.#pending) link.markSilent();
+    this.#isLate = true;
+    this.advance();
+  }
+
+  /** @param result `undefined` if the voter didn't vote */
+  add(link: VoterLink, result: StepResult | undefined): void {
+    if (this.isOver) return;
+    this.#pending.splice(this.#pending.indexOf(link), 1);
+    if (result?.kind === 'waiting' || (result === undefined && link.waitMs > 0)) this.#addWaiting(link, result?.waitMs);
+    if (result !== undefined) this.#count(link, result);
+    if (result !== undefined && this.#hasLost(result)) this.#end(this.#failure);
+    else this.advance();
+  }
+
+  /** Whether another proposal is ahead. Asking more voters would only delay it, and leave this one's outcome open. */
+  #hasLost(result: StepResult): boolean {
+    const { kind, ballot } = this.step;
+    if (kind === 'offer') return result.kind !== 'accepted';
+    return kind === 'prepare' && result.kind === 'refused' && compareVersions(result.promised, ballot) > 0;
+  }
+
+  #count(link: VoterLink, result: StepResult): void {
+    if (result.kind === 'told') this.#told.push(result);
+    if (result.kind === 'accepted') this.holders.push(link);
+    if (result.kind === 'declined') this.#declined++;
+    if (result.kind === 'full') this.#isFull = true;
+    if (result.kind === 'unsaved') this.#able--;
+    if (result.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
+  }
+
+  /** @param keyWaitMs set if the voter waits only for this key */
+  #addWaiting(link: VoterLink, keyWaitMs: number | undefined): void {
+    this.#waiting++;
+    if (keyWaitMs === undefined) this.#waitMs = Math.max(this.#waitMs, link.waitMs);
+    else this.#keyWaitMs = Math.max(this.#keyWaitMs, keyWaitMs);
+    if (this.#rules.countsWaiting) this.#told.push({ kind: 'told' });
+  }
+
+  get #failure(): PollOutcome {
+    if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
+    if (this.#promised !== undefined) return { kind: 'refused', promised: this.#promised };
+    if (this.#waiting === 0) return { kind: this.#isFull ? 'full' : 'silent' };
+    return {
+      kind: 'waiting',
+      waitMs: Math.max(this.#waitMs, this.#keyWaitMs),
+      ...(this.#keyWaitMs > this.#waitMs && { isOneKey: true }),
+      ...(this.#isMinorityWaiting && { isMinority: true }),
+    };
+  }
+
+  #end(outcome: PollOutcome): void {
+    const settle = this.#settle;
+    this.#settle = undefined;
+    settle?.(outcome);
+  }
+}
+
+function higher(known: Ballot | undefined, ballot: Ballot): Ballot {
+  return known !== undefined && compareVersions(known, ballot) > 0 ? known : ballot;
+}
+
+/**
+ * Sends the steps of a vote to the voters and collects a majority of replies. Steps for different keys are batched per
+ * voter.
+ */
+export class Polls {
+  readonly #clock: ClusterClock;
+  readonly #peers: Peers;
+  readonly #voters: VotersView;
+  /** Running polls, which ask more voters after `LATE_MS`. Bounded by the number of decisions in progress. */
+  readonly #late: Deadlines<Poll>;
+  /** One link for each voter in `#list`. */
+  #links: readonly VoterLink[] = [];
+  #list: VoterList | undefined;
+
+  constructor(clock: ClusterClock, peers: Peers, voters: VotersView) {
+    this.#clock = clock;
+    this.#peers = peers;
+    this.#voters = voters;
+    this.#late = new Deadlines(clock, LATE_MS, (poll) => poll.late());
+  }
+
+  get list(): VoterList | undefined {
+    return this.#voters.list;
+  }
+
+  /**
+   * Asks only a majority of the voters, unless one of them is slow to answer. Never rejects.
+   *
+   * @param countsWaiting whether a blocked voter counts as an empty answer. It has accepted nothing under this list, so
+   * that is safe for reads, but not for decisions
+   */
+  ask(step: VoteStep, countsWaiting = false): Promise<PollOutcome> {
+    const { list, mayUseList } = this.#voters;
+    if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
+    const wantsMore = step.withValue ? this.#lacksBytes : undefined;
+    const rules = { needed: majorityOf(list.voters.length), countsWaiting, wantsMore };
+    return new Promise((resolve) => this.#poll(step, askingOrder(this.#linksOf(list)), rules, resolve));
+  }
+
+  readonly #lacksBytes = (told: readonly Told[]): boolean => lacksBytes(stateOf(told), this.#clock.nowMs());
+
+  /** A voter of an earlier release treats every value as a claim, so it needs a TTL limit that allows them all. */
+  get knowsHolds(): boolean {
+    return this.#peers.voters.allSupport('holds');
+  }
+
+  /**
+   * Whether this voter and one other are half of the list. Two of four voters could elect the next list with a
+   * tie-breaker, without seeing an offer between the other two.
+   */
+  get takesOffers(): boolean {
+    const { list, mayUseList } = this.#voters;
+    if (list === undefined || !mayUseList || !this.#peers.voters.allSupport('offers')) return false;
+    return electorsOf(list).length <= 4 && isIn(list.voters, this.#peers.self);
+  }
+
+  /**
+   * Tries to decide an `offer` step in one round: the others accept it first, and this voter completes the majority.
+   * Returns `undefined`, and sends nothing, if that isn't possible now.
+   */
+  offer(step: VoteStep): Promise<OfferOutcome> | undefined {
+    const { list, acceptor } = this.#voters;
+    if (list === undefined || !this.takesOffers) return undefined;
+    // A sole voter's own promise is the whole first round. A `prepare` would also find out if its disk has failed.
+    if (list.voters.length === 1)
+      return acceptor.isSaved(step) && acceptor.vouch(step) ? this.ask({ ...step, kind: 'accept' }) : undefined;
+    const links = askingOrder(this.#linksOf(list));
+    const [others, needed] = [links.filter((link) => this.#isAvailable(link)), majorityOf(links.length)];
+    if (others.length < needed - 1 || !acceptor.vouch(step)) return undefined;
+    return new Promise((resolve) => {
+      this.#poll(step, others, { needed: needed - 1 }, (outcome, { holders, haveAllDeclined }) => {
+        if (holders.length === 0) return resolve(haveAllDeclined ? { kind: 'void' } : outcome);
+        const order = [...new Set([...holders, ...links])];
+        this.#poll({ ...step, kind: 'accept' }, order, { needed, accepted: holders.length }, resolve);
+      });
+    });
+  }
+
+  /**
+   * Tells the voters that a step's value is decided. Returns the ids of the voters that it told, so that the caller
+   * doesn't also send them the value as a write.
+   *
+   * @param onMissed called with the id of a voter that needs the write after all
+   */
+  commit(
+    step: VoteStep & { readonly decided: Decided },
+    holders: readonly VoterLink[],
+    onMissed: (id: string) => void,
+  ): readonly string[] {
+    const { key, ballot, decided, keepsExpiry } = step;
+    const { bytes = NO_BYTES } = decided;
+    const whole: VoteStep = { kind: 'commit', key, ballot, decided: withBytes(decided, bytes), keepsExpiry };
+    const short: VoteStep = { kind: 'commit', key, ballot, decided: { ...withBytes(decided, undefined), former: [] } };
+    const add = ({ voter }: VoterLink, result: StepResult | undefined): void => {
+      if (result?.kind !== 'accepted') onMissed(voter.id);
+    };
+    this.#voters.acceptor.commit(whole);
+    const isSmall = bytes.byteLength <= LARGE_VALUE_BYTES;
+    const told = this.#links.filter(
+      (link) => this.#isAvailable(link) && (holders.includes(link) || (isSmall && !link.isSilent)),
+    );
+    for (const link of told) link.ask({ step: holders.includes(link) ? short : whole, isOver: false, add });
+    return told.map(({ voter }) => voter.id);
+  }
+
+  hurryCommits(): void {
+    for (const link of this.#links) link.hurry?.();
+  }
+
+  #isAvailable({ voter }: VoterLink): boolean {
+    const member = this.#peers.members.get(voter.id);
+    return member?.extension?.instance === voter.instance && isAvailableFor(member, 'offers');
+  }
+
+  #poll(
+    step: VoteStep,
+    links: readonly VoterLink[],
+    rules: PollRules,
+    settle: (outcome: PollOutcome, poll: Poll) => void,
+  ): void {
+    const poll: Poll = new Poll(step, links, rules, (outcome) => {
+      if (deadline !== undefined) this.#late.delete(deadline);
+      settle(outcome, poll);
+    });
+    let deadline: Deadline<Poll> | undefined;
+    poll.advance();
+    if (!poll.isOver) deadline = this.#late.add(poll);
+  }
+
+  #linksOf(list: VoterList): readonly VoterLink[] {
+    if (list !== this.#list) {
+      this.#list = list;
+      this.#links = list.voters.map((voter) =>
+        voter.instance === this.#peers.self.instance
+          ? new OwnLink(this.#voters, list, voter)
+          : new RemoteLink(this.#clock, this.#voters, list, voter),
+      );
+    }
+    return this.#links;
+  }
+}
+
+const NO_BYTES = new Uint8Array(0);
+
+/** Returns the voters in list order. But this node goes first, because it needs no round trip, and silent ones last. */
+function askingOrder(links: readonly VoterLink[]): readonly VoterLink[] {
+  const [prompt, silent]: [VoterLink[], VoterLink[]] = [[], []];
+  for (const link of links) {
+    if (link.isSelf) prompt.unshift(link);
+    else (link.isSilent ? silent : prompt).push(link);
+  }
+  return silent.length === 0 ? prompt : prompt.concat(silent);
+}

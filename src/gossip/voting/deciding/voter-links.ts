@@ -1,0 +1,214 @@
+import type { ClusterClock } from '../../ports/cluster-clock.js';
+import type { Timer } from '../../ports/ports.js';
+import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
+import type { QuestionOf, ReplicaAnswer } from '../../wire/requests.js';
+import type { Voter, VoterList } from '../../wire/voter-list.js';
+import { type StepResult, VOTE_TIMEOUT_MS, type VoteStep } from '../../wire/votes.js';
+import type { Acceptor } from './acceptor.js';
+
+/** For this long after a voter answers late or not at all, it is asked last. */
+const SILENT_MS = 5000;
+/**
+ * Limits on the steps and value bytes per request, since larger messages need their own connection. The last step may
+ * exceed `bytes`.
+ */
+const BATCH = { steps: 1024, bytes: 48 * 1024 } as const;
+
+/** Under load, a commit waits this long for a vote or for other commits that it can share a message with. */
+const COMMIT_MS = 5;
+/** After an idle period, this many commits are sent at once, so that a client can read its values on any node. */
+const PROMPT_COMMITS = 32;
+const IDLE_MS = 150;
+
+/** The part of `ListAdopter` that polls use. */
+export interface VotersView {
+  readonly list: VoterList | undefined;
+  readonly mayUseList: boolean;
+  /** How long this node must still wait for old claims to expire before it votes. */
+  readonly waitMs: number;
+  readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'commit'>;
+  /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
+  ask(voter: Voter, question: QuestionOf<'vote'>): Promise<ReplicaAnswer<'vote'> | undefined>;
+  /** Called when a voter reports a different list. */
+  heard(list: VoterList): void;
+  /** Called when a voter has restarted or doesn't answer. */
+  doubted(): void;
+}
+
+/** A poll, as a link sees it: the step to send, and a callback for each voter's result. */
+export interface Asking {
+  readonly step: VoteStep;
+  /** Whether no more results are needed. */
+  readonly isOver: boolean;
+  /** @param result `undefined` if the voter didn't vote */
+  add(link: VoterLink, result: StepResult | undefined): void;
+}
+
+/** A voter that a poll can ask: this node, or another node. */
+export interface VoterLink {
+  readonly voter: Voter;
+  readonly isSelf: boolean;
+  /** Whether the voter has recently answered late or not at all. */
+  readonly isSilent: boolean;
+  /** How long the voter must still wait for old claims to expire, as of its last reply. */
+  readonly waitMs: number;
+  /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
+  ask(poll: Asking): void;
+  /** Called if the voter is slow to answer. */
+  markSilent(): void;
+  /** Sends the commits that are waiting for company. */
+  hurry?(): void;
+}
+
+/** Casts this node's own votes. */
+export class OwnLink implements VoterLink {
+  readonly isSelf = true;
+  readonly isSilent = false;
+  readonly voter: Voter;
+  readonly #voters: VotersView;
+  readonly #list: VoterList;
+
+  constructor(voters: VotersView, list: VoterList, voter: Voter) {
+    this.voter = voter;
+    this.#voters = voters;
+    this.#list = list;
+  }
+
+  get waitMs(): number {
+    return this.#voters.waitMs;
+  }
+
+  /** Doesn't vote if the list has changed since the poll started, like any other voter. */
+  ask(poll: Asking): void {
+    const result = this.#voters.list === this.#list ? this.#voters.acceptor.vote(poll.step) : undefined;
+    if (result instanceof Promise) void result.then((saved) => poll.add(this, saved));
+    else poll.add(this, result);
+  }
+
+  markSilent(): void {
+    // This node is only late while it waits for its disk, and its vote is still the cheapest.
+  }
+}
+
+/** Sends steps to one voter in batches. */
+export class RemoteLink implements VoterLink {
+  readonly isSelf = false;
+  waitMs = 0;
+  readonly #clock: ClusterClock;
+  readonly #voters: VotersView;
+  readonly #list: VoterList;
+  readonly voter: Voter;
+  /** The polls whose step is waiting to be sent. Bounded by the number of decisions in progress. */
+  #queue: Asking[] = [];
+  #isBusy = false;
+  /** Whether the queue has a step other than a commit. */
+  #hasVotes = false;
+  #committing: Timer | undefined;
+  /** The number of commits since the last idle period, and the monotonic time of the last one. */
+  #commits = 0;
+  #committedMs = 0;
+  /** Monotonic time of the last late or unanswered request. */
+  #silentMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter) {
+    this.#clock = clock;
+    this.#voters = voters;
+    this.#list = list;
+    this.voter = voter;
+  }
+
+  get isSilent(): boolean {
+    return this.#clock.monotonicMs() - this.#silentMs < SILENT_MS;
+  }
+
+  markSilent(): void {
+    this.#silentMs = this.#clock.monotonicMs();
+  }
+
+  ask(poll: Asking): void {
+    // Send a large value at once, in its own request. In a batch it would delay the small steps. If the voter is slow,
+    // large values would also pile up in the queue and then be encoded all at once.
+    if ((poll.step.decided?.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES) return void this.#sendBatch([poll]);
+    this.#queue.push(poll);
+    if (poll.step.kind === 'commit') return this.#commitSoon();
+    this.#hasVotes = true;
+    this.#arm();
+  }
+
+  hurry(): void {
+    if (this.#committing !== undefined) void this.#flush();
+  }
+
+  /** Nobody waits for a commit, so a message without votes doesn't hold up the next round. */
+  #commitSoon(): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#commits = nowMs - this.#committedMs < IDLE_MS ? this.#commits + 1 : 1;
+    this.#committedMs = nowMs;
+    this.#committing ??= this.#clock.setTimer(this.#commits <= PROMPT_COMMITS ? 0 : COMMIT_MS, () => {
+      this.#committing = undefined;
+      if (!this.#hasVotes) void this.#flush();
+    });
+  }
+
+  /**
+   * Schedules a send, keeping one round of requests in flight at a time. Waiting one event loop turn lets the batch
+   * include the steps triggered by the last reply.
+   */
+  #arm(): void {
+    if (this.#isBusy || !this.#hasVotes) return;
+    this.#isBusy = true;
+    this.#clock.setTimer(0, () => void this.#send());
+  }
+
+  async #send(): Promise<void> {
+    await this.#flush();
+    this.#isBusy = false;
+    this.#arm();
+  }
+
+  #flush(): Promise<unknown> {
+    this.#hasVotes = false;
+    this.#committing?.cancel();
+    this.#committing = undefined;
+    const batches: Promise<void>[] = [];
+    while (this.#queue.length > 0) batches.push(this.#sendBatch(this.#next()));
+    return Promise.all(batches);
+  }
+
+  async #sendBatch(polls: readonly Asking[]): Promise<void> {
+    const results = polls.length === 0 ? [] : await this.#request(polls.map(({ step }) => step));
+    for (const [at, poll] of polls.entries()) poll.add(this, results[at]);
+  }
+
+  /** Takes the next batch from the queue. Skips steps whose poll has already finished, except for `accept`. */
+  #next(): readonly Asking[] {
+    const polls: Asking[] = [];
+    let [taken, bytes] = [0, 0];
+    for (const poll of this.#queue) {
+      if (polls.length >= BATCH.steps || bytes >= BATCH.bytes) break;
+      taken++;
+      if (poll.isOver && poll.step.kind !== 'accept') continue;
+      polls.push(poll);
+      bytes += poll.step.decided?.bytes?.byteLength ?? 0;
+    }
+    this.#queue = this.#queue.slice(taken);
+    return polls;
+  }
+
+  async #request(steps: readonly VoteStep[]): Promise<readonly StepResult[]> {
+    const { era, number } = this.#list;
+    const answer = await this.#voters.ask(this.voter, { op: 'vote', era, number, steps });
+    this.waitMs = answer?.waitMs ?? 0;
+    if (answer === undefined) {
+      this.markSilent();
+      this.#voters.doubted();
+      return [];
+    }
+    const { results = [], list, clusterMs } = answer;
+    if (list !== undefined) this.#voters.heard(list);
+    // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused
+    // since.
+    const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS;
+    return results.length === steps.length && !isLate ? results : [];
+  }
+}

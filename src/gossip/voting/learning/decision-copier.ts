@@ -1,0 +1,194 @@
+import { MAX_REPLICA_ITEMS } from '../../basics/limits.js';
+import { isAvailableFor, type Member, supports } from '../../peers/member.js';
+import type { Peers } from '../../peers/peers.js';
+import { FULL_FAN_OUT } from '../../peers/quorum.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import { sample } from '../../ports/ports.js';
+import { GIVE_UP_MS } from '../../replication/repair/anti-entropy.js';
+import type { Repair } from '../../replication/repair/repair.js';
+import type { ReplicaClient } from '../../replication/replica-client.js';
+import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
+import { isIn, type VoterList } from '../../wire/voter-list.js';
+import type { BlockedKey, Scope } from '../../wire/votes.js';
+import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
+import { Blocks } from '../memory/blocks.js';
+import type { ClaimsMemory } from '../memory/claims-memory.js';
+import type { Registers } from '../memory/registers.js';
+
+/** An answer that is older than this is discarded. */
+const LATE_MS = 2 * VOTE_TIMEOUT_MS;
+
+/** What a member said when it was asked for its past decisions. */
+export interface Lesson {
+  /** The process that answered. */
+  readonly instance: string;
+  /** The keys whose decisions the member couldn't pass on. `undefined` if it passed on nothing. */
+  readonly blocks: Blocks | undefined;
+  readonly scope?: Scope | undefined;
+  readonly isIntact?: boolean | undefined;
+  /** Whether it has the values that were written under its list. */
+  readonly hasValues: boolean;
+  /** Number of decisions that were copied. */
+  readonly records: number;
+}
+
+/** Returns one page of `blocks` for a learner, starting at `fromHash`. */
+export function pageOfBlocks(blocks: Blocks, fromHash: number, nowMs: number): Omit<ReplicaReply<'learn'>, 'op'> {
+  const blocked: BlockedKey[] = [];
+  for (const [hash, untilMs] of blocks.keysAfter(nowMs, fromHash)) {
+    if (blocked.push([hash, Math.ceil(untilMs - nowMs)]) === MAX_REPLICA_ITEMS) break;
+  }
+  return { blocked, waitMs: Math.max(0, Math.ceil(blocks.allMs - nowMs)) };
+}
+
+/** Copies past decisions and values from other members. `RightToVote` decides whom to ask. No method rejects. */
+export class DecisionCopier {
+  readonly #ports: GossipPorts;
+  readonly #peers: Peers;
+  readonly #client: ReplicaClient;
+  readonly #registers: Registers;
+  readonly #memory: ClaimsMemory;
+  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'takeFrom'>;
+  /** How far this node has read in each process's records, keyed by instance. Pruned when the list changes. */
+  readonly #positions = new Map<string, number>();
+  /** The monotonic times of each process's latest run of failures, keyed by instance. Holds only recent runs. */
+  readonly #failures = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
+  /** Cluster time at which this node adopted its list. The ballots of earlier lists are no higher. */
+  #listedMs = Number.POSITIVE_INFINITY;
+
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    client: ReplicaClient,
+    registers: Registers,
+    memory: ClaimsMemory,
+    repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'takeFrom'>,
+  ) {
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#client = client;
+    this.#registers = registers;
+    this.#memory = memory;
+    this.#repair = repair;
+    peers.voters.changes.subscribe(() => this.#listChanged());
+  }
+
+  /**
+   * Values are copied only after the catch-up, which would otherwise transfer them a second time. A stopping voter
+   * never finishes its catch-up, but must still learn, or it couldn't vote for its replacement.
+   */
+  get mayCopyValues(): boolean {
+    return this.#repair.hasCaughtUp || this.#repair.isStopping;
+  }
+
+  /**
+   * Records whether an attempt to learn from a member worked. After a failure, returns the monotonic time at which to
+   * give up. Failures under earlier lists count too, so that an unreachable member delays this node only once.
+   *
+   * @param sinceMs monotonic time since which this node has been waiting for the member
+   */
+  attempted(member: Member, isDone: boolean, sinceMs: number = this.#ports.clock.monotonicMs()): number | undefined {
+    const instance = member.extension?.instance ?? '';
+    if (isDone) return void this.#failures.delete(instance);
+    this.#forgetOldFailures();
+    const firstMs = Math.min(sinceMs, this.#failures.get(instance)?.firstMs ?? sinceMs);
+    this.#failures.set(instance, { firstMs, lastMs: this.#ports.clock.monotonicMs() });
+    return firstMs + GIVE_UP_MS;
+  }
+
+  /**
+   * Copies a member's decisions. The member adopts `list` first, so it adds none afterwards. Returns `undefined` if it
+   * doesn't answer.
+   *
+   * @param isMerge true if the member voted under a rival list
+   */
+  async decisions(member: Member, list: VoterList, isMerge = false): Promise<Lesson | undefined> {
+    const question = { op: 'learn', list, ...(isMerge && { isMerge }) } as const;
+    // The blocks come first, because the member drops a block once it has learned the key's decision.
+    const byKey = supports(member, 'blockedKeys') ? await this.#blocks(member, question) : 'unknown';
+    if (byKey === undefined) return undefined;
+    const lesson = await this.#records(member, question);
+    if (lesson === undefined || byKey === 'unknown') return lesson;
+    return lesson.scope === byKey.scope ? { ...lesson, blocks: lesson.blocks?.and(byKey.blocks) } : undefined;
+  }
+
+  async #records(member: Member, question: QuestionOf<'learn'>): Promise<Lesson | undefined> {
+    const { clock } = this.#ports;
+    const instance = member.extension?.instance ?? '';
+    for (let records = 0; ; ) {
+      const position = this.#positions.get(instance);
+      const answer = await this.#ask(member, { ...question, ...(position !== undefined && { position }) });
+      if (answer === undefined) return undefined;
+      const { page, waitMs = 0, lacksValues, scope, isIntact } = answer;
+      if (page === undefined) return { instance, blocks: undefined, hasValues: false, records };
+      // An offer under an earlier list may have been decided. The member settles it within seconds, so ask again.
+      if (page.offers?.some(({ ms }) => ms <= this.#listedMs)) return undefined;
+      this.#registers.learn(page.records, page.floor);
+      // Save the expiry times here too. The voters that saved them may all be replaced before the values expire.
+      this.#memory.covers(page.records);
+      this.#positions.set(instance, page.next);
+      records += page.records.length;
+      if (!page.isLast) continue;
+      const blocks = waitMs > 0 ? Blocks.of(clock.monotonicMs() + waitMs) : Blocks.NONE;
+      return { instance, blocks, scope, isIntact, hasValues: !lacksValues, records };
+    }
+  }
+
+  /** Returns `unknown` if the member can't tell yet, and `undefined` if it doesn't answer. */
+  async #blocks(
+    member: Member,
+    question: QuestionOf<'learn'>,
+  ): Promise<{ readonly blocks: Blocks; readonly scope: Scope | undefined } | 'unknown' | undefined> {
+    const keys = new Map<number, number>();
+    for (let [fromHash, allMs] = [0, Number.NEGATIVE_INFINITY]; ; ) {
+      const answer = await this.#ask(member, { ...question, fromHash });
+      if (answer?.blocked === undefined) return answer && 'unknown';
+      const { blocked, waitMs = 0 } = answer;
+      const nowMs = this.#ports.clock.monotonicMs();
+      if (waitMs > 0) allMs = Math.max(allMs, nowMs + waitMs);
+      for (const [hash, leftMs] of blocked) keys.set(hash, nowMs + leftMs);
+      const [lastHash = -1] = blocked.at(-1) ?? [];
+      if (blocked.length < MAX_REPLICA_ITEMS) return { blocks: Blocks.of(allMs, keys), scope: answer.scope };
+      if (lastHash < fromHash) return undefined;
+      fromHash = lastHash + 1;
+    }
+  }
+
+  async #ask(member: Member, question: QuestionOf<'learn'>): Promise<ReplicaReply<'learn'> | undefined> {
+    const instance = member.extension?.instance ?? '';
+    const outcome = await this.#client.ask<'learn'>(member, question, VOTE_TIMEOUT_MS);
+    if (outcome.kind !== 'ok' || outcome.answer.instance !== instance) return undefined;
+    // If this process was paused since the answer was sent, its values would expire that much too late.
+    const { clusterMs } = outcome.answer;
+    return clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > LATE_MS ? undefined : outcome.answer;
+  }
+
+  /** Copies the values that the process `instance` has and this node lacks. Returns whether that succeeded. */
+  values(member: Member, instance: string, signal: AbortSignal): Promise<boolean> {
+    return this.#repair.takeFrom(member, instance, signal);
+  }
+
+  /** Copies values from whichever members answer. Used when no group of voters is sure to have them all. */
+  async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<void> {
+    const peers = this.#peers.members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
+    const copy = async (member: Member): Promise<void> => {
+      // Once the member knows the list, it acknowledges no more writes under an earlier one.
+      const outcome = await this.#client.ask(member, { op: 'voters', list, gone: [] }, VOTE_TIMEOUT_MS);
+      if (outcome.kind === 'ok') await this.values(member, outcome.answer.instance, signal);
+    };
+    await Promise.all(sample(this.#ports.rng, peers, FULL_FAN_OUT).map(copy));
+  }
+
+  #forgetOldFailures(): void {
+    const oldestMs = this.#ports.clock.monotonicMs() - GIVE_UP_MS;
+    for (const [instance, { lastMs }] of this.#failures) if (lastMs < oldestMs) this.#failures.delete(instance);
+  }
+
+  #listChanged(): void {
+    this.#listedMs = this.#ports.clock.version('').ms;
+    const { voters = [], former = [] } = this.#peers.voters.list ?? {};
+    for (const instance of this.#positions.keys()) {
+      if (!isIn([...voters, ...former], { instance })) this.#positions.delete(instance);
+    }
+  }
+}

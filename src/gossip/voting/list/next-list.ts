@@ -1,0 +1,124 @@
+import { majorityOf } from '../../basics/majority.js';
+import {
+  electorsOf,
+  isIn,
+  isSameNode,
+  MAX_VOTERS,
+  type Voter,
+  type VoterList,
+  votersFor,
+} from '../../wire/voter-list.js';
+
+/** Who is on a list. */
+export type Seating = Pick<VoterList, 'voters' | 'tieBreaker'>;
+
+/** Returns a node's zone. The nodes without a zone count as one more zone. */
+export type ZoneOf = (voter: Voter) => string | undefined;
+
+/** The current voters and the candidates, grouped by their state. */
+export interface Roll {
+  /** The voters whose processes are running. */
+  readonly staying: readonly Voter[];
+  /** The voters whose processes have crashed or can't be reached. All other voters have left, or are leaving. */
+  readonly away: readonly Voter[];
+  /** The other nodes that are ready to vote, in order of preference. */
+  readonly joining: readonly Voter[];
+  /** The nodes in `joining` that have been ready long enough to replace a running voter. */
+  readonly steady: readonly Voter[];
+  readonly zoneOf: ZoneOf;
+  /** The voters that an operator or the healer has given up on. */
+  readonly writtenOff: readonly Voter[];
+  /** The members that have stopped or died. An earlier list may have dropped them. */
+  readonly departed: readonly Voter[];
+  /** Whether the enclave has older nodes or 0.1 nodes. */
+  readonly isMixed: boolean;
+}
+
+/**
+ * Picks the next list, or returns `undefined` if the list should stay. Every node that is ready votes, up to the limit.
+ * The seats are spread over the zones. Safety doesn't depend on this choice.
+ *
+ * A list of even size survives no more failures than the next smaller one. So it drops a voter that is away, or else
+ * keeps a departed voter as its tie-breaker. Either way, every group that was a majority before still is one.
+ */
+export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
+  const { staying, away, joining, writtenOff, isMixed, zoneOf } = roll;
+  const newcomers = without(joining, away);
+  const seated = [...staying, ...without(joining, newcomers)];
+  const able = [...seated];
+  for (const node of spread(seated, newcomers, zoneOf)) if (!mustWait(node, able, list, roll)) able.push(node);
+  const all = [...able, ...without(away, joining)];
+  const voters = all.slice(
+    0,
+    votersFor(Math.min(sizeAfter(list, able.length, staying.length + away.length), all.length), isMixed),
+  );
+  const isSame = voters.length === list.voters.length && voters.every((voter) => isIn(list.voters, voter));
+  if (isSame) return away.length === 0 ? swapped(voters, roll) : undefined;
+  if (able.length < majorityOf(voters.length)) return undefined;
+  const [departed] = without([...electorsOf(list), ...roll.departed], [...voters, ...writtenOff]);
+  return { voters, tieBreaker: voters.length % 2 === 0 ? departed : undefined };
+}
+
+/**
+ * Whether the node must wait because its seat would give its zone the majority. The voter that had the seat may only be
+ * restarting.
+ */
+function mustWait(node: Voter, seated: readonly Voter[], list: Seating, { steady, zoneOf }: Roll): boolean {
+  const [electors, most] = [electorsOf(list), majorityOf(MAX_VOTERS)];
+  const isSpread = electors.length === MAX_VOTERS && electors.every((each) => seatsOf(each, electors, zoneOf) < most);
+  return isSpread && seatsOf(node, seated, zoneOf) + 1 >= most && !isIn(steady, node);
+}
+
+/**
+ * Returns the size of the next list.
+ *
+ * @param able the number of running nodes that can vote
+ * @param kept the number of current voters that haven't left, including dead ones
+ */
+function sizeAfter({ voters }: Seating, able: number, kept: number): number {
+  if (able >= kept) return able;
+  if (able >= majorityOf(kept)) return kept % 2 === 0 ? kept - 1 : kept;
+  // If voters go, the running ones must remain a majority. Otherwise the list could never change again.
+  return kept < voters.length ? Math.max(0, 2 * able - 1) : kept;
+}
+
+/** Replaces one voter of the fullest zone, if that improves the spread. The first voters stay longest. */
+function swapped(voters: readonly Voter[], { steady, zoneOf }: Roll): Seating | undefined {
+  const [better] = spread(voters, improving(voters, steady, zoneOf), zoneOf);
+  const seats = voters.map((voter) => seatsOf(voter, voters, zoneOf));
+  return better && { voters: [...voters.toSpliced(seats.lastIndexOf(Math.max(...seats)), 1), better] };
+}
+
+/**
+ * Returns the candidates whose zone has at least two seats fewer than the fullest. Any other swap would gain nothing.
+ */
+export function improving(voters: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
+  const most = Math.max(...voters.map((voter) => seatsOf(voter, voters, zoneOf)));
+  return candidates.filter((candidate) => seatsOf(candidate, voters, zoneOf) <= most - 2);
+}
+
+/** Picks up to `MAX_VOTERS` candidates, each from the zone with the fewest seats so far. Ties keep their order. */
+export function spread(seated: readonly Voter[], candidates: readonly Voter[], zoneOf: ZoneOf): readonly Voter[] {
+  const [all, left] = [[...seated], [...candidates]];
+  while (left.length > 0 && all.length < seated.length + MAX_VOTERS) {
+    const seats = left.map((candidate) => seatsOf(candidate, all, zoneOf));
+    all.push(...left.splice(seats.indexOf(Math.min(...seats)), 1));
+  }
+  return all.slice(seated.length);
+}
+
+/** Returns the number of voters in the node's zone. */
+function seatsOf(node: Voter, voters: readonly Voter[], zoneOf: ZoneOf): number {
+  const zone = zoneOf(node);
+  return voters.filter((voter) => zoneOf(voter) === zone).length;
+}
+
+/** Whether every group of nodes that can elect a list before the change can still do so afterwards. */
+export function keepsMajorities(before: Seating, next: Seating): boolean {
+  const [old, electors] = [electorsOf(before), electorsOf(next)];
+  return majorityOf(old.length) - without(old, electors).length >= majorityOf(electors.length);
+}
+
+function without(voters: readonly Voter[], others: readonly Voter[]): readonly Voter[] {
+  return voters.filter((voter) => !others.some((other) => isSameNode(voter, other)));
+}

@@ -1,0 +1,637 @@
+import { Node, Yallist } from 'yallist';
+import { type Entry, endOf } from '../../basics/entry.js';
+import { MAX_VALUE_BYTES } from '../../basics/limits.js';
+import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../../basics/version.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
+import type { Metrics, Timer } from '../../ports/ports.js';
+import type { Store } from '../../ports/store.js';
+import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
+import { FIRST_LONGEST_S } from '../../wire/voter-list.js';
+import type { RegisterPage } from '../../wire/votes.js';
+import {
+  type Ballot,
+  type Decided,
+  INHERITED_MARK,
+  isLive,
+  MIN_FORMER,
+  NO_CHANGE_SUFFIX,
+  type RegisterRecord,
+  type StepResult,
+  type Told,
+  type VoteStep,
+  withBytes,
+} from '../../wire/votes.js';
+
+/** Heap overhead per register and per version, not counting strings. Includes headroom for the garbage collector. */
+const REGISTER_BYTES = 640;
+const VERSION_BYTES = 96;
+/**
+ * A voter keeps a register at least this long after its last step, so that proposers can still find out what became of
+ * their writes. It also keeps it this long after all its values have expired, because another voter may have a later
+ * expiry time.
+ */
+export const REMEMBERED_MS = 10_000;
+/** Interval between sweeps for keys that can be forgotten. */
+const FORGET_MS = 5000;
+/** A deletion may expire this much earlier in the store than in its register, because of the time in transit. */
+const TRANSIT_MS = 1000;
+/** Number of new voters whose place in the list of registers is remembered. */
+const MAX_LEARNERS = 16;
+/** How long an accepted value may take to reach the store before `onUnshared` is called. */
+const SHARED_MS = 1000;
+/** Limits on the records and value bytes in one reply to a new voter. */
+const PAGE = { records: 2048, bytes: 1024 * 1024 } as const;
+
+/**
+ * After refusing a proposer, a voter declines offers for that key for this long. Otherwise one-round offers could
+ * starve a proposer that needs two rounds.
+ */
+const CONTESTED_MS = 250;
+/** Number of proposers whose last taken offer is remembered under one list. */
+const MAX_OFFERERS = 1024;
+
+const LOWEST: Ballot = { ms: 0, logical: 0, origin: '' };
+const DECLINED: StepResult = { kind: 'declined' };
+
+interface Register {
+  readonly key: string;
+  /** Sequence number of this register's last change, from a counter shared by all registers. */
+  serial: number;
+  promised: Ballot;
+  /** The highest version that a proposer has assigned to the key, or may still assign. */
+  highest: Version;
+  accepted: Ballot | undefined;
+  /** The value of `#lists` when this voter accepted the value. 0 if it copied the value from another voter. */
+  acceptedUnder: number;
+  decided: Decided | undefined;
+  /** Monotonic time of the last refused `prepare` or `accept`. */
+  contestedMs: number | undefined;
+  /** The longest TTL that a proposal may have had when this register accepted a value. */
+  longestSeconds: number;
+  /** Monotonic time of the last step. */
+  steppedMs: number;
+  untilMs: number;
+  /** Set while the accepted value isn't in the store: the monotonic time of the accept or of the last report. */
+  unsharedMs: number | undefined;
+  /** What the register counts towards the storage cap. */
+  bytes: number;
+}
+
+/**
+ * The CASPaxos acceptor. It stores this voter's promises and accepted values, with one register per key and no log
+ * (Rystsov, "CASPaxos: Replicated State Machines without logs", arXiv 1802.07000).
+ *
+ * A key is forgotten once it has expired on every replica, or once the store has its deletion. Its promised ballot then
+ * becomes the minimum ballot for all unknown keys, so forgetting a key never breaks a promise.
+ *
+ * A live value keeps its register, because the store's copy may expire early if a clock has jumped.
+ */
+export class Registers {
+  /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
+  onUnshared: ((key: string, valueBytes: number) => void) | undefined;
+  onForgotten: ((key: string) => void) | undefined;
+  readonly #clock: ClusterClock;
+  readonly #store: Store;
+  readonly #idleMs: number;
+  /** One register per key. Bounded by the storage cap. */
+  readonly #registers = new Map<string, Node<Register>>();
+  /** The same registers, ordered by last change, oldest first. */
+  readonly #changes = new Yallist<Register>();
+  /** The register at which each recent page ended, by its serial. Bounded by `MAX_LEARNERS`. */
+  readonly #pageEnds = new Map<number, Node<Register>>();
+  #bytes = 0;
+  #floor = LOWEST;
+  #serials = 1;
+  /** Counts the voter lists. */
+  #lists = 1;
+  /** The list's TTL limit, or the longest TTL of a value under this list. Only held values obey the limit. */
+  #longestSeconds = FIRST_LONGEST_S;
+  /** The highest offer that this voter has taken from each proposer under this list. Bounded by `MAX_OFFERERS`. */
+  readonly #taken = new Map<string, Ballot>();
+  readonly #instance: string;
+  /** Registers whose accepted value hasn't reached the store yet. Bounded by `#registers`. */
+  #unshared: Register[] = [];
+  /** The unshared registers that hold a large value. */
+  readonly #large = new Set<Register>();
+  #forgetting: Timer | undefined;
+  #sharing: Timer | undefined;
+
+  /** @param timeoutMs how long a write may take. A plain write needs the registers until it is answered */
+  constructor(
+    ports: { readonly clock: ClusterClock; readonly store: Store; readonly metrics: Metrics },
+    timeoutMs = 0,
+    instance = '',
+  ) {
+    this.#instance = instance;
+    this.#idleMs = Math.max(REMEMBERED_MS, 2 * timeoutMs);
+    this.#clock = ports.clock;
+    this.#store = ports.store;
+    ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
+    ports.metrics.gauge(
+      'repram_registers_bytes',
+      'The part of the storage that those decisions use.',
+      () => this.#bytes,
+    );
+  }
+
+  get(key: string): RegisterRecord | undefined {
+    return this.#registers.get(key)?.value;
+  }
+
+  /** Yields the accepted values that haven't been replaced by a later write or delete in the store. */
+  *current(): Generator<RegisterRecord, void, undefined> {
+    for (const register of this.#changes) if (!this.isReplaced(register)) yield register;
+  }
+
+  /** Returns the keys whose accepted value hasn't reached the store. */
+  unsharedKeys(): readonly string[] {
+    return this.#unshared.filter((each) => this.#isOpen(each)).map(({ key }) => key);
+  }
+
+  isReplaced({ key, decided }: RegisterRecord): boolean {
+    const known = this.#store.lastVersion(key);
+    return known !== undefined && compareVersions(known, decided?.version ?? LOWEST) > 0;
+  }
+
+  get size(): number {
+    return this.#registers.size;
+  }
+
+  /** Returns the total size of the large values that were accepted but haven't reached the store. */
+  unsharedBytes(): number {
+    this.#dropShared();
+    let bytes = 0;
+    for (const { decided } of this.#large) bytes += sizeOf(decided);
+    return bytes;
+  }
+
+  /** @param mayTakeOffer false if this voter must decline an offer */
+  take(step: VoteStep, mayTakeOffer = true): StepResult {
+    const { kind, key, ballot } = step;
+    const node = this.#registers.get(key);
+    const register = node?.value;
+    if (kind === 'look') return this.#tell(step, register);
+    const promised = register?.promised ?? this.#floor;
+    const order = compareVersions(ballot, promised);
+    if (kind === 'offer' && order <= 0) return this.#mayHaveTaken(ballot) ? { kind: 'refused', promised } : DECLINED;
+    if (order < 0) return this.#refuse(register);
+    if (kind === 'accept') return this.#accept(step, node);
+    return kind === 'offer' ? this.#consider(step, node, mayTakeOffer) : this.#prepare(step, register);
+  }
+
+  #refuse(register: Register | undefined): StepResult {
+    if (register !== undefined) register.contestedMs = this.#clock.monotonicMs();
+    return { kind: 'refused', promised: register?.promised ?? this.#floor };
+  }
+
+  /** Whether this voter may have taken the offer before. If so, it must not answer a duplicate with `declined`. */
+  #mayHaveTaken(ballot: Ballot): boolean {
+    const last = this.#taken.get(ballot.origin);
+    return last === undefined ? this.#taken.size >= MAX_OFFERERS : compareVersions(ballot, last) <= 0;
+  }
+
+  /** Whether proposers are competing for the key. */
+  isContested(key: string): boolean {
+    const contestedMs = this.#registers.get(key)?.value.contestedMs;
+    return contestedMs !== undefined && this.#clock.monotonicMs() - contestedMs < CONTESTED_MS;
+  }
+
+  /**
+   * Runs `store`, which stores a decision. If the store is full, it tries again without counting the registers. The
+   * value is in memory anyway, and a burst of votes could otherwise fill a node with values that nobody can read.
+   */
+  moveToStore<T>({ key, version }: Entry, store: () => T): T {
+    const result = store();
+    const register = this.#registers.get(key)?.value;
+    if (register?.decided?.bytes === undefined || compareVersions(register.decided.version, version) !== 0)
+      return result;
+    if (!this.#isShared(register)) this.#uncounted(store);
+    if (this.#isShared(register)) this.#dropValue(register);
+    return result;
+  }
+
+  /** Runs `work` while the registers don't count towards the storage cap. */
+  #uncounted<T>(work: () => T): T {
+    this.#store.countBeside(-this.#bytes);
+    const result = work();
+    this.#store.countBeside(this.#bytes);
+    return result;
+  }
+
+  /** Returns what this node knows about the key. */
+  look(key: string): Told {
+    return this.#tell({ key }, this.#registers.get(key)?.value);
+  }
+
+  /**
+   * Checks this node's own offer against its register. If it could take the offer, promises the ballot and returns
+   * true.
+   */
+  vouch(step: VoteStep): boolean {
+    const node = this.#registers.get(step.key);
+    const hasRoom = node !== undefined || this.#hasRoomFor(step, true);
+    const isHigher = compareVersions(step.ballot, node?.value.promised ?? this.#floor) > 0;
+    if (!hasRoom || !isHigher || !this.#fits(step, node?.value)) return false;
+    this.#promise((node ?? this.#add(step.key, step.ballot)).value, step);
+    return true;
+  }
+
+  /**
+   * Records a final decision, and returns it with its value. Returns `undefined` if the value is in neither the step
+   * nor the register.
+   */
+  commit(step: VoteStep): Decided | undefined {
+    const { key, ballot, decided } = step;
+    const register = this.#registers.get(key)?.value;
+    const own = isSame(register?.decided, decided) ? register?.decided : undefined;
+    const whole = own ?? (decided?.bytes && withOwnExpiry(step, register?.decided));
+    if (decided === undefined || whole === undefined) return undefined;
+    // A majority has the value already, so a full voter needn't keep it.
+    const record = { key, accepted: ballot, decided: this.#canStore(key, whole) ? whole : withoutValue(whole) };
+    if (register !== undefined || this.#hasRoomFor(step, false)) this.#copy(record);
+    const bytes = decided.bytes ?? whole.bytes;
+    return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
+  }
+
+  /**
+   * Whether a conditional write could get a higher version than this plain write without having seen it. That is only
+   * possible if this node made a Paxos promise before the write arrived, possibly before a restart.
+   */
+  mayOvertake(key: string, version: Version): boolean {
+    if (version.ms < this.#clock.startMs) return true;
+    const register = this.#registers.get(key)?.value;
+    if (register === undefined || compareReadings(register.highest, version) < 0) return false;
+    // A decided value is also replicated as a write. That write can't be overtaken by its own decision.
+    return register.decided === undefined || compareVersions(register.decided.version, version) !== 0;
+  }
+
+  /**
+   * Returns a page of the records changed after serial `from`, oldest change first, for a new voter. `next` is the
+   * position to resume from, and `isLast` is true if there are currently no more.
+   */
+  page(from = 0): RegisterPage {
+    // The learner would keep a finished key until its own next sweep.
+    if (from === 0) this.#forget();
+    const records: RegisterRecord[] = [];
+    const resumed = this.#pageEnds.get(from);
+    this.#pageEnds.delete(from);
+    let node = resumed?.value.serial === from && resumed.list === this.#changes ? resumed : this.#changes.head;
+    let [last, bytes] = [node, 0];
+    for (; node !== undefined && records.length < PAGE.records && bytes < PAGE.bytes; node = node.next) {
+      const { key, serial, accepted, decided } = node.value;
+      if (serial <= from || accepted === undefined) continue;
+      records.push({ key, accepted, decided });
+      bytes += key.length + sizeOf(decided) + (decided?.former.length ?? 0) * VERSION_BYTES;
+      last = node;
+    }
+    const next = records.length > 0 && last !== undefined ? last.value.serial : from;
+    if (this.#pageEnds.size >= MAX_LEARNERS) this.#pageEnds.clear();
+    if (node !== undefined && last !== undefined) this.#pageEnds.set(next, last);
+    return { records, next, isLast: node === undefined, floor: this.#floor };
+  }
+
+  listChanged(longestSeconds: number): void {
+    this.#longestSeconds = longestSeconds;
+    this.#taken.clear();
+    this.#lists++;
+  }
+
+  /** Merges records from another voter. */
+  learn(records: readonly RegisterRecord[], floor: Ballot): void {
+    if (compareVersions(floor, this.#floor) > 0) this.#floor = floor;
+    for (const record of records) this.#copy(record);
+  }
+
+  #copy({ key, accepted, decided }: RegisterRecord): void {
+    if (accepted === undefined) return;
+    const ownMs = this.#registers.get(key)?.value.steppedMs ?? Number.NEGATIVE_INFINITY;
+    const node = this.#registers.get(key) ?? this.#add(key, this.#floor);
+    if (compareVersions(accepted, node.value.accepted ?? LOWEST) <= 0) return;
+    this.#set(node, accepted, decided);
+    node.value.acceptedUnder = 0;
+    // Backdate the copy to the original vote. Otherwise every change of the list would delay forgetting the key.
+    node.value.steppedMs = Math.max(ownMs, node.value.steppedMs - this.#clock.sinceMs(accepted.ms));
+  }
+
+  stop(): void {
+    this.#forgetting?.cancel();
+    this.#sharing?.cancel();
+    this.#forgetting = undefined;
+    this.#sharing = undefined;
+  }
+
+  #prepare(step: VoteStep, known: Register | undefined): StepResult {
+    if (known === undefined && !this.#hasRoomFor(step, step.decided !== undefined)) return { kind: 'full' };
+    const register = known ?? this.#add(step.key, step.ballot).value;
+    this.#promise(register, step);
+    return this.#tell(step, register);
+  }
+
+  #promise(register: Register, { ballot }: VoteStep): void {
+    register.promised = ballot;
+    register.steppedMs = this.#clock.monotonicMs();
+    if (!ballot.origin.endsWith(NO_CHANGE_SUFFIX)) this.#raise(register, ballot);
+  }
+
+  /**
+   * Takes or declines an offer. Promises its ballot either way, so that a duplicate of a declined offer is never taken.
+   */
+  #consider(step: VoteStep, known: Node<Register> | undefined, mayTake: boolean): StepResult {
+    const { key, ballot } = step;
+    if (known === undefined && !this.#hasRoomFor(step, true)) {
+      this.#floor = ballot;
+      return DECLINED;
+    }
+    const node = known ?? this.#add(key, ballot);
+    this.#promise(node.value, step);
+    if (!mayTake || !this.#fits(step, node.value)) return DECLINED;
+    if (!this.#mayHaveTaken(ballot)) this.#taken.set(ballot.origin, ballot);
+    return this.#accept(step, node);
+  }
+
+  /** Whether the proposer would have made the same offer after hearing what this voter knows. */
+  #fits({ key, decided, replacesValue }: VoteStep, register: Register | undefined): boolean {
+    if (decided === undefined || !this.#canStore(key, decided)) return false;
+    const own = register?.decided;
+    if (own !== undefined && !continuesHistory(decided, own)) return false;
+    const { held } = this.#tell({ key }, register);
+    const newest = own === undefined || (held && compareVersions(held.version, own.version) > 0) ? held : own;
+    if (newest === undefined) return true;
+    const order = compareVersions(newest.version, decided.former[0] ?? LOWEST);
+    return order < 0 || (order === 0 && isLive(newest, this.#clock.nowMs()) === replacesValue);
+  }
+
+  #raise(register: Register, version: Version): void {
+    if (compareVersions(version, register.highest) > 0) register.highest = version;
+    // Advance the clock past this version, so that this node's later plain writes are ordered after it.
+    this.#clock.follow(version);
+  }
+
+  #accept(step: VoteStep, known: Node<Register> | undefined): StepResult {
+    const { key, ballot } = step;
+    const decided = withOwnExpiry(step, known?.value.decided);
+    const own = isSame(known?.value.decided, decided) ? known?.value.decided : undefined;
+    if (!(own || this.#canStore(key, decided)) || !(known || this.#hasRoomFor(step, false))) return { kind: 'full' };
+    // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
+    this.#set(known ?? this.#add(key, ballot), ballot, own && decided ? withBytes(decided, own.bytes) : decided);
+    return { kind: 'accepted' };
+  }
+
+  /** A full node still replaces a value with one that is no larger. Otherwise a full queue could never be emptied. */
+  #canStore(key: string, decided: Decided | undefined): boolean {
+    const size = sizeOf(decided);
+    if (size <= this.#store.capacity || size <= sizeOf(this.get(key)?.decided)) return true;
+    return size <= (this.#store.get(key)?.bytes.byteLength ?? 0);
+  }
+
+  /** @param isNewValue true if the register is for a new value, which may not use the last part of the storage */
+  #hasRoomFor({ key }: VoteStep, isNewValue: boolean): boolean {
+    return this.#store.hasRoomBeside(bytesOf(key, undefined), isNewValue);
+  }
+
+  /** Updates what the register counts towards the storage cap. */
+  #count(register: Register, bytes = bytesOf(register.key, register.decided)): void {
+    this.#store.countBeside(bytes - register.bytes);
+    this.#bytes += bytes - register.bytes;
+    register.bytes = bytes;
+  }
+
+  #add(key: string, promised: Ballot): Node<Register> {
+    const node = new Node<Register>({
+      key,
+      serial: this.#serials++,
+      promised,
+      highest: LOWEST,
+      accepted: undefined,
+      acceptedUnder: 0,
+      decided: undefined,
+      contestedMs: undefined,
+      longestSeconds: 0,
+      steppedMs: this.#clock.monotonicMs(),
+      untilMs: this.#clock.nowMs(),
+      unsharedMs: undefined,
+      bytes: 0,
+    });
+    this.#count(node.value);
+    this.#registers.set(key, node);
+    this.#changes.pushNode(node);
+    this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
+    return node;
+  }
+
+  #set(node: Node<Register>, ballot: Ballot, decided: Decided | undefined): void {
+    const register = node.value;
+    this.#longestSeconds = Math.max(this.#longestSeconds, decided?.holdSeconds === undefined ? 0 : decided.ttlSeconds);
+    register.accepted = ballot;
+    register.acceptedUnder = this.#lists;
+    register.longestSeconds = Math.max(register.longestSeconds, this.#longestSeconds);
+    register.decided = decided;
+    if (compareVersions(ballot, register.promised) > 0) register.promised = ballot;
+    this.#count(register);
+    if (decided !== undefined) this.#raise(register, decided.version);
+    register.serial = this.#serials++;
+    this.#changes.pushNode(node);
+    register.steppedMs = this.#clock.monotonicMs();
+    register.untilMs = Math.max(register.untilMs, decided?.untilMs ?? 0);
+    if (register.unsharedMs === undefined) this.#unshared.push(register);
+    register.unsharedMs = register.steppedMs;
+    this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
+    if (sizeOf(decided) <= LARGE_VALUE_BYTES) return;
+    this.#dropShared();
+    this.#large.add(register);
+  }
+
+  /** Drops the large values that the store has. Waiting for `#share` would keep a second's worth of writes in memory. */
+  #dropShared(): void {
+    for (const register of this.#large) if (this.#isShared(register)) this.#dropValue(register);
+  }
+
+  #dropValue(register: Register): void {
+    if (register.decided?.bytes !== undefined) register.decided = withoutValue(register.decided);
+    if (register.bytes > 0) this.#count(register);
+    this.#large.delete(register);
+  }
+
+  #isShared({ key, decided }: RegisterRecord): boolean {
+    const known = this.#store.lastVersion(key);
+    return !decided || (known !== undefined && compareVersions(known, decided.version) >= 0);
+  }
+
+  /** Whether the accepted value may be in no store. A value loses its bytes only after it has reached one. */
+  #isOpen(register: Register): boolean {
+    const { decided } = register;
+    if (decided === undefined || decided.untilMs <= this.#clock.nowMs()) return false;
+    return (decided.bytes !== undefined || isDeletion(decided.version)) && !this.#isShared(register);
+  }
+
+  /** Reports the stored value even if the accepted one is newer, because that proposal may have been aborted. */
+  #tell({ key, withValue }: Pick<VoteStep, 'key' | 'withValue'>, register: Register | undefined): Told {
+    const own = register?.decided;
+    const known = this.#store.lastVersion(key);
+    const order = known && own ? compareVersions(known, own.version) : 1;
+    const decided = own && (withValue ? this.withValue(key, own) : withoutValue(own));
+    const held = known && order !== 0 ? this.#heldAs(known, key, withValue) : undefined;
+    // Only decided values reach the store, so a matching version proves that this one was decided.
+    const isDecided = order === 0;
+    const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
+    return withinLimit({
+      kind: 'told',
+      ...(accepted && { accepted }),
+      ...(decided && { decided }),
+      ...(held && { held }),
+      ...(isDecided && { isDecided }),
+    });
+  }
+
+  /**
+   * Returns the accepted ballot to report. A proposer treats a value as decided if a majority reports the same ballot,
+   * which is only valid for votes under one list. So a copied or older vote gets a suffix that is unique to this voter.
+   * The suffix doesn't change its order relative to other ballots.
+   */
+  #reportedBallot({ accepted, acceptedUnder }: Register): Ballot | undefined {
+    if (accepted === undefined || acceptedUnder === this.#lists) return accepted;
+    return { ...accepted, origin: `${accepted.origin}${INHERITED_MARK}${this.#instance}` };
+  }
+
+  /** Describes the store's entry, which may be a plain write. */
+  #heldAs(version: Version, key: string, withValue: boolean | undefined): Decided {
+    const entry = this.#store.entry(key);
+    if (entry === undefined) {
+      const nowMs = this.#clock.nowMs();
+      const expiresAtMs = Math.min(nowMs, this.#store.expired(key)?.expiresAtMs ?? nowMs);
+      return { version, former: [], ttlSeconds: 1, expiresAtMs, untilMs: nowMs };
+    }
+    const { ttlSeconds, expiresAtMs, bytes } = entry;
+    // Writes from older nodes can share a version, so their bytes are needed to tell them apart.
+    const isWanted = withValue || isShareable(version);
+    return { version, former: [], ttlSeconds, expiresAtMs, untilMs: expiresAtMs, ...(isWanted && { bytes }) };
+  }
+
+  /** Adds the value's bytes, if the store has them. */
+  withValue(key: string, decided: Decided): Decided {
+    if (decided.bytes !== undefined) return decided;
+    const entry = this.#store.get(key);
+    if (entry === undefined || compareVersions(entry.version, decided.version) !== 0) return decided;
+    return withBytes(decided, entry.bytes);
+  }
+
+  /**
+   * Checks that accepted values have reached the store. Drops the register's copy of each value that has, and reports
+   * the overdue ones that the store has room for.
+   */
+  readonly #share = (): void => {
+    this.#sharing = undefined;
+    const monotonicMs = this.#clock.monotonicMs();
+    const [unshared, capacity] = [this.#unshared, this.#uncounted(() => this.#store.capacity)];
+    this.#unshared = [];
+    for (const register of unshared) {
+      const { key, decided, unsharedMs = monotonicMs } = register;
+      if (!this.#isOpen(register)) {
+        register.unsharedMs = undefined;
+        this.#dropValue(register);
+        continue;
+      }
+      this.#unshared.push(register);
+      if (monotonicMs - unsharedMs < SHARED_MS) continue;
+      register.unsharedMs = monotonicMs;
+      const size = sizeOf(decided);
+      if (size < capacity || size <= (this.#store.get(key)?.bytes.byteLength ?? -1)) this.onUnshared?.(key, size);
+    }
+    if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
+  };
+
+  /**
+   * Whether the store's entry makes the register redundant. That requires a deletion, or the marker of expired data. It
+   * must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
+   */
+  #isSettled({ key, accepted, decided, untilMs }: Register, endedMs: number): boolean {
+    const version = this.#store.lastVersion(key);
+    const hasExpired = decided?.holdSeconds === 0 && decided.expiresAtMs <= endedMs;
+    if (accepted === undefined || version === undefined || !(isDeletion(version) || hasExpired)) return false;
+    const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
+    return entry !== undefined && endOf(entry) + TRANSIT_MS >= untilMs;
+  }
+
+  /**
+   * Whether the register must be kept to stop an aborted proposal from coming back. An absent voter may still have it.
+   *
+   * A proposal is aborted by accepting the older state again under a higher ballot, and the store doesn't record that
+   * ballot. So the register stays until the proposal must have expired, and as long as the store has a value to
+   * protect.
+   */
+  #mayAbort({ key, accepted, decided, steppedMs, longestSeconds }: Register): boolean {
+    const version = this.#store.lastVersion(key) ?? decided?.version ?? LOWEST;
+    if (accepted === undefined || compareReadings(version, accepted) >= 0) return false;
+    const mayLive = this.#clock.monotonicMs() - steppedMs < longestSeconds * 1000 + REMEMBERED_MS;
+    return mayLive || this.#store.get(key) !== undefined;
+  }
+
+  readonly #forget = (): void => {
+    this.#forgetting?.cancel();
+    this.#forgetting = undefined;
+    const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
+    const idleMs = this.#clock.monotonicMs() - this.#idleMs;
+    for (const [key, node] of this.#registers) {
+      const register = node.value;
+      const { untilMs, steppedMs, promised } = register;
+      if (steppedMs > idleMs || (untilMs > endedMs && !this.#isSettled(register, endedMs)) || this.#mayAbort(register))
+        continue;
+      if (compareVersions(promised, this.#floor) > 0) this.#floor = promised;
+      this.#registers.delete(key);
+      this.#changes.removeNode(node);
+      this.#count(register, 0);
+      this.onForgotten?.(key);
+    }
+    if (this.#registers.size > 0) this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
+  };
+}
+
+/**
+ * Returns what a register counts towards the storage cap. A large value has its own budget (see `unsharedBytes`), since
+ * counting it here could keep it out of the store.
+ */
+function bytesOf(key: string, decided: Decided | undefined): number {
+  let bytes = REGISTER_BYTES + 2 * key.length;
+  if (decided === undefined) return bytes;
+  for (const { origin } of [decided.version, ...decided.former]) bytes += VERSION_BYTES + 2 * origin.length;
+  return bytes + (sizeOf(decided) > LARGE_VALUE_BYTES ? 0 : sizeOf(decided));
+}
+
+/** If a reply has no room for both values, it carries the newer one. */
+function withinLimit(told: Told): Told {
+  const { decided, held } = told;
+  if (!decided || !held || sizeOf(decided) + sizeOf(held) <= MAX_VALUE_BYTES) return told;
+  const isReplaced = compareVersions(held.version, decided.version) > 0;
+  return isReplaced ? { ...told, decided: withoutValue(decided) } : { ...told, held: withoutValue(held) };
+}
+
+/**
+ * Whether a new decision's history includes `own` and its predecessors, apart from versions too old to fit. Proposers
+ * search that history to find out whether their writes won.
+ */
+function continuesHistory({ former }: Decided, own: Decided): boolean {
+  const oldest = former[MIN_FORMER - 1] ?? LOWEST;
+  const isKept = (version: Version): boolean =>
+    compareVersions(version, oldest) < 0 || former.some((each) => compareVersions(each, version) === 0);
+  return isKept(own.version) && own.former.every(isKept);
+}
+
+function isSame(a: Decided | undefined, b: Decided | undefined): boolean {
+  return a !== undefined && b !== undefined && compareVersions(a.version, b.version) === 0;
+}
+
+/** Returns the step's decision. If this voter already knows when that decision expires, it keeps the earlier time. */
+function withOwnExpiry({ decided, keepsExpiry }: VoteStep, own: Decided | undefined): Decided | undefined {
+  if (decided === undefined || own === undefined || own.expiresAtMs >= decided.expiresAtMs) return decided;
+  const [replaced = LOWEST] = decided.former;
+  const isKnown = isSame(own, decided) || (keepsExpiry && compareVersions(own.version, replaced) === 0);
+  return isKnown ? { ...decided, expiresAtMs: own.expiresAtMs, untilMs: own.untilMs } : decided;
+}
+
+function sizeOf(decided: Decided | undefined): number {
+  return decided?.bytes?.byteLength ?? 0;
+}
+
+function withoutValue(decided: Decided): Decided {
+  return withBytes(decided, undefined);
+}

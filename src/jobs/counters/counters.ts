@@ -1,0 +1,100 @@
+import type { Entry } from '../../gossip/basics/entry.js';
+import type { Version } from '../../gossip/basics/version.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import type { Store } from '../../gossip/ports/store.js';
+import type { ConditionalWriter } from '../../gossip/voting/conditional-writer.js';
+import { KEEP_TTL, type NewValue } from '../../gossip/wire/conditional-change.js';
+import { textOf } from '../../gossip/wire/fields.js';
+import { type CallOf, type Count, type Increment, type JobOutcome, REFUSALS } from '../calls.js';
+
+/** A longer value is no number, so it isn't decoded. */
+const MAX_NUMBER_BYTES = 32;
+/** A counter is shared if another node has written it within this time. */
+const SHARED_MS = 5000;
+const MAX_RACED = 1024;
+
+function numberIn(present: Entry | undefined): number | undefined {
+  if (present === undefined) return 0;
+  const text = present.bytes.byteLength <= MAX_NUMBER_BYTES ? (textOf(present.bytes) ?? '').trim() : '';
+  return /^-?\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Number(text) : undefined;
+}
+
+/** A limit is a maximum. A call that counts down can use a limit of 0 or less as a minimum. */
+function passesLimit(next: number, { by, limit }: Increment): boolean {
+  if (limit === undefined) return false;
+  return by < 0 ? limit <= 0 && next < limit : next > limit;
+}
+
+/** Applies the increments in order. Returns `undefined` if the value isn't a number. */
+function countsOf(present: Entry | undefined, steps: readonly Increment[]): readonly Count[] | undefined {
+  const start = numberIn(present);
+  if (start === undefined) return undefined;
+  let value = start;
+  return steps.map((step) => {
+    const next = value + step.by;
+    if (passesLimit(next, step)) return { value, refusal: REFUSALS.limit };
+    if (!Number.isSafeInteger(next)) return { value, refusal: REFUSALS.range };
+    value = next;
+    return { value, refusal: undefined };
+  });
+}
+
+function planOf(present: Entry | undefined, steps: readonly Increment[]): NewValue | 'keep' {
+  const counts = countsOf(present, steps) ?? [];
+  const counted = steps.filter((_, i) => counts[i] !== undefined && counts[i].refusal === undefined);
+  // Adding 0 only looks at a counter, so it neither creates one nor chooses its TTL.
+  const first = counted.find(({ by }) => present !== undefined || by !== 0);
+  if (first === undefined) return 'keep';
+  const bytes = Buffer.from(String(counts.at(-1)?.value));
+  return { bytes, ttlSeconds: present ? KEEP_TTL : first.ttlSeconds, holdSeconds: 0 };
+}
+
+/** Decides a batch of increments with one conditional write. */
+export class Counters {
+  readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
+  readonly #writer: Pick<ConditionalWriter, 'update'>;
+  readonly #id: string;
+  /** The counters whose last write here has replaced another node's. Bounded by `MAX_RACED`. */
+  readonly #raced = new Set<string>();
+
+  constructor(
+    ports: { readonly clock: ClusterClock; readonly store: Store },
+    writer: Pick<ConditionalWriter, 'update'>,
+    id: string,
+  ) {
+    this.#ports = ports;
+    this.#writer = writer;
+    this.#id = id;
+  }
+
+  /** A voter needs no coordinator for a counter that nobody else is using. */
+  isShared({ key, steps }: CallOf<'increment'>, voters: number): boolean {
+    const version = this.#ports.store.lastVersion(key);
+    // If each winner of a race went on alone, the race would never end.
+    if (version?.origin === this.#id) return this.#raced.delete(key);
+    // A burst often reaches all nodes at once, and a race among many voters costs more than the hop.
+    return this.#isOthers(version) || (steps.length > 1 && voters > 3);
+  }
+
+  #isOthers(version: Version | undefined): boolean {
+    return version !== undefined && version.origin !== this.#id && this.#ports.clock.sinceMs(version.ms) < SHARED_MS;
+  }
+
+  async increment({ key, steps }: CallOf<'increment'>): Promise<JobOutcome> {
+    const plan = (present: Entry | undefined): NewValue | 'keep' => planOf(present, steps);
+    const likely = plan(this.#ports.store.get(key));
+    const ttlSeconds = likely === 'keep' || likely.ttlSeconds === KEEP_TTL ? undefined : likely.ttlSeconds;
+    const update = { plan, ttlSeconds, isUnfenced: true, isLikelyKept: likely === 'keep' };
+    const outcome = await this.#writer.update(key, update);
+    if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
+    // Any attempt may have won, so count from the value that the winner replaced.
+    const [former, entry] = outcome.kind === 'changed' ? [outcome.former, outcome.entry] : [outcome.present];
+    if (this.#raced.size >= MAX_RACED) this.#raced.clear();
+    if (this.#isOthers(former?.version)) this.#raced.add(key);
+    const counts = countsOf(former, steps);
+    if (counts === undefined) return { kind: 'not-a-number' };
+    const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};
+    const leftMs = Math.max(0, Math.min(expiresAtMs - this.#ports.clock.nowMs(), mostSeconds * 1000));
+    return { kind: 'counted', counts, leftMs, entry };
+  }
+}

@@ -1,0 +1,172 @@
+import { majorityOf } from '../../gossip/basics/majority.js';
+import { isReservedKey } from '../../gossip/basics/reserved-keys.js';
+import type { Gossip } from '../../gossip/gossip.js';
+import { isAvailableFor, type Member } from '../../gossip/peers/member.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import type { Store } from '../../gossip/ports/store.js';
+import { within } from '../../gossip/ports/timers.js';
+import type { HeldKey } from '../../gossip/wire/requests.js';
+import { featureFor, type JobCall, type JobOutcome } from '../calls.js';
+import { Batches } from '../counters/batches.js';
+import { Counters } from '../counters/counters.js';
+import type { Queues } from '../queues/queues.js';
+import { HEAD_BYTES } from '../queues/task.js';
+import type { TaskIndex } from '../queues/task-index.js';
+
+/** How long a new coordinator may look for tasks that it has missed, before it hands out those that it has. */
+const TAKEOVER_MS = 1000;
+/** A node that may lack tasks waits this long before it compares with the other voters again. */
+const RECHECK_MS = 2000;
+
+/** The calls that are wrong if the index lacks a task. */
+const NEEDS_ALL: ReadonlySet<JobCall['kind']> = new Set(['stats', 'aside', 'clear', 'queues']);
+const READS_INDEX: ReadonlySet<JobCall['kind']> = new Set(['take', 'release', ...NEEDS_ALL]);
+
+/** Any member may come to coordinate, and one of release 0.3 would drop these options from the task. */
+const MIXED: JobOutcome = { kind: 'outdated', why: 'results and time limits need release 0.4.0 on every member' };
+
+const PARTIAL: JobOutcome = {
+  kind: 'unsure',
+  why: 'the node may lack tasks, because it is full or has a lower --max-ttl than other nodes',
+};
+
+/** A running voter that could coordinate. `member` is absent for this node. */
+export interface Candidate {
+  readonly instance: string;
+  readonly member?: Member;
+}
+
+/**
+ * Runs calls on counters and queues for the whole enclave. Nodes send their calls to the first running voter, so that
+ * they don't compete for the same keys. That only saves time: nobody is elected, and any number of nodes may coordinate
+ * at once.
+ */
+export class Coordinator {
+  readonly counters: Pick<Counters, 'isShared'>;
+  readonly #clock: ClusterClock;
+  readonly #self: Self;
+  readonly #gossip: Gossip;
+  readonly #increments: Batches;
+  readonly #index: TaskIndex;
+  readonly #queues: Queues;
+  /** The last takeover, and the situation in which it started. */
+  #takeover: { readonly situation: string; readonly finished: Promise<void> } | undefined;
+  /** The running comparison, which all calls share. */
+  #check: Promise<boolean> | undefined;
+  #nextCheckMs = 0;
+  /** The monotonic time of the last call that read the index. */
+  #readMs = 0;
+
+  constructor(
+    ports: { readonly clock: ClusterClock; readonly store: Store },
+    self: Self,
+    gossip: Gossip,
+    index: TaskIndex,
+    queues: Queues,
+  ) {
+    this.#clock = ports.clock;
+    this.#self = self;
+    this.#gossip = gossip;
+    this.#index = index;
+    const counters = new Counters(ports, gossip.conditional, self.id);
+    this.counters = counters;
+    this.#increments = new Batches((call) => counters.increment(call));
+    this.#queues = queues;
+  }
+
+  /** The running voters, in the order of the list. */
+  get candidates(): readonly Candidate[] {
+    const { voterTable, members } = this.#gossip;
+    const candidates: Candidate[] = [];
+    for (const { id, instance } of voterTable.list?.voters ?? []) {
+      const member = members.get(id);
+      if (instance === this.#self.instance) candidates.push({ instance });
+      else if (member?.extension?.instance === instance && isAvailableFor(member, 'jobs'))
+        candidates.push({ instance, member });
+    }
+    return candidates;
+  }
+
+  /** Never rejects. */
+  async run(call: JobCall): Promise<JobOutcome> {
+    const why = this.#objectionTo(call);
+    if (why !== undefined) {
+      this.#takeover = undefined;
+      return { kind: 'declined', why };
+    }
+    if (call.kind === 'increment') return this.#increments.add(call);
+    if (call.kind === 'add' && featureFor(call) && !this.#gossip.voterTable.allSupport('outcomes')) return MIXED;
+    if (READS_INDEX.has(call.kind)) await this.#takeOver();
+    if (NEEDS_ALL.has(call.kind) && !(await this.#hasAllTasks())) return PARTIAL;
+    // Only a comparison finds out that the missing tasks are gone.
+    if (this.#index.lacksTasks) void this.#hasAllTasks();
+    const outcome = await this.#queues.run(call);
+    if (outcome.kind !== 'empty' || !this.#index.isPartial) return outcome;
+    return (await this.#hasAllTasks()) ? this.#queues.run(call) : PARTIAL;
+  }
+
+  #objectionTo({ kind }: JobCall): string | undefined {
+    const { serving, voterTable, repair } = this.#gossip;
+    if (serving.refusal !== undefined) return 'the node is leaving the cluster';
+    if (voterTable.isMinority) return 'no majority of the voters is answering';
+    return READS_INDEX.has(kind) && !repair.hasCaughtUp ? 'the node is still catching up' : undefined;
+  }
+
+  /**
+   * Catches up if another node may have coordinated since the last call: the list has changed, this node has moved up,
+   * or it has been suspected. A task that it has missed would otherwise be overtaken by later ones.
+   */
+  #takeOver(): Promise<void> {
+    const place = this.candidates.findIndex(({ member }) => member === undefined);
+    const situation = `${this.#gossip.voterTable.list?.number} ${place} ${this.#self.incarnation}`;
+    // Calls reach a later voter only while their node avoids the first.
+    const isReturning = place !== 0 && this.#clock.monotonicMs() - this.#readMs > RECHECK_MS;
+    this.#readMs = this.#clock.monotonicMs();
+    if (isReturning || this.#takeover?.situation !== situation)
+      this.#takeover = { situation, finished: this.#catchUp() };
+    return this.#takeover.finished;
+  }
+
+  /** Every confirmed task is on a majority of the voters, so a silent one doesn't hold this up. */
+  async #catchUp(): Promise<void> {
+    const votes = this.#gossip.conditional.finishVotes(isReservedKey);
+    let needed = majorityOf(this.#gossip.voterTable.list?.voters.length ?? 1);
+    const copied = new Promise<unknown>((resolve) => {
+      void this.#compare('copy-all', () => --needed === 0 && resolve(true)).then(resolve);
+    });
+    await within(this.#clock, Promise.all([votes, copied]), TAKEOVER_MS);
+  }
+
+  /** Whether this node has every task. A full node often does: it may be alone, or the others may be just as full. */
+  async #hasAllTasks(): Promise<boolean> {
+    if (!this.#index.isPartial) return true;
+    if (this.#clock.monotonicMs() < this.#nextCheckMs) return false;
+    this.#check ??= this.#compare('stop-if-lacking').finally(() => {
+      this.#check = undefined;
+    });
+    return this.#check;
+  }
+
+  /** Copies from the other running voters. Returns whether this node is now known to have all their tasks. */
+  async #compare(mode: 'copy-all' | 'stop-if-lacking', onCopied?: () => void): Promise<boolean> {
+    const stop = new AbortController();
+    let lacksTasks = false;
+    const onUnheld = ({ key, bytes }: HeldKey): void => {
+      lacksTasks ||= isReservedKey(key) && bytes > HEAD_BYTES;
+      if (lacksTasks && mode === 'stop-if-lacking') stop.abort();
+    };
+    const copies = this.candidates.map(async ({ member, instance }) => {
+      const isCopied = !member || (await this.#gossip.repair.takeFrom(member, instance, stop.signal, onUnheld));
+      this.#index.lacksTasks ||= lacksTasks;
+      if (isCopied) onCopied?.();
+      return isCopied;
+    });
+    const isFinished = (await within(this.#clock, Promise.all(copies), TAKEOVER_MS))?.every(Boolean) ?? false;
+    stop.abort();
+    if (isFinished || lacksTasks) this.#index.lacksTasks = lacksTasks;
+    const hasAll = isFinished && !lacksTasks;
+    this.#nextCheckMs = hasAll ? 0 : this.#clock.monotonicMs() + RECHECK_MS;
+    return hasAll;
+  }
+}

@@ -1,0 +1,161 @@
+import type { Gossip } from '../../gossip/gossip.js';
+import { type Member, supports } from '../../gossip/peers/member.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { Ports } from '../../gossip/ports/ports.js';
+import { backoffMs, within } from '../../gossip/ports/timers.js';
+import type { Uplink } from '../../gossip/ports/uplink.js';
+import { type CallOf, featureFor, type JobCall, type JobOutcome, UNKNOWN } from '../calls.js';
+import { nameOfTask } from '../queues/task.js';
+import { decodeOutcomes } from './call-batch.js';
+import type { Coordinator } from './coordinator.js';
+import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js';
+
+const PAUSE = { baseMs: 2, capMs: 200 } as const;
+
+/** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */
+const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
+  'unmet',
+  'declined',
+  'undecided',
+  'full',
+  'overloaded',
+  'outdated',
+]);
+
+/** After these outcomes, nothing has changed and another coordinator may do better. */
+const ASK_NEXT: ReadonlySet<JobOutcome['kind']> = new Set(['declined', 'unsure', 'full']);
+
+const WITHOUT_REPLY = {
+  detached: { kind: 'declined', why: 'this node is not attached to a parent' },
+  overloaded: { kind: 'declined', why: "too many calls are waiting for this node's parent" },
+  unsupported: {
+    kind: 'undecided',
+    why: "this node's parent refused the call; upgrade it to 0.3.0 or later, and check that it is in the same enclave",
+  },
+  outdated: { kind: 'outdated', why: "this call needs release 0.4.0 on this node's parent" },
+  unknown: UNKNOWN,
+} as const;
+
+type ForwardingPorts = Pick<Ports, 'clock' | 'rng'>;
+
+/** One call on its way through the coordinators. */
+interface Journey {
+  readonly call: JobCall;
+  readonly onSilence: (() => void) | undefined;
+  /** What a coordinator that has fallen silent may still answer. */
+  late: Promise<JobOutcome> | undefined;
+}
+
+/**
+ * Brings a call to the coordinator, or to the parent if this node is attached. If that node declines, the next one is
+ * asked. A call on a queue is also repeated after silence or an unknown outcome, but an increment never is.
+ */
+export class Forwarding {
+  readonly #ports: ForwardingPorts;
+  readonly #gossip: Gossip;
+  readonly #coordinator: Coordinator;
+  readonly #parts: LinkParts;
+  readonly #links = new WeakMap<Member, CoordinatorLink>();
+
+  constructor(ports: ForwardingPorts, self: Self, gossip: Gossip, coordinator: Coordinator, timeoutMs: number) {
+    this.#ports = ports;
+    this.#gossip = gossip;
+    this.#coordinator = coordinator;
+    const probe = { kind: 'renew', queue: '_', id: self.instance, leaseId: '_'.repeat(16), leaseSeconds: 1 } as const;
+    this.#parts = { clock: ports.clock, client: gossip.replicaClient, timeoutMs, probe, serials: 0 };
+  }
+
+  /**
+   * Never rejects.
+   *
+   * @param onSilence called if an increment has to wait for a coordinator that has fallen silent
+   */
+  async send(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
+    const { clock, rng } = this.#ports;
+    const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
+    const journey: Journey = { call, onSilence, late: undefined };
+    let mayHaveRun = false;
+    for (let attempt = 0; ; attempt++) {
+      const { uplink } = this.#gossip;
+      const outcome = await (uplink ? this.#askParent(uplink, call) : this.#askVoters(journey));
+      const mayRetry = outcome.kind === 'declined' || (outcome.kind === 'unknown' && call.kind !== 'increment');
+      if (!mayRetry || clock.monotonicMs() >= deadlineMs)
+        return mayHaveRun && UNCHANGED.has(outcome.kind) ? this.#lateOutcome(journey) : outcome;
+      mayHaveRun ||= outcome.kind === 'unknown' && call.kind !== 'get';
+      await clock.sleep(backoffMs(rng, attempt, PAUSE));
+    }
+  }
+
+  /** A coordinator that was only slow may have done what the next one found nothing to do for. */
+  async #lateOutcome({ late }: Journey): Promise<JobOutcome> {
+    const outcome = late && (await within(this.#ports.clock, late, REPLY_MS));
+    return outcome?.kind === 'ok' ? outcome : UNKNOWN;
+  }
+
+  async #askParent(uplink: Uplink, call: JobCall): Promise<JobOutcome> {
+    const reply = await uplink.job({ op: 'job', call }, featureFor(call));
+    if (typeof reply === 'string') return WITHOUT_REPLY[reply];
+    const [outcome] = decodeOutcomes(reply);
+    return typeof outcome === 'object' ? this.#kept(outcome) : UNKNOWN;
+  }
+
+  /** If no voter can coordinate, as during an upgrade, this node does. */
+  async #askVoters(journey: Journey): Promise<JobOutcome> {
+    const { call } = journey;
+    const { candidates } = this.#coordinator;
+    const own =
+      call.kind === 'increment' &&
+      !this.#coordinator.counters.isShared(call, candidates.length) &&
+      candidates.find(({ member }) => !member);
+    for (const { member, instance } of own ? [own, ...candidates] : candidates) {
+      const asked = member ? this.#ask(member, instance, journey) : this.#coordinator.run(call);
+      const outcome = asked && (await asked);
+      if (outcome && !ASK_NEXT.has(outcome.kind)) return outcome;
+    }
+    return asLast(await this.#coordinator.run(call));
+  }
+
+  /** Returns `undefined` if the member is avoided or too old for the call. */
+  #ask(member: Member, instance: string, journey: Journey): Promise<JobOutcome> | undefined {
+    const { call, onSilence } = journey;
+    const link = this.#linkTo(member, instance);
+    if (!supports(member, call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs')) || !link.check())
+      return undefined;
+    if (call.kind === 'increment') return link.ask(call, onSilence).then(this.#kept);
+    // Release 0.3 doesn't say enough about a late task to give it back.
+    if (call.kind === 'take' && !supports(member, 'jobBatches')) return link.ask(call).then(this.#kept);
+    return new Promise((resolve) => {
+      const asked: Promise<JobOutcome> = link.ask(call, () => {
+        journey.late = asked;
+        if (call.kind === 'take') void asked.then((outcome) => this.#giveBack(call, outcome));
+        resolve(UNKNOWN);
+      });
+      void asked.then((outcome) => resolve(this.#kept(outcome)));
+    });
+  }
+
+  /** Returns a task that arrived too late for its take. The fence protects a lease that a repeated take has picked up. */
+  #giveBack({ leaseId }: CallOf<'take'>, outcome: JobOutcome): void {
+    const { entry } = outcome;
+    const name = outcome.kind === 'leased' && outcome.isNew && entry && nameOfTask(entry.key);
+    if (name) void this.send({ kind: 'postpone', ...name, leaseId, delayMs: 0, fence: entry.version.ms });
+  }
+
+  #linkTo(member: Member, instance: string): CoordinatorLink {
+    const known = this.#links.get(member);
+    if (known?.instance === instance) return known;
+    const link = new CoordinatorLink(this.#parts, member, instance);
+    this.#links.set(member, link);
+    return link;
+  }
+
+  /** Stores what the call wrote, so that the client's next read on this node sees it. */
+  readonly #kept = (outcome: JobOutcome): JobOutcome => {
+    if (outcome.entry !== undefined) this.#gossip.writer.keep(outcome.entry);
+    return outcome;
+  };
+}
+
+function asLast(outcome: JobOutcome): JobOutcome {
+  return outcome.kind === 'declined' || outcome.kind === 'unsure' ? { kind: 'undecided', why: outcome.why } : outcome;
+}

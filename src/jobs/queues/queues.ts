@@ -1,0 +1,239 @@
+import { type ClockReading, compareReadings } from '../../gossip/basics/version.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import type { Update, UpdateOutcome } from '../../gossip/voting/conditional-writer.js';
+import {
+  type CallOf,
+  type JobOutcome,
+  type ListedTask,
+  MAX_TASK_BYTES,
+  type OutcomeOf,
+  type QueueCall,
+  UNMET,
+} from '../calls.js';
+import { Attempts } from './attempts.js';
+import { addsIn, decodeReceipt, markOf, receiptOf, remembers } from './receipts.js';
+import { decodeTask, keyOfTask, reportedStateOf, stateOf, type Task, type TaskName, withoutLease } from './task.js';
+import type { TaskIndex } from './task-index.js';
+import { entryIn, type Step, type TaskKeys } from './task-keys.js';
+
+/** Maximum number of tasks or queues on a page. The tasks' data and errors may also take at most `MAX_TASK_BYTES`. */
+export const PAGE = 100;
+/** `clear` cancels a page of tasks at a time, and returns a cursor after this long. */
+const CLEAR_MS = 1000;
+
+const OK: JobOutcome = { kind: 'ok', isSetAside: false };
+
+/**
+ * Runs the calls on queues, on the coordinator. Each change is one conditional write on the task's key, which checks
+ * the task's state. So two coordinators can't lease a task twice, and every call may be repeated.
+ */
+export class Queues {
+  readonly #clock: ClusterClock;
+  readonly #keys: TaskKeys;
+  readonly #index: TaskIndex;
+  readonly #attempts: Attempts;
+
+  constructor(clock: ClusterClock, keys: TaskKeys, index: TaskIndex) {
+    this.#clock = clock;
+    this.#keys = keys;
+    this.#index = index;
+    this.#attempts = new Attempts(clock, keys, index);
+  }
+
+  run(call: QueueCall): JobOutcome | Promise<JobOutcome> {
+    switch (call.kind) {
+      case 'add':
+        return this.#add(call);
+      case 'take':
+        return this.#attempts.take(call);
+      case 'renew':
+        return this.#attempts.renew(call);
+      case 'done':
+        return this.#attempts.done(call);
+      case 'retry':
+        return this.#attempts.retry(call);
+      case 'postpone':
+        return this.#attempts.postpone(call, call.delayMs, call.fence);
+      case 'release':
+        return this.#attempts.release(call);
+      case 'restore':
+        return this.#restore(call);
+      case 'get':
+        return this.#get(call);
+      case 'cancel':
+        return this.#cancel(call);
+      case 'clear':
+        return this.#clear(call);
+      case 'stats':
+        return { kind: 'stats', ...this.#index.stats(call.queue) };
+      case 'aside':
+        return this.#aside(call);
+      case 'queues':
+        return this.#queues(call);
+    }
+  }
+
+  async #add(call: CallOf<'add'>): Promise<JobOutcome> {
+    const { id, requestId, ttlSeconds } = call;
+    const order = this.#clock.version('');
+    const plan: Update['plan'] = (present, wasUsed) => {
+      // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
+      if (id === requestId ? wasUsed : remembers(present, requestId)) return 'keep';
+      const [former, nowMs] = [decodeTask(present), this.#clock.nowMs()];
+      if (former !== undefined && stateOf(former, nowMs) !== 'expired') return 'keep';
+      return this.#keys.encode(newTask(call, order, addsIn(present), nowMs), nowMs);
+    };
+    const isLikelyKept = this.#index.queue(call.queue)?.tasks.has(id) ?? false;
+    const outcome = await this.#keys.writer.update(keyOfTask(call), {
+      plan,
+      ttlSeconds,
+      isUnfenced: true,
+      isLikelyKept,
+    });
+    if (outcome.kind === 'kept')
+      return { kind: 'added', isNew: id === requestId || remembers(outcome.present, requestId) };
+    return outcome.kind === 'changed' ? { kind: 'added', isNew: true } : outcome;
+  }
+
+  async #restore(name: TaskName): Promise<JobOutcome> {
+    const step: Step = (task, nowMs) =>
+      stateOf(task, nowMs) === 'aside' ? { ...withoutLease(task), attempts: 0, dueMs: 0 } : 'keep';
+    return outcomeOf(await this.#keys.change(name, step));
+  }
+
+  /** @param call with `isAwaited`, the task leaves a receipt even if it has no result TTL */
+  async #get(call: CallOf<'get'>): Promise<JobOutcome> {
+    const indexed = this.#index.queue(call.queue)?.tasks.get(call.id);
+    if (indexed && call.isAwaited) indexed.isAwaited = true;
+    const outcome = await this.#keys.change(call, recordEnd, 'rare');
+    if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
+    const [entry, nowMs] = [entryIn(outcome), this.#clock.nowMs()];
+    const [task, receipt] = [decodeTask(entry), decodeReceipt(entry)];
+    if (receipt && (receipt.keptMs === undefined ? call.isAwaited : nowMs < receipt.keptMs)) return receipt.outcome;
+    if (entry === undefined || task === undefined) return UNMET;
+    // The task may have ended while the voters answered.
+    if (recordEnd(task, nowMs, entry) !== 'keep') return this.#get(call);
+    const state = reportedStateOf(task, nowMs);
+    const shown = state === 'running' ? task : withoutLease(task);
+    const leaseMs = state === 'running' ? task.dueMs - nowMs : undefined;
+    const leftMs = Math.max(task.expiresAtMs - nowMs, leaseMs ?? 0);
+    const [{ attempts, failure }, message] = [shown, await this.#keys.readMessage(call, shown)];
+    return { kind: 'task', state, attempts, failure, message, mark: markOf(task.requestId), leftMs, leaseMs };
+  }
+
+  async #cancel(call: CallOf<'cancel'>): Promise<JobOutcome> {
+    const { id, requestId } = call;
+    const step: Step = (task, nowMs, present) =>
+      remembers(present, requestId) ? 'keep' : cancelled(id, task, nowMs, requestId);
+    const outcome = await this.#keys.change(call, step);
+    return outcome.kind === 'kept' && remembers(outcome.present, requestId) ? OK : outcomeOf(outcome);
+  }
+
+  /** Cancels the tasks that were added before the first page's call. The cursor is that time. */
+  async #clear({ queue, cursor }: CallOf<'clear'>): Promise<JobOutcome> {
+    const start = cursor === undefined ? this.#clock.version('') : readingIn(cursor);
+    const isOld = ({ order }: Pick<Task, 'order'>): boolean => compareReadings(order, start) < 0;
+    const cancel = ({ id }: { readonly id: string }): Promise<UpdateOutcome> =>
+      this.#keys.change({ queue, id }, (task, nowMs) => (isOld(task) ? cancelled(id, task, nowMs) : 'keep'));
+    const tasks = [...(this.#index.queue(queue)?.tasks.values() ?? [])].filter(
+      (task) => task.state !== 'expired' && isOld(task),
+    );
+    const endMs = this.#clock.monotonicMs() + CLEAR_MS;
+    let count = 0;
+    for (let at = 0; at < tasks.length; at += PAGE) {
+      if (this.#clock.monotonicMs() >= endMs) return { kind: 'cleared', count, cursor: cursorOf(start) };
+      const outcomes = (await Promise.all(tasks.slice(at, at + PAGE).map(cancel))).map(outcomeOf);
+      count += outcomes.filter((outcome) => outcome === OK).length;
+      const failure = outcomes.find((outcome) => outcome !== OK && outcome !== UNMET);
+      if (failure !== undefined) return count > 0 ? { kind: 'cleared', count, cursor: cursorOf(start) } : failure;
+      // A lone node decides without any I/O, so let other calls run.
+      await this.#clock.sleep(0);
+    }
+    return { kind: 'cleared', count };
+  }
+
+  #aside({ queue, cursor = '' }: CallOf<'aside'>): JobOutcome {
+    const tasks: ListedTask[] = [];
+    let bytes = 0;
+    for (const { id, order } of this.#index.queue(queue)?.asideFrom(readingIn(cursor)) ?? []) {
+      const task = this.listed({ queue, id }, 'aside');
+      if (task === undefined) continue;
+      bytes += task.data.byteLength + (task.message?.byteLength ?? 0);
+      if (tasks.length === PAGE || (tasks.length > 0 && bytes > MAX_TASK_BYTES))
+        return { kind: 'aside', tasks, cursor: cursorOf(order) };
+      tasks.push(task);
+    }
+    return { kind: 'aside', tasks, cursor: undefined };
+  }
+
+  /** Describes this node's copy of a task, if it is in that state. */
+  listed(name: TaskName, state: 'running' | 'aside'): ListedTask | undefined {
+    const [stored, nowMs] = [this.#keys.stored(name), this.#clock.nowMs()];
+    if (stored === undefined || stateOf(stored, nowMs) !== state) return undefined;
+    const task = state === 'running' ? stored : withoutLease(stored);
+    const [{ attempts, failure, data }, message] = [task, this.#keys.storedMessage(name, task)];
+    const [ageMs, leftMs] = [Math.max(0, nowMs - task.addedMs), Math.max(0, task.expiresAtMs - nowMs)];
+    return { id: name.id, attempts, failure, message, ageMs, leftMs, data };
+  }
+
+  #queues({ prefix, cursor = '' }: CallOf<'queues'>): JobOutcome {
+    const queues: OutcomeOf<'queues'>['queues'][number][] = [];
+    for (const name of this.#index.namesFrom(cursor > prefix ? cursor : prefix)) {
+      if (!name.startsWith(prefix)) break;
+      if (queues.length === PAGE) return { kind: 'queues', queues, cursor: name };
+      queues.push({ name, ...this.#index.stats(name) });
+    }
+    return { kind: 'queues', queues };
+  }
+}
+
+function newTask(call: CallOf<'add'>, order: ClockReading, earlierAdds: readonly string[], addedMs: number): Task {
+  return {
+    order,
+    attempts: 0,
+    maxAttempts: call.maxAttempts,
+    addedMs,
+    expiresAtMs: addedMs + call.ttlSeconds * 1000,
+    dueMs: addedMs + call.delayMs,
+    requestId: call.requestId,
+    earlierAdds,
+    leaseId: '',
+    failure: undefined,
+    resultSeconds: call.resultSeconds ?? 0,
+    limitSeconds: call.limitSeconds ?? 0,
+    limitMs: 0,
+    data: call.data,
+  };
+}
+
+/**
+ * Writes an end that so far follows only from the time. Otherwise a `take` or `done` that was planned a moment earlier
+ * could still win after a producer has seen that end.
+ */
+const recordEnd: Step = (task, nowMs, { createdMs }) => {
+  const state = reportedStateOf(task, nowMs);
+  if (state !== 'aside' && state !== 'expired') return 'keep';
+  if (task.leaseId === '') return state === 'aside' || task.expiresAtMs < createdMs ? 'keep' : task;
+  return { ...withoutLease(task), expiresAtMs: Math.max(task.expiresAtMs, task.dueMs) };
+};
+
+function cancelled(id: string, task: Task, nowMs: number, requestId = ''): ReturnType<Step> {
+  const state = stateOf(task, nowMs);
+  const mayBeAsked = id !== task.requestId || state === 'running';
+  const ids = [requestId, task.leaseId].filter(Boolean);
+  return state === 'expired' ? 'keep' : receiptOf(task, nowMs, { state: 'cancelled', ids, mayBeAsked });
+}
+
+function outcomeOf(outcome: UpdateOutcome): JobOutcome {
+  if (outcome.kind === 'changed') return OK;
+  return outcome.kind === 'kept' ? UNMET : outcome;
+}
+
+function readingIn(cursor: string): ClockReading {
+  const [ms = 0, logical = 0] = cursor.split('.').map(Number);
+  return { ms, logical };
+}
+
+function cursorOf({ ms, logical }: ClockReading): string {
+  return `${ms}.${logical}`;
+}

@@ -1,0 +1,80 @@
+import type { Entry } from '../../gossip/basics/entry.js';
+import type { NewValue } from '../../gossip/wire/conditional-change.js';
+import type { OutcomeOf } from '../calls.js';
+import { decodeTask, headOf, type Task, ttlOf } from './task.js';
+
+// A task that has ended leaves a receipt instead of a deletion if anybody may need one. The receipt has the outcome and
+// the result. It also lists the last calls that added or cancelled a task with that id, so that a late copy of such a
+// call does nothing. The next task carries the list on.
+
+/** Keeps a receipt without a result smaller than any task, so that a full node can store it. */
+const MAX_ADDS = 16;
+/** A receipt costs a voter four times as much as a deletion, and only has to outlast a client's repeats. */
+const MAX_TTL_S = 300;
+/** Enough to reach those who wait for the task. */
+const BRIEF_TTL_S = 10;
+const FNV = { offsetBasis: 0xcbf29ce484222325n, prime: 0x100000001b3n } as const;
+const TAG = Buffer.from('done1 ');
+/** A later release may append fields. */
+const HEAD = /^done1 ([\w,-]+)(?: (done|cancelled) (\d{1,4}) (\d{1,10}))?(?: |$)/;
+
+/** Returns the 11 characters that stand for a request id: its 64-bit FNV-1a hash. This is part of the protocol. */
+export function markOf(requestId: string): string {
+  let hash: bigint = FNV.offsetBasis;
+  for (const byte of Buffer.from(requestId)) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * FNV.prime);
+  return Buffer.from(hash.toString(16).padStart(16, '0'), 'hex').toString('base64url');
+}
+
+/** Tells a receipt from a task or an error message, cheaply enough for every write. */
+export function isReceipt({ bytes }: Entry): boolean {
+  return TAG.every((byte, at) => bytes[at] === byte);
+}
+
+function addsOf({ requestId, earlierAdds }: Task): readonly string[] {
+  return [markOf(requestId), ...earlierAdds].slice(0, MAX_ADDS);
+}
+
+/** Returns the marks of the calls that a task or a receipt remembers, newest first. */
+export function addsIn(entry: Entry | undefined): readonly string[] {
+  if (entry === undefined) return [];
+  const task = decodeTask(entry);
+  return task ? addsOf(task) : (HEAD.exec(headOf(entry))?.[1]?.split(',', MAX_ADDS) ?? []);
+}
+
+export function remembers(entry: Entry | undefined, id: string): boolean {
+  return entry !== undefined && addsIn(entry).includes(markOf(id));
+}
+
+interface Ending {
+  readonly state: 'done' | 'cancelled';
+  readonly result?: Uint8Array | undefined;
+  /** The ids of the cancellation and of the lease that it ends. */
+  readonly ids?: readonly string[];
+  /** Whether a repeated `add` or a worker may still ask about the task. */
+  readonly mayBeAsked: boolean;
+}
+
+export function receiptOf(task: Task, nowMs: number, { state, result, ids = [], mayBeAsked }: Ending): NewValue {
+  const { attempts, resultSeconds } = task;
+  const ttlSeconds = Math.max(resultSeconds || BRIEF_TTL_S, mayBeAsked ? Math.min(ttlOf(task, nowMs), MAX_TTL_S) : 0);
+  const marks = addsOf(task)
+    .toSpliced(1, 0, ...ids.map(markOf))
+    .slice(0, MAX_ADDS);
+  const head = Buffer.from(`done1 ${marks.join()} ${state} ${attempts} ${resultSeconds}\n`);
+  return { bytes: result && resultSeconds > 0 ? Buffer.concat([head, result]) : head, ttlSeconds, holdSeconds: 0 };
+}
+
+interface Receipt {
+  readonly outcome: OutcomeOf<'task'>;
+  /** The end of the result TTL, if the task had one. */
+  readonly keptMs: number | undefined;
+}
+
+export function decodeReceipt(entry: Entry | undefined): Receipt | undefined {
+  const head = entry ? headOf(entry) : '';
+  const [, marks = '', state, attempts, seconds] = HEAD.exec(head) ?? [];
+  if (entry === undefined || (state !== 'done' && state !== 'cancelled')) return undefined;
+  const [[mark = ''], data] = [marks.split(',', 1), Buffer.from(entry.bytes.subarray(head.length + 1))];
+  const keptMs = seconds === '0' ? undefined : entry.createdMs + Number(seconds) * 1000;
+  return { outcome: { kind: 'task', state, attempts: Number(attempts), mark, data }, keptMs };
+}

@@ -1,0 +1,306 @@
+import { BTree } from '../../gossip/basics/btree.js';
+import type { Entry } from '../../gossip/basics/entry.js';
+import { type ClockReading, compareReadings } from '../../gossip/basics/version.js';
+import type { Clock, Counter, Metrics } from '../../gossip/ports/ports.js';
+import type { Store, StoreObserver } from '../../gossip/ports/store.js';
+import type { QueueStats } from '../calls.js';
+import { decodeTask, nameOfTask, stateOf, type TaskFacts, type TaskState } from './task.js';
+
+/** The heap that a task takes in the index besides its id, and that a queue takes. Both count towards the storage cap. */
+const TASK_BYTES = 512;
+const QUEUE_BYTES = 2048;
+
+export type IndexedStore = Pick<Store, 'countBeside'> & { readonly isFull: boolean };
+
+export interface IndexedTask extends TaskFacts {
+  readonly id: string;
+  /** `reserved` means that this node is voting on a lease for it. */
+  state: TaskState | 'reserved';
+  /** Set while the task is a suspect that this worker process has. */
+  worker: string | undefined;
+  /** Whether a producer has asked this node to wait for the task. */
+  isAwaited: boolean;
+}
+
+interface QueueLength {
+  readonly name: string;
+  readonly tasks: number;
+}
+
+type Place = Pick<IndexedTask, 'order' | 'id'>;
+
+function byOrder(a: Place, b: Place): number {
+  return compareReadings(a.order, b.order) || Number(a.id > b.id) - Number(a.id < b.id);
+}
+
+/** Lease ids that are the same up to `--` belong to one worker process. */
+function workerOf(leaseId: string): string | undefined {
+  const end = leaseId.indexOf('--', 8);
+  return end < 0 ? undefined : leaseId.slice(0, end);
+}
+
+/**
+ * Whether the task may be the one that kills its workers. A worker gets one suspect at a time, so that such a task can't
+ * use up its neighbours' attempts. One death isn't enough while attempts are left: it usually has another cause.
+ */
+function isSuspect({ state, leaseId, failure, attempts, maxAttempts }: IndexedTask): boolean {
+  const isRunning = state === 'running';
+  const wasLost = failure === 'worker_lost' || (leaseId !== '' && !isRunning);
+  return wasLost && attempts - Number(isRunning) >= Math.min(2, maxAttempts - 1);
+}
+
+/** The tasks of one queue, sorted by state. Every step takes logarithmic time. */
+export class QueueIndex {
+  readonly tasks: Map<string, IndexedTask> = new Map();
+  /** The running tasks by lease id. */
+  readonly leases: Map<string, IndexedTask> = new Map();
+  /** The running tasks that a later task with the same lease id has replaced in `leases`. */
+  readonly #displaced = new Set<IndexedTask>();
+  readonly #waiting = new BTree<IndexedTask, undefined>(undefined, byOrder);
+  /** The waiting suspects, which aren't in `#waiting`. */
+  readonly #suspects = new BTree<IndexedTask, undefined>(undefined, byOrder);
+  /** The workers that have a suspect. */
+  readonly #testing = new Set<string | undefined>();
+  /** The idle tasks whose keys outlive them, so that the store doesn't report their expiry. */
+  readonly #lasting = new BTree<IndexedTask, undefined>(
+    undefined,
+    (a, b) => a.expiresAtMs - b.expiresAtMs || byOrder(a, b),
+  );
+  readonly #aside = new BTree<Place, undefined>(undefined, byOrder);
+  /** The running and delayed tasks. */
+  readonly #timed = new BTree<IndexedTask, undefined>(undefined, (a, b) => a.dueMs - b.dueMs || byOrder(a, b));
+  readonly #counts = { waiting: 0, running: 0, reserved: 0, delayed: 0, aside: 0, expired: 0 };
+
+  /** The waiting task that is next in line. */
+  get first(): IndexedTask | undefined {
+    const [task, suspect] = [this.#waiting.minKey(), this.#suspects.minKey()];
+    return task && !(suspect && byOrder(suspect, task) < 0) ? task : suspect;
+  }
+
+  get isEmpty(): boolean {
+    return this.#counts.expired === this.tasks.size;
+  }
+
+  /** Returns the next task that the take may get. */
+  firstFor(leaseId: string): IndexedTask | undefined {
+    return this.#testing.size > 0 && this.#testing.has(workerOf(leaseId)) ? this.#waiting.minKey() : this.first;
+  }
+
+  /** Returns the other tasks that run under a lease id. Two coordinators may each have served the same take. */
+  twinsOf(id: string, leaseId: string): readonly IndexedTask[] {
+    return [...this.#displaced, this.leases.get(leaseId)].filter(
+      (task): task is IndexedTask => task?.leaseId === leaseId && task.id !== id,
+    );
+  }
+
+  reserve(leaseId: string): IndexedTask | undefined {
+    const task = this.firstFor(leaseId);
+    if (task !== undefined) this.#move(task, 'reserved', leaseId);
+    return task;
+  }
+
+  /** When the next lease or delay ends. */
+  get nextDueMs(): number | undefined {
+    return this.#timed.minKey()?.dueMs;
+  }
+
+  get waiting(): number {
+    return this.#counts.waiting;
+  }
+
+  stats(nowMs: number): QueueStats {
+    const { waiting, running, reserved, delayed, aside } = this.#counts;
+    const oldestMs = Math.max(0, nowMs - (this.first?.addedMs ?? nowMs));
+    return { waiting, running: running + reserved, delayed, aside, oldestMs };
+  }
+
+  /** Iterates over the set-aside tasks, starting at `order`. */
+  asideFrom(order: ClockReading): Iterable<Place> {
+    return this.#aside.keys({ order, id: '' });
+  }
+
+  /** Moves the tasks whose lease, delay or TTL has ended. */
+  advance(nowMs: number): void {
+    for (let task = this.#timed.minKey(); task && task.dueMs <= nowMs; task = this.#timed.minKey())
+      this.#move(task, stateOf(task, nowMs));
+    for (let task = this.first; task && task.expiresAtMs <= nowMs; task = this.first) this.#move(task, 'expired');
+    for (let task = this.#lasting.minKey(); task && task.expiresAtMs <= nowMs; task = this.#lasting.minKey())
+      this.#move(task, 'expired');
+  }
+
+  #move(task: IndexedTask, state: IndexedTask['state'], leaseId?: string): void {
+    this.#unlink(task);
+    task.state = state;
+    this.#link(task, leaseId);
+  }
+
+  /** Adds or replaces a task. */
+  set(task: IndexedTask): void {
+    const former = this.tasks.get(task.id);
+    if (former !== undefined) this.#unlink(former);
+    this.tasks.set(task.id, task);
+    this.#link(task);
+  }
+
+  delete(id: string): boolean {
+    const task = this.tasks.get(id);
+    if (task !== undefined) this.#unlink(task);
+    return this.tasks.delete(id);
+  }
+
+  #link(task: IndexedTask, leaseId = task.leaseId): void {
+    const isTaken = task.state === 'running' || task.state === 'reserved';
+    task.worker = isTaken && isSuspect(task) ? workerOf(leaseId) : undefined;
+    if (task.worker !== undefined) this.#testing.add(task.worker);
+    if (task.resultSeconds > 0 && !isTaken && task.state !== 'expired') this.#lasting.set(task, undefined);
+    this.#counts[task.state]++;
+    this.#treeOf(task)?.set(task, undefined);
+    if (task.state !== 'running') return;
+    const twin = this.leases.get(task.leaseId);
+    if (twin !== undefined) this.#displaced.add(twin);
+    this.leases.set(task.leaseId, task);
+  }
+
+  #unlink(task: IndexedTask): void {
+    if (task.worker !== undefined) this.#testing.delete(task.worker);
+    if (task.resultSeconds > 0) this.#lasting.delete(task);
+    this.#counts[task.state]--;
+    this.#treeOf(task)?.delete(task);
+    this.#displaced.delete(task);
+    if (this.leases.get(task.leaseId) === task) this.leases.delete(task.leaseId);
+  }
+
+  #treeOf(task: IndexedTask): Pick<BTree<IndexedTask, undefined>, 'set' | 'delete'> | undefined {
+    const { state } = task;
+    if (state === 'running' || state === 'delayed') return this.#timed;
+    if (state === 'aside') return this.#aside;
+    if (state !== 'waiting') return undefined;
+    return isSuspect(task) ? this.#suspects : this.#waiting;
+  }
+}
+
+/**
+ * Follows the tasks in this node's store. Every node has an index, so that it can wake its own workers and take over as
+ * coordinator. The index only says which task to try: the voters decide whether it is free.
+ */
+export class TaskIndex implements StoreObserver {
+  /** Called when a task of the queue has changed. The store's write may still be in progress. */
+  onChange: ((queue: string) => void) | undefined;
+  /** Whether another voter had a task that this node couldn't store, when they last compared. */
+  lacksTasks = false;
+  readonly #clock: Clock;
+  readonly #store: IndexedStore;
+  /** The queues that have tasks. Bounded by the storage cap. */
+  readonly #queues = new Map<string, QueueIndex>();
+  readonly #names = new BTree<string, undefined>();
+  readonly #expired: Counter;
+  /** When the last task expires that this node's maximum TTL has cut short. */
+  #cutUntilMs = 0;
+  #bytes = 0;
+
+  constructor(ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: IndexedStore }) {
+    this.#clock = ports.clock;
+    this.#store = ports.store;
+    const help = 'Tasks of queues that expired before they were done. Every node counts its own copy.';
+    this.#expired = ports.metrics.counter('repram_queue_tasks_expired_total', help);
+  }
+
+  /** Whether other nodes may have tasks that this node lacks. */
+  get isPartial(): boolean {
+    return this.lacksTasks || this.#store.isFull || this.#clock.nowMs() < this.#cutUntilMs;
+  }
+
+  /** The queue that has had tasks the longest comes first, so it keeps its place in the metrics and on the page. */
+  get names(): Iterable<string> {
+    return [...this.#queues.keys()].filter((name) => !this.queue(name)?.isEmpty);
+  }
+
+  /** Iterates in order over the queues that have a task that hasn't expired. */
+  *namesFrom(first: string): Iterable<string> {
+    for (const name of this.#names.keys(first)) if (!this.queue(name)?.isEmpty) yield name;
+  }
+
+  /** What the index itself counts towards the storage cap. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  countTasks(): { readonly total: number; readonly longest: QueueLength | undefined } {
+    let total = 0;
+    let longest: QueueLength | undefined;
+    for (const [name, { tasks }] of this.#queues) {
+      total += tasks.size;
+      if (tasks.size > (longest?.tasks ?? 0)) longest = { name, tasks: tasks.size };
+    }
+    return { total, longest };
+  }
+
+  /** Returns a queue as it is now, or `undefined` if it has no tasks. */
+  queue(name: string): QueueIndex | undefined {
+    const queue = this.#queues.get(name);
+    queue?.advance(this.#clock.nowMs());
+    return queue;
+  }
+
+  stats(name: string): QueueStats {
+    return (this.queue(name) ?? new QueueIndex()).stats(this.#clock.nowMs());
+  }
+
+  stored(entry: Entry): void {
+    const [name, task] = [nameOfTask(entry.key), decodeTask(entry)];
+    if (name === undefined || task === undefined) return this.removed(entry.key, 'deleted');
+    if (task.expiresAtMs >= entry.expiresAtMs + 1000) this.#cutUntilMs = Math.max(this.#cutUntilMs, task.expiresAtMs);
+    this.set(name.queue, name.id, task);
+  }
+
+  set(name: string, id: string, task: TaskFacts): void {
+    const queue = this.#queues.get(name) ?? new QueueIndex();
+    const former = queue.tasks.get(id);
+    if (former === undefined) this.#countBytes(bytesOf(queue, name, id));
+    if (queue.tasks.size === 0) {
+      this.#queues.set(name, queue);
+      this.#names.set(name, undefined);
+    }
+    const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId, failure, resultSeconds } = task;
+    const [state, isAwaited] = [stateOf(task, this.#clock.nowMs()), former?.isAwaited ?? false];
+    queue.set({
+      id,
+      state,
+      order,
+      attempts,
+      maxAttempts,
+      addedMs,
+      expiresAtMs,
+      dueMs,
+      leaseId,
+      failure,
+      resultSeconds,
+      worker: undefined,
+      isAwaited,
+    });
+    this.onChange?.(name);
+  }
+
+  removed(key: string, why: 'expired' | 'deleted'): void {
+    const name = nameOfTask(key);
+    const queue = name && this.#queues.get(name.queue);
+    if (name === undefined || !queue?.delete(name.id)) return;
+    if (why === 'expired') this.#expired.inc();
+    if (queue.tasks.size === 0) {
+      this.#queues.delete(name.queue);
+      this.#names.delete(name.queue);
+    }
+    this.onChange?.(name.queue);
+    this.#countBytes(-bytesOf(queue, name.queue, name.id));
+  }
+
+  #countBytes(bytes: number): void {
+    this.#bytes += bytes;
+    this.#store.countBeside(bytes);
+  }
+}
+
+/** Returns what one more task counts in the queue. Its id is a slice that keeps the whole key in memory. */
+function bytesOf({ tasks }: QueueIndex, name: string, id: string): number {
+  return TASK_BYTES + 2 * (name.length + id.length) + (tasks.size === 0 ? QUEUE_BYTES : 0);
+}

@@ -1,0 +1,160 @@
+import type { Entry } from '../../gossip/basics/entry.js';
+import { RESERVED_PREFIX } from '../../gossip/basics/reserved-keys.js';
+import type { ClockReading } from '../../gossip/basics/version.js';
+import type { NewValue } from '../../gossip/wire/conditional-change.js';
+import { FAILURES, type Failure, isQueueName, isTaskId } from '../calls.js';
+
+/** Everything that the cluster knows about a task. It is the value of one key. Times are local. */
+export interface Task {
+  /** The task's place in its queue: the cluster time at which it was added. */
+  readonly order: ClockReading;
+  /** How often the task has been taken. */
+  readonly attempts: number;
+  readonly maxAttempts: number;
+  readonly addedMs: number;
+  /** Nobody can take the task after this time. A worker that has it may still finish. */
+  readonly expiresAtMs: number;
+  /** The end of the lease or delay, or 0 if there is none. */
+  readonly dueMs: number;
+  /** Identifies the call that added the task. */
+  readonly requestId: string;
+  /** The marks of the calls that added earlier tasks with this id. See `receipts.ts`. */
+  readonly earlierAdds: readonly string[];
+  /** Identifies the last lease. Empty if the task hasn't been taken, or was given back. */
+  readonly leaseId: string;
+  /** Why the last recorded attempt failed. `withoutLease` records a lease that has run out. */
+  readonly failure: Failure | undefined;
+  /** How long the outcome is kept, or 0. */
+  readonly resultSeconds: number;
+  /** The time limit of each attempt, or 0. */
+  readonly limitSeconds: number;
+  /** When the last attempt reaches that limit. */
+  readonly limitMs: number;
+  readonly data: Uint8Array;
+}
+
+export type TaskFacts = Omit<Task, 'data' | 'requestId' | 'earlierAdds' | 'limitSeconds' | 'limitMs'>;
+
+export type TaskState = 'waiting' | 'running' | 'delayed' | 'aside' | 'expired';
+
+/** The state follows from the time, so the end of a lease or a delay needs no write. */
+export function stateOf(task: TaskFacts, nowMs: number): TaskState {
+  if (nowMs < task.dueMs && task.leaseId !== '') return 'running';
+  if (nowMs >= task.expiresAtMs) return 'expired';
+  if (isExhausted(task)) return 'aside';
+  return nowMs < task.dueMs ? 'delayed' : 'waiting';
+}
+
+/** Whether the task has no attempts left, or no time for another. */
+function isExhausted({ attempts, maxAttempts, dueMs, expiresAtMs }: TaskFacts): boolean {
+  return attempts >= maxAttempts || dueMs >= expiresAtMs;
+}
+
+/** Like `stateOf`, but a task that was set aside doesn't get a second outcome when it expires. */
+export function reportedStateOf(task: TaskFacts, nowMs: number): TaskState {
+  const state = stateOf(task, nowMs);
+  if (state !== 'expired' || task.resultSeconds === 0) return state;
+  return task.attempts >= task.maxAttempts || (task.leaseId === '' && isExhausted(task)) ? 'aside' : state;
+}
+
+export function isOverLimit({ limitSeconds, limitMs }: Task, nowMs: number): boolean {
+  return limitSeconds > 0 && nowMs >= limitMs;
+}
+
+/** For a task that isn't running: records the end of its last lease, if its worker never reported. */
+export function withoutLease(task: Task): Task {
+  return task.leaseId === '' ? task : { ...task, leaseId: '', dueMs: 0, failure: 'worker_lost' };
+}
+
+export interface TaskName {
+  readonly queue: string;
+  readonly id: string;
+}
+
+export function keyOfTask({ queue, id }: TaskName): string {
+  return `${RESERVED_PREFIX}${queue}/${id}`;
+}
+
+/** Splits a reserved key. Returns `undefined` if it isn't a task's key. */
+export function nameOfTask(key: string): TaskName | undefined {
+  const slash = key.indexOf('/', RESERVED_PREFIX.length);
+  const [queue, id] = [key.slice(RESERVED_PREFIX.length, slash), key.slice(slash + 1)];
+  return slash >= 0 && isQueueName(queue) && isTaskId(id) ? { queue, id } : undefined;
+}
+
+/** A later release may append fields. */
+const HEAD = new RegExp(
+  `^task1${' (\\d{1,16})'.repeat(7)} ([\\w-]{1,64}) ([\\w-]{0,64})${'(?: ([^ ]*))?'.repeat(5)}(?: |$)`,
+);
+/** The line is padded to its greatest length, so that a take needs no room on a full node. */
+export const HEAD_BYTES = 216;
+/** Extra padding for a task that has a result TTL or a time limit. */
+const OPTIONS_BYTES = 32;
+const MAX_HEAD_BYTES = 512;
+const LINE_FEED = 10;
+
+/**
+ * Encodes a task as one line of fields, followed by its data. Times count from the write. A voter dates a write no
+ * earlier than it happened, so a lease never ends early, whatever the clocks show.
+ *
+ * @param maxSeconds the key outlives the task by its result TTL, but only within this maximum TTL
+ */
+export function encodeTask(task: Task, nowMs: number, maxSeconds: number): NewValue {
+  const { order, attempts, maxAttempts, requestId, leaseId, failure, resultSeconds, limitSeconds, data } = task;
+  const ageMs = Math.max(0, nowMs - task.addedMs);
+  const leftMs = Math.max(0, task.expiresAtMs - nowMs);
+  const waitMs = Math.max(0, task.dueMs - nowMs);
+  const fields = [order.ms, order.logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId, leaseId];
+  const leaseMs = leaseId === '' ? 0 : waitMs;
+  const ttlSeconds = Math.max(ttlOf(task, nowMs), Math.min(ttlOf(task, nowMs - resultSeconds * 1000), maxSeconds));
+  const holdSeconds = Math.ceil(Math.max(0, leaseMs - 1) / 1000);
+  const earlier = task.earlierAdds.join();
+  const options =
+    resultSeconds + limitSeconds > 0 ? `${resultSeconds} ${limitSeconds} ${Math.max(0, task.limitMs - nowMs)}` : '';
+  const line = `task1 ${fields.join(' ')} ${earlier} ${failure ? FAILURES.indexOf(failure) : ''} ${options}`;
+  const head = line.padEnd(HEAD_BYTES + earlier.length + (options ? OPTIONS_BYTES : 0));
+  const bytes = Buffer.allocUnsafe(head.length + 1 + data.byteLength);
+  bytes.set(data, bytes.write(`${head}\n`, 'latin1'));
+  return { bytes, ttlSeconds, holdSeconds };
+}
+
+/** Returns the seconds until both the task's TTL and its lease have ended. */
+export function ttlOf({ expiresAtMs, leaseId, dueMs }: Task, nowMs: number): number {
+  const leftMs = Math.max(expiresAtMs, leaseId === '' ? 0 : dueMs) - nowMs;
+  // Subtract the millisecond that the decider adds to every TTL. Otherwise an hour could grow to 3,601 seconds.
+  return Math.max(1, Math.ceil((leftMs - 1) / 1000));
+}
+
+/** Returns a value's first line, or an empty string if that is too long. */
+export function headOf({ bytes }: Entry): string {
+  const start = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.byteLength, MAX_HEAD_BYTES));
+  return start.toString('latin1', 0, Math.max(0, start.indexOf(LINE_FEED)));
+}
+
+/** Returns `undefined` for no value, a receipt, or anything that a client of an earlier release has written. */
+export function decodeTask(entry: Entry | undefined): Task | undefined {
+  if (entry === undefined) return undefined;
+  const { bytes, createdMs } = entry;
+  const head = headOf(entry);
+  const fields = HEAD.exec(head);
+  if (fields === null) return undefined;
+  const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = '', earlier] = fields;
+  const [failure, resultSeconds, limitSeconds, limitMs] = fields.slice(11);
+  return {
+    order: { ms: Number(ms), logical: Number(logical) },
+    attempts: Number(attempts),
+    maxAttempts: Number(maxAttempts),
+    addedMs: createdMs - Number(ageMs),
+    // A write is dated a millisecond ahead, which must not revive an expired task.
+    expiresAtMs: createdMs + (Number(leftMs) || -1),
+    dueMs: waitMs === '0' ? 0 : createdMs + Number(waitMs),
+    requestId,
+    earlierAdds: earlier ? earlier.split(',') : [],
+    leaseId,
+    failure: failure ? FAILURES[Number(failure)] : undefined,
+    resultSeconds: Number(resultSeconds) || 0,
+    limitSeconds: Number(limitSeconds) || 0,
+    limitMs: createdMs + (Number(limitMs) || -1),
+    data: bytes.subarray(head.length + 1),
+  };
+}

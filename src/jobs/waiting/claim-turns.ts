@@ -1,0 +1,97 @@
+import type { Entry } from '../../gossip/basics/entry.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import type { Timer } from '../../gossip/ports/ports.js';
+import type { Store, StoreObserver } from '../../gossip/ports/store.js';
+import type { Lines, Supply } from './lines.js';
+import type { Waiting } from './outcomes.js';
+import { CLAIM_LINE, type Places } from './places.js';
+
+/** How long a client has to use its turn. That is all that a waiter costs if it has gone without a word. */
+const TURN_MS = 500;
+
+export interface TurnPorts {
+  readonly clock: ClusterClock;
+  readonly store: Store & { observe(observer: StoreObserver): () => void };
+}
+
+/** Tells the clients that wait for a claim when to try, one at a time. It never writes a claim itself. */
+export class ClaimTurns implements StoreObserver {
+  readonly #ports: TurnPorts;
+  readonly #places: Places;
+  readonly #lines: Lines;
+  /** What ends each wait, by request id and key. Bounded by the number of waits, which the callers limit. */
+  readonly #waits = new Map<string, () => void>();
+  /** What ends the current turn, by key. */
+  readonly #turns = new Map<string, () => void>();
+  #stopObserving: (() => void) | undefined;
+
+  constructor(ports: TurnPorts, places: Places, lines: Lines) {
+    this.#ports = ports;
+    this.#places = places;
+    this.#lines = lines;
+  }
+
+  /** Whether a new claim must join the line. One that holds the key already has only been sent twice. */
+  mustWait(key: string, claim: Uint8Array): boolean {
+    if (!this.#lines.get(lineOf(key))?.hasWaiters) return false;
+    const held = this.#ports.store.get(key);
+    return held === undefined || Buffer.compare(held.bytes, claim) !== 0;
+  }
+
+  /** The result is true if the caller has its turn. The wait replaces an earlier one with the same request id. */
+  begin(key: string, requestId: string, waitedMs: number): Waiting<boolean> {
+    const [{ clock, store }, id] = [this.#ports, `${requestId} ${key}`];
+    this.leave(key, requestId);
+    let [turn, resolve]: [Timer | undefined, (hasTurn: boolean) => void] = [undefined, () => undefined];
+    const end = (): void => {
+      if (this.#waits.get(id) !== end) return;
+      if (turn !== undefined) this.#turns.delete(key);
+      turn?.cancel();
+      spot.leave();
+      resolve(false);
+      this.#waits.delete(id);
+      if (this.#waits.size === 0) this.#stopObserving?.();
+    };
+    const call = (): boolean => {
+      turn = clock.setTimer(TURN_MS, end);
+      this.#turns.set(key, end);
+      resolve(true);
+      return true;
+    };
+    const sinceMs = Math.max(0, Math.round(clock.clusterMs() - waitedMs));
+    const spot = this.#lines.join(lineOf(key), () => this.#supplyOf(key), { sinceMs, call });
+    if (this.#waits.size === 0) this.#stopObserving = store.observe(this);
+    this.#waits.set(id, end);
+    const result = new Promise<boolean>((settle) => {
+      resolve = settle;
+    });
+    return { result, stopWaiting: () => turn === undefined && end() };
+  }
+
+  leave(key: string, requestId: string): void {
+    this.#waits.get(`${requestId} ${key}`)?.();
+  }
+
+  /** Under load, a deletion waits for company before it goes to the other nodes. A waiter there needs it now. */
+  released(deletion: Entry): void {
+    if (this.#lines.get(lineOf(deletion.key))?.hasOtherNodes) this.#places.rush(deletion);
+  }
+
+  stored({ key }: Entry): void {
+    this.removed(key, 'deleted');
+  }
+
+  removed(key: string, why: 'expired' | 'deleted'): void {
+    if (why === 'deleted') this.#turns.get(key)?.();
+    this.#lines.get(lineOf(key))?.changed();
+  }
+
+  #supplyOf(key: string): Supply {
+    const claim = this.#ports.store.get(key);
+    return { count: claim === undefined ? 1 : 0, nextMs: claim?.expiresAtMs };
+  }
+}
+
+function lineOf(key: string): string {
+  return CLAIM_LINE + key;
+}

@@ -1,0 +1,105 @@
+import type { Entry } from '../../gossip/basics/entry.js';
+import { PLACE_PREFIX } from '../../gossip/basics/reserved-keys.js';
+import { isShareable } from '../../gossip/basics/version.js';
+import type { Gossip } from '../../gossip/gossip.js';
+import type { Self } from '../../gossip/peers/self.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import type { Store, StoreObserver } from '../../gossip/ports/store.js';
+import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
+import { textOf } from '../../gossip/wire/fields.js';
+import type { Place } from '../calls.js';
+import { markOf } from '../queues/receipts.js';
+
+/** As long as the longest wait. Only a dead node leaves its place behind. */
+export const PLACE_TTL_S = 300;
+/** A line's name is one of these, followed by the claim's key or the queue's name. */
+export const CLAIM_LINE = 'k';
+export const QUEUE_LINE = 'q';
+const VALUE = /^place1 (\d{1,16}) (.+)$/s;
+
+/**
+ * Tells the enclave since when this node's first waiter has been waiting, and reports the same of other nodes. A place
+ * is a plain write to a reserved key, so it reaches attached nodes and newcomers like any value.
+ */
+export class Places implements StoreObserver {
+  /** Called during a write to the store. */
+  onPlace: ((place: Place) => void) | undefined;
+  readonly #ports: { readonly clock: ClusterClock; readonly store: Store };
+  readonly #self: Self;
+  readonly #gossip: Gossip;
+  readonly #hasChildren: () => boolean;
+  /** The other nodes' places, by key. Bounded by the waits that each node allows. */
+  readonly #known = new Map<string, Place & { readonly origin: string }>();
+  /** How many of those places each member has published. */
+  readonly #origins = new Map<string, number>();
+
+  constructor(
+    ports: { readonly clock: ClusterClock; readonly store: Store },
+    self: Self,
+    gossip: Gossip,
+    hasChildren: () => boolean,
+  ) {
+    this.#ports = ports;
+    this.#self = self;
+    this.#gossip = gossip;
+    this.#hasChildren = hasChildren;
+  }
+
+  /** Publishes a place of this node or of an attached node. */
+  publish({ line, by, sinceMs }: Place): void {
+    const { uplink, members, voterTable } = this.#gossip;
+    if (uplink) return void uplink.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } }, 'lines');
+    // Releases before 0.3.0 would show the key to their clients.
+    if (!voterTable.allSupport('jobs') || !(members.enclavePeers().length > 0 || this.#hasChildren())) return;
+    const { clock, store } = this.#ports;
+    const key = `${PLACE_PREFIX}${by}/${markOf(line)}`;
+    const [text, ttlSeconds] = sinceMs === undefined ? ['', 1] : [`place1 ${sinceMs} ${line}`, PLACE_TTL_S];
+    const [version, createdMs] = [clock.version(this.#self.id, store.lastVersion(key)), clock.nowMs()];
+    // A node must not learn that it is next before it learns that the claim is taken.
+    const claim = line.startsWith(CLAIM_LINE) ? store.get(line.slice(CLAIM_LINE.length)) : undefined;
+    if (claim && !isShareable(claim.version) && claim.bytes.byteLength <= LARGE_VALUE_BYTES)
+      this.#gossip.writer.rush(claim, (id) => this.#origins.has(id), false);
+    const entry = {
+      key,
+      bytes: Buffer.from(text),
+      createdMs,
+      ttlSeconds,
+      expiresAtMs: createdMs + ttlSeconds * 1000,
+      version,
+    };
+    this.#gossip.writer.rush(entry, (id) => this.#origins.has(id), true);
+  }
+
+  /** Brings a claim's deletion at once to the members that have waiters. Voters get it with its commit. */
+  rush(entry: Entry): void {
+    const { uplink, polls, writer, voterTable } = this.#gossip;
+    if (uplink) return;
+    polls.hurryCommits();
+    const isVoter = (id: string): boolean => voterTable.list?.voters.some((voter) => voter.id === id) ?? false;
+    writer.rush(entry, (id) => this.#origins.has(id) && !isVoter(id), false);
+  }
+
+  stored({ key, bytes, version: { origin } }: Entry): void {
+    if (!key.startsWith(PLACE_PREFIX)) return;
+    const [by, [, since, line]] = [
+      key.slice(PLACE_PREFIX.length, key.lastIndexOf('/')),
+      VALUE.exec(textOf(bytes) ?? '') ?? [],
+    ];
+    this.removed(key);
+    if (line === undefined || by === this.#self.instance) return;
+    const place = { line, by, sinceMs: Number(since), origin };
+    this.#origins.set(origin, (this.#origins.get(origin) ?? 0) + 1);
+    this.#known.set(key, place);
+    this.onPlace?.(place);
+  }
+
+  removed(key: string): void {
+    const place = this.#known.get(key);
+    if (place === undefined) return;
+    this.#known.delete(key);
+    const left = (this.#origins.get(place.origin) ?? 0) - 1;
+    if (left > 0) this.#origins.set(place.origin, left);
+    else this.#origins.delete(place.origin);
+    this.onPlace?.({ line: place.line, by: place.by });
+  }
+}

@@ -1,0 +1,140 @@
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import { ceilingMs } from '../../gossip/ports/timers.js';
+import { type CallOf, type JobOutcome, leaseOf } from '../calls.js';
+import type { TaskIndex } from '../queues/task-index.js';
+import type { Lines, Spot, Supply } from './lines.js';
+import type { Waiting } from './outcomes.js';
+import { QUEUE_LINE } from './places.js';
+
+/** The pause after the coordinator had no task although this node's index shows one. Any change ends the pause. */
+const PAUSE = { baseMs: 10, capMs: 1000 } as const;
+
+export interface Taken {
+  readonly outcome: JobOutcome;
+  /** How long the take had waited when it asked for the task. The lease started no earlier. */
+  readonly waitedMs: number;
+}
+
+interface Worker {
+  mayWait: boolean;
+  wake: (() => void) | undefined;
+}
+
+/** A queue that has waiting takes on this node. */
+interface Watched {
+  workers: number;
+  /** Counts the changes of the queue. */
+  changes: number;
+  /** The number of empty answers since the last change. */
+  misses: number;
+  /** No waiting take asks before this local time. */
+  pausedMs: number;
+}
+
+/**
+ * Lets this node's clients wait for tasks. A take asks the coordinator once. If the queue is empty, it joins the queue's
+ * line, and asks again when this node's index shows a task and its turn has come.
+ */
+export class Takes {
+  readonly #clock: ClusterClock;
+  readonly #index: TaskIndex;
+  readonly #lines: Lines;
+  readonly #send: (call: CallOf<'take'>) => Promise<JobOutcome>;
+  /** Both maps are bounded by the number of takes, which the callers limit. */
+  readonly #watched = new Map<string, Watched>();
+  readonly #byLease = new Map<string, Waiting<Taken>>();
+
+  constructor(
+    clock: ClusterClock,
+    index: TaskIndex,
+    lines: Lines,
+    send: (call: CallOf<'take'>) => Promise<JobOutcome>,
+  ) {
+    this.#clock = clock;
+    this.#index = index;
+    this.#lines = lines;
+    this.#send = send;
+    index.onChange = (queue) => this.#changed(queue);
+  }
+
+  /**
+   * Starts a take that waits until it gets a task, fails or is stopped. It replaces the queue's take with that lease id.
+   *
+   * @param mayWait called if the queue is empty
+   */
+  begin(call: CallOf<'take'>, mayWait: () => boolean = () => true): Waiting<Taken> {
+    const lease = leaseOf(call);
+    this.#byLease.get(lease)?.stopWaiting();
+    const [worker, startMs]: [Worker, number] = [{ mayWait: true, wake: undefined }, this.#clock.monotonicMs()];
+    const run = async (): Promise<Taken> => {
+      const outcome = await this.#send(call);
+      const waits = outcome.kind === 'empty' && worker.mayWait && mayWait();
+      const taken = waits ? await this.#wait(call, worker, startMs) : { outcome, waitedMs: 0 };
+      if (this.#byLease.get(lease) === take) this.#byLease.delete(lease);
+      return taken;
+    };
+    const stopWaiting = (): void => {
+      worker.mayWait = false;
+      worker.wake?.();
+    };
+    const take = { result: run(), stopWaiting };
+    this.#byLease.set(lease, take);
+    return take;
+  }
+
+  /** Stops the take with this lease id, and resolves when it has ended. */
+  async end(call: CallOf<'release'>): Promise<void> {
+    const take = this.#byLease.get(leaseOf(call));
+    take?.stopWaiting();
+    await take?.result;
+  }
+
+  async #wait(call: CallOf<'take'>, worker: Worker, startMs: number): Promise<Taken> {
+    const watched = this.#watched.get(call.queue) ?? { workers: 0, changes: 0, misses: 0, pausedMs: 0 };
+    if (watched.workers++ === 0) this.#watched.set(call.queue, watched);
+    const spot = this.#join(call, worker, watched);
+    let taken: Taken = { outcome: { kind: 'empty' }, waitedMs: 0 };
+    while (taken.outcome.kind === 'empty' && worker.mayWait) {
+      spot.waitAgain();
+      await new Promise<void>((wake) => {
+        worker.wake = wake;
+      });
+      if (!worker.mayWait) break;
+      const [{ changes }, waitedMs] = [watched, Math.floor(this.#clock.monotonicMs() - startMs)];
+      taken = { outcome: await this.#send(call), waitedMs };
+      if (taken.outcome.kind !== 'leased' && watched.changes === changes)
+        watched.pausedMs = this.#clock.nowMs() + ceilingMs(watched.misses++, PAUSE);
+    }
+    spot.leave();
+    if (--watched.workers === 0) this.#watched.delete(call.queue);
+    return taken;
+  }
+
+  /** If this node may lack tasks, one worker keeps asking the coordinator. */
+  #join({ queue, leaseId }: CallOf<'take'>, worker: Worker, watched: Watched): Spot {
+    const supply = (): Supply => {
+      if (this.#clock.nowMs() < watched.pausedMs) return { count: 0, nextMs: watched.pausedMs };
+      const tasks = this.#index.queue(queue);
+      return { count: Math.max(tasks?.waiting ?? 0, Number(this.#index.isPartial)), nextMs: tasks?.nextDueMs };
+    };
+    const call = (): boolean => {
+      const hasTask = this.#index.isPartial || this.#index.queue(queue)?.firstFor(leaseId) !== undefined;
+      if (hasTask) worker.wake?.();
+      return hasTask;
+    };
+    return this.#lines.join(lineOf(queue), supply, { sinceMs: this.#clock.clusterMs(), call });
+  }
+
+  #changed(queue: string): void {
+    const watched = this.#watched.get(queue);
+    if (watched === undefined) return;
+    watched.changes++;
+    watched.misses = 0;
+    watched.pausedMs = 0;
+    this.#lines.get(lineOf(queue))?.changed();
+  }
+}
+
+function lineOf(queue: string): string {
+  return QUEUE_LINE + queue;
+}

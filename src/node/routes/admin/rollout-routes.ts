@@ -1,0 +1,67 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { parseHostPort } from '../../../gossip/basics/address.js';
+import { stopWarning } from '../../../operations/assessment.js';
+import { type MergeAnswer, mergeWith } from '../../../operations/merge.js';
+import { type NextAnswer, nextNode } from '../../../operations/rollout.js';
+import type { Core } from '../../core.js';
+import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../../http/replies.js';
+import { quoted } from '../../text.js';
+
+const STOPPING: NextAnswer = { ok: false, detail: 'the node you asked is shutting down' };
+const MERGING: NextAnswer = {
+  ok: false,
+  detail: 'two clusters, or two sides of a partition, have just merged and are still syncing their values',
+};
+
+const MERGE_STATUS: Readonly<Record<Exclude<MergeAnswer['kind'], 'merged' | 'same-cluster'>, number>> = {
+  'cannot-merge': 409,
+  refused: 409,
+  'no-answer': 504,
+};
+
+type RolloutCore = Pick<Core, 'clock' | 'self' | 'gossip' | 'operations'>;
+
+/** Admin routes for rolling restarts, and for starting or merging clusters. */
+export class RolloutRoutes {
+  readonly #core: RolloutCore;
+
+  constructor(core: RolloutCore) {
+    this.#core = core;
+  }
+
+  async next(req: IncomingMessage, res: ServerResponse): Promise<void> {
+    if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    const { self, gossip, operations } = this.#core;
+    const nodes = await operations.nodes();
+    const ofNodes = nextNode(nodes, operations.all(), gossip.replication);
+    const answer = gossip.serving.isDraining ? STOPPING : ofNodes.ok && gossip.repair.isMerging ? MERGING : ofNodes;
+    // A transient's copies don't count towards a quorum, so stopping it can't break one.
+    const warning = nodes[0]?.answer?.role === 'transient' ? undefined : stopWarning(nodes, gossip.replication);
+    replyJson(req, res, 200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });
+  }
+
+  begin(req: IncomingMessage, res: ServerResponse): void {
+    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    const { belonging, voters } = this.#core.gossip;
+    const hasBegun = [belonging.begin(), voters.beginNow()].includes(true);
+    replyJson(req, res, 200, { status: hasBegun ? 'begun' : 'in_a_cluster' });
+  }
+
+  async merge(req: IncomingMessage, res: ServerResponse, query: string): Promise<void> {
+    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    const text = new URLSearchParams(query).getAll('with').join();
+    const address = parseHostPort(text);
+    if (address === undefined) {
+      return replyText(
+        req,
+        res,
+        400,
+        `Invalid "with" parameter ${quoted(text)}: expected the host:port of a node in the other cluster`,
+      );
+    }
+    const answer = await mergeWith(this.#core, address);
+    if ('detail' in answer) return replyText(req, res, MERGE_STATUS[answer.kind], answer.detail);
+    const status = answer.kind === 'merged' ? 'merged' : 'same_cluster';
+    replyJson(req, res, 200, { status, cluster_id: this.#core.self.identity.id, complete: answer.hasOneList });
+  }
+}

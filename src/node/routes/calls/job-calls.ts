@@ -1,0 +1,367 @@
+import { randomUUID } from 'node:crypto';
+import { OPERATIONS } from '../../../client/session-format.js';
+import { MAX_WIRE_TTL_S } from '../../../gossip/basics/limits.js';
+import type { TtlRange } from '../../../gossip/replication/writes/receiver.js';
+import {
+  type CallOf,
+  isCursor,
+  type JobCall,
+  type JobOutcome,
+  MAX_ERROR_BYTES,
+  MAX_TASK_BYTES,
+  type OutcomeOf,
+  REFUSALS,
+} from '../../../jobs/calls.js';
+import { PAGE } from '../../../jobs/queues/queues.js';
+import type { TaskName } from '../../../jobs/queues/task.js';
+import type { Taken } from '../../../jobs/waiting/takes.js';
+import type { Scope } from '../../config/scope.js';
+import type { Permission } from '../../http/client-tokens.js';
+import { percentDecode } from '../../http/request-target.js';
+import {
+  asideJson,
+  FAILURE_TEXTS,
+  failure,
+  type JobAnswer,
+  leaseJson,
+  refusal,
+  returnAnswer,
+  statsJson,
+  statusJson,
+  success,
+  taskJson,
+} from './job-answers.js';
+import { type Arguments, CURSOR_FORM, DEFAULT_ATTEMPTS, type ParameterName, type Signature } from './job-parameters.js';
+import { INCREMENT_PATH, QUEUE_PREFIX, QUEUES_PATH, TURN_PATH } from './paths.js';
+import { readTtl, TTL_RULES, type TtlRule } from './ttls.js';
+
+/** What a call can use. */
+export interface JobContext {
+  /** The body, or `undefined` if it is larger than a task may be. */
+  readonly data: Uint8Array | undefined;
+  readonly scope: Scope;
+  readonly ttlRange: TtlRange;
+  /** What the node grants under the call's `ttl` rule, or 0 if it has none. */
+  readonly ttlSeconds: number;
+  run(call: JobCall): Promise<JobOutcome>;
+  take(call: CallOf<'take'>, waitMs: number): Promise<Taken>;
+  /** Whether this node knows of a waiting task. */
+  hasTasks(queue: string): boolean;
+  /** Returns whether the caller has its turn, or why it can't wait here. */
+  waitForTurn(key: string, requestId: string, waitMs: number, waitedMs: number): Promise<boolean | string>;
+  waitForEnd(name: TaskName, waitMs: number): Promise<JobOutcome>;
+}
+
+export interface JobRoute extends Signature {
+  readonly kind: 'job';
+  readonly method: 'GET' | 'POST';
+  /** With `{queue}` for the queue's name. */
+  readonly path: string;
+  /** The session code, from `OPERATIONS`. */
+  readonly code: number;
+  readonly permission: Permission;
+  /** What the token's scope is checked against: the call's subject, or else its `prefix`. */
+  readonly names: 'key' | 'queue' | 'queue-prefix';
+  readonly takesData?: true;
+  readonly ttl?: TtlRule;
+  run(args: Partial<Arguments>, context: JobContext): Promise<JobAnswer>;
+}
+
+function route<const Needs extends Signature['needs'], Takes extends ParameterName = never>(
+  method: JobRoute['method'],
+  path: string,
+  call: Pick<JobRoute, 'code' | 'takesData' | 'ttl'> & {
+    readonly names: JobRoute['names'] & (Needs extends readonly [] ? 'queue-prefix' : Needs[0]);
+    readonly needs: Needs;
+    readonly takes?: readonly Takes[];
+    run(
+      args: Pick<Arguments, Needs[number]> & Partial<Pick<Arguments, Takes>>,
+      context: JobContext,
+    ): Promise<JobAnswer>;
+  },
+): JobRoute {
+  const permission = method === 'GET' ? 'read' : 'write';
+  const takes = [...(call.takes ?? []), ...(call.ttl ? [call.ttl.name] : [])];
+  return { kind: 'job', method, path, permission, ...call, takes, run: call.run as JobRoute['run'] };
+}
+
+const QUEUE = `${QUEUE_PREFIX}{queue}`;
+
+const NOT_A_NUMBER = 'Nothing was changed: the value is not a whole number in decimal, or is beyond 2^53';
+const BEYOND_RANGE = `Nothing was changed: a counter must stay within ±${Number.MAX_SAFE_INTEGER}`;
+const UNKNOWN_COUNT = 'Outcome unknown: the call may have counted. If you repeat it, it may count twice';
+const NOT_ASIDE = 'Nothing was changed: no task with this id is set aside';
+const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
+const BAD_CURSOR = refusal(400, `Invalid cursor: expected ${CURSOR_FORM}`);
+const LONG_ERROR = Buffer.from(`the error message was longer than ${MAX_TASK_BYTES} bytes`);
+
+/** Cuts an error message, but not within a character. */
+function messageIn(data: Uint8Array): Uint8Array | undefined {
+  let end = Math.min(data.byteLength, MAX_ERROR_BYTES);
+  while (end > 0 && ((data[end] ?? 0) & 0xc0) === 0x80) end--;
+  return end === 0 ? undefined : Buffer.from(data.subarray(0, end));
+}
+
+/** Returns the failure, if any. A task whose result can't be kept is set aside, so that the work doesn't run again. */
+async function finish(call: CallOf<'done'>, { run, data }: JobContext): Promise<JobAnswer | undefined> {
+  const outcome = data && (await run(data.byteLength > 0 ? { ...call, data } : call));
+  if (outcome && outcome.kind !== 'full') return outcome.kind === 'ok' ? undefined : failure(outcome);
+  const why = outcome ? 'storage_full' : 'result_too_large';
+  const ended = await run({ ...call, failure: why });
+  if (ended.kind !== 'ok') return failure(ended);
+  if (ended.state === 'done') return undefined;
+  return refusal(outcome ? 507 : 413, `The task was set aside: ${FAILURE_TEXTS[why]}`);
+}
+
+/** Fills one page from each prefix in turn. */
+async function queuesUnder(
+  prefixes: readonly string[],
+  cursor: string | undefined,
+  run: JobContext['run'],
+): Promise<JobOutcome> {
+  const queues: OutcomeOf<'queues'>['queues'][number][] = [];
+  for (const prefix of prefixes) {
+    const outcome = await run({ kind: 'queues', prefix, cursor });
+    if (outcome.kind !== 'queues') return outcome;
+    queues.push(...outcome.queues);
+    const next = queues[PAGE]?.name ?? outcome.cursor;
+    if (next !== undefined) return { kind: 'queues', queues: queues.slice(0, PAGE), cursor: next };
+  }
+  return { kind: 'queues', queues };
+}
+
+/** The table of calls on counters and queues. HTTP, sessions and the OpenAPI description all use it. */
+export const JOB_CALLS = {
+  increment: route('POST', INCREMENT_PATH, {
+    code: OPERATIONS.INCREMENT,
+    names: 'key',
+    needs: ['key'],
+    takes: ['by', 'limit'],
+    ttl: TTL_RULES.counter,
+    async run({ key, by = 1, limit }, { run, ttlSeconds }) {
+      const outcome = await run({ kind: 'increment', key, steps: [{ by, limit, ttlSeconds }] });
+      if (outcome.kind === 'not-a-number') return refusal(422, NOT_A_NUMBER);
+      if (outcome.kind !== 'counted' || outcome.counts[0] === undefined) return failure(outcome, UNKNOWN_COUNT);
+      const { value, refusal: why } = outcome.counts[0];
+      if (why === REFUSALS.range) return refusal(422, BEYOND_RANGE);
+      const json = {
+        value,
+        counted: why === undefined,
+        expires_in: Math.max(1, Math.ceil(outcome.leftMs / 1000)),
+        ttl: ttlSeconds,
+      };
+      return json.counted ? success(json) : { ...success(json, 409), retryAfter: json.expires_in };
+    },
+  }),
+  turn: route('POST', TURN_PATH, {
+    code: OPERATIONS.TURN,
+    names: 'key',
+    needs: ['key'],
+    takes: ['wait', 'waited', 'request_id'],
+    async run({ key, wait = 0, waited = 0, request_id: requestId = randomUUID() }, { waitForTurn }) {
+      const turn = await waitForTurn(key, requestId, wait, waited);
+      return typeof turn === 'string' ? failure({ kind: 'undecided', why: turn }) : success({ turn });
+    },
+  }),
+  add: route('POST', `${QUEUE}/add`, {
+    code: OPERATIONS.ADD,
+    names: 'queue',
+    needs: ['queue'],
+    takes: ['delay', 'id', 'max_attempts', 'request_id', 'result_ttl', 'time_limit'],
+    ttl: TTL_RULES.task,
+    takesData: true,
+    async run(args, { run, data, ttlSeconds, ttlRange }) {
+      if (data === undefined) return refusal(413, TOO_LARGE);
+      const { queue, delay: delayMs = 0, max_attempts: maxAttempts = DEFAULT_ATTEMPTS } = args;
+      const { request_id: requestId = randomUUID(), id = requestId } = args;
+      const advice = ttlSeconds === ttlRange.maxSeconds ? ", which is the node's --max-ttl" : '';
+      if (delayMs >= ttlSeconds * 1000)
+        return refusal(400, `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds${advice}`);
+      const result = readTtl(TTL_RULES.result, ttlRange, args.result_ttl ?? '', '');
+      if (!result.ok) return refusal(400, result.detail ?? 'Invalid result_ttl');
+      const limit = readTtl(TTL_RULES.attempt, ttlRange, args.time_limit ?? '', '');
+      if (!limit.ok) return refusal(400, limit.detail ?? 'Invalid time_limit');
+      const [resultSeconds, limitSeconds] = [result.value || undefined, limit.value || undefined];
+      const outcome = await run({
+        kind: 'add',
+        queue,
+        id,
+        requestId,
+        data,
+        ttlSeconds,
+        delayMs,
+        maxAttempts,
+        resultSeconds,
+        limitSeconds,
+      });
+      if (outcome.kind !== 'added')
+        return failure(outcome, `Outcome unknown: repeat the call with request_id=${requestId}`);
+      const json = { id, added: outcome.isNew, ttl: ttlSeconds, result_ttl: resultSeconds, time_limit: limitSeconds };
+      return success(json, outcome.isNew ? 201 : 200);
+    },
+  }),
+  take: route('POST', `${QUEUE}/take`, {
+    code: OPERATIONS.TAKE,
+    names: 'queue',
+    needs: ['queue'],
+    takes: ['wait', 'lease_id'],
+    ttl: TTL_RULES.lease,
+    async run({ queue, wait = 0, lease_id: leaseId = randomUUID() }, { take, hasTasks, ttlSeconds }) {
+      const { outcome, waitedMs } = await take({ kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds }, wait);
+      const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
+      if (task === undefined) return failure(outcome, `Outcome unknown: repeat the call with lease_id=${leaseId}`);
+      return success({ task, more: task === null ? undefined : hasTasks(queue) });
+    },
+  }),
+  renew: route('POST', `${QUEUE}/renew`, {
+    code: OPERATIONS.RENEW,
+    names: 'queue',
+    needs: ['queue', 'id', 'lease_id'],
+    ttl: TTL_RULES.lease,
+    async run({ queue, id, lease_id: leaseId }, { run, ttlSeconds }) {
+      const outcome = await run({ kind: 'renew', queue, id, leaseId, leaseSeconds: ttlSeconds });
+      const lease = leaseJson(outcome.entry);
+      return lease === undefined ? failure(outcome) : success(lease);
+    },
+  }),
+  done: route('POST', `${QUEUE}/done`, {
+    code: OPERATIONS.DONE,
+    names: 'queue',
+    needs: ['queue', 'id', 'lease_id'],
+    takesData: true,
+    takes: ['next'],
+    ttl: TTL_RULES.lease,
+    async run({ queue, id, lease_id: leaseId, next }, context) {
+      if (next === leaseId) return refusal(400, 'Invalid next: must be a new lease id');
+      const finishing = finish({ kind: 'done', queue, id, leaseId }, context);
+      if (next === undefined) return (await finishing) ?? success({ done: true });
+      const { outcome } = await context.take(
+        { kind: 'take', queue, leaseId: next, leaseSeconds: context.ttlSeconds },
+        0,
+      );
+      const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, 0);
+      return (await finishing) ?? success({ done: true, task, more: task ? context.hasTasks(queue) : undefined });
+    },
+  }),
+  retry: route('POST', `${QUEUE}/retry`, {
+    code: OPERATIONS.RETRY,
+    names: 'queue',
+    needs: ['queue', 'id', 'lease_id'],
+    takes: ['delay', 'set_aside'],
+    takesData: true,
+    async run({ queue, id, lease_id: leaseId, delay = 0, set_aside: setAside }, { run, data = LONG_ERROR }) {
+      const delayMs = setAside === 'true' ? MAX_WIRE_TTL_S * 1000 : delay;
+      return returnAnswer(await run({ kind: 'retry', queue, id, leaseId, delayMs, data: messageIn(data) }));
+    },
+  }),
+  postpone: route('POST', `${QUEUE}/postpone`, {
+    code: OPERATIONS.POSTPONE,
+    names: 'queue',
+    needs: ['queue', 'id', 'lease_id'],
+    takes: ['delay'],
+    async run({ queue, id, lease_id: leaseId, delay: delayMs = 0 }, { run }) {
+      return returnAnswer(await run({ kind: 'postpone', queue, id, leaseId, delayMs }));
+    },
+  }),
+  release: route('POST', `${QUEUE}/release`, {
+    code: OPERATIONS.RELEASE,
+    names: 'queue',
+    needs: ['queue', 'lease_id'],
+    async run({ queue, lease_id: leaseId }, { run }) {
+      const outcome = await run({ kind: 'release', queue, leaseId });
+      const released = outcome.kind === 'ok';
+      return released || outcome.kind === 'unmet' ? success({ released }) : failure(outcome);
+    },
+  }),
+  restore: route('POST', `${QUEUE}/restore`, {
+    code: OPERATIONS.RESTORE,
+    names: 'queue',
+    needs: ['queue', 'id'],
+    async run({ queue, id }, { run }) {
+      const outcome = await run({ kind: 'restore', queue, id });
+      if (outcome.kind === 'unmet') return refusal(409, NOT_ASIDE);
+      return outcome.kind === 'ok' ? success({ restored: true }) : failure(outcome);
+    },
+  }),
+  task: route('GET', `${QUEUE}/task`, {
+    code: OPERATIONS.TASK,
+    names: 'queue',
+    needs: ['queue', 'id'],
+    takes: ['wait'],
+    async run({ queue, id, wait = 0 }, { run, waitForEnd }) {
+      const outcome = await (wait > 0 ? waitForEnd({ queue, id }, wait) : run({ kind: 'get', queue, id }));
+      if (outcome.kind === 'unmet') return success({ task: null });
+      return outcome.kind === 'task' ? success({ task: statusJson(id, outcome) }) : failure(outcome);
+    },
+  }),
+  cancel: route('POST', `${QUEUE}/cancel`, {
+    code: OPERATIONS.CANCEL,
+    names: 'queue',
+    needs: ['queue', 'id'],
+    takes: ['request_id'],
+    async run({ queue, id, request_id: requestId = randomUUID() }, { run }) {
+      const outcome = await run({ kind: 'cancel', queue, id, requestId });
+      if (outcome.kind === 'ok' || outcome.kind === 'unmet') return success({ cancelled: outcome.kind === 'ok' });
+      return failure(outcome, `Outcome unknown: repeat the call with request_id=${requestId}`);
+    },
+  }),
+  clear: route('POST', `${QUEUE}/clear`, {
+    code: OPERATIONS.CLEAR,
+    names: 'queue',
+    needs: ['queue'],
+    takes: ['cursor'],
+    async run({ queue, cursor }, { run }) {
+      if (cursor !== undefined && !isCursor(cursor)) return BAD_CURSOR;
+      const outcome = await run({ kind: 'clear', queue, cursor });
+      if (outcome.kind !== 'cleared') return failure(outcome);
+      return success({ cleared: outcome.count, next_cursor: outcome.cursor });
+    },
+  }),
+  queues: route('GET', QUEUES_PATH, {
+    code: OPERATIONS.QUEUES,
+    names: 'queue-prefix',
+    needs: [],
+    takes: ['prefix', 'cursor'],
+    async run({ prefix = '', cursor }, { run, scope }) {
+      const outcome = await queuesUnder(scope.within('queue-prefix', prefix), cursor, run);
+      if (outcome.kind !== 'queues') return failure(outcome);
+      return success({ queues: outcome.queues.map((each) => statsJson(each.name, each)), next_cursor: outcome.cursor });
+    },
+  }),
+  stats: route('GET', QUEUE, {
+    code: OPERATIONS.STATS,
+    names: 'queue',
+    needs: ['queue'],
+    async run({ queue }, { run }) {
+      const outcome = await run({ kind: 'stats', queue });
+      return outcome.kind === 'stats' ? success(statsJson(queue, outcome)) : failure(outcome);
+    },
+  }),
+  aside: route('GET', `${QUEUE}/set-aside`, {
+    code: OPERATIONS.ASIDE,
+    names: 'queue',
+    needs: ['queue'],
+    takes: ['cursor'],
+    async run({ queue, cursor }, { run }) {
+      if (cursor !== undefined && !isCursor(cursor)) return BAD_CURSOR;
+      const outcome = await run({ kind: 'aside', queue, cursor });
+      if (outcome.kind !== 'aside') return failure(outcome);
+      return success({ tasks: outcome.tasks.map(asideJson), next_cursor: outcome.cursor });
+    },
+  }),
+};
+
+export const JOB_BY_CODE: ReadonlyMap<number, JobRoute> = new Map(
+  Object.values(JOB_CALLS).map((call) => [call.code, call]),
+);
+
+export const JOB_BY_PATH: ReadonlyMap<string, JobRoute> = new Map(
+  Object.values(JOB_CALLS).map((call) => [call.path, call]),
+);
+
+/** Finds the call for a request's path, and the queue that the path names. */
+export function jobAt(path: string): { readonly call: JobRoute | undefined; readonly subject?: string } {
+  if (!path.startsWith(QUEUE_PREFIX)) return { call: JOB_BY_PATH.get(path) };
+  const [name = '', ...rest] = path.slice(QUEUE_PREFIX.length).split('/');
+  return { call: JOB_BY_PATH.get([`${QUEUE_PREFIX}{queue}`, ...rest].join('/')), subject: percentDecode(name) ?? name };
+}

@@ -1,0 +1,151 @@
+import { OPERATIONS } from '../../../client/session-format.js';
+import type { OnWritten } from '../../../gossip/replication/writes/writer.js';
+import {
+  type ChangeOutcome,
+  type Condition,
+  IF_FIRST_IN_LINE,
+  KEEP_TTL,
+  type NewValue,
+} from '../../../gossip/wire/conditional-change.js';
+import type { Names } from '../../config/scope.js';
+import type { Core } from '../../core.js';
+import type { Permission } from '../../http/client-tokens.js';
+import type { ChangeAnswer } from '../../http/conditions.js';
+
+/** Seconds, or `KEEP_TTL`. */
+export type Ttl = NewValue['ttlSeconds'];
+
+export type CallCore = Pick<Core, 'store' | 'gossip' | 'jobs'>;
+
+const OTHERS_WAIT: ChangeAnswer = { status: 412, text: Buffer.from('Precondition failed: other claims are waiting') };
+
+interface Call {
+  /** The HTTP method on `/v1/data/{key}`. */
+  readonly method: string | undefined;
+  /** The session codes, from `OPERATIONS`. */
+  readonly codes: readonly number[];
+  readonly permission: Permission;
+  /** What the token's scope is checked against. */
+  readonly names: Names;
+  /** The call's own HTTP statuses. Any call can also get 307, 401, 403, 429, 500 and 503. */
+  readonly statuses: readonly number[];
+}
+
+/** Returns a value or its metadata. Every read supports ETags, waiting and quorums. */
+export interface ReadCall extends Call {
+  readonly kind: 'read';
+  readonly names: 'key';
+  readonly method: 'GET' | 'HEAD';
+  readonly sendsValue: boolean;
+}
+
+/** Returns the changes under a prefix. Over HTTP, it has its own route. */
+interface WatchCall extends Call {
+  readonly kind: 'watch';
+  readonly names: 'key-prefix';
+  readonly method: undefined;
+}
+
+/** Changes a value. Every change accepts a condition. */
+export interface ChangeCall extends Call {
+  readonly kind: 'change';
+  readonly names: 'key';
+  readonly permission: 'write';
+  readonly takesValue: boolean;
+  readonly takesTtl: boolean;
+  /**
+   * Makes the change, with arguments that have passed their checks. It either returns the outcome or passes it to
+   * `onWritten`, which saves plain writes a promise. It takes ownership of `value`.
+   */
+  run(
+    core: CallCore,
+    key: string,
+    value: Uint8Array,
+    ttl: Ttl,
+    condition: Condition | undefined,
+    onWritten: OnWritten,
+  ): Promise<ChangeOutcome | ChangeAnswer> | undefined;
+}
+
+export type ValueCall = ReadCall | WatchCall | ChangeCall;
+
+/**
+ * Every call on a value. The fast lane, the router and sessions all take permissions and dispatch from this table.
+ * CONTRIBUTING.md shows how to add a call.
+ */
+export const VALUE_CALLS = {
+  get: {
+    kind: 'read',
+    names: 'key',
+    method: 'GET',
+    codes: [OPERATIONS.GET, OPERATIONS.WAIT],
+    permission: 'read',
+    statuses: [200, 304, 400, 404, 412],
+    sendsValue: true,
+  },
+  head: {
+    kind: 'read',
+    names: 'key',
+    method: 'HEAD',
+    codes: [OPERATIONS.HEAD],
+    permission: 'read',
+    statuses: [200, 304, 400, 404, 412],
+    sendsValue: false,
+  },
+  watch: {
+    kind: 'watch',
+    names: 'key-prefix',
+    method: undefined,
+    codes: [OPERATIONS.WATCH],
+    permission: 'read',
+    statuses: [200, 400],
+  },
+  put: {
+    kind: 'change',
+    names: 'key',
+    method: 'PUT',
+    codes: [
+      OPERATIONS.PUT,
+      OPERATIONS.CHANGE,
+      OPERATIONS.CHANGE_KEEPING_EXPIRY,
+      OPERATIONS.EXACT_PUT,
+      OPERATIONS.EXACT_CHANGE,
+    ],
+    permission: 'write',
+    statuses: [200, 201, 202, 400, 408, 412, 413, 501, 504, 507],
+    takesValue: true,
+    takesTtl: true,
+    run: ({ gossip, jobs }, key, value, ttl, condition, onWritten) => {
+      if (condition === IF_FIRST_IN_LINE && jobs.turns.mustWait(key, value)) return Promise.resolve(OTHERS_WAIT);
+      if (condition !== undefined || ttl === KEEP_TTL)
+        return gossip.conditional.write(key, value, ttl, condition ?? {});
+      gossip.writer.begin(key, value, ttl, onWritten);
+      return undefined;
+    },
+  },
+  delete: {
+    kind: 'change',
+    names: 'key',
+    method: 'DELETE',
+    codes: [OPERATIONS.DELETE],
+    permission: 'write',
+    statuses: [200, 400, 404, 412, 501, 504],
+    takesValue: false,
+    takesTtl: false,
+    run: async ({ gossip, jobs }, key, _value, _ttl, condition) => {
+      const outcome = await gossip.conditional.delete(key, condition);
+      if (outcome.kind === 'deleted') jobs.turns.released(outcome.entry);
+      return outcome;
+    },
+  },
+} as const satisfies Record<string, ValueCall>;
+
+const CALLS: readonly ValueCall[] = Object.values(VALUE_CALLS);
+
+export const CALL_BY_METHOD: ReadonlyMap<string, ReadCall | ChangeCall> = new Map(
+  CALLS.flatMap((call) => (call.method === undefined ? [] : [[call.method, call]])),
+);
+
+export const CALL_BY_CODE: ReadonlyMap<number, ValueCall> = new Map(
+  CALLS.flatMap((call) => call.codes.map((code) => [code, call])),
+);

@@ -1,0 +1,443 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import {
+  CREATED_AT_HEADER,
+  DATA_PREFIX,
+  DEFAULT_TTL_SECONDS,
+  FENCE_HEADER,
+  KEY_HEADER,
+  MAX_WAIT_SECONDS,
+  ORIGINAL_TTL_HEADER,
+  parseDuration,
+  REMAINING_TTL_HEADER,
+  SIZE_HEADER,
+  TTL_HEADER,
+} from '../../../client/http-api.js';
+import type { Entry } from '../../../gossip/basics/entry.js';
+import { MAX_VALUE_BYTES } from '../../../gossip/basics/limits.js';
+import type { Log, Metrics } from '../../../gossip/ports/ports.js';
+import type { TtlRange } from '../../../gossip/replication/writes/receiver.js';
+import { type Condition, IF_FIRST_IN_LINE, KEEP_TTL } from '../../../gossip/wire/conditional-change.js';
+import { isClientKey } from '../../../gossip/wire/fields.js';
+import type { Scope } from '../../config/scope.js';
+import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
+import type { Core } from '../../core.js';
+import type { AnswerWriter, UnreadAnswers } from '../../http/answers.js';
+import type { BodyFault, BodyReader } from '../../http/bodies.js';
+import { type ChangeAnswer, conditionOf, isMatched, refusalOfChange, unmetText } from '../../http/conditions.js';
+import { InFlight, onceClosed, onceHalfClosed } from '../../http/connections.js';
+import type { OnAnswer, PlainHandler } from '../../http/fast-lane.js';
+import { type PlainRequest, TTL_FIELD } from '../../http/plain-requests.js';
+import {
+  BASE_HEADERS,
+  CUT_OFF,
+  corsHeaders,
+  type HttpReply,
+  logFailure,
+  markCutOff,
+  type RawHeaders,
+  redirect,
+  reply,
+  replyMethodNotAllowed,
+  replyRemoved,
+  replyText,
+} from '../../http/replies.js';
+import { clientAddress, type RequestAdmission } from '../../http/request-admission.js';
+import {
+  countMalformed,
+  encodedValuesIn,
+  flagIn,
+  parameterIn,
+  parseTarget,
+  percentDecode,
+  type RequestTarget,
+} from '../../http/request-target.js';
+import { entityTag, hasNews, isoTime, remainingSeconds } from '../../store/entry-facts.js';
+import { accept, type Parsed, quoted, refuse } from '../../text.js';
+import type { CallCounts } from '../calls/call-counts.js';
+import type { ClientAccess } from '../calls/client-access.js';
+import { readTtl } from '../calls/ttls.js';
+import { CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
+import { NO_VALUE, ValueChanges } from '../calls/value-changes.js';
+import {
+  busy,
+  departureOf,
+  failedRead,
+  INVALID_KEY,
+  keptExpiry,
+  ttlRuleOf,
+  type Unavailable,
+} from '../calls/value-checks.js';
+import { Waits } from './waits.js';
+
+const ALLOW: string = [...CALL_BY_METHOD.keys(), 'OPTIONS'].join(', ');
+export const WAIT_FORM: string = `whole seconds from 0 to ${MAX_WAIT_SECONDS}, such as 30, 30s or 5m`;
+/** Read consistency levels. The first is the default. */
+export const CONSISTENCIES = ['one', 'quorum'] as const;
+const EMPTY = new Uint8Array(0);
+
+const TEXT: RawHeaders = ['Content-Type', 'text/plain'];
+const CLOSE: RawHeaders = ['Connection', 'close'];
+const VALUE_TYPE = 'application/octet-stream';
+
+/** Tells clients that a 400 or 404 is about the key in `?key=`. Earlier releases send those for the empty path. */
+const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
+
+const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
+
+type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs' | 'serving' | 'tree' | 'ttl'>;
+
+/**
+ * Serves `VALUE_CALLS` at `/v1/data/{key}`. This is the hot path, so it uses node:http directly. The fast lane shares
+ * `answerTo` and `replyTo` through `PlainRoutes`.
+ */
+export class DataRoutes {
+  /** Client writes in progress, counted from the start of the request until the response. */
+  readonly writes: InFlight = new InFlight();
+  readonly changes: ValueChanges;
+  readonly waits: Waits;
+  readonly #malformed;
+  readonly #core: DataCore;
+  readonly #bodies: BodyReader;
+  readonly #writer: AnswerWriter;
+  readonly #trustProxy: boolean;
+
+  constructor(
+    metrics: Metrics,
+    core: DataCore,
+    options: { readonly trustProxy: boolean },
+    bodies: BodyReader,
+    writer: AnswerWriter,
+  ) {
+    this.changes = new ValueChanges(core, this.writes);
+    this.waits = new Waits(
+      { clock: core.clock, metrics },
+      core.store,
+      () => core.serving.refusal !== undefined,
+      () => core.tree.isCutOff,
+    );
+    this.#trustProxy = options.trustProxy;
+    this.#malformed = countMalformed(metrics);
+    this.#core = core;
+    this.#bodies = bodies;
+    this.#writer = writer;
+  }
+
+  /** Builds the response to an unconditional read. */
+  answerTo(entry: Entry | undefined): HttpReply {
+    if (entry === undefined) return ABSENT;
+    const headers = this.#headersOf(entry, entityTag(entry));
+    headers.push('Content-Type', VALUE_TYPE);
+    return { status: 200, headers, body: entry.bytes };
+  }
+
+  /** Builds the response to a change. */
+  replyTo({ status, text, decided, present, retryAfter = 1 }: ChangeAnswer, written: Entry | undefined): HttpReply {
+    const headers = [...TEXT];
+    if (written !== undefined) headers.push(...this.#headersOf(written, entityTag(written)));
+    if (decided !== undefined) headers.push(FENCE_HEADER, String(decided.version.ms));
+    if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
+    if (status === 503) headers.push('Retry-After', String(retryAfter));
+    return { status, headers, body: text };
+  }
+
+  /** Metadata headers for reads, writes and 304 responses. */
+  #headersOf(entry: Pick<Entry, 'createdMs' | 'ttlSeconds' | 'expiresAtMs'>, tag: string): string[] {
+    const { clock } = this.#core;
+    const created = isoTime(clock.wallAt(entry.createdMs));
+    const [ttl, remaining] = [String(entry.ttlSeconds), String(remainingSeconds(entry, clock.nowMs()))];
+    return ['ETag', tag, CREATED_AT_HEADER, created, ORIGINAL_TTL_HEADER, ttl, REMAINING_TTL_HEADER, remaining];
+  }
+
+  async handle(req: IncomingMessage, res: ServerResponse, target: RequestTarget, scope: Scope): Promise<void> {
+    const found = keyOf(res, target);
+    if (!found.ok) return this.#refuse(req, res, found.detail ?? 'Invalid key');
+    const key = found.value;
+    const call = CALL_BY_METHOD.get(req.method ?? '');
+    if (call === undefined) return replyMethodNotAllowed(req, res, ALLOW);
+    const outside = scope.refusalOf(call, key);
+    if (outside !== undefined) return replyText(req, res, 403, outside);
+    if (call.kind === 'read') {
+      if (target.query !== '') return this.#readWithQuery(req, res, key, target);
+      return this.#answer(req, res, this.#core.store.get(key));
+    }
+    const refusal = refusalOfChange(req.headers);
+    if (refusal !== undefined) return replyText(req, res, refusal.status, refusal.text);
+    const condition = conditionOf(req.headers);
+    if (!condition.ok) return this.#refuse(req, res, condition.detail ?? 'Invalid condition');
+    const ttl = ttlIn(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
+    if (!ttl.ok) return this.#refuse(req, res, ttl.detail ?? 'Invalid ttl');
+    return this.writes.during(() =>
+      this.#change(req, res, call, key, ttl.value, inLine(condition.value, target.query)),
+    );
+  }
+
+  #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
+    this.#malformed.inc();
+    replyText(req, res, 400, fault);
+  }
+
+  async #readWithQuery(req: IncomingMessage, res: ServerResponse, key: string, target: RequestTarget): Promise<void> {
+    const search = new URLSearchParams(target.query);
+    const consistency = parameterIn(search, 'consistency') ?? CONSISTENCIES[0];
+    if (!CONSISTENCIES.some((known) => known === consistency)) {
+      const allowed = CONSISTENCIES.join(' or ');
+      return this.#refuse(req, res, `Invalid consistency ${quoted(consistency)}: must be ${allowed}`);
+    }
+    const wait = parameterIn(search, 'wait');
+    if (wait !== undefined) {
+      const seconds = parseDuration(wait) === 0 ? 0 : (parseWholeSeconds(wait) ?? Number.POSITIVE_INFINITY);
+      if (seconds > MAX_WAIT_SECONDS)
+        return this.#refuse(req, res, `Invalid wait ${quoted(wait)}: expected ${WAIT_FORM}`);
+      if (consistency === 'quorum') {
+        return this.#refuse(req, res, 'Invalid wait: cannot be combined with consistency=quorum');
+      }
+      return this.#readLater(req, res, key, seconds, target);
+    }
+    if (consistency === 'quorum') return this.#readFromQuorum(req, res, key);
+    return this.#answer(req, res, this.#core.store.get(key));
+  }
+
+  async #readFromQuorum(req: IncomingMessage, res: ServerResponse, key: string): Promise<void> {
+    const outcome = await this.#core.gossip.reader.read(key);
+    switch (outcome.kind) {
+      case 'found':
+        return this.#answer(req, res, outcome.entry, this.#isStored(outcome.entry));
+      case 'absent':
+        return this.#answer(req, res, undefined);
+      default:
+        return replyUnavailable(req, res, failedRead(outcome));
+    }
+  }
+
+  /**
+   * Long poll. Responds when the key has a value that is new to the client, the client's value is deleted, or the wait
+   * times out.
+   */
+  async #readLater(
+    req: IncomingMessage,
+    res: ServerResponse,
+    key: string,
+    seconds: number,
+    target: RequestTarget,
+  ): Promise<void> {
+    const { store, serving, tree } = this.#core;
+    const failover = flagIn(target.query, 'failover');
+    if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
+    const isReady = (): boolean => isNews(req, store.entry(key));
+    if (seconds > 0 && !isReady()) {
+      const address = clientAddress(req, this.#trustProxy);
+      const refusal = this.waits.refusalOf(address);
+      if (refusal !== undefined) return replyUnavailable(req, res, busy(refusal));
+      await this.waits.hold({ key, address, isReady, canFailOver: failover.value }, seconds * 1000, (end) => {
+        // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
+        onceHalfClosed(res, end);
+        onceClosed(res, end);
+      });
+      markCutOff(res, tree.isCutOff);
+    }
+    const entry = store.get(key);
+    if (!isNews(req, entry)) {
+      if (serving.successor !== undefined) return redirect(req, res, serving.successor, target);
+      const departure = departureOf(serving);
+      if (departure !== undefined) return replyUnavailable(req, res, departure, serving.isDraining ? CLOSE : []);
+    }
+    this.#answer(req, res, entry);
+  }
+
+  /**
+   * Returns true if the bytes are the local store's own memory. A quorum read may return another replica's value
+   * instead.
+   */
+  #isStored({ key, bytes }: Entry): boolean {
+    return this.#core.store.get(key)?.bytes.buffer === bytes.buffer;
+  }
+
+  #answer(req: IncomingMessage, res: ServerResponse, entry: Entry | undefined, isStored = true): void {
+    if (res.headersSent || res.destroyed) return;
+    if (entry === undefined) return reply(req, res, 404, EMPTY, []);
+    const tag = entityTag(entry);
+    const facts = this.#headersOf(entry, tag);
+    const matched = isMatched(req.headers['if-match'], tag);
+    if (!matched.ok) return this.#refuse(req, res, matched.detail ?? 'Invalid If-Match');
+    if (!matched.value) return replyText(req, res, 412, unmetText({ tag }), facts);
+    const headers = [...BASE_HEADERS, ...facts];
+    const { origin } = req.headers;
+    if (origin !== undefined) headers.push(...corsHeaders(origin));
+    if (!isNews(req, entry)) return void res.writeHead(304, headers).end();
+    const size = String(entry.bytes.byteLength);
+    headers.push('Content-Type', VALUE_TYPE, 'Content-Length', size);
+    // A proxy that compresses drops Content-Length, and browsers can't ask it not to.
+    if (req.method === 'HEAD') headers.push(SIZE_HEADER, size);
+    res.writeHead(200, headers);
+    if (req.method === 'HEAD') res.end();
+    else this.#writer.endWithValue(res, entry.bytes, isStored);
+  }
+
+  async #change(
+    req: IncomingMessage,
+    res: ServerResponse,
+    call: ChangeCall,
+    key: string,
+    ttl: Ttl,
+    condition: Condition | undefined,
+  ): Promise<void> {
+    let value = NO_VALUE;
+    if (call.takesValue) {
+      const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
+      if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_VALUE_BYTES);
+      // The node may have been removed while the body was arriving. It is then already handing its data over.
+      if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
+      value = body.bytes;
+    }
+    const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
+      this.changes.start(call, key, value, ttl, condition, undefined, (answer, written) =>
+        answer.status === 500 ? reject(answer.error) : resolve(this.replyTo(answer, written)),
+      );
+    });
+    // A write may have waited for its quorum until the node found that it is cut off.
+    if (call.takesValue) markCutOff(res, this.#core.tree.isCutOff);
+    reply(req, res, status, body, headers);
+  }
+}
+
+/** Reads the key from the path. If the path has none, reads it from `?key=` and says so in the response's headers. */
+function keyOf(res: ServerResponse, { path, query }: RequestTarget): Parsed<string> {
+  const inQuery = path === DATA_PREFIX ? encodedValuesIn(query, 'key') : [];
+  if (inQuery.length > 0) res.setHeader(...KEY_IN_QUERY);
+  if (inQuery.length > 1) return refuse('Invalid key: must be given only once');
+  const key = percentDecode(inQuery[0] ?? path.slice(DATA_PREFIX.length));
+  if (key === undefined) return refuse('Invalid key: must be percent-encoded UTF-8');
+  return isClientKey(key) ? accept(key) : refuse(INVALID_KEY);
+}
+
+/** Returns true if the entry differs from what the client says it has in `If-None-Match`. */
+function isNews(req: IncomingMessage, entry: Entry | undefined): entry is Entry {
+  return hasNews(req.headers['if-none-match'], entry);
+}
+
+function replyUnavailable(req: IncomingMessage, res: ServerResponse, why: Unavailable, more: RawHeaders = []): void {
+  replyText(req, res, 503, why.text, ['Retry-After', String(why.retryAfter), ...more]);
+}
+
+/** Sends the error response for a rejected body. */
+export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason: BodyFault, maxBytes: number): void {
+  if (reason === 'too-large') replyText(req, res, 413, `Body too large: the limit is ${maxBytes} bytes`);
+  if (reason === 'busy') replyText(req, res, 503, 'Too many concurrent uploads', ['Retry-After', '1']);
+  if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
+}
+
+function inLine(condition: Condition | undefined, query: string): Condition | undefined {
+  const isCreation = condition?.ifNoneMatch === '*' && condition.ifMatch === undefined;
+  return isCreation && query.split('&').includes('in_line=true') ? IF_FIRST_IN_LINE : condition;
+}
+
+/** Like `readTtl`, but a write may also keep the expiry. */
+function ttlIn(
+  call: ChangeCall,
+  range: TtlRange,
+  query: string,
+  field: string,
+  condition: Condition | undefined,
+): Parsed<Ttl> {
+  if (!call.takesTtl) return accept(DEFAULT_TTL_SECONDS);
+  const inQuery = query === '' ? '' : (parameterIn(new URLSearchParams(query), 'ttl') ?? '');
+  if ((inQuery || field) === KEEP_TTL)
+    return keptExpiry(`${inQuery ? 'ttl' : TTL_HEADER} ${quoted(KEEP_TTL)}`, condition);
+  const ttl = readTtl(ttlRuleOf(condition), range, inQuery, field);
+  if (ttl.ok || condition?.ifMatch === undefined || !ttl.detail?.endsWith(LIFETIME_FORM)) return ttl;
+  return refuse(`${ttl.detail}, or ${KEEP_TTL}`);
+}
+
+/**
+ * Values up to this size are copied into the response. Larger ones go through node:http, which sends them without
+ * copying.
+ */
+const MAX_COPIED_BYTES = 16 * 1024;
+
+interface PlainRouteParts {
+  readonly log: Log;
+  readonly core: Pick<Core, 'store' | 'serving' | 'gossip' | 'tree' | 'ttl'>;
+  readonly admission: RequestAdmission;
+  readonly access: ClientAccess;
+  readonly data: DataRoutes;
+  readonly counts: CallCounts;
+  readonly unread: UnreadAnswers;
+}
+
+/**
+ * The fast lane's handler for simple reads and writes, with the same results as `Router`. Everything else falls through
+ * to the router, including requests that will be rejected, so that rejections live in one place.
+ */
+export class PlainRoutes implements PlainHandler {
+  readonly #parts: PlainRouteParts;
+
+  constructor(parts: PlainRouteParts) {
+    this.#parts = parts;
+  }
+
+  answer(request: PlainRequest, body: Buffer, socket: Socket, onAnswer: OnAnswer): boolean {
+    const { method, url, fields } = request;
+    const call = CALL_BY_METHOD.get(method);
+    if (call === undefined || !fields.isUsual || !url.startsWith(DATA_PREFIX)) return false;
+    const { core, access } = this.#parts;
+    if (core.serving.refusal !== undefined) return false;
+    const target = parseTarget(url);
+    if (target === undefined) return false;
+    const path = target.path.slice(DATA_PREFIX.length);
+    // A read doesn't store its key, so the key can be a substring of the request. Other requests get a copy from
+    // `percentDecode`.
+    const key = call.kind === 'read' && !path.includes('%') ? path : percentDecode(path);
+    if (!isClientKey(key) || !access.allows(socket, request.token, call, key)) return false;
+    if (call.kind === 'change')
+      return call.takesValue && this.#write(call, key, target.query, request, body, socket, onAnswer);
+    const isRead = call.sendsValue && target.query === '' && body.length === 0 && fields.condition === undefined;
+    return isRead && this.#read(call, key, socket, onAnswer);
+  }
+
+  failed(request: PlainRequest, error: unknown): HttpReply {
+    logFailure(this.#parts.log, request, error);
+    this.#parts.counts.count(CALL_BY_METHOD.get(request.method), 500);
+    return { status: 500, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: Buffer.from('Internal error') };
+  }
+
+  unread(socket: Socket): void {
+    this.#parts.unread.followWritten(socket);
+  }
+
+  #read(call: ReadCall, key: string, socket: Socket, onAnswer: OnAnswer): boolean {
+    const { core, admission, data, counts } = this.#parts;
+    const answer = data.answerTo(core.store.get(key));
+    if (answer.body.byteLength > MAX_COPIED_BYTES || !admission.admitsPlain(socket)) return false;
+    counts.count(call, answer.status);
+    onAnswer(this.#marked(answer));
+    return true;
+  }
+
+  #marked(answer: HttpReply): HttpReply {
+    return this.#parts.core.tree.isCutOff ? { ...answer, headers: [...answer.headers, ...CUT_OFF] } : answer;
+  }
+
+  #write(
+    call: ChangeCall,
+    key: string,
+    query: string,
+    request: PlainRequest,
+    body: Buffer,
+    socket: Socket,
+    onAnswer: OnAnswer,
+  ): boolean {
+    const { access, admission, data } = this.#parts;
+    const { fields, token } = request;
+    const ttl = ttlIn(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
+    if (!ttl.ok || !admission.admitsPlain(socket)) return false;
+    access.follow(socket, token, socket);
+    data.changes.start(call, key, body, ttl.value, inLine(fields.condition, query), undefined, (answer, written) => {
+      access.unfollow(socket);
+      if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
+      this.#parts.counts.count(call, answer.status);
+      onAnswer(this.#marked(data.replyTo(answer, written)));
+    });
+    return true;
+  }
+}

@@ -1,0 +1,207 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { RESERVED_PREFIX } from '../../../gossip/basics/reserved-keys.js';
+import type { Metrics } from '../../../gossip/ports/ports.js';
+import { type CallOf, type JobCall, type JobOutcome, MAX_TASK_BYTES } from '../../../jobs/calls.js';
+import type { TaskName } from '../../../jobs/queues/task.js';
+import type { Waiting } from '../../../jobs/waiting/outcomes.js';
+import type { Taken } from '../../../jobs/waiting/takes.js';
+import type { NodeConfig } from '../../config/node-config.js';
+import type { Scope } from '../../config/scope.js';
+import type { Core } from '../../core.js';
+import type { BodyReader } from '../../http/bodies.js';
+import { onceClosed, onceHalfClosed } from '../../http/connections.js';
+import { TTL_FIELD } from '../../http/plain-requests.js';
+import { markCutOff, reply, replyMethodNotAllowed, replyText } from '../../http/replies.js';
+import { clientAddress } from '../../http/request-admission.js';
+import { countMalformed, type RequestTarget } from '../../http/request-target.js';
+import { accept, type Parsed } from '../../text.js';
+import { type JobAnswer, refusal } from '../calls/job-answers.js';
+import { JOB_BY_PATH, type JobRoute, jobAt } from '../calls/job-calls.js';
+import { type Arguments, parseArguments } from '../calls/job-parameters.js';
+import { readTtl } from '../calls/ttls.js';
+import { type DataRoutes, replyToBadBody } from './data-routes.js';
+
+/** A call on a counter or a queue, from HTTP or a session. */
+export interface JobRequest {
+  /** The counter's key or the queue's name, unless it is in the query. */
+  readonly subject: string | undefined;
+  readonly scope: Scope;
+  readonly query: string;
+  readonly ttlHeader?: string;
+  /** `undefined` if the body was too large to read. */
+  readonly data: Uint8Array | undefined;
+  /** The client's address. */
+  readonly address: string;
+  /** Registers a callback to run when the client disconnects. */
+  onGone(end: () => void): void;
+}
+
+interface TurnRequest {
+  readonly key: string;
+  readonly requestId: string;
+  readonly waitMs: number;
+  readonly waitedMs: number;
+}
+
+type JobCore = Pick<Core, 'jobs' | 'serving' | 'tree' | 'ttl'>;
+type JobConfig = Pick<NodeConfig, 'trustProxy'>;
+
+const NO_BODY = 'This call takes no body: pass its parameters in the query string';
+
+/** Serves `JOB_CALLS`. `handle` reads an HTTP request, and sessions use `answer` directly. */
+export class JobRoutes {
+  readonly #core: JobCore;
+  readonly #config: JobConfig;
+  readonly #bodies: BodyReader;
+  readonly #data: Pick<DataRoutes, 'writes' | 'waits'>;
+  readonly #malformed;
+
+  constructor(
+    metrics: Metrics,
+    core: JobCore,
+    config: JobConfig,
+    bodies: BodyReader,
+    data: Pick<DataRoutes, 'writes' | 'waits'>,
+  ) {
+    this.#core = core;
+    this.#config = config;
+    this.#bodies = bodies;
+    this.#data = data;
+    this.#malformed = countMalformed(metrics);
+  }
+
+  async handle(req: IncomingMessage, res: ServerResponse, { path, query }: RequestTarget, scope: Scope): Promise<void> {
+    const { call, subject } = jobAt(path);
+    if (call === undefined)
+      return replyText(req, res, 404, `Not found. The calls are ${[...JOB_BY_PATH.keys()].join(', ')}`);
+    const methods = call.method === 'GET' ? ['GET', 'HEAD'] : [call.method];
+    if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(req, res, [...methods, 'OPTIONS'].join(', '));
+    const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
+    if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
+    const address = clientAddress(req, this.#config.trustProxy);
+    const onGone = (end: () => void): void => {
+      onceHalfClosed(res, end);
+      onceClosed(res, end);
+    };
+    const { status, body, isJson, retryAfter } = await this.answer(call, {
+      subject,
+      scope,
+      query,
+      ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
+      data: sent.ok ? sent.bytes : undefined,
+      address,
+      onGone,
+    });
+    const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
+    markCutOff(res, this.#core.tree.isCutOff);
+    if (isJson) reply(req, res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
+    else replyText(req, res, status, body, headers);
+  }
+
+  async answer(call: JobRoute, request: JobRequest): Promise<JobAnswer> {
+    const { subject, scope, query, ttlHeader = '' } = request;
+    const data = request.data && request.data.byteLength <= MAX_TASK_BYTES ? request.data : undefined;
+    const args = parseArguments(call, subject, query);
+    if (!args.ok || (data?.byteLength !== 0 && !call.takesData)) {
+      this.#malformed.inc();
+      return refusal(400, args.ok ? NO_BODY : (args.detail ?? 'Invalid query'));
+    }
+    const outside = scope.refusalOf(call, nameIn(call, args.value));
+    if (outside !== undefined) return refusal(403, outside);
+    const ttl = this.#ttlOf(call, args.value, ttlHeader);
+    if (!ttl.ok) {
+      this.#malformed.inc();
+      return refusal(400, ttl.detail ?? 'Invalid ttl');
+    }
+    const take = (taking: CallOf<'take'>, waitMs: number): Promise<Taken> => this.#take(taking, waitMs, request);
+    const waitForEnd = (name: TaskName, waitMs: number): Promise<JobOutcome> => this.#waitForEnd(name, waitMs, request);
+    this.#data.writes.begin();
+    try {
+      return await call.run(args.value, {
+        data,
+        scope,
+        ttlSeconds: ttl.value,
+        ttlRange: this.#core.ttl,
+        run: this.#run,
+        take,
+        waitForEnd,
+        hasTasks: this.#hasTasks,
+        waitForTurn: (key, requestId, waitMs, waitedMs) =>
+          this.#waitForTurn({ key, requestId, waitMs, waitedMs }, request),
+      });
+    } finally {
+      this.#data.writes.end();
+    }
+  }
+
+  readonly #run = (call: JobCall): Promise<JobOutcome> => this.#core.jobs.run(call);
+
+  readonly #hasTasks = (queue: string): boolean => (this.#core.jobs.index.queue(queue)?.waiting ?? 0) > 0;
+
+  /** The default TTL starts after any delay. */
+  #ttlOf({ ttl }: JobRoute, args: Partial<Arguments>, header: string): Parsed<number> {
+    if (ttl === undefined) return accept(0);
+    const rule = args.delay ? { ...ttl, defaultSeconds: ttl.defaultSeconds + Math.ceil(args.delay / 1000) } : ttl;
+    return readTtl(rule, this.#core.ttl, args[ttl.name] ?? '', header);
+  }
+
+  /** A call that waits counts as a waiting read, so the same limits apply, and the same events end it. */
+  async #hold<Result>(
+    { result, stopWaiting }: Waiting<Result>,
+    waitMs: number,
+    { address, onGone }: Pick<JobRequest, 'address' | 'onGone'>,
+  ): Promise<Result> {
+    const onEnd = (end: () => void): void => {
+      onGone(end);
+      void result.then(end);
+    };
+    const waiter = { key: RESERVED_PREFIX, address, isReady: () => false, canFailOver: true };
+    await this.#data.waits.hold(waiter, waitMs, onEnd);
+    stopWaiting();
+    return result;
+  }
+
+  async #waitForEnd(name: TaskName, waitMs: number, request: JobRequest): Promise<JobOutcome> {
+    const why = this.#data.waits.refusalOf(request.address);
+    if (why !== undefined) return { kind: 'undecided', why };
+    return this.#hold(this.#core.jobs.outcomes.begin(name), waitMs, request);
+  }
+
+  async #waitForTurn(
+    { key, requestId, waitMs, waitedMs }: TurnRequest,
+    request: JobRequest,
+  ): Promise<boolean | string> {
+    const { turns } = this.#core.jobs;
+    turns.leave(key, requestId);
+    if (waitMs === 0) return false;
+    const why = this.#data.waits.refusalOf(request.address);
+    return (
+      why ?? ((await this.#hold(turns.begin(key, requestId, waitedMs), waitMs, request)) || (this.#whyUnsure ?? false))
+    );
+  }
+
+  /** A take counts as a wait only once it has found the queue empty. */
+  async #take(call: CallOf<'take'>, waitMs: number, { address, onGone }: JobRequest): Promise<Taken> {
+    let why: string | undefined;
+    const take: Waiting<Taken> = this.#core.jobs.takes.begin(call, () => {
+      if (waitMs === 0) return false;
+      why = this.#data.waits.refusalOf(address);
+      if (why === undefined) void this.#hold(take, waitMs, { address, onGone: () => undefined });
+      return why === undefined;
+    });
+    if (waitMs > 0) onGone(take.stopWaiting);
+    const taken = await take.result;
+    const unsure = taken.outcome.kind === 'empty' ? (why ?? this.#whyUnsure) : undefined;
+    return unsure === undefined ? taken : { outcome: { kind: 'undecided', why: unsure }, waitedMs: 0 };
+  }
+
+  /** Why this node may not have seen a new task or a release. */
+  get #whyUnsure(): string | undefined {
+    if (this.#core.serving.refusal !== undefined) return 'the node is leaving the cluster';
+    return this.#core.tree.isCutOff ? 'the node is cut off from its cluster' : undefined;
+  }
+}
+
+function nameIn({ names }: JobRoute, args: Partial<Arguments>): string {
+  return args[names === 'queue-prefix' ? 'prefix' : names] ?? '';
+}

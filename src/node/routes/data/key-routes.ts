@@ -1,0 +1,175 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Metrics } from '../../../gossip/ports/ports.js';
+import type { KeyQuery, Store } from '../../../gossip/ports/store.js';
+import type { Scope } from '../../config/scope.js';
+import type { Core } from '../../core.js';
+import type { AnswerWriter } from '../../http/answers.js';
+import { BASE_HEADERS, corsHeaders, type RawHeaders, replyMethodNotAllowed, replyText } from '../../http/replies.js';
+import { countMalformed, flagIn, parameterIn, type RequestTarget } from '../../http/request-target.js';
+import { factsOf } from '../../store/entry-facts.js';
+import type { EntryFacts } from '../../store/key-json.js';
+import { accept, type Parsed, quoted, refuse } from '../../text.js';
+import { inlineEntry, valuesIn } from '../calls/inline-values.js';
+
+const ALLOW = 'GET, HEAD, OPTIONS';
+const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
+
+/**
+ * Handles `GET /v1/keys`, which lists this node's keys. It uses node:http directly because long lists need
+ * backpressure.
+ */
+export class KeyRoutes {
+  readonly names = 'key-prefix';
+  readonly #clock: Core['clock'];
+  readonly #store: Pick<Store, 'keys' | 'get'>;
+  readonly #answers: AnswerWriter;
+  readonly #malformed;
+
+  constructor(
+    metrics: Metrics,
+    { clock, store }: { readonly clock: Core['clock']; readonly store: Pick<Store, 'keys' | 'get'> },
+    answers: AnswerWriter,
+  ) {
+    this.#clock = clock;
+    this.#store = store;
+    this.#answers = answers;
+    this.#malformed = countMalformed(metrics);
+  }
+
+  handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): void {
+    if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(req, res, ALLOW);
+    const details = flagIn(query, 'details');
+    const wanted = keyQuery(query);
+    const values = valuesIn(query);
+    if (!details.ok || !wanted.ok || !values.ok) {
+      this.#malformed.inc();
+      const fault = [details, wanted, values].find((parsed) => !parsed.ok);
+      return replyText(req, res, 400, fault?.detail ?? 'Bad request');
+    }
+    const { prefix = '' } = wanted.value;
+    const outside = scope.refusalOf(this, prefix);
+    if (outside !== undefined) return replyText(req, res, 403, outside);
+    const maxBytes = values.value;
+    const itemOf =
+      details.value || maxBytes !== undefined ? (key: string) => this.#detailsOf(key, maxBytes) : undefined;
+    const list = keyList(keysUnder(this.#store, scope.within(this.names, prefix)), wanted.value, itemOf, maxBytes);
+    const first = list.next();
+    const length = first.done ? ['Content-Length', String(first.value.byteLength)] : [];
+    res.writeHead(200, [...HEADERS, ...length, ...corsHeaders(req.headers.origin)]);
+    if (req.method === 'HEAD') res.end();
+    else this.#answers.endWithParts(res, first, list);
+  }
+
+  /** Returns `undefined` if the value expired after its key was listed. */
+  #detailsOf(key: string, maxValueBytes: number | undefined): EntryFacts | undefined {
+    const entry = this.#store.get(key);
+    if (entry === undefined) return undefined;
+    return maxValueBytes === undefined
+      ? factsOf(entry, this.#clock.nowMs())
+      : inlineEntry(entry, maxValueBytes, this.#clock);
+  }
+}
+
+/** Seeks to each prefix in turn, so other keys cost nothing and no cursor can reach them. */
+function keysUnder(store: Pick<Store, 'keys'>, prefixes: readonly string[]): Pick<Store, 'keys'> {
+  return {
+    keys: ({ limit = Number.POSITIVE_INFINITY, ...query }) => {
+      const keys: string[] = [];
+      for (const prefix of prefixes) {
+        const last = keys[limit - 1];
+        if (last !== undefined) return { keys, nextCursor: last };
+        const page = store.keys({ ...query, prefix, limit: limit - keys.length });
+        keys.push(...page.keys);
+        if (page.nextCursor !== undefined) return { ...page, keys };
+      }
+      return { keys };
+    },
+  };
+}
+
+/** An empty `limit` is treated as absent, like an empty TTL. */
+function keyQuery(query: string): Parsed<Pick<KeyQuery, 'prefix' | 'cursor' | 'limit'>> {
+  const search = new URLSearchParams(query);
+  const [prefix, cursor, limit] = [search.get('prefix'), search.get('cursor'), parameterIn(search, 'limit') ?? ''];
+  const most = /^\d+$/.test(limit) ? Number(limit) : 0;
+  if (limit !== '' && most === 0) {
+    return refuse(`Invalid limit ${quoted(limit)}: expected a positive integer, or omit it to list all keys`);
+  }
+  return accept({
+    ...(prefix !== null && { prefix }),
+    ...(cursor !== null && cursor !== '' && { cursor }),
+    ...(most > 0 && { limit: most }),
+  });
+}
+
+/** Target length of one part of the streamed key list, in characters. Building a part takes a millisecond or two. */
+export const PART_LENGTH: number = 64 * 1024;
+
+/**
+ * Number of keys read from the store per batch. One batch fits within `PART_LENGTH` unless most of its characters need
+ * escaping.
+ */
+const KEYS_AT_A_TIME = 64;
+
+/**
+ * Maximum number of keys scanned per batch, including expired keys, which also take time to skip. If a batch reaches
+ * this limit, the response part built so far is sent early.
+ */
+const LOOKS_AT_A_TIME = 2000;
+
+/**
+ * Generates the key list as JSON, in parts. The last part is the generator's return value, and all others are yielded.
+ * Keys are read from the store lazily, so the list can include changes made while it is being sent.
+ *
+ * @param itemOf maps a key to its list item, or to `undefined` to omit it
+ * @param maxValueBytes set if the items include values
+ */
+export function* keyList(
+  store: Pick<Store, 'keys'>,
+  query: Omit<KeyQuery, 'looks'>,
+  itemOf?: (key: string) => object | undefined,
+  maxValueBytes?: number,
+): Generator<Buffer, Buffer, undefined> {
+  let text = openingOf(maxValueBytes);
+  let remaining = query.limit ?? Number.POSITIVE_INFINITY;
+  let separator = '';
+  let last: string | undefined;
+  for (let from: KeyQuery = query; ; ) {
+    // Fetch one extra key to find out whether there is another page.
+    const limit = Math.min(remaining + 1, KEYS_AT_A_TIME);
+    const { keys, nextCursor } = store.keys({ ...from, limit, looks: LOOKS_AT_A_TIME });
+    const listed = keys.slice(0, remaining);
+    for (const json of jsonOf(listed, itemOf)) {
+      if (text.length >= PART_LENGTH) {
+        yield Buffer.from(text);
+        text = '';
+      }
+      text += separator + json;
+      separator = ',';
+    }
+    last = listed.at(-1) ?? last;
+    remaining -= listed.length;
+    if (listed.length < keys.length) return Buffer.from(`${text}],"next_cursor":${JSON.stringify(last)}}`);
+    if (nextCursor === undefined) return Buffer.from(`${text}]}`);
+    from = { ...query, cursor: nextCursor };
+    if (text.length < PART_LENGTH && keys.length === limit) continue;
+    yield Buffer.from(text);
+    text = '';
+  }
+}
+
+function openingOf(maxValueBytes: number | undefined): string {
+  return maxValueBytes === undefined ? '{"keys":[' : `{"max_value_size":${maxValueBytes},"keys":[`;
+}
+
+/** Yields plain keys together, but other items one by one, because a single value can fill a part. */
+function* jsonOf(keys: readonly string[], itemOf?: (key: string) => object | undefined): Generator<string> {
+  if (itemOf === undefined) {
+    if (keys.length > 0) yield JSON.stringify(keys).slice(1, -1);
+    return;
+  }
+  for (const key of keys) {
+    const item = itemOf(key);
+    if (item !== undefined) yield JSON.stringify(item);
+  }
+}

@@ -1,0 +1,116 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Entry } from '../../../gossip/basics/entry.js';
+import type { Metrics } from '../../../gossip/ports/ports.js';
+import { isClientKey } from '../../../gossip/wire/fields.js';
+import type { Scope } from '../../config/scope.js';
+import type { Core } from '../../core.js';
+import type { AnswerWriter } from '../../http/answers.js';
+import type { BodyReader } from '../../http/bodies.js';
+import {
+  BASE_HEADERS,
+  corsHeaders,
+  RETRY,
+  replyMethodNotAllowed,
+  replyRemoved,
+  replyText,
+} from '../../http/replies.js';
+import { countMalformed, parameterIn, type RequestTarget } from '../../http/request-target.js';
+import { waitingOf } from '../../status/readiness.js';
+import { factsOf } from '../../store/entry-facts.js';
+import { accept, type Parsed, refuse } from '../../text.js';
+import { inlineEntry, maxValueSizeIn } from '../calls/inline-values.js';
+import { INVALID_KEY } from '../calls/value-checks.js';
+import { replyToBadBody } from './data-routes.js';
+
+export const MAX_READ_KEYS = 1000;
+
+const MAX_BODY_BYTES = 1024 * 1024;
+
+/** Maximum bytes of all values in one response, before encoding. The response is built in one go. */
+const MAX_VALUES_BYTES = 1024 * 1024;
+
+const INVALID_BODY: string = `Invalid body: expected JSON such as {"keys":["a","b"]}, with at most ${MAX_READ_KEYS} keys and no other fields`;
+
+const UTF8 = new TextDecoder('utf-8', { fatal: true });
+
+/** Handles `POST /v1/read`, which reads many keys from this node's copy. The keys wouldn't fit into a URL. */
+export class ReadRoutes {
+  readonly names = 'key';
+  readonly #core: Core;
+  readonly #bodies: BodyReader;
+  readonly #answers: AnswerWriter;
+  readonly #malformed;
+
+  constructor(metrics: Metrics, core: Core, bodies: BodyReader, answers: AnswerWriter) {
+    this.#core = core;
+    this.#bodies = bodies;
+    this.#answers = answers;
+    this.#malformed = countMalformed(metrics);
+  }
+
+  async handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): Promise<void> {
+    if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    const search = new URLSearchParams(query);
+    if ((parameterIn(search, 'consistency') ?? 'one') !== 'one' || search.has('wait'))
+      return this.#refuse(req, res, 'Invalid parameter: only a read of one key can wait or ask a quorum');
+    const maxBytes = maxValueSizeIn(search);
+    if (!maxBytes.ok) return this.#refuse(req, res, maxBytes.detail);
+    const body = await this.#bodies.read(req, MAX_BODY_BYTES, 'clients');
+    if (!body.ok) return replyToBadBody(req, res, body.reason, MAX_BODY_BYTES);
+    // The node may have been removed while the body was arriving.
+    if (this.#core.serving.removal !== undefined) return replyRemoved(req, res);
+    const keys = keysIn(body.bytes);
+    if (!keys.ok) return this.#refuse(req, res, keys.detail);
+    for (const key of keys.value) {
+      const outside = scope.refusalOf(this, key);
+      if (outside !== undefined) return replyText(req, res, 403, outside);
+    }
+    this.#answer(req, res, keys.value, maxBytes.value);
+  }
+
+  #answer(req: IncomingMessage, res: ServerResponse, keys: readonly string[], maxBytes: number): void {
+    const entries = keys.map((key) => this.#core.store.get(key));
+    const missing = keys.filter((_, index) => entries[index] === undefined);
+    const waiting = missing.length > 0 ? waitingOf(this.#core).waiting : undefined;
+    if (waiting !== undefined)
+      return replyText(req, res, 503, `This node is not ready and cannot tell which keys exist: ${waiting}`, RETRY);
+    const items = this.#itemsOf(
+      entries.filter((entry) => entry !== undefined),
+      maxBytes,
+    );
+    const body = Buffer.from(JSON.stringify({ max_value_size: maxBytes, keys: items, missing }));
+    const content = ['Content-Type', 'application/json', 'Content-Length', String(body.length)];
+    res.writeHead(200, [...BASE_HEADERS, ...content, ...corsHeaders(req.headers.origin)]);
+    this.#answers.endWithValue(res, body, false);
+  }
+
+  #itemsOf(entries: readonly Entry[], maxBytes: number): object[] {
+    const { clock } = this.#core;
+    let room = MAX_VALUES_BYTES;
+    return entries.map((entry) => {
+      const size = entry.bytes.byteLength > maxBytes ? 0 : entry.bytes.byteLength;
+      if (size > room) return { ...factsOf(entry, clock.nowMs()), value_omitted: 'response_full' };
+      room -= size;
+      return inlineEntry(entry, maxBytes, clock);
+    });
+  }
+
+  #refuse(req: IncomingMessage, res: ServerResponse, fault = 'Bad request'): void {
+    this.#malformed.inc();
+    replyText(req, res, 400, fault);
+  }
+}
+
+/** Returns the requested keys, without repeats. */
+function keysIn(body: Uint8Array): Parsed<readonly string[]> {
+  let json: { readonly keys?: unknown };
+  try {
+    json = JSON.parse(UTF8.decode(body)) ?? {};
+  } catch {
+    return refuse(INVALID_BODY);
+  }
+  const { keys } = json;
+  if (!Array.isArray(keys) || keys.length > MAX_READ_KEYS || Object.keys(json).length > 1) return refuse(INVALID_BODY);
+  const invalid = keys.findIndex((key) => !isClientKey(key));
+  return invalid < 0 ? accept([...new Set<string>(keys)]) : refuse(`${INVALID_KEY}; see keys[${invalid}]`);
+}

@@ -1,0 +1,146 @@
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
+import { promisify } from 'node:util';
+import express from 'express';
+import { rateLimit } from 'express-rate-limit';
+import session, { type SessionData } from 'express-session';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import LimitStore from '../../../src/adapters/express-rate-limit.js';
+import SessionStore from '../../../src/adapters/express-session.js';
+import { type ConnectOptions, connect, type Repram } from '../../../src/client/node.js';
+import type { RunningNode } from '../../../src/node/node.js';
+import { startTestNode } from '../support/test-node.js';
+
+const nodes: RunningNode[] = [];
+
+beforeAll(async () => {
+  const first = await startTestNode();
+  const peers = [{ host: '127.0.0.1', port: first.port }];
+  nodes.push(first, await startTestNode({ peers }), await startTestNode({ peers }));
+  for (const { url } of nodes) await vi.waitUntil(async () => (await fetch(`${url}/readyz`)).ok, 60_000);
+});
+afterAll(() => Promise.all(nodes.map((node) => node.stop())));
+
+function client(index: number, options: ConnectOptions = {}): Repram {
+  const repram = connect(nodes[index]?.url, options);
+  onTestFinished(() => repram.close());
+  return repram;
+}
+
+/** Loses the response to every other write, starting with the first. */
+function lossyClient(): Repram {
+  let writes = 0;
+  return client(0, {
+    async fetch(url, init) {
+      const response = await fetch(url, init);
+      if (/PUT|POST|DELETE/.test(init?.method ?? '') && writes++ % 2 === 0) throw new Error('connection reset');
+      return response;
+    },
+  });
+}
+
+type Visit = (path: string, cookie?: string) => Promise<{ user: string; cookie: string }>;
+
+/** Starts an app. Each request runs `meanwhile` after it has loaded its session. */
+async function serve(repram: Repram, resave = false, meanwhile?: () => Promise<unknown>): Promise<Visit> {
+  const [app, store] = [express(), new SessionStore(repram)];
+  app.use(session({ store, secret: 's', resave, saveUninitialized: false, cookie: { maxAge: 50_000 } }));
+  app.use(async (request, response) => {
+    await meanwhile?.();
+    const { user, age } = request.query;
+    if (user) Object.assign(request.session, { user });
+    if (age) request.session.cookie.maxAge = Number(age);
+    if (request.path === '/logout') request.session.destroy((error) => response.send(error?.message));
+    else response.send(Reflect.get(request.session, 'user'));
+  });
+  const server = app.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  return async (path, cookie = '') => {
+    const { port } = server.address() as AddressInfo;
+    const response = await fetch(`http://127.0.0.1:${port}${path}`, { headers: { cookie } });
+    return { user: await response.text(), cookie: response.headers.get('set-cookie')?.split(';')[0] ?? '' };
+  };
+}
+
+const keyOf = (cookie: string): string => `session/${/%3A([^.]+)/.exec(cookie)?.[1]}`;
+
+test.each([
+  ['a touch', '/', false],
+  ['a resave', '/', true],
+  ['a save', '/?user=bob', false],
+])('%s does not undo a logout on another node', async (_, path, resave) => {
+  const fast = await serve(client(0));
+  const { cookie } = await fast('/?user=ada');
+  const slow = await serve(client(1), resave, () => fast('/logout', cookie));
+  expect((await slow(path, cookie)).user).not.toBe('');
+  expect((await fast('/', cookie)).user).toBe('');
+});
+
+test.each([false, true])('a refresh keeps newer data and a newer lifetime (resave: %s)', async (resave) => {
+  const fast = await serve(client(0));
+  const { cookie } = await fast('/?user=ada');
+  const slow = await serve(client(1), resave, () => fast('/?user=bob&age=58000', cookie));
+  await slow('/', cookie);
+  const entry = await client(2).getEntry(keyOf(cookie), { quorum: true });
+  expect([entry?.json(), entry?.ttl]).toMatchObject([{ user: 'bob' }, 58]);
+  await fast('/', cookie);
+  expect((await client(2).getInfo(keyOf(cookie), { quorum: true }))?.version).not.toBe(entry?.version);
+  await fast('/?age=600000', cookie);
+  expect(await client(2).getInfo(keyOf(cookie), { quorum: true })).toMatchObject({ ttl: 600 });
+});
+
+test('all nodes see a login and a logout at once, while other requests run', async () => {
+  const apps = await Promise.all([serve(client(0)), serve(client(1)), serve(client(2))]);
+  for (const app of apps) {
+    const { cookie } = await app('/?user=ada');
+    const users = (path: string) => Promise.all(apps.map(async (visit) => (await visit(path, cookie)).user));
+    expect(await users('/')).toEqual(['ada', 'ada', 'ada']);
+    await Promise.all([users('/'), users('/?user=bob'), app('/logout', cookie), users('/?user=eve')]);
+    expect(await users('/')).toEqual(['', '', '']);
+  }
+});
+
+test('sessions can be listed, counted and cleared', async () => {
+  const store = new SessionStore(client(0), { prefix: 'listed/' });
+  await promisify(store.set.bind(store))('a', { cookie: {} } as SessionData);
+  await expect.poll(promisify(store.all.bind(store))).toEqual([{ id: 'a', cookie: {} }]);
+  await promisify(store.clear.bind(store))();
+  await expect.poll(promisify(store.length.bind(store))).toBe(0);
+});
+
+test('a lost response does not reach the app, and never refunds twice', async () => {
+  const app = await serve(lossyClient());
+  const { cookie } = await app('/?user=ada');
+  const users: string[] = [];
+  for (const path of ['/', '/?user=bob', '/logout', '/']) users.push((await app(path, cookie)).user);
+  expect(users).toEqual(['ada', 'bob', '', '']);
+  const store = new LimitStore(lossyClient());
+  const { totalHits } = await store.increment('lossy');
+  await store.decrement('lossy');
+  expect(await store.get('lossy')).toMatchObject({ totalHits: totalHits - 1 });
+});
+
+test('nodes share a window, which no refund or look starts', async () => {
+  const [repram, store] = [client(0), new LimitStore(client(1))];
+  await store.decrement('ada');
+  expect(await repram.increment('rate-limit/ada', { by: 0 })).toEqual({ counted: true, value: 0, expiresIn: 1 });
+  expect(await store.get('ada')).toBeUndefined();
+  const look = () => repram.increment('rate-limit/ada', { by: 0 });
+  await Promise.all([look(), look(), new LimitStore(repram).increment('ada'), store.increment('ada')]);
+  const hits = await store.get('ada');
+  expect(hits?.totalHits).toBe(2);
+  expect(Number(hits?.resetTime) - Date.now()).toBeLessThanOrEqual(60_000);
+  await store.resetKey('ada');
+  expect(await store.get('ada')).toBeUndefined();
+});
+
+test('a lifetime above the maximum is reported with the flag', async () => {
+  const onWarning = vi.fn();
+  const repram = client(0, { onWarning });
+  const store = new LimitStore(repram);
+  rateLimit({ store, windowMs: 1e9 });
+  await store.increment('long'.repeat(300));
+  await (await serve(repram))('/?user=ada&age=1000000000');
+  expect(onWarning.mock.calls).toEqual(Array(2).fill([expect.stringContaining('--max-ttl')]));
+});

@@ -1,0 +1,96 @@
+import { randomUUID } from 'node:crypto';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { TOOLS } from '../../../src/node/mcp/tools.js';
+import type { RunningNode } from '../../../src/node/node.js';
+import { startTestNode } from '../support/test-node.js';
+
+let node: RunningNode;
+beforeAll(async () => {
+  node = await startTestNode();
+});
+afterAll(() => node.stop());
+
+const call = (name: string, args: object, notes = node.client) =>
+  TOOLS[`repram_${name}`].run({ ...args }, { notes, signal: new AbortController().signal });
+
+async function taken(options = {}, notes = node.client) {
+  const name = { queue: randomUUID(), id: 'a' };
+  await call('add_task', { ...name, data: 'x', result_ttl_seconds: 60, ...options }, notes);
+  const task = await call('take_task', { queue: name.queue }, notes);
+  return { name, task, held: { ...name, lease_id: task.lease_id } };
+}
+
+test.each([
+  [{ result: { n: 1 }, error: '' }, 'done', { state: 'done', result: '{"n":1}' }],
+  [{ error: 'no' }, 'queued', { state: 'waiting', attempts: 1, error: 'no' }],
+  [{ error: 'no', set_aside: true }, 'set_aside', { state: 'set_aside', error: 'no' }],
+  [{ postpone: true, delay_seconds: 60 }, 'queued', { state: 'delayed', attempts: 0 }],
+])('the producer sees that an agent finished with %j', async (args, state, seen) => {
+  const { name, held } = await taken();
+  expect(await call('finish_task', { ...held, ...args })).toEqual({ finished: true, state });
+  for (const timeout_seconds of [0, 0.01])
+    expect(await call('get_task', { ...name, timeout_seconds })).toMatchObject(seen);
+});
+
+test.each([
+  { result: 'x', error: 'no' },
+  { result: 'x', postpone: true },
+  { postpone: true, error: 'no' },
+  { retry: true, set_aside: true },
+  { set_aside: true, delay_seconds: 1 },
+  { delay_seconds: 1 },
+])('finishing with %j is rejected, and changes nothing', async (args) => {
+  const { name, held } = await taken();
+  await expect(call('finish_task', { ...held, ...args })).rejects.toThrow(/cannot|requires/);
+  expect(await call('get_task', name)).toMatchObject({ state: 'running' });
+});
+
+test('a result that is too large sets the task aside, unless nobody wants it', async () => {
+  const [wanted, unwanted, result] = [await taken(), await taken({ result_ttl_seconds: 0 }), 'x'.repeat(70_000)];
+  await expect(call('finish_task', { ...wanted.held, result })).rejects.toThrow();
+  expect(await call('get_task', wanted.name)).toMatchObject({ state: 'set_aside' });
+  expect(await call('finish_task', { ...unwanted.held, result })).toMatchObject({ state: 'done' });
+  expect(await call('get_task', unwanted.name)).not.toHaveProperty('result');
+});
+
+test('an unknown task is null, with or without a wait', async () => {
+  for (const timeout_seconds of [0, 1])
+    expect(await call('get_task', { queue: 'q', id: 'unknown', timeout_seconds })).toMatch(/^null.*result_ttl_seconds/);
+});
+
+test('an agent renews its lease until the task is cancelled', async () => {
+  const { name, held } = await taken();
+  const ended = call('get_task', { ...name, timeout_seconds: 30 });
+  expect(await call('renew_task', { ...held, lease_seconds: 900 })).toMatchObject({
+    renewed: true,
+    lease_seconds: 900,
+  });
+  expect(await call('cancel_task', name)).toEqual({ cancelled: true });
+  expect(await ended).toMatchObject({ state: 'cancelled' });
+  const reason = expect.stringContaining('cancelled');
+  expect(await call('renew_task', held)).toEqual({ renewed: false, reason });
+  expect(await call('finish_task', held)).toEqual({ finished: false, reason });
+});
+
+test('a time limit shortens the lease without a warning', async () => {
+  const { task } = await taken({ time_limit_seconds: 60 });
+  expect(task).toMatchObject({ wants_result: true, time_limit_seconds: 60 });
+  expect(task).not.toHaveProperty('ttl_warning');
+});
+
+test('only an agent with the secret reads a result', async () => {
+  const notes = node.encryptedClient([`repram-secret-${'a'.repeat(64)}`]);
+  const { name, held } = await taken({}, notes);
+  await call('finish_task', { ...held, result: 'secret' }, notes);
+  expect(await call('get_task', name, notes)).toMatchObject({ result: 'secret' });
+  expect(await call('get_task', name)).toMatchObject({ result_omitted: 'cannot_decrypt' });
+});
+
+test('an agent lists queues by page, and clears one', async () => {
+  await Promise.all(Array.from({ length: 101 }, (_, i) => node.client.queue(`page-${100 + i}`).add('x')));
+  const { next_cursor: cursor } = await call('list_queues', { prefix: 'page-' });
+  expect(await call('list_queues', { prefix: 'page-', cursor })).toMatchObject({
+    queues: [{ name: 'page-200', waiting: 1 }],
+  });
+  expect(await call('clear_queue', { queue: 'page-200' })).toEqual({ cleared: 1 });
+});

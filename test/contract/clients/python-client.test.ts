@@ -1,0 +1,13 @@
+// A sample for `npm test`. The file of the same name in test/cluster runs the Python client's other tests.
+import { onTestFinished, test } from 'vitest';
+import { isPythonUsable, NO_PYTHON } from '../../../scripts/lib/python.mjs';
+import { ProcessCluster } from '../../support/process-cluster.js';
+import { runPythonTests } from '../../support/python-tests.js';
+
+test('the Python client reads, writes, waits, watches and claims', async ({ skip }) => {
+  skip(!isPythonUsable(), NO_PYTHON);
+  const cluster = new ProcessCluster({ REPRAM_MIN_TTL: '2' });
+  onTestFinished(() => cluster.stop());
+  await cluster.start(3);
+  await Promise.all(['Values', 'Claims'].map((name) => runPythonTests(name, cluster.nodes)));
+});

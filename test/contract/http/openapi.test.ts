@@ -1,0 +1,418 @@
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Writer } from '../../../src/gossip/replication/writes/writer.js';
+import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
+import type { ChangeOutcome } from '../../../src/gossip/wire/conditional-change.js';
+import { Jobs } from '../../../src/jobs/jobs.js';
+import { defaultConfig } from '../../../src/node/config/resolve.js';
+import { BodyReader } from '../../../src/node/http/bodies.js';
+import { RequestAdmission } from '../../../src/node/http/request-admission.js';
+import type { RunningNode } from '../../../src/node/node.js';
+import { CLUSTER_PATHS } from '../../../src/node/openapi/cluster.js';
+import { JOB_PATHS } from '../../../src/node/openapi/jobs.js';
+import { STATE_PATHS } from '../../../src/node/openapi/state.js';
+import { valuePaths } from '../../../src/node/openapi/values.js';
+import { PageRoutes } from '../../../src/node/routes/monitoring/page-routes.js';
+import { Invitations } from '../../../src/operations/invitations.js';
+import type { RemovalAnswer } from '../../../src/operations/operations.js';
+import { DAY_S, KEYS, signedLine } from '../../support/root-lists.js';
+import { groupReport } from '../../support/scripted-groups.js';
+import { moveOperation } from '../../support/scripted-migrations.js';
+import { operation as clusterOperation, report } from '../../support/scripted-operations.js';
+import { ask, json, metric } from '../support/ask.js';
+import { DescribedApi, type Given } from '../support/described-api.js';
+import { EventReader } from '../support/event-reader.js';
+import { type ScriptedNode, startScriptedNode } from '../support/scripted-node.js';
+import { startTestNode } from '../support/test-node.js';
+
+const SECRETS = ['a secret of this test'];
+const KEY = 'notes/1';
+const LARGE = Buffer.alloc(10 * 1024 * 1024 + 1);
+
+let node: RunningNode;
+/** A node whose answers about the cluster are scripted by the test. */
+let scripted: ScriptedNode;
+let api: DescribedApi;
+beforeAll(async () => {
+  node = await startTestNode({ nodeId: 'api', clusterSecrets: SECRETS });
+  scripted = await startScriptedNode();
+  api = await DescribedApi.of(node.port);
+  await vi.waitUntil(async () => (await metric(node.port, 'repram_voters')) === 1, { timeout: 60_000 });
+});
+afterAll(() => Promise.all([node.stop(), scripted.stop()]));
+
+/** Mocks a method on every instance of a class for the current test. */
+function answerWith(prototype, method: string, answer: (...given) => unknown): void {
+  const spy = vi.spyOn(prototype, method).mockImplementation(answer);
+  onTestFinished(() => spy.mockRestore());
+}
+
+describe('the OpenAPI description', () => {
+  test('lists exactly the routes that the node serves', async () => {
+    const { paths } = json(await ask(node.port, 'GET', '/v1/openapi.json')) as { paths: object };
+    const described = { ...valuePaths(defaultConfig()), ...JOB_PATHS, ...STATE_PATHS, ...CLUSTER_PATHS };
+    expect(Object.keys(paths).sort()).toEqual(Object.keys(described).sort());
+    for (const [path, item] of Object.entries(paths)) expect(item, path).not.toEqual({});
+  });
+
+  test('lists the methods of each route', async () => {
+    for (const { path } of api.calls) {
+      const { headers } = await ask(node.port, 'TRACE', path.replace(/\{\w+\}/, 'x'), { headers: ['Host: localhost'] });
+      const methods = new Set(api.calls.filter((call) => call.path === path).map(({ method }) => method.toUpperCase()));
+      const allowed = new Set(headers['allow']?.split(', '));
+      // The description lists HEAD only if it adds something to GET.
+      if (allowed.has('HEAD') && allowed.has('GET')) methods.add('HEAD');
+      expect([path, allowed]).toEqual([path, methods.add('OPTIONS')]);
+    }
+  });
+});
+
+describe('responses match the description for', () => {
+  test('writing, reading and deleting values', async () => {
+    const { port } = node;
+    await api.call(port, 'putValue', 201, { with: { ttl: '10m' } });
+    expect((await api.call(port, 'getValue', 200)).body.toString()).toBe('hello');
+    const { headers } = await api.call(port, 'headValue', 200, { with: { consistency: 'quorum' } });
+    const tag = headers['etag'] ?? '';
+    await api.call(port, 'getValue', 304, { with: { 'If-None-Match': tag } });
+    await api.call(port, 'headValue', 304, { with: { 'If-None-Match': tag, wait: '1s' } });
+    await api.call(port, 'putValue', 412, { with: { 'If-None-Match': '*' } });
+    await api.call(port, 'putValue', 200, { with: { 'If-Match': tag, 'X-TTL': '600' } });
+    await api.call(port, 'getValue', 412, { with: { 'If-Match': tag } });
+    await api.call(port, 'headValue', 412, { with: { 'If-Match': tag } });
+    await api.call(port, 'deleteValue', 412, { with: { 'If-Match': tag } });
+    await api.call(port, 'deleteValue', 200);
+    await api.call(port, 'putValue', 201, { with: { 'If-None-Match': '*' } });
+    await api.call(port, 'deleteValue', 200, { with: { 'If-Match': '*' } });
+    for (const id of ['getValue', 'headValue', 'deleteValue']) await api.call(port, id, 404);
+  });
+
+  test('invalid requests', async () => {
+    const { port } = node;
+    const bad = { key: 'x'.repeat(1025) };
+    for (const id of ['getValue', 'headValue', 'putValue', 'deleteValue']) await api.call(port, id, 400, { with: bad });
+    const headers = ['If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT'];
+    for (const id of ['putValue', 'deleteValue']) await api.call(port, id, 501, { headers });
+    await api.call(port, 'putValue', 413, { body: LARGE });
+    await api.call(port, 'readValues', 413, { body: LARGE });
+    await api.call(port, 'readValues', 400, { body: '{}' });
+    await api.call(port, 'listKeys', 400, { with: { details: 'x' } });
+    for (const id of ['watchKeys', 'watchEvents']) await api.call(port, id, 400, { with: { since: 'x' } });
+    await api.call(port, 'createJoinToken', 400, { with: { once: 'x' } });
+    await api.call(port, 'drainNode', 400, { with: { wait: 'x' } });
+    await api.call(port, 'joinCluster', 413, { body: LARGE });
+    await api.call(port, 'joinCluster', 400);
+    await api.call(port, 'beginMigration', 413, { body: LARGE });
+    await api.call(port, 'beginMigration', 400, { body: '{}' });
+    await api.call(port, 'removeNode', 400, { with: { force: 'x' } });
+    for (const { operationId: id, parameters = [], path } of api.calls) {
+      const name = path.startsWith('/v1/cluster/') && parameters.find((parameter) => parameter.in === 'path')?.name;
+      if (name) await api.call(port, id, 400, { with: { [name]: '\0' } });
+    }
+  });
+
+  test('a write to a full store, and a write with an unknown outcome', async () => {
+    const { port } = scripted;
+    answerWith(Writer.prototype, 'begin', (_key, _bytes, _ttl, onDone) => onDone('full'));
+    await api.call(port, 'putValue', 507);
+    const unknown: ChangeOutcome = { kind: 'unknown' };
+    answerWith(ConditionalWriter.prototype, 'write', async () => unknown);
+    answerWith(ConditionalWriter.prototype, 'delete', async () => unknown);
+    await api.call(port, 'putValue', 504, { with: { 'If-None-Match': '*' } });
+    await api.call(port, 'deleteValue', 504);
+  });
+
+  test('a write that the majority does not confirm in time', async () => {
+    const lonely = await startTestNode({ writeTimeoutMs: 1, replication: 3 });
+    onTestFinished(() => lonely.stop());
+    const begin = Writer.prototype.begin;
+    answerWith(Writer.prototype, 'begin', function (key, bytes, ttl, onDone) {
+      begin.call(this, key, bytes, ttl, (_outcome, entry) => onDone('pending', entry));
+    });
+    await api.call(lonely.port, 'putValue', 202);
+  });
+
+  test('a body that stalls or exceeds the memory budget', async () => {
+    for (const [reason, status] of [
+      ['slow', 408],
+      ['busy', 503],
+    ] as const) {
+      answerWith(BodyReader.prototype, 'read', async () => ({ ok: false, reason }));
+      for (const id of [
+        'putValue',
+        'addTask',
+        'finishTask',
+        'retryTask',
+        'readValues',
+        'joinCluster',
+        'beginMigration',
+      ])
+        await api.call(scripted.port, id, status);
+    }
+  });
+
+  const call = (id, status, given = {}, body = '') => api.call(node.port, id, status, { with: given, body });
+
+  test('counters', async () => {
+    for (const status of [200, 409]) await call('increment', status, { key: 'hits', limit: '1' });
+    await call('increment', 422, { key: 'hits', by: String(Number.MAX_SAFE_INTEGER) });
+  });
+
+  test('queues', async () => {
+    const [task, lease] = [{ id: 'a' }, { lease_id: 'x'.repeat(16) }];
+    const both = { ...task, ...lease };
+    for (const status of [201, 200]) await call('addTask', status, { ...task, max_attempts: '1' }, 'text');
+    await call('addTask', 413, task, 'x'.repeat(70_000));
+    for (const id of ['takeTask', 'releaseTask', 'takeTask']) await call(id, 200, lease);
+    for (const status of [200, 409]) for (const id of ['renewTask', 'retryTask']) await call(id, status, both);
+    for (const id of ['getQueue', 'listSetAsideTasks', 'takeTask']) await call(id, 200);
+    for (const status of [200, 409]) await call('restoreTask', status, task);
+    await call('takeTask', 200, lease);
+    for (const status of [200, 409]) await call('finishTask', status, both);
+  });
+
+  test('results, errors and cancellations', async () => {
+    const [task, lease] = [{ id: 'b' }, { lease_id: 'y'.repeat(16) }];
+    const both = { ...task, ...lease };
+    await call('addTask', 201, { ...task, result_ttl: '1m', time_limit: '1m' });
+    await call('takeTask', 200, lease);
+    for (const status of [200, 409]) await call('postponeTask', status, both);
+    await call('takeTask', 200, lease);
+    await call('finishTask', 413, both, 'x'.repeat(70_000));
+    for (const id of ['listQueues', 'listSetAsideTasks']) await call(id, 200);
+    await call('getOverview', 200, { queue: 'jobs' });
+    for (const id of ['getQueueTask', 'restoreTask']) await call(id, 200, task);
+    await call('takeTask', 200, lease);
+    await call('finishTask', 200, { ...both, next: 'z'.repeat(16) }, 'a result');
+    for (const id of ['getQueueTask', 'cancelQueueTask']) await call(id, 200, task);
+    await call('clearQueue', 200);
+  });
+
+  test('failed calls on counters and queues', async () => {
+    for (const { operationId: id, method, parameters } of api.calls.filter(({ tags }) => tags.includes('Jobs'))) {
+      const given = Object.fromEntries(
+        parameters.filter((each) => each.required).map(({ name }) => [name, 'x'.repeat(16)]),
+      );
+      await call(id, 400, { ...given, [parameters[0].name]: 'x'.repeat(1025) });
+      if (id === 'waitForTurn') {
+        // It asks no other node, so it has none of the failures below.
+        await call(id, 200, given);
+        continue;
+      }
+      answerWith(Jobs.prototype, 'run', async () => ({ kind: 'unknown' }));
+      await call(id, 504, given);
+      answerWith(Jobs.prototype, 'run', async () => ({ kind: 'outdated', why: 'a member is too old' }));
+      await call(id, 501, given);
+      answerWith(Jobs.prototype, 'run', async () => ({ kind: 'full' }));
+      if (method === 'post') await call(id, 507, given);
+    }
+  });
+
+  test('listing keys', async () => {
+    const { port } = node;
+    for (const key of [KEY, 'notes/2']) await api.call(port, 'putValue', 201, { with: { key } });
+    const parts = { prefix: 'notes/', limit: '1' };
+    expect(json(await api.call(port, 'listKeys', 200, { with: parts }))).toEqual({ keys: [KEY], next_cursor: KEY });
+    await api.call(port, 'listKeys', 200, { with: { ...parts, cursor: KEY, details: 'true' } });
+    await api.call(port, 'listKeys', 200, { with: { ...parts, values: 'true' } });
+    await api.call(port, 'readValues', 200);
+  });
+
+  test('event streams', async () => {
+    const { port } = node;
+    for (const id of ['watchKeys', 'watchEvents']) await api.call(port, id, 200);
+    const changes = await EventReader.open(port, '?since=5', {}, '/v1/watch');
+    onTestFinished(() => changes.close());
+    await api.call(port, 'putValue', 201);
+    await api.call(port, 'deleteValue', 200);
+    const kinds = new Set();
+    while (!kinds.has('deleted')) {
+      const event = await changes.next();
+      api.expectEvent('watchKeys', event);
+      kinds.add(event.kind);
+    }
+    expect([...kinds]).toEqual(['hello', 'gap', 'written', 'deleted']);
+
+    const events = await EventReader.open(port, '?since=5');
+    onTestFinished(() => events.close());
+    const other = await startTestNode({
+      nodeId: 'other',
+      clusterSecrets: SECRETS,
+      peers: [{ host: '127.0.0.1', port }],
+    });
+    await other.joined;
+    await other.stop();
+    for (let kind = ''; kind !== 'left'; ) {
+      const event = await events.next();
+      api.expectEvent('watchEvents', event);
+      kind = event.kind;
+    }
+  });
+
+  test('node status', async () => {
+    const { port } = node;
+    const ids = ['getLiveness', 'getReadiness', 'getRoot', 'getHealth', 'getStatus', 'getTopology', 'getOverview'];
+    for (const id of [...ids, 'getMetrics', 'scrapeMetrics', 'getDescription']) await api.call(port, id, 200);
+    for (const id of ['getReadiness', 'getTopology']) await api.call(port, id, 200, { with: { verbose: 'true' } });
+    await api.call(port, 'getRoot', 200, { headers: ['Accept: text/html'] });
+  });
+
+  test('the status of an attached node, including its parent and root list', async () => {
+    const { port } = node;
+    const child = await startTestNode({
+      ...{ nodeId: 'child', inbound: 'false', clusterSecrets: SECRETS, peers: [{ host: '127.0.0.1', port }] },
+      omegaPublicKeys: [Buffer.from(KEYS.publicKey).toString('base64')],
+      omegaList: signedLine({ expiresS: Math.floor(Date.now() / 1000) + DAY_S, nodes: [`127.0.0.1:${port}`] }),
+    });
+    onTestFinished(() => child.stop());
+    await child.joined;
+    expect(json(await api.call(child.port, 'getStatus', 200))).toMatchObject({ parent: { id: 'api' }, omega: {} });
+    for (const id of ['getTopology', 'getOverview']) await api.call(child.port, id, 200);
+    for (const id of ['getTopology', 'getOverview', 'getStatus', 'listNodes']) await api.call(port, id, 200);
+  });
+
+  test('inspecting and changing a cluster', async () => {
+    const { port } = node;
+    for (const id of ['listNodes', 'getNext', 'beginCluster', 'listGroups', 'listMigrations', 'listTasks'])
+      await api.call(port, id, 200);
+    await api.call(port, 'getNode', 200, { with: { id: 'api' } });
+    await api.call(port, 'removeNode', 400, { with: { id: 'api' } });
+    for (const id of ['getNode', 'removeNode', 'getTask', 'getGroup', 'getGroupPlan', 'pauseGroup', 'resumeGroup'])
+      await api.call(port, id, 404);
+    for (const id of ['getMigration', 'beginMigration', 'cancelMigration']) await api.call(port, id, 404);
+    const other = await startTestNode({ nodeId: 'joiner', clusterSecrets: SECRETS });
+    onTestFinished(() => other.stop());
+    const { token } = json(await api.call(port, 'createJoinToken', 200, { with: { ttl: '1m', once: 'true' } }));
+    await api.call(other.port, 'joinCluster', 200, { body: token as string });
+    await api.call(other.port, 'joinCluster', 409, { body: token as string });
+    for (const id of ['listNodes', 'getOverview', 'getStatus']) await api.call(port, id, 200);
+    await api.call(port, 'getTopology', 200, { with: { verbose: 'true' } });
+    await api.call(other.port, 'drainNode', 200, { with: { wait: 'true' } });
+  });
+
+  test('successful and failed merges', async () => {
+    const [left, right] = await Promise.all([startTestNode({ nodeId: 'left' }), startTestNode({ nodeId: 'right' })]);
+    onTestFinished(async () => void (await Promise.all([left.stop(), right.stop()])));
+    for (const { port } of [left, right]) await api.call(port, 'beginCluster', 200);
+    const clusterOf = async ({ port }: RunningNode) => json(await api.call(port, 'getStatus', 200))['cluster_id'];
+    const merge = ({ port }: { readonly port: number }, status: number) =>
+      api.call(left.port, 'mergeClusters', status, { with: { with: `127.0.0.1:${port}` } });
+    const [ours, theirs] = [await clusterOf(left), await clusterOf(right)];
+    expect(ours).not.toBe(theirs);
+
+    await api.call(left.port, 'mergeClusters', 400);
+    await api.call(left.port, 'mergeClusters', 400, { with: { with: '127.0.0.1:port' } });
+    expect((await merge(left, 409)).body.toString()).toContain('is this node');
+    expect((await merge(node, 409)).body.toString()).toContain('cluster secret');
+    // The scripted node answers, but isn't in any cluster.
+    await merge(scripted, 504);
+    expect(await clusterOf(left)).toBe(ours);
+
+    expect(json(await merge(right, 200))).toEqual({ status: 'merged', cluster_id: theirs, complete: true });
+    expect(json(await merge(right, 200))).toEqual({ status: 'same_cluster', cluster_id: theirs, complete: true });
+  });
+
+  test('every outcome of removals, joins, groups, operations and migrations', async () => {
+    const { port, operations, groups, migrations } = scripted;
+    const removals: readonly (readonly [RemovalAnswer, number])[] = [
+      [{ kind: 'accepted', operation: clusterOperation('t') }, 202],
+      [{ kind: 'already-removed' }, 200],
+      [{ kind: 'alive', detail: 'it answers' }, 409],
+      [{ kind: 'outside' }, 503],
+    ];
+    for (const [answer, status] of removals) {
+      operations.removal = answer;
+      await api.call(port, 'removeNode', status, { with: { force: 'true' } });
+    }
+    await api.call(port, 'drainNode', 202);
+    operations.known = [clusterOperation('t', { steps: [{ name: 'ask', state: 'done', detail: 'it is silent' }] })];
+    await api.call(port, 'getTask', 200, { with: { id: 't' } });
+    operations.reports = [report('b', { state: 'dead', incarnation: 7, silentMs: 1500 })];
+    await api.call(port, 'listNodes', 200);
+
+    await api.call(port, 'createJoinToken', 409);
+    answerWith(Invitations.prototype, 'accept', async () => ({ kind: 'no-answer', detail: 'nobody answers' }));
+    await api.call(port, 'joinCluster', 504);
+
+    groups.reports = [groupReport('managers')];
+    groups.starts = [{ logicalId: 'L3', by: 'L1', nodeId: 'a', needsConsent: true, inMs: 1500 }];
+    for (const id of ['listGroups', 'getGroup', 'getGroupPlan', 'pauseGroup', 'resumeGroup'])
+      await api.call(port, id, 200);
+
+    const move = moveOperation('m');
+    const beginnings = [
+      [{ kind: 'possible' }, 200],
+      [{ kind: 'accepted', operation: move }, 202],
+      [{ kind: 'refused', reason: 'it is dead' }, 409],
+      [{ kind: 'no-answer', reason: 'it is silent' }, 504],
+    ] as const;
+    for (const [answer, status] of beginnings) {
+      migrations.answer = answer;
+      await api.call(port, 'beginMigration', status);
+    }
+    migrations.known = [move];
+    for (const id of ['listMigrations', 'getMigration'])
+      await api.call(port, id, 200, id === 'getMigration' ? { with: { id: 'm' } } : {});
+    for (const [answer, status] of [
+      ['cancelled', 202],
+      ['too-late', 409],
+      ['unreachable', 504],
+    ] as const) {
+      migrations.cancelled = answer;
+      await api.call(port, 'cancelMigration', status, { with: { id: 'm' } });
+    }
+  });
+
+  /** Makes every call whose description includes this status. */
+  const callAll = async (port: number, status: number, given: Given = {}) => {
+    for (const { operationId, responses } of api.calls)
+      if (status in responses) await api.call(port, operationId, status, given);
+  };
+
+  test('a missing or wrong token', async () => {
+    const guarded = await startScriptedNode({ clientToken: 'token-of-a-client', adminToken: 'token-of-an-operator' });
+    onTestFinished(() => guarded.stop());
+    await callAll(guarded.port, 401);
+    await callAll(guarded.port, 403, { headers: ['Authorization: Bearer token-of-nobody'] });
+    for (const { operationId, responses, security } of api.calls) {
+      expect([operationId, security.length > 0]).toEqual([operationId, 401 in responses]);
+      if (!(401 in responses))
+        await api.call(guarded.port, operationId, operationId.match(/Readiness|Root/) ? 503 : 200);
+    }
+  });
+
+  test('a rate-limited client', async () => {
+    const slow = await startScriptedNode({ rateLimit: 0.001 });
+    onTestFinished(() => slow.stop());
+    for (const operationId of ['getHealth', 'getStatus']) await api.call(slow.port, operationId, 200);
+    await callAll(slow.port, 429);
+  });
+
+  test('a replaced node that redirects', async () => {
+    const left = await startScriptedNode();
+    onTestFinished(() => left.stop());
+    left.moveTo({ host: '127.0.0.1', port: 8081 });
+    await callAll(left.port, 307);
+  });
+
+  test('an internal error', async () => {
+    const fail = (): never => {
+      throw new Error('a simulated error');
+    };
+    for (const method of ['admitClient', 'admitEvenIfDraining']) answerWith(RequestAdmission.prototype, method, fail);
+    answerWith(PageRoutes.prototype, 'serves', fail);
+    await callAll(scripted.port, 500);
+  });
+
+  test('a stopping node', async () => {
+    const stopping = await startScriptedNode();
+    onTestFinished(() => stopping.stop());
+    stopping.refuseClients();
+    for (const { operationId, responses, path } of api.calls)
+      if (503 in responses && !path.startsWith('/v1/cluster/')) await api.call(stopping.port, operationId, 503);
+  });
+
+  // This test relies on the calls made by the tests above.
+  test('every described status and header, at least once', () => {
+    expect(api.unseen).toEqual([]);
+  });
+});

@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import { startNode, startTestNode } from '../../../src/node/index.js';
+import { silentLog as log } from '../support/test-node.js';
+
+test('a test node is ready, and disposing of it closes all its clients', async () => {
+  const node = await startTestNode();
+  const encrypted = node.encryptedClient(`repram-secret-${'a'.repeat(64)}`);
+  expect((await fetch(`${node.url}/readyz`)).status).toBe(200);
+  await node[Symbol.asyncDispose]();
+  for (const client of [encrypted, node.client]) await expect(client.get('k')).rejects.toThrow('closed');
+});
+
+test('stop() releases the claims of node.client', async () => {
+  await using server = await startTestNode();
+  await using app = await startTestNode({ peers: [`127.0.0.1:${server.port}`], inbound: false });
+  expect(await app.client.claim('lock', { ttl: '1h' })).toBeDefined();
+  await app.stop();
+  expect(await server.client.claim('lock', { wait: 0 })).toBeDefined();
+});
+
+test('a task that never ends does not block stop()', async () => {
+  await using node = await startTestNode({ drainTimeout: '200ms' });
+  const jobs = node.client.queue('jobs');
+  await jobs.add('first');
+  await new Promise<void>((started) => void jobs.work(() => new Promise(() => started())));
+});
+
+test('ready rejects if the node stops first', async () => {
+  await using seed = await startTestNode({ clusterSecret: 's'.repeat(32) });
+  const peers = `127.0.0.1:${seed.port}`;
+  const node = await startNode({ network: 'private', host: '127.0.0.1', httpPort: 0, peers }, { log });
+  const { ready } = node;
+  await node.stop();
+  await expect(ready).rejects.toThrow('stopped');
+});

@@ -1,0 +1,222 @@
+import dns from 'node:dns/promises';
+import { createServer, type RequestListener } from 'node:http';
+import { syncBuiltinESMExports } from 'node:module';
+import { connect, type Socket } from 'node:net';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { NodeConfig } from '../../../src/node/config/node-config.js';
+import { defaultConfig } from '../../../src/node/config/resolve.js';
+import { createHttpGet } from '../../../src/node/omega-io/list-sources.js';
+import { systemClock } from '../../../src/node/runtime/system-clock.js';
+import { DIRECT_FIRST_MS, ForwardProxy } from '../../../src/node/transport/forward-proxy.js';
+import type { Environment } from '../../../src/node/transport/proxy-variables.js';
+import { WsLinks } from '../../../src/node/transport/tree-links.js';
+import { WsDialer } from '../../../src/node/transport/tree-sockets.js';
+import { Certificates } from '../../support/certificates.js';
+import { listening } from '../../support/listening.js';
+import { ReadableMetrics, RecordingLog } from '../../support/ports.js';
+import { startTestNode } from '../support/test-node.js';
+import { holds, put } from '../support/tree-nodes.js';
+
+// No lookup leaves the process. Only the mock proxy knows any other name. Test files share their modules, so `vi.mock`
+// would come too late for some modules and stay in effect for others.
+beforeAll(() => {
+  const known: Record<string, string[]> = {
+    'direct.test': ['127.0.0.1'],
+    'slow.test': ['127.0.0.1'],
+    'member.test': ['192.0.2.1'],
+    'metadata.test': ['192.0.2.1', '169.254.169.254'],
+  };
+  const lookup = async (name: string) => {
+    // Slower than the head start and the proxy's own lookup together.
+    if (name === 'slow.test') await new Promise((resolve) => setTimeout(resolve, DIRECT_FIRST_MS + 800));
+    if (known[name] === undefined) throw Object.assign(new Error(name), { code: 'ENOTFOUND' });
+    return known[name].map((address) => ({ address, family: 4 }));
+  };
+  const spy = vi.spyOn(dns, 'lookup').mockImplementation(lookup as never);
+  syncBuiltinESMExports();
+  return () => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  };
+});
+
+const LOGIN = `Basic ${btoa('me:s3cret')}`;
+
+async function serve(listener?: RequestListener) {
+  const server = createServer(listener);
+  const sockets: Socket[] = [];
+  server.on('connection', (socket) => sockets.push(socket.on('error', () => undefined)));
+  onTestFinished(() => {
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  });
+  return { server, port: await listening(server) };
+}
+
+/** Records requests and answers with `status`. With 200, it tunnels to the requested port on loopback. */
+async function mockProxy(status: number | 'silent' | 'hangs up') {
+  const asked: string[] = [];
+  const { server, port } = await serve((req, res) => {
+    asked.push(`GET ${req.url} ${req.headers['cache-control']}`);
+    if (status === 'hangs up') return void req.socket.end();
+    res.writeHead(req.headers['proxy-authorization'] === LOGIN ? Number(status) : 407).end('list');
+  });
+  server.on('connect', ({ url = '', headers }, socket) => {
+    asked.push(url);
+    const answer = headers['proxy-authorization'] === LOGIN ? status : 407;
+    if (answer === 'silent') return;
+    if (answer === 'hangs up') return void socket.end();
+    if (answer !== 200) return void socket.end(`HTTP/1.1 ${answer} No\r\nContent-Length: 2\r\n\r\nno`);
+    socket.write('HTTP/1.1 200 OK\r\n\r\n');
+    const target = connect(Number(url.split(':').at(-1)), '127.0.0.1').on('error', () => socket.destroy());
+    socket.pipe(target).pipe(socket);
+  });
+  return { asked, env: { HTTPS_PROXY: `http://me:s3cret@127.0.0.1:${port}` } };
+}
+
+async function start(config: Partial<NodeConfig> = {}, env: Environment = {}) {
+  const log = new RecordingLog();
+  const node = await startTestNode({ drainTimeoutMs: 100, ...config }, log, { env });
+  onTestFinished(() => node.stop());
+  return { node, log };
+}
+
+function laptop(host: string, port: number, env: Environment, config: Partial<NodeConfig> = {}) {
+  return start({ inbound: 'false', peers: [{ host, port }], ...config }, env);
+}
+
+/** Waits until the log and the readiness report both contain the text. */
+async function expectReport({ node, log }: Awaited<ReturnType<typeof start>>, text: string): Promise<void> {
+  const report = async () => (await fetch(`${node.url}/readyz?verbose`)).text();
+  await expect.poll(report, { timeout: 10_000 }).toContain(text);
+  expect(log.lines.filter(({ level, message }) => level === 'warn' && message.includes(text))).toHaveLength(1);
+  expect(JSON.stringify(log.lines) + (await report())).not.toContain('s3cret');
+}
+
+describe('a node behind a forward proxy', () => {
+  it('finds out that it must attach, and attaches by a name that only the proxy knows', async () => {
+    const [{ node: parent }, { env }] = [await start(), await mockProxy(200)];
+    const { node } = await laptop('hidden.test', parent.port, env, {
+      inbound: 'auto',
+      address: defaultConfig().address,
+    });
+    await expect
+      .poll(async () => (await fetch(`${node.url}/readyz?verbose`)).text(), { timeout: 20_000 })
+      .toContain('attached to');
+    expect(await put(node, 'k', 'v')).toBe(201);
+    await holds(parent, 'k', 'v');
+  });
+
+  it('attaches directly if it can, without asking the proxy', async () => {
+    const [{ node: parent }, { env, asked }] = [await start(), await mockProxy(403)];
+    await (await laptop('direct.test', parent.port, env)).node.joined;
+    await (await laptop('direct.test', parent.port, { HTTP_PROXY: '::' })).node.joined;
+    expect(asked).toEqual([]);
+  });
+
+  it('does not need the proxy just because local DNS is slow', async () => {
+    const [{ node: parent, log }, { env }] = [await start(), await mockProxy(200)];
+    const proxy = new ForwardProxy({ clock: systemClock, log }, env, () => true);
+    const dialer = new WsDialer(new WsLinks({ log, metrics: new ReadableMetrics() }), undefined, undefined, proxy);
+    const seed = { host: 'slow.test', port: parent.port };
+    expect(await dialer.needsProxy(seed, 10_000, new AbortController().signal)).toBe(false);
+  });
+
+  it.each([
+    [407, 'the proxy in HTTPS_PROXY wants a valid login (407)'],
+    [403, 'the proxy in HTTPS_PROXY forbids the connection (403)'],
+  ])('explains status %i', async (status, text) => {
+    await expectReport(await laptop('hidden.test', 80, (await mockProxy(status)).env), text);
+  });
+
+  it('explains a malformed variable', async () => {
+    await expectReport(await laptop('hidden.test', 80, { http_proxy: 'me:s3cret@' }), 'http_proxy is malformed');
+  });
+});
+
+describe('TLS through a forward proxy', () => {
+  const certificates = new Certificates('ca');
+  const files = certificates.issue('ca', 'node', { names: 'DNS:hidden.test,IP:127.0.0.1' });
+  afterAll(() => certificates.remove());
+
+  it("checks the certificate against the parent's name, not the proxy's", async () => {
+    const [{ node: parent }, { env }] = [await start(files), await mockProxy(200)];
+    await (await laptop('hidden.test', parent.port, env, files)).node.joined;
+    const { log } = await laptop('other.test', parent.port, env, files);
+    await expect.poll(() => JSON.stringify(log.lines), { timeout: 10_000 }).toContain('does not match');
+  });
+});
+
+describe('a tunnel', () => {
+  /** Talks only to the mock proxy, which records the request and connects to nothing. */
+  async function ask(host: string, isSeed: boolean, status: 403 | 'silent' = 403, timeoutMs = 10_000, ip?: string) {
+    const { env, asked } = await mockProxy(status);
+    const proxy = new ForwardProxy({ clock: systemClock, log: new RecordingLog() }, env, () => isSeed);
+    const to = { host, port: 80, ...(ip && { ip }) };
+    const setting = proxy.settingFor(to, false);
+    return { asked, result: setting && (await proxy.tunnel(setting, to, timeoutMs, new AbortController().signal)) };
+  }
+
+  it.each(['169.254.169.254', '::ffff:a9fe:a9fe', 'fe80::1', 'fd00:ec2::254', 'metadata.test', 'direct.test'])(
+    'is never requested for %s',
+    async (host) => expect(await ask(host, true)).toEqual({ asked: [], result: undefined }),
+  );
+
+  it('is requested by name only for a seed', async () => {
+    expect((await ask('member.test', true)).asked).toEqual(['member.test:80']);
+    expect((await ask('member.test', false)).asked).toEqual(['192.0.2.1:80']);
+    expect(await ask('hidden.test', false)).toEqual({
+      asked: [],
+      result: { fault: expect.stringContaining('--peers') },
+    });
+  });
+
+  it("is requested for the chosen one of a seed's addresses", async () => {
+    expect((await ask('member.test', true, 403, 10_000, '192.0.2.2')).asked).toEqual(['192.0.2.2:80']);
+  });
+
+  it('times out if the proxy is silent', async () => {
+    expect((await ask('hidden.test', true, 'silent', 50)).result).toEqual({
+      fault: expect.stringContaining('did not respond in time'),
+    });
+  });
+});
+
+describe('a root list behind a forward proxy', () => {
+  async function get(url: string, status: number | 'hangs up') {
+    const [{ env, asked }, log] = [await mockProxy(status), new RecordingLog()];
+    const answer = await createHttpGet(new ForwardProxy({ clock: systemClock, log }, env, () => false)).get(url, 100);
+    return { answer, asked, logged: log.lines.map(({ message }) => message).join() };
+  }
+
+  it('is fetched through the proxy, but not from its cache', async () => {
+    expect(await get('http://hidden.test/omega', 200)).toEqual({
+      answer: { kind: 'ok', text: 'list' },
+      asked: ['GET http://hidden.test/omega no-cache'],
+      logged: '',
+    });
+  });
+
+  it.each(['http', 'https'])('asks a proxy that hangs up only once for %s', async (scheme) => {
+    const { answer, asked, logged } = await get(`${scheme}://hidden.test/omega`, 'hangs up');
+    expect([answer.kind, asked.length]).toEqual(['failed', 1]);
+    expect(logged).toContain('the proxy in HTTPS_PROXY closed the connection without a response');
+  });
+
+  it.each(['http', 'https'])('names a proxy that refuses for %s', async (scheme) => {
+    for (const status of [403, 502]) {
+      const { asked, logged } = await get(`${scheme}://hidden.test/omega`, status);
+      expect(logged).toMatch(new RegExp(`the proxy in HTTPS_PROXY .*${status}`));
+      expect(asked).toHaveLength(1);
+    }
+  });
+
+  it.each(['http', 'https'])('explains a missing login for %s', async (scheme) => {
+    expect((await get(`${scheme}://hidden.test/omega`, 407)).logged).toContain('wants a valid login');
+  });
+});
+
+it.each([200, 400, 404, 426])('names a proxy as the likely cause if an upgrade is answered with %i', async (status) => {
+  const { port } = await serve((_, res) => res.writeHead(status).end());
+  await expectReport(await laptop('127.0.0.1', port, {}), 'the likely cause is a proxy that strips the Upgrade header');
+});

@@ -1,0 +1,177 @@
+import { randomUUID } from 'node:crypto';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { BadUsage, connect, type Repram, type TtlOptions } from '../../../src/client/index.js';
+import { TOOLS } from '../../../src/node/mcp/tools.js';
+import type { RunningNode } from '../../../src/node/node.js';
+import { JOB_CALLS, type JobRoute } from '../../../src/node/routes/calls/job-calls.js';
+import { VALUE_CALLS } from '../../../src/node/routes/calls/value-calls.js';
+import { ask } from '../support/ask.js';
+import { callsBySession, connectBySession } from '../support/session-calls.js';
+import { startTestNode } from '../support/test-node.js';
+
+const [MIN, MAX] = [300, 86_400];
+
+let node: RunningNode;
+beforeAll(async () => {
+  node = await startTestNode({ minTtlSeconds: MIN, maxTtlSeconds: MAX });
+  // The client waits until the node can vote.
+  await node.client.create('ready', 1);
+});
+afterAll(() => node.stop());
+
+/** Returns a target for a call on a new counter or queue, with whatever the call needs. */
+async function jobTarget({ path, needs, takes }: JobRoute): Promise<string> {
+  const name = randomUUID();
+  if (needs[0] === 'queue') await node.client.queue(name).add('x', { id: name });
+  if (needs.includes('lease_id')) await ask(node.port, 'POST', `/v1/queues/${name}/take?lease=9&lease_id=${name}`);
+  const next = takes.includes('next') ? `next=${randomUUID()}&` : '';
+  if (next) await node.client.queue(name).add('y');
+  return `${path.replace('{queue}', name)}?${next}${needs.map((need) => (need === 'queue' ? '' : `${need}=${name}&`)).join('')}`;
+}
+
+const HTTP_CALLS = [
+  ...Object.entries(VALUE_CALLS).flatMap(([name, call]) =>
+    call.kind === 'change' && call.takesTtl
+      ? [[], ['X-Unusual: 1'], ['If-None-Match: *'], ['If-None-Match: *', 'X-Unusual: 1']].map((headers) => ({
+          name,
+          method: call.method,
+          headers,
+          parameter: 'ttl',
+          least: headers.includes('If-None-Match: *') ? 1 : MIN,
+          target: async () => `/v1/data/${randomUUID()}?`,
+        }))
+      : [],
+  ),
+  ...Object.entries(JOB_CALLS).flatMap(([name, call]) =>
+    call.ttl
+      ? { name, method: call.method, headers: [], parameter: call.ttl.name, least: 1, target: () => jobTarget(call) }
+      : [],
+  ),
+];
+
+describe.each(HTTP_CALLS)('$name $headers', ({ method, headers, parameter, least, target }) => {
+  async function granted(inQuery: string, inHeader: string): Promise<number | string> {
+    const path = (await target()) + (inQuery && `${parameter}=${inQuery}`);
+    const answer = await ask(node.port, method, path, {
+      headers: [...headers, ...(inHeader ? [`X-TTL: ${inHeader}`] : [])],
+      body: '',
+    });
+    const text = answer.body.toString();
+    return answer.status === 400
+      ? text
+      : Number(answer.headers['x-original-ttl'] ?? /"(?:ttl|lease)":(\d+)/.exec(text)?.[1]);
+  }
+
+  test('reads its TTL from the query or else the header, and grants it', async () => {
+    for (const [ttl, expected] of [
+      ['10', Math.max(least, 10)],
+      ['400.2', 401],
+      ['0.5d', MAX / 2],
+      ['7d', MAX],
+      ['exact:10s', 10],
+      ['exact:1d', MAX],
+      ['exact:7d', expect.stringContaining('--max-ttl')],
+      ...['0', 'exact:', 'exact:0', 'exact:keep'].map((bad) => [bad, expect.stringContaining('positive duration')]),
+    ])
+      expect([await granted(ttl, '999'), await granted('', ttl)], ttl).toEqual([expected, expected]);
+  });
+});
+
+test.each(['result_ttl', 'time_limit'])('add grants its %s like any TTL', async (parameter) => {
+  for (const [ttl, expected] of [
+    ['9.2', 10],
+    ['7d', MAX],
+    ['exact:10s', 10],
+    ['exact:7d', expect.stringContaining('--max-ttl')],
+    ['0', expect.stringContaining(`Invalid ${parameter}`)],
+  ]) {
+    const { status, body } = await ask(node.port, 'POST', `/v1/queues/options/add?${parameter}=${ttl}`);
+    expect(status === 400 ? String(body) : JSON.parse(String(body))[parameter], ttl).toEqual(expected);
+  }
+});
+
+type ClientCall = (repram: Repram, key: string, ttl: number | string, options?: TtlOptions) => Promise<unknown>;
+
+/** Each returns the TTL that it got. */
+const CLIENT_CALLS: Readonly<Record<string, ClientCall>> = {
+  put: async (repram, key, ttl, options) => (await repram.put(key, 1, { ...options, ttl })).ttl,
+  keep: async (repram, key, ttl, options) => (await repram.keep(key, 1, { ...options, ttl })).ttl,
+  create: async (repram, key, ttl, options) => (await repram.create(key, 1, { ...options, ttl }))?.ttl,
+  replace: async (repram, key, ttl, options) =>
+    (await repram.replace(key, 2, { ...options, ttl, etag: await repram.put(key, 1) }))?.ttl,
+  update: async (repram, key, initialTtl, options) =>
+    (await repram.update(key, () => 1, { ...options, initialTtl }))?.ttl,
+  claim: async (repram, key, ttl, options) => (await repram.claim(key, { ...options, ttl })).ttl,
+  increment: async (repram, key, initialTtl, options) => {
+    await repram.increment(key, { ...options, initialTtl });
+    return (await repram.getInfo(key))?.ttl;
+  },
+  add: async (repram, key, ttl, options) => (await repram.queue(key).add(1, { ...options, ttl })).ttl,
+  queue: async (repram, key, ttl, options) => (await repram.queue(key, { ...options, ttl }).add(1)).ttl,
+  take: async (repram, key, lease, options) => {
+    await repram.queue(key).add(1);
+    return (await repram.queue(key).take({ ...options, lease }))?.lease;
+  },
+};
+
+test.each(Object.entries(CLIENT_CALLS))('%s gets an exact TTL, fails, or warns', async (_, call) => {
+  const onWarning = vi.fn();
+  const byHttp = connect(node.url, { WebSocket: false, onWarning });
+  const bySession = await connectBySession(node.port, { exactTtl: true, onWarning });
+  onTestFinished(async () => void (await Promise.all([byHttp.close(), bySession.close()])));
+  const before = await callsBySession(node.port);
+  for (const [repram, options] of [
+    [bySession, {}],
+    [byHttp, { exactTtl: true }],
+  ] as const) {
+    expect(await call(repram, randomUUID(), 19.2, options)).toBe(20);
+    await expect(call(repram, randomUUID(), '7d', options)).rejects.toThrow('raise its --max-ttl');
+  }
+  expect(await callsBySession(node.port)).toBeGreaterThan(before);
+  await expect(call(byHttp, randomUUID(), 5, { exactTtl: '5s' as never })).rejects.toThrow(BadUsage);
+  expect(await call(bySession, randomUUID(), '7d', { exactTtl: false })).toBe(MAX);
+  expect(onWarning.mock.calls).toEqual([[expect.stringContaining('--max-ttl')]]);
+});
+
+test('many warnings of one kind are limited, and hide no other kind', async () => {
+  const onWarning = vi.fn();
+  await using repram = connect(node.url, { onWarning });
+  for (let ttl = 1; ttl < 15; ttl++) await repram.put('short', 1, { ttl });
+  for (const name of ['put', 'increment', 'add', 'take']) await CLIENT_CALLS[name]?.(repram, randomUUID(), '7d');
+  expect(onWarning).toHaveBeenCalledTimes(10 + 4);
+});
+
+test('every MCP tool that takes a TTL reports a change, and takes exact_ttl', async () => {
+  const context = { notes: node.client, signal: new AbortController().signal };
+  let held = {};
+  for (const [name, { schema, run }] of Object.entries(TOOLS)) {
+    const ttl = Object.keys(schema.shape).find((argument) => /(ttl|lease)_seconds$/.test(argument));
+    if (ttl === undefined) continue;
+    const known = Object.entries({ key: name, queue: 'tools', data: 'x', ...held, [ttl]: 2 * MAX });
+    const args = Object.fromEntries(known.filter(([argument]) => argument in schema.shape));
+    await expect(run({ ...args, exact_ttl: true }, context), name).rejects.toThrow('--max-ttl');
+    const answer = await run(args, context);
+    expect(answer, name).toHaveProperty('ttl_warning');
+    if (name === 'repram_take_task') held = { id: answer.id, lease_id: answer.lease_id };
+    if (name === 'repram_lock') held = { key: name, lock_id: answer.lock_id };
+  }
+});
+
+test("an attached node grants no more than its parent's maximum", async () => {
+  const peers = [{ host: '127.0.0.1', port: node.port }];
+  const attached = await startTestNode({ inbound: 'false', peers, maxTtlSeconds: 60 * MAX });
+  onTestFinished(() => attached.stop());
+  await vi.waitUntil(async () => (await fetch(`${attached.url}/readyz`)).ok, 10_000);
+  const { client } = attached;
+  const exact = { ttl: '30d', exactTtl: true };
+  for (const call of [
+    () => client.put('long', 1, exact),
+    () => client.create('long', 1, exact),
+    () => client.increment('long', { initialTtl: '30d', exactTtl: true }),
+    () => client.queue('long').add(1, exact),
+  ])
+    await expect(call()).rejects.toThrow(`at most ${MAX} s`);
+  expect(await client.get('long')).toBeUndefined();
+  const added = await fetch(`${attached.url}/v1/queues/long/add?ttl=30d`, { method: 'POST', body: 'x' });
+  expect(await added.json()).toMatchObject({ ttl: MAX });
+});
