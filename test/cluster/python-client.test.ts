@@ -21,7 +21,15 @@ test.concurrent('the Python client updates values, renews claims, and copes with
   skip,
 }) => {
   skip(!hasPython, NO_PYTHON);
-  const names = ['Updates', 'Renewals', 'Async', 'Forks', 'Proxies', 'RateLimits', 'Secrets'];
+  const names = [
+    'test_updates.Updates',
+    'test_claims.Renewals',
+    'test_async.Async',
+    'test_forks.Forks',
+    'test_proxies.Proxies',
+    'test_connections.RateLimits',
+    'test_encryption.Secrets',
+  ];
   await Promise.all(names.map((name) => runPythonTests(name, cluster.nodes)));
 });
 
@@ -30,31 +38,39 @@ test.concurrent('the Python client keeps values, and survives dropped connection
 }) => {
   skip(!hasPython, NO_PYTHON);
   await Promise.all(
-    ['Connections', 'Interruptions', 'Presences', 'Ttls'].map((name) => runPythonTests(name, cluster.nodes)),
+    ['test_connections.Connections', 'test_claims.Interruptions', 'test_ttls.Presences', 'test_ttls.Ttls'].map((name) =>
+      runPythonTests(name, cluster.nodes),
+    ),
   );
 });
 
 test.concurrent('the Python client counts, works on queues and reads many values', async ({ skip }) => {
   skip(!hasPython, NO_PYTHON);
   await Promise.all(
-    ['Counters', 'Queues', 'AsyncQueues', 'ManyValues', 'Enums'].map((name) => runPythonTests(name, cluster.nodes)),
+    [
+      'test_counters.Counters',
+      'test_queues.Queues',
+      'test_queues.AsyncQueues',
+      'test_values.ManyValues',
+      'test_values.Enums',
+    ].map((name) => runPythonTests(name, cluster.nodes)),
   );
 });
 
 test.concurrent('the Python client follows a task from start to finish', async ({ skip }) => {
   skip(!hasPython, NO_PYTHON);
-  await runPythonTests('Outcomes', cluster.nodes, {}, 'test/cluster/python-outcomes.py');
+  await runPythonTests('test_outcomes.Outcomes', cluster.nodes);
 });
 
 test.concurrent('the Python client waits in line for claims and tasks', async ({ skip }) => {
   skip(!hasPython, NO_PYTHON);
-  await runPythonTests('Lines', cluster.nodes, {}, 'test/cluster/python-lines.py');
+  await runPythonTests('test_lines.Lines', cluster.nodes);
 });
 
 test.concurrent('the Python client encrypts values', async ({ skip }) => {
   skip(!pythonSucceeds('import cryptography'), "Python's cryptography package is not installed");
-  await runPythonTests('Encryption', cluster.nodes);
-  await runPythonTests('Encryption', cluster.nodes, {}, 'test/cluster/python-outcomes.py');
+  await runPythonTests('test_encryption.Encryption', cluster.nodes);
+  await runPythonTests('test_outcomes.Encryption', cluster.nodes);
 });
 
 test.concurrent('the Python client sends a token and trusts a custom CA', async ({ skip }) => {
@@ -64,8 +80,8 @@ test.concurrent('the Python client sends a token and trusts a custom CA', async 
   const nodes = [await startTestNode({ clientToken: TOKEN }), await startTestNode(files)] as const;
   try {
     await Promise.all([
-      runPythonTests('Token', [nodes[0]], { TOKEN }),
-      runPythonTests('Https', [nodes[1]], {
+      runPythonTests('test_access.Token', [nodes[0]], { TOKEN }),
+      runPythonTests('test_access.Https', [nodes[1]], {
         CA_FILE: files.tlsCaFile,
         CERT_FILE: files.tlsCertFile,
         KEY_FILE: files.tlsKeyFile,
@@ -81,11 +97,14 @@ test.concurrent('the Python client sends a token and trusts a custom CA', async 
 test('the Python client leaves a node that is cut off', async ({ skip }) => {
   skip(!hasPython, NO_PYTHON);
   const { nodes, stop } = await startDivided();
-  await runPythonTests('CutOff', nodes).finally(stop);
+  await runPythonTests('test_failover.CutOff', nodes).finally(stop);
 });
 
 // KilledNode must run last because it kills a node.
-test.for(['HungNode', 'KilledNode'])('the Python client fails over to another node: %s', async (name, { skip }) => {
-  skip(!hasPython, NO_PYTHON);
-  await runPythonTests(name, cluster.nodes);
-});
+test.for(['test_failover.HungNode', 'test_failover.KilledNode'])(
+  'the Python client fails over to another node: %s',
+  async (name, { skip }) => {
+    skip(!hasPython, NO_PYTHON);
+    await runPythonTests(name, cluster.nodes);
+  },
+);

@@ -1,7 +1,10 @@
 import { execFile } from 'node:child_process';
+import { delimiter, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'vitest';
 import { PYTHON } from '../../scripts/lib/python.mjs';
+
+const PYTHONPATH = [resolve('clients/python'), resolve('test/python')].join(delimiter);
 
 interface TestedNode {
   readonly url: string;
@@ -9,15 +12,14 @@ interface TestedNode {
   readonly pid?: number;
 }
 
-/** Runs one test class of the Python client. A failure includes its output. */
+/** Runs one test class from test/python, such as `test_values.Values`. A failure includes its output. */
 export async function runPythonTests(
   name: string,
   nodes: readonly TestedNode[],
   env: NodeJS.ProcessEnv = {},
-  file = 'test/cluster/python-client.py',
 ): Promise<void> {
   const NODES = JSON.stringify(nodes.map(({ url, pid }) => ({ url, pid })));
-  const options = { env: { PATH: process.env['PATH'], PYTHONDONTWRITEBYTECODE: '1', ...env, NODES } };
-  const { stderr } = await promisify(execFile)(PYTHON, ['-X', 'dev', file, name], options);
+  const options = { env: { PATH: process.env['PATH'], PYTHONPATH, PYTHONDONTWRITEBYTECODE: '1', ...env, NODES } };
+  const { stderr } = await promisify(execFile)(PYTHON, ['-X', 'dev', '-m', 'unittest', name], options);
   expect(stderr).toMatch(/\nOK\n$/);
 }

@@ -9,5 +9,5 @@ test('the Python client reads, writes, waits, watches and claims', async ({ skip
   const cluster = new ProcessCluster({ REPRAM_MIN_TTL: '2' });
   onTestFinished(() => cluster.stop());
   await cluster.start(3);
-  await Promise.all(['Values', 'Claims'].map((name) => runPythonTests(name, cluster.nodes)));
+  await Promise.all(['test_values.Values', 'test_claims.Claims'].map((name) => runPythonTests(name, cluster.nodes)));
 });

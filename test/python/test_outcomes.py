@@ -1,14 +1,18 @@
-"""Tests of a task's way from start to finish in the Python client. They run like the tests in python-client.py."""
+"""Tests of a task's way from start to finish in the Python client."""
 
 import asyncio
-import importlib
 import subprocess
 import sys
 import threading
 import unittest
 
-support = importlib.import_module("python-client")
-repram, URLS = support.repram, support.URLS
+import repram
+from support import (
+    FOLDER,
+    OTHER_SECRET,
+    SECRET,
+    URLS,
+)
 
 
 class Case(unittest.TestCase):
@@ -25,7 +29,7 @@ class Outcomes(Case):
     def program(self, text):
         start = f"import multiprocessing, os, repram, signal, sys, threading\nclient = repram.connect({URLS})\n"
         start += f"jobs, stop = client.queue({self.jobs.name!r}), threading.Event()\n"
-        return subprocess.run([sys.executable, "-Bc", start + text], cwd=support.FOLDER, timeout=20, check=False)
+        return subprocess.run([sys.executable, "-Bc", start + text], cwd=FOLDER, timeout=20, check=False)
 
     def test_work_reports_whatever_its_function_does(self):
         stop, errors = threading.Event(), []
@@ -122,16 +126,12 @@ jobs.work(run, stop=stop)""")
 
 class Encryption(Case):
     def test_encrypts_results_and_errors(self):
-        jobs = self.queue(secret=support.SECRET)
+        jobs = self.queue(secret=SECRET)
         jobs.add("", id="a")
         jobs.take().done("private")
         jobs.add("", id="b")
         jobs.take().retry(error="é" * 999)
         self.assertEqual((jobs.get("a").result.text(), jobs.get("b").error), ("private", "é" * 490))
-        for other in (self.jobs, self.queue(secret=support.OTHER_SECRET)):
+        for other in (self.jobs, self.queue(secret=OTHER_SECRET)):
             self.assertRaises(repram.NotReadable, other.get("a").result.text)
             self.assertIn("encrypted", other.get("b").error)
-
-
-if __name__ == "__main__":
-    unittest.main()

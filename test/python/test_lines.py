@@ -1,14 +1,18 @@
-"""Tests of how the Python client waits for claims and tasks. They run like the tests in python-client.py."""
+"""Tests of how the Python client waits for claims and tasks."""
 
 import asyncio
-import importlib
 import threading
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-support = importlib.import_module("python-client")
-repram, URLS = support.repram, support.URLS
+import repram
+from support import (
+    EMPTY,
+    URLS,
+    served,
+    way_to_node,
+)
 
 
 class Lines(unittest.TestCase):
@@ -32,8 +36,8 @@ class Lines(unittest.TestCase):
         self.stop.clear()
         for _ in range(count):
             self.jobs.add("")
-        way = support.way_to_node(lambda _: loses(paths), lambda path: paths.append(path) or rewrite(path))
-        with support.served(way) as url, repram.connect(url) as client:
+        way = way_to_node(lambda _: loses(paths), lambda path: paths.append(path) or rewrite(path))
+        with served(way) as url, repram.connect(url) as client:
             client.queue(self.name).work(run, concurrency=concurrency, stop=self.stop, on_error=lambda *_: None)
         self.assertEqual(set(attempts), {1})
         return paths
@@ -64,7 +68,7 @@ class Lines(unittest.TestCase):
                 held.release()
             return path.replace("/v1/turn", "/v1/unknown").replace("wait=20s", "wait=0")
 
-        with support.served(support.way_to_node(path=rewrite)) as url, repram.connect(url) as client:
+        with served(way_to_node(path=rewrite)) as url, repram.connect(url) as client:
             self.assertIsNone(client.claim(self.name, wait=0))
             self.assertTrue(client.claim(self.name, wait=20).held)
         self.assertEqual(["in_line" in path for path in paths if "ttl=" in path], [False, True, False])
@@ -77,7 +81,7 @@ class Lines(unittest.TestCase):
         self.work(3, loses=lambda paths: len(paths) == 2)
         self.work(3, rewrite=lambda path: path.replace("&next=", "&unknown="))
         self.work(3, lambda task: self.jobs.cancel(task.id))
-        self.assertEqual(self.jobs.stats(), support.EMPTY)
+        self.assertEqual(self.jobs.stats(), EMPTY)
 
     def test_a_stop_during_done_gives_the_next_task_back(self):
         self.work(2, loses=lambda paths: "&next=" in paths[-1] and self.stop.set())
@@ -113,8 +117,4 @@ class Lines(unittest.TestCase):
             asyncio.run(main())
             together = threading.Barrier(4, self.stop.set, 20)
             self.work(4, lambda _: together.wait(), 4)
-        self.assertEqual((max(counts), self.jobs.stats()), (1, support.EMPTY))
-
-
-if __name__ == "__main__":
-    unittest.main()
+        self.assertEqual((max(counts), self.jobs.stats()), (1, EMPTY))

@@ -1,0 +1,172 @@
+"""
+Helpers for the tests of clients/python/repram. The files named python-client.test.ts start real nodes and run each
+test class. `NODES` lists the URLs and process ids of the nodes as JSON.
+"""
+
+import asyncio
+import http.client
+import json
+import os
+import select
+import socket
+import subprocess
+import sys
+import threading
+from contextlib import contextmanager, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+from unittest import mock
+
+import repram
+from repram import connect, connect_async
+
+FOLDER = Path(__file__).parents[2] / "clients" / "python"
+
+NODES = json.loads(os.environ["NODES"])
+URLS = [node["url"] for node in NODES]
+
+VECTORS = json.loads((Path(__file__).parents[1] / "compat" / "encrypted-values-v1.json").read_bytes())
+SECRET, OTHER_SECRET = (vector["secret"] for vector in VECTORS["secrets"])
+
+# All kinds of line endings, characters that URLs and JSON escape, and one that needs a surrogate pair in UTF-16.
+ODD = "a/b ?#%&+=;:@'\"\\<>\r\n\t\x85\u2028é😀"
+
+
+class Silent(BaseHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+
+@contextmanager
+def served(handler, tls=None):
+    """Runs a server on loopback for the duration of the block. `tls` is its `SSLContext`, if any."""
+    server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
+    if tls is not None:
+        server.socket = tls.wrap_socket(server.socket, server_side=True)
+    threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+    try:
+        yield f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
+    finally:
+        server.shutdown()
+        server.server_close()
+
+
+@contextmanager
+def through(proxy, variable):
+    """Sets a proxy variable. Every name resolves to the proxy, so no other host is contacted."""
+    found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", int(proxy.split(":")[2])))]
+    environment = {variable: proxy.replace("//", "//me:secret@"), "no_proxy": ""}
+    with mock.patch.dict(os.environ, environment), mock.patch("socket.getaddrinfo", return_value=found):
+        yield
+
+
+def get_blocking(url, **options):
+    with connect(url, **options) as client:
+        return client.get("proxied")
+
+
+def get_async(url, **options):
+    async def get():
+        async with connect_async(url, **options) as client:
+            return await client.get("proxied")
+
+    return asyncio.run(get())
+
+
+def raw_proxy(reply, received):
+    """Returns a handler that records a connection's first bytes, sends `reply` and hangs up. `None` keeps it silent."""
+
+    class Raw(Silent):
+        def handle(self):
+            with suppress(OSError):
+                received.append(self.connection.recv(65536))
+                if reply is None:
+                    self.rfile.read()
+                else:
+                    self.connection.sendall(reply)
+
+    return Raw
+
+
+def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda etag: etag):
+    """
+    Returns a handler that forwards to the first node, and drops the response if `loses(method)` is true. `path` and
+    `etag` rewrite what passes through.
+    """
+
+    class Way(Silent):
+        protocol_version = "HTTP/1.1"
+
+        def forward(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            node = http.client.HTTPConnection(URLS[0][len("http://") :])
+            node.request(self.command, path(self.path), body, dict(self.headers))
+            answer = node.getresponse()
+            content = answer.read()
+            node.close()
+            if loses(self.command):
+                self.close_connection = True
+                return
+            self.send_response_only(answer.status)
+            for name, value in answer.getheaders():
+                self.send_header(name, etag(value) if name.lower() == "etag" else value)
+            self.end_headers()
+            self.wfile.write(content)
+
+        do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
+
+    return Way
+
+
+def stand_in(respond):
+    """Returns a handler that looks like a node. `respond(method, path)` returns the status, headers and body."""
+
+    class StandIn(Silent):
+        def answer(self):
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, headers, body = respond(self.command, self.path)
+            with suppress(OSError):
+                self.send_response(status)
+                for name, value in {"X-REPRAM-Node": "1", "Content-Length": len(body), **headers}.items():
+                    self.send_header(name, value)
+                self.end_headers()
+                self.wfile.write(body.encode())
+
+        do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = answer
+
+    return StandIn
+
+
+def run_program(program):
+    """Runs a program in its own process and returns its output."""
+    environment = {**os.environ, "REPRAM_URL": URLS[0], "PYTHONPATH": str(FOLDER)}
+    return subprocess.check_output([sys.executable, "-c", program], env=environment, text=True, timeout=20)
+
+
+async def calls_ended():
+    for thread in threading.enumerate():
+        if thread.name == "repram call":
+            await asyncio.to_thread(thread.join)
+
+
+def increment(entry):
+    return entry.json() + 1 if entry else 1
+
+
+def refusing(status, words="No"):
+    """Returns a handler for a healthy node that rejects every call."""
+    return stand_in(lambda _, path: (200, {}, "") if path == "/v1/health" else (status, {}, words))
+
+
+EMPTY = repram.QueueStats(0, 0, 0, 0, None)
+
+
+def relay(client, node, passes=lambda: True):
+    """Copies data both ways until one side closes. It uses one thread, because a TLS socket isn't thread-safe."""
+    with suppress(OSError):
+        while True:
+            source = select.select([client, node], [], [])[0][0]
+            if not (data := source.recv(65536)):
+                return
+            if passes():
+                (node if source is client else client).sendall(data)

@@ -1,0 +1,190 @@
+"""Tests of failover from nodes that are cut off, killed or hung."""
+
+import asyncio
+import json
+import os
+import signal
+import threading
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from unittest import mock
+
+import repram
+from repram import connect, connect_async
+from support import (
+    NODES,
+    URLS,
+    raw_proxy,
+    served,
+    stand_in,
+)
+
+
+class CutOff(unittest.TestCase):
+    """The first node says that it is cut off, and shares no values with the second."""
+
+    def test_every_call_moves_to_the_majority(self):
+        majority = connect(URLS[1])
+        majority.put("py/there", "x")
+        self.assertEqual(connect(URLS).get("py/there"), "x")
+        self.assertEqual(list(connect(URLS).keys("py/")), ["py/there"])
+        self.assertEqual(connect(URLS).wait("py/there", 10).text(), "x")
+        self.assertEqual(next(connect(URLS).watch("py/", existing=True, timeout=10)).key, "py/there")
+        connect(URLS).create("py-created", "x")
+        self.assertEqual([connect(url).get("py-created") for url in URLS], [None, "x"])
+
+    def test_stays_and_rests_if_no_node_is_better(self):
+        asked = []
+        with served(stand_in(lambda _, path: asked.append(path) or (200, {"X-REPRAM-Cut-Off": "true"}, ""))) as other:
+            client = connect([URLS[0], other])
+            self.assertEqual([client.get("py-nothing") for _ in range(5)], [None] * 5)
+        self.assertEqual(asked, ["/readyz"])
+
+    def test_renews_a_claim_on_another_node_if_its_node_gets_no_majority(self):
+        majority, over = connect(URLS[1]), threading.Event()
+
+        def respond(method, path):
+            if path == "/v1/health":
+                return 200, {}, ""
+            over.wait()
+            return 503, {}, ""
+
+        with served(stand_in(respond)) as stuck:
+            self.addCleanup(over.set)
+            client = connect([URLS[1], stuck])
+            with client.claim("py-claim", 3) as claim:
+                client._calls.nodes.avoid(client._calls.nodes.urls[0])
+                self.assertIsNotNone(majority.wait("py-claim", 3, after=majority.get_entry("py-claim")))
+                self.assertTrue(claim.held)
+            over.set()
+
+    def test_watch_reports_a_key_that_was_deleted_during_a_failover(self):
+        listed = {"key": "py-gone/k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
+        page, hello = json.dumps({"keys": [listed]}), 'data: {"id": 1, "kind": "hello"}\n\n'
+        with served(stand_in(lambda _, path: (200, {}, page if path.startswith("/v1/keys") else hello))) as first:
+            change = next(connect([first, URLS[1]]).watch("py-gone/", timeout=10))
+        self.assertEqual((change.kind, change.key), ("deleted", "py-gone/k"))
+
+    def test_watch_fails_if_it_cannot_listen_when_its_time_runs_out(self):
+        streams = [(200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')]
+
+        def respond(_, path):
+            if path.startswith("/v1/keys"):
+                return 200, {}, json.dumps({"keys": []})
+            return streams.pop() if streams else (503, {}, "Too many subscribers")
+
+        with served(stand_in(respond)) as first, served(stand_in(respond)) as second:
+            self.assertRaisesRegex(repram.Busy, "Too many", list, connect([first, second]).watch(timeout=4))
+        self.assertEqual(streams, [])
+
+    def test_watch_gets_its_first_listing_from_another_node(self):
+        listed = {"key": "k", "size": 1, "original_ttl": 600, "remaining_ttl": 500, "etag": '"1"'}
+        pages, hello = [[listed]], (200, {}, 'data: {"id": 1, "kind": "hello"}\n\n')
+
+        def failing(_, path):
+            return hello if path.startswith("/v1/watch") else (500, {}, "")
+
+        def working(_, path):
+            if path.startswith("/v1/keys"):
+                return 200, {}, json.dumps({"keys": pages.pop() if pages else []})
+            return hello if path.startswith("/v1/watch") else (404, {}, "")
+
+        with served(stand_in(failing)) as first, served(stand_in(working)) as second:
+            change = next(connect([first, second]).watch("", timeout=10))
+        self.assertEqual((change.kind, change.key), ("deleted", "k"))
+
+
+class KilledNode(unittest.TestCase):
+    def test_fails_over_to_the_next_node(self):
+        client = connect([URLS[2], *URLS[:2]])
+        self.addCleanup(client.close)
+        client.put("before", "x")
+        changes = client.watch("killed/", existing=True, timeout=60)
+        self.addCleanup(changes.close)
+        client.put("killed/0", "x")
+        self.assertEqual(next(changes).key, "killed/0")
+        with client.claim("killer", ttl=2) as held, ThreadPoolExecutor() as threads:
+            coming = threads.submit(client.wait, "killed/1")
+            os.kill(NODES[2]["pid"], signal.SIGKILL)
+            self.assertEqual(client.get("before"), "x")
+            client.put("killed/1", "y")
+            self.assertEqual(coming.result().text(), "y")
+            self.assertEqual(next(changes).key, "killed/1")
+            self.assertFalse(held.lost.wait(2.2))
+
+
+class HungNode(unittest.TestCase):
+    def setUp(self):
+        os.kill(NODES[2]["pid"], signal.SIGSTOP)
+        self.addCleanup(os.kill, NODES[2]["pid"], signal.SIGCONT)
+
+    def test_fails_over_to_the_next_node_after_a_second(self):
+        def use(call):
+            with connect([URLS[2], *URLS[:2]]) as client:
+                began = time.monotonic()
+                self.assertTrue(call(client))
+                self.assertLess(time.monotonic() - began, 8)
+
+        calls = (lambda one: one.put("a", "x"), lambda one: one.create("hung", "x"), lambda one: next(one.keys()))
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(use, calls))
+
+    def test_one_call_with_a_short_deadline_moves_the_client(self):
+        def cancelled(call):
+            return connect_async, lambda client: asyncio.run(asyncio.wait_for(call(client), 0.05))
+
+        def timed_out(client):
+            client._calls.nodes._heard[URLS[2]] = repram._clock.now()
+            client.increment("deadline")
+
+        def use(make, call):
+            client, moved = make([URLS[2], silent, URLS[0]]), threading.Event()
+            nodes = client._calls.nodes
+            with mock.patch.object(nodes, "avoid", lambda _: moved.set()):
+                with suppress(asyncio.TimeoutError, repram.OutcomeUnknown, repram.NotReachable):
+                    call(client)
+                self.assertTrue(moved.wait(10))
+            self.assertEqual(nodes.urls[0], URLS[0])
+
+        cases = (
+            cancelled(lambda client: client.get("deadline")),
+            cancelled(lambda client: client.increment("deadline")),
+            cancelled(lambda client: client.queue("deadline").add("x")),
+            cancelled(lambda client: client.watch("deadline").__anext__()),
+            (lambda urls: connect(urls, timeout=0.3), timed_out),
+            (connect, lambda client: list(client.watch("deadline", timeout=0.05))),
+        )
+        with served(raw_proxy(None, [])) as silent, ThreadPoolExecutor(len(cases)) as threads:
+            list(threads.map(lambda case: use(*case), cases))
+        self.assertIsNone(connect(URLS[0]).get("deadline"))
+
+    def test_first_take_does_not_wait_on_it(self):
+        connect(URLS[0]).queue("first-take").add("x")
+        began = time.monotonic()
+        connect([URLS[2], URLS[0]]).queue("first-take").take(wait=60).done()
+        self.assertLess(time.monotonic() - began, 15)
+
+    def test_stays_with_a_suspect_that_responds(self):
+        nodes = connect(URLS)._calls.nodes
+        with mock.patch("repram._nodes._HANGS", 20):
+            nodes._leave_if_hung(URLS[0], repram._clock.now())
+        self.assertEqual(list(nodes.urls), URLS)
+
+    def test_call_fails_at_its_timeout(self):
+        began = time.monotonic()
+        with self.assertRaisesRegex(repram.NotReachable, "no response within 0.5 s"):
+            connect(URLS[2], timeout=0.5).get("a")
+        self.assertLess(time.monotonic() - began, 8)
+
+    def test_claim_is_lost_if_it_cannot_be_renewed(self):
+        os.kill(NODES[2]["pid"], signal.SIGCONT)
+        client = connect(URLS[2])
+        began = time.monotonic()
+        held = client.claim("hanging", ttl=1)
+        os.kill(NODES[2]["pid"], signal.SIGSTOP)
+        self.assertTrue(held.lost.wait(30))
+        self.assertLess(time.monotonic() - began, 8)
+        with self.assertRaisesRegex(repram.ClaimLost, "not renewed in time"):
+            held.check()

@@ -1,0 +1,88 @@
+"""Tests of TTL limits and of values that the client keeps alive."""
+
+import asyncio
+import itertools
+import unittest
+from unittest import mock
+
+import repram
+from repram import connect, connect_async
+from support import (
+    URLS,
+    served,
+    stand_in,
+)
+
+
+class Ttls(unittest.IsolatedAsyncioTestCase):
+    @staticmethod
+    def calls(client, key):
+        queue = client.queue(key)
+        return [
+            lambda ttl, **more: client.create(key, 1, ttl, **more),
+            lambda ttl, **more: client.replace(key, 1, etag="*", ttl=ttl, **more),
+            lambda ttl, **more: client.update(key, lambda _: 1, ttl=ttl, **more),
+            lambda ttl, **more: client.increment(key, initial_ttl=ttl, **more),
+            lambda ttl, **more: client.put(key, 1, ttl, **more),
+            lambda ttl, **more: client.keep(key, 1, ttl, **more),
+            lambda ttl, **more: client.queue(key, ttl=ttl, **more).add(1),
+            lambda ttl, **more: queue.add(1, ttl=ttl, **more),
+            lambda ttl, **more: queue.take(lease=ttl, wait=30, **more),
+        ]
+
+    def test_every_call_fails_or_warns_above_the_maximum(self):
+        with connect(URLS[0], exact_ttl=True) as client:
+            self.assertEqual([client.put("exact", 1, ttl).ttl for ttl in (1e-9, "200ms", 2.1)], [1, 1, 3])
+            claim = [lambda ttl, **more: client.claim("ttls/claim", ttl, **more)]
+            for days, call in enumerate(self.calls(client, "ttls") + claim, 2):
+                self.assertRaisesRegex(repram.Refused, "raise its --max-ttl", call, f"{days}d")
+                with self.assertLogs("repram") as logs:
+                    call(f"{days}d", exact_ttl=False)
+                self.assertIn("--max-ttl", logs.output[0])
+
+    async def test_every_asyncio_call_takes_exact_ttl(self):
+        async with repram.connect_async(URLS[0]) as client:
+            others = [
+                lambda ttl, **more: client.claim("async-ttls", ttl, **more).__aenter__(),
+                lambda ttl, **more: client.queue("async-ttls").work(print, lease=ttl, **more),
+            ]
+            for call in self.calls(client, "async-ttls") + others:
+                with self.assertRaisesRegex(repram.Refused, "raise its --max-ttl"):
+                    await call("7d", exact_ttl=True)
+
+
+class Presences(unittest.IsolatedAsyncioTestCase):
+    def test_renews_below_the_minimum_ttl_and_reports_a_failing_function(self):
+        value = mock.Mock(side_effect=itertools.chain([1, KeyError("why"), KeyError("why")], itertools.repeat(2)))
+        with connect(URLS[0]) as client, self.assertLogs("repram") as logs:
+            self.assertRaises(ZeroDivisionError, client.keep, "present", lambda: 1 / 0)
+            with client.keep("present", value, ttl=1):
+                entry = client.wait("present")
+                while (entry.json(), entry.ttl) != (2, 1):
+                    entry = client.wait("present", after=entry)
+        self.assertEqual(sum("cannot renew 'present'" in line and "why" in line for line in logs.output), 1)
+
+    def test_repeats_a_conditional_write_whose_outcome_is_unknown(self):
+        fenced = {"X-Original-TTL": 60, "X-Fencing-Number": 7, "ETag": '"a-b"'}
+        rejected = (400, {}, 'Invalid ttl "exact:60"')
+        writes = iter([rejected, (201, {"X-Original-TTL": 300}, ""), (504, {}, "no answer"), (200, fenced, "")])
+        node = stand_in(lambda method, _: next(writes) if method == "PUT" else (200, {}, ""))
+        with served(node) as url, connect(url) as client, mock.patch.object(repram._keep, "_MAX_CONDITIONAL", 100):
+            self.assertEqual(client.keep("k", 1, ttl=60).ttl, 60)
+
+    def test_falls_back_to_the_minimum_ttl_of_an_older_node(self):
+        older = stand_in(lambda method, _: (201 if method == "PUT" else 200, {"X-Original-TTL": 300}, ""))
+        with served(older) as url, connect(url) as client, self.assertLogs("repram"):
+            self.assertEqual(client.keep("k", 1, ttl=3).ttl, 300)
+
+    async def test_runs_the_function_in_the_event_loop_until_the_client_closes(self):
+        loops = asyncio.Queue()
+
+        async def value():
+            await loops.put(asyncio.get_running_loop())
+
+        async with connect_async(URLS[0]) as client:
+            await client.keep("async present", value, ttl=2)
+            self.assertEqual([await loops.get(), await loops.get()], [asyncio.get_running_loop()] * 2)
+            (keeper,) = client._calls.renewals
+        self.assertTrue(await asyncio.to_thread(keeper._finished.wait, 10))
