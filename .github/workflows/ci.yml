@@ -1,0 +1,37 @@
+name: CI
+
+on: [push, pull_request, workflow_dispatch]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  checks:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade drill builds earlier releases from their commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          # The oldest supported version. The checks install the newest LTS themselves.
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # The checks need root to install programs and create network namespaces. Git requires that root owns the clone.
+      - name: Run all checks
+        run: |
+          sudo apt-get update -qq
+          # The tests can unpack HAProxy, but they only know the libraries of Debian's build.
+          sudo apt-get install -qq --no-install-recommends haproxy
+          trap 'sudo chown -R "$USER" .' EXIT
+          sudo chown -R root .
+          sudo --set-home env "PATH=$PATH" CI=true .ci/run
