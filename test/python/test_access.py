@@ -9,17 +9,7 @@ from unittest import mock
 
 import repram
 from repram import connect
-from support import (
-    ODD,
-    URLS,
-    Silent,
-    get_async,
-    get_blocking,
-    raw_proxy,
-    relay,
-    served,
-    through,
-)
+from support import ODD, URLS, Silent, get_async, get_blocking, raw_proxy, relay, served, through
 
 
 class Token(unittest.TestCase):

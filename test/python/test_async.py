@@ -11,14 +11,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import (
-    URLS,
-    calls_ended,
-    increment,
-    run_program,
-    served,
-    way_to_node,
-)
+from support import URLS, calls_ended, increment, run_program, served, way_to_node
 
 
 class Async(unittest.IsolatedAsyncioTestCase):

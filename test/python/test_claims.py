@@ -12,12 +12,7 @@ from contextlib import ExitStack
 
 import repram
 from repram import connect
-from support import (
-    FOLDER,
-    URLS,
-    served,
-    way_to_node,
-)
+from support import FOLDER, URLS, served, way_to_node
 
 
 class Claims(unittest.TestCase):

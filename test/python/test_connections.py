@@ -10,16 +10,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import (
-    URLS,
-    Silent,
-    get_async,
-    get_blocking,
-    raw_proxy,
-    relay,
-    served,
-    stand_in,
-)
+from support import URLS, Silent, get_async, get_blocking, raw_proxy, relay, served, stand_in
 
 
 class RateLimits(unittest.TestCase):

@@ -7,13 +7,7 @@ import unittest
 
 import repram
 from repram import connect, connect_async
-from support import (
-    ODD,
-    URLS,
-    refusing,
-    served,
-    way_to_node,
-)
+from support import ODD, URLS, refusing, served, way_to_node
 
 
 class Counters(unittest.IsolatedAsyncioTestCase):

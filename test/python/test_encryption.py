@@ -12,16 +12,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import (
-    ODD,
-    OTHER_SECRET,
-    SECRET,
-    URLS,
-    VECTORS,
-    increment,
-    served,
-    way_to_node,
-)
+from support import ODD, OTHER_SECRET, SECRET, URLS, VECTORS, increment, served, way_to_node
 
 
 class Secrets(unittest.TestCase):

@@ -13,13 +13,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import (
-    NODES,
-    URLS,
-    raw_proxy,
-    served,
-    stand_in,
-)
+from support import NODES, URLS, raw_proxy, served, stand_in
 
 
 class CutOff(unittest.TestCase):

@@ -3,9 +3,7 @@
 import os
 import unittest
 
-from support import (
-    run_program,
-)
+from support import run_program
 
 
 @unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")

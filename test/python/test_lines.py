@@ -7,12 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import repram
-from support import (
-    EMPTY,
-    URLS,
-    served,
-    way_to_node,
-)
+from support import EMPTY, URLS, served, way_to_node
 
 
 class Lines(unittest.TestCase):

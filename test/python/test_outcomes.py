@@ -7,12 +7,7 @@ import threading
 import unittest
 
 import repram
-from support import (
-    FOLDER,
-    OTHER_SECRET,
-    SECRET,
-    URLS,
-)
+from support import FOLDER, OTHER_SECRET, SECRET, URLS
 
 
 class Case(unittest.TestCase):

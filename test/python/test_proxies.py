@@ -8,16 +8,7 @@ from unittest import mock
 
 import repram
 from repram import connect
-from support import (
-    ODD,
-    URLS,
-    get_async,
-    get_blocking,
-    raw_proxy,
-    served,
-    through,
-    way_to_node,
-)
+from support import ODD, URLS, get_async, get_blocking, raw_proxy, served, through, way_to_node
 
 
 def normalized(target):

@@ -10,14 +10,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import (
-    EMPTY,
-    URLS,
-    refusing,
-    served,
-    stand_in,
-    way_to_node,
-)
+from support import EMPTY, URLS, refusing, served, stand_in, way_to_node
 
 
 class Queues(unittest.TestCase):

@@ -7,11 +7,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import (
-    URLS,
-    served,
-    stand_in,
-)
+from support import URLS, served, stand_in
 
 
 class Ttls(unittest.IsolatedAsyncioTestCase):

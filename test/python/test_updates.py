@@ -8,13 +8,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import (
-    URLS,
-    increment,
-    served,
-    stand_in,
-    way_to_node,
-)
+from support import URLS, increment, served, stand_in, way_to_node
 
 
 def expiry_of(entry):

@@ -10,16 +10,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import (
-    FOLDER,
-    ODD,
-    URLS,
-    Silent,
-    served,
-    stand_in,
-    through,
-    way_to_node,
-)
+from support import FOLDER, ODD, URLS, Silent, served, stand_in, through, way_to_node
 
 
 class Values(unittest.TestCase):
