@@ -11,6 +11,8 @@ export interface TlsFiles {
 }
 
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
+/** Python 3.13 and later reject a CA without this extension. */
+const CA_USAGE = ['-addext', 'keyUsage=critical,keyCertSign,cRLSign'];
 
 /** Test CAs and their certificates, in a temporary directory. Requires `openssl`. */
 export class Certificates {
@@ -19,7 +21,7 @@ export class Certificates {
   constructor(...cas: readonly string[]) {
     for (const ca of cas) {
       const files = ['-keyout', this.path(`${ca}.key`), '-out', this.path(`${ca}.pem`)];
-      openssl('req', '-x509', ...NEW_KEY, '-subj', `/CN=${ca}`, '-days', '30', ...files);
+      openssl('req', '-x509', ...NEW_KEY, ...CA_USAGE, '-subj', `/CN=${ca}`, '-days', '30', ...files);
     }
   }
 
