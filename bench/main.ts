@@ -3,6 +3,7 @@ import { MACHINE } from '../scripts/lib/figures.js';
 import { runTool, UsageError } from '../scripts/lib/usage.js';
 import { type Kind, kindOf, OWN_WORD } from '../scripts/live-wire-compat/cluster/nodes.js';
 import { errorText } from '../src/gossip/basics/error.js';
+import { CHARTED, renderChart } from './contention/chart.js';
 import type { Generator } from './generator.js';
 import { autocannonGenerator, isWrkInstalled, wrkGenerator } from './load.js';
 import { type MeasurementResult, renderJson, renderTable, runInTurn } from './measurement.js';
@@ -106,6 +107,8 @@ function progress(text: string): void {
 }
 
 async function measure(options: BenchmarkOptions): Promise<number> {
+  if (options.chart !== undefined && !targetsOf(options).some(({ id }) => CHARTED.includes(id)))
+    throw new UsageError(`--chart needs --only with ${CHARTED.join(' or ')}`);
   const startedAt = new Date();
   const generator = generatorOf(options.generator);
   const report = new BenchReport();
@@ -120,6 +123,7 @@ async function measure(options: BenchmarkOptions): Promise<number> {
     const usedGenerator = !options.rivals && measurementsOf(options.only).length > 0 ? generator.name : PLAIN_SOCKETS;
     await writeFile(options.json, renderJson({ startedAt, options, generator: usedGenerator }, results));
   }
+  if (options.chart !== undefined) await writeFile(options.chart, renderChart(results));
   for (const failure of failures) process.stdout.write(`\n${failure}\n`);
   return failures.length === 0 ? EXIT_OK : EXIT_FAILED;
 }

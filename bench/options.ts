@@ -71,6 +71,7 @@ export interface BenchmarkOptions {
   readonly targets: TargetConditions;
   readonly generator: GeneratorName;
   readonly json?: string;
+  readonly chart?: string;
   readonly list: boolean;
   readonly help: boolean;
 }
@@ -97,6 +98,7 @@ const FLAGS = {
   'eviction-timeout': { type: 'string' },
   generator: { type: 'string' },
   json: { type: 'string' },
+  chart: { type: 'string' },
   quick: { type: 'boolean' },
   list: { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
@@ -126,7 +128,7 @@ export function parseOptions(args: readonly string[]): BenchmarkOptions {
   const given = parseFlags(args, FLAGS);
   const names = namesIn(given.only ?? []);
   const values = { ...given, rivals: given.rivals || names.some(isOnlyCompared) };
-  const { against, json } = values;
+  const { against, json, chart } = values;
   if (json === '') throw new UsageError('--json needs a file name');
   if (against !== undefined) checkCommand(against);
   for (const flag of ['against', 'generator'] as const) {
@@ -142,6 +144,7 @@ export function parseOptions(args: readonly string[]): BenchmarkOptions {
   return {
     ...(against === undefined ? {} : { against }),
     ...(json === undefined ? {} : { json }),
+    ...(chart ? { chart } : {}),
     rivals: values.rivals,
     only: checkNames(names, allowedNames(values)),
     ...sizesWith(fallback),
@@ -239,6 +242,7 @@ These also use BullMQ and etcd. handover and flood take half of --runs, and the 
   --generator NAME        Load generator: wrk, autocannon or auto. auto prefers wrk, which leaves more CPU for the nodes.
                           The targets and --rivals always use plain sockets
   --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA})
+  --chart FILE            Also draw the pauses of freeze and kill as SVG
   -h, --help              Show this help
 
 Examples
