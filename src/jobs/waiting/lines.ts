@@ -64,7 +64,7 @@ export class Lines {
     parts.places.onPlace = ({ line, by, sinceMs }) => this.#lineOf(line).heard(by, sinceMs);
   }
 
-  get(name: string): Pick<Line, 'changed' | 'hasWaiters' | 'hasOtherNodes'> | undefined {
+  get(name: string): Pick<Line, 'changed' | 'supplied' | 'hasWaiters' | 'hasOtherNodes'> | undefined {
     return this.#lines.get(name);
   }
 
@@ -134,6 +134,11 @@ class Line {
     if (sinceMs === undefined) this.#others.delete(by);
     else this.#others.set(by, { by, sinceMs, awaitedMs: undefined });
     this.changed();
+  }
+
+  /** Called when a write has left something to hand out. */
+  supplied(): void {
+    if (this.hasOtherNodes) this.#parts.places.hurry();
   }
 
   changed(): void {

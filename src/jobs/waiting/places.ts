@@ -70,6 +70,11 @@ export class Places implements StoreObserver {
     this.#gossip.writer.rush(entry, (id) => this.#origins.has(id), true);
   }
 
+  /** Sends the commit of the decision that is being stored, because another node has a waiter for it. */
+  hurry(): void {
+    void Promise.resolve().then(() => this.#gossip.polls.hurryCommits());
+  }
+
   /** Brings a claim's deletion at once to the members that have waiters. Voters get it with its commit. */
   rush(entry: Entry): void {
     const { uplink, polls, writer, voterTable } = this.#gossip;

@@ -126,12 +126,14 @@ export class Takes {
   }
 
   #changed(queue: string): void {
+    const line = this.#lines.get(lineOf(queue));
+    if (line && this.#index.queue(queue)?.waiting) line.supplied();
     const watched = this.#watched.get(queue);
     if (watched === undefined) return;
     watched.changes++;
     watched.misses = 0;
     watched.pausedMs = 0;
-    this.#lines.get(lineOf(queue))?.changed();
+    line?.changed();
   }
 }
 
