@@ -57,7 +57,7 @@ export class OperationView {
     await this.#output.write(clear + news.map(({ text }) => `${text}\n`).join('') + drawn.text);
   }
 
-  /** Forgets every operation that is not in `tasks`. */
+  /** Forgets every operation that is not in `operations`. */
   retain(operations: readonly ClusterOperation[]): void {
     const ids = new Set(operations.map(({ id }) => id));
     for (const id of this.#printed.keys()) if (!ids.has(id)) this.#printed.delete(id);

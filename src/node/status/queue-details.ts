@@ -5,7 +5,7 @@ import { BACKLOG_STEP_S, type Backlogs } from './backlogs.js';
 import type { OverviewQueue, OverviewTask } from './overview-json.js';
 
 /** The page polls, so it only gets the start of each list and of each task. */
-const MAX_OPERATIONS = 20;
+const MAX_TASKS = 20;
 const PREVIEW_BYTES = 256;
 
 /** Describes this node's copy of a queue, so it works without a majority. */
@@ -15,7 +15,7 @@ export function queueDetails({ index, queues }: Jobs, backlogs: Backlogs, name: 
     for (const { id } of places) {
       const task = queues.listed({ queue: name, id }, state);
       if (task) tasks.push({ ...asideJson({ ...task, data: startOf(task.data) }), size: task.data.byteLength });
-      if (tasks.length === MAX_OPERATIONS) break;
+      if (tasks.length === MAX_TASKS) break;
     }
     return tasks;
   };
