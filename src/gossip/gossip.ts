@@ -259,7 +259,7 @@ export class Gossip {
   }
 
   /** Changes this node's role and announces the change with a higher incarnation. */
-  become(change: Pick<Self, 'heldSlot' | 'learner'>): void {
+  become(change: Pick<Self, 'heldSlot' | 'learner' | 'rootListS'>): void {
     const { self } = this.#peers;
     Object.assign(self, change);
     refute(self, self.incarnation);
@@ -267,15 +267,23 @@ export class Gossip {
   }
 
   /**
-   * Removes a member from the whole cluster at an operator's request. The member stays out until it rejoins as a new
+   * Removes a member from the whole cluster. The member stays out until it rejoins as a new
    * process, and its tombstone expires after a day. Returns `undefined` if the member is unknown.
    *
    * @param member the member as reported by other nodes, if this node doesn't know it
+   * @param isAutomatic see `Tombstone.isAutomatic`
    */
-  remove(memberId: string, member: Member | undefined = this.members.get(memberId)): Tombstone | undefined {
+  remove(
+    memberId: string,
+    member: Member | undefined = this.members.get(memberId),
+    isAutomatic = false,
+  ): Tombstone | undefined {
     if (member === undefined) return undefined;
     const { clock } = this.#ports;
-    const tombstone = this.members.tombstones.aboveLifted(tombstoneFor(member, clock.nowMs(), this.#peers.self.id));
+    const tombstone = this.members.tombstones.aboveLifted({
+      ...tombstoneFor(member, clock.nowMs(), this.#peers.self.id),
+      ...(isAutomatic && { isAutomatic }),
+    });
     this.members.remove(tombstone);
     this.#membership.updateSender.removed(tombstone);
     return tombstone;

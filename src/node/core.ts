@@ -60,6 +60,7 @@ export function createCore(config: NodeConfig, self: Self, platform: CorePorts, 
       slot: slotOf(config),
       healAfterMs: config.healAfterMs ?? HEAL_AFTER_MS,
       healTimeoutMs: config.healTimeoutMs ?? HEAL_TIMEOUT_MS,
+      removeDeadAfterMs: config.removeDeadAfterMs,
       abortAfterMs: config.migrationAbortAfterMs ?? ABORT_AFTER_MS,
     },
   );
@@ -113,7 +114,7 @@ function buildDataPlane(
       checksReachability: config.inbound === 'auto',
     },
   );
-  const { search, parentSeeds } = buildDiscovery(ports, { intervalMs: config.recoveryIntervalMs }, gossip, seeds);
+  const { search, parentSeeds } = buildDiscovery(ports, self, { intervalMs: config.recoveryIntervalMs }, gossip, seeds);
   const tree = buildTree(
     { ...ports, store, age: ageBound, signer: keys },
     self,

@@ -425,6 +425,7 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
   const joined = isTransient ? tree.attached : joinThroughSeeds();
   if (isTransient) tree.becomeTransient();
   healer?.start();
+  node.autoRemoval.start();
   const refused = refusal(config, omega, firstRefresh);
   const ready = lazy(() => whenReady(node, refused));
   return {

@@ -53,6 +53,7 @@ export interface Drainable {
   readonly healer?: Stoppable | undefined;
   readonly jobs?: Stoppable;
   readonly seeds: Stoppable;
+  readonly autoRemoval: Stoppable;
   readonly gossip: Pick<Gossip, 'belonging' | 'serving' | 'stop' | 'leave' | 'members' | 'repair' | 'voters'>;
   readonly server: { close(): Promise<void>; destroy(): void };
   readonly transport: { close(): void };
@@ -95,6 +96,7 @@ export async function drainAndStop(
   search.stop();
   seeds.stop();
   node.healer?.stop();
+  node.autoRemoval.stop();
   steps.end('readiness', { state: 'done', detail: 'reporting not ready and rejecting clients' });
   const isAttached = tree.role === 'transient';
   const { members, repair } = gossip;

@@ -1,5 +1,7 @@
 import type { Gossip } from '../gossip/gossip.js';
+import type { Self } from '../gossip/peers/self.js';
 import type { Ports } from '../gossip/ports/ports.js';
+import { RootWatch } from './root-watch.js';
 import { SeedSearch, type SeedSearchOptions } from './seed-search.js';
 import { type Seeds, throttled } from './seeds.js';
 
@@ -11,8 +13,17 @@ interface Discovery {
 }
 
 /** Builds seed discovery, and stops the search when this node becomes a transient or is removed. */
-export function buildDiscovery(ports: Ports, options: SeedSearchOptions, gossip: Gossip, seeds: Seeds): Discovery {
-  const search = new SeedSearch(ports, options, gossip, seeds);
+export function buildDiscovery(
+  ports: Ports,
+  self: Self,
+  options: SeedSearchOptions,
+  gossip: Gossip,
+  seeds: Seeds,
+): Discovery {
+  const watch = seeds.roots && new RootWatch(self, gossip, seeds.roots);
+  // Subscribe before the search does, so that this node's first join request says whether it is a root.
+  seeds.subscribe(() => watch?.announce());
+  const search = new SeedSearch(ports, options, gossip, seeds, watch && (() => watch.refreshIfDoubtful()));
   gossip.belonging.actions.subscribe((action) => {
     if (action === 'attach') search.stop();
   });

@@ -2,7 +2,7 @@ import { formatSeed, type Seed } from '../gossip/basics/address.js';
 import type { Belonging } from '../gossip/belonging/belonging.js';
 import type { MemberTable } from '../gossip/peers/member-table.js';
 import { counters, type Ports, shuffled } from '../gossip/ports/ports.js';
-import { backoffMs, within } from '../gossip/ports/timers.js';
+import { backoffMs, Ticker, within } from '../gossip/ports/timers.js';
 import { type Joiner, NEXT_SEED_MS } from '../gossip/topology/joiner.js';
 import type { Seeds } from './seeds.js';
 
@@ -68,6 +68,7 @@ export class SeedSearch {
   readonly #options: SeedSearchOptions;
   readonly #gossip: GossipView;
   readonly #seeds: Seeds;
+  readonly #ticker: Ticker | undefined;
   readonly #counters;
   /** Stays small: each component subscribes once, before the node starts. */
   readonly #listeners: RecoveryListener[] = [];
@@ -82,7 +83,9 @@ export class SeedSearch {
   /** How many times the search has waited since it was last interrupted. Determines the backoff. */
   #pauses = 0;
 
-  constructor(ports: Ports, options: SeedSearchOptions, gossip: GossipView, seeds: Seeds) {
+  /** @param onInterval called once per recovery interval while the search runs */
+  constructor(ports: Ports, options: SeedSearchOptions, gossip: GossipView, seeds: Seeds, onInterval?: () => void) {
+    this.#ticker = onInterval && new Ticker(ports.clock, options.intervalMs, onInterval);
     this.#ports = ports;
     this.#options = options;
     this.#gossip = gossip;
@@ -111,6 +114,7 @@ export class SeedSearch {
   start(): Promise<void> {
     if (this.#state === 'new') {
       this.#state = 'running';
+      this.#ticker?.start();
       void this.#run();
     }
     return this.checkIsolation();
@@ -118,6 +122,7 @@ export class SeedSearch {
 
   stop(): void {
     this.#state = 'stopped';
+    this.#ticker?.stop();
     this.#endCycle('stopped');
     this.#interrupt();
   }

@@ -1,7 +1,18 @@
 import { distinctHostPorts, formatHostPort, type HostPort, type Seed } from '../gossip/basics/address.js';
 import type { ConfiguredSeeds, SeedGroup } from '../gossip/belonging/seed-book.js';
 import type { Clock } from '../gossip/ports/ports.js';
+import type { VerifiedRootList } from './root-list.js';
 import { type ResolveName, SeedNames } from './seed-names.js';
+
+/** This node's signed root list. */
+export interface RootSource {
+  /** On a private network, roots are only seeds. */
+  readonly isPublic: boolean;
+  /** Returns `undefined` if there is no list, or it has expired. */
+  current(): VerifiedRootList | undefined;
+  /** Looks for a newer list. */
+  refresh(): void;
+}
 
 /** A dynamic source of seeds, such as DNS or a root list. */
 export interface SeedSource {
@@ -12,6 +23,7 @@ export interface SeedSource {
   /** Set if each seed is a single node, so that its name doesn't need to be resolved repeatedly. */
   readonly namesSingleNodes?: true;
   readonly isSigned?: true;
+  readonly roots?: RootSource;
   /** Looks for new seeds and resolves when done. */
   refresh(): Promise<void>;
   /** Looks for new seeds even if a refresh is already running. */
@@ -53,6 +65,10 @@ export class Seeds implements ConfiguredSeeds {
   /** Whether the node has any configured seeds, seed sources or seeds added at runtime. */
   get areConfigured(): boolean {
     return this.#configured.length > 0 || this.#sources.length > 0 || this.#invited.length > 0;
+  }
+
+  get roots(): RootSource | undefined {
+    return this.#sources.find(({ roots }) => roots !== undefined)?.roots;
   }
 
   get options(): string {

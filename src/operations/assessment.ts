@@ -6,6 +6,7 @@ import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
 import type { VotersReport } from '../gossip/voting/list/list-changer.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
+import { isRoot } from '../gossip/wire/voter-list.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
 
@@ -49,10 +50,12 @@ export interface NodeFacts {
   /** Set if the node's copies don't count towards a quorum. A learner still counts towards the enclave's size. */
   readonly standing?: 'unverified' | 'learner';
   readonly isVoter?: true;
+  /** Set on a root of a public network. The other nodes of such a network are volunteers. */
+  readonly isRoot?: true;
   /** Set for the assessing node, if it knows a voter list. */
   readonly rules?: ListRules;
   /** What the node reported about itself. */
-  readonly answer?: (Problems & { readonly voters?: Pick<VotersReport, 'seats' | 'running'> }) | undefined;
+  readonly answer?: (Problems & { readonly voters?: Omit<VotersReport, 'list'> }) | undefined;
 }
 
 /** What needs a majority of the voter list. Locks always do. */
@@ -89,12 +92,15 @@ export interface EnclaveCount {
   readonly quorum: number;
 }
 
-export function standingOf({ verified, extension }: Member): Pick<NodeFacts, 'standing'> {
-  if (!verified) return { standing: 'unverified' };
-  return extension?.learner === undefined ? {} : { standing: 'learner' };
+export function standingOf({ verified, extension }: Member): Pick<NodeFacts, 'standing' | 'isRoot'> {
+  const standing = verified ? extension?.learner && 'learner' : 'unverified';
+  return { ...(standing && { standing }), ...(isRoot(extension) && { isRoot: true }) };
 }
 
-/** Marks the voters. This node doesn't know the lists of other enclaves, but in a small enclave every replica votes. */
+/**
+ * Marks the voters. This node doesn't know the lists of other enclaves. In a small enclave every replica votes, unless its
+ * nodes report a shorter list.
+ */
 export function withVoters<Facts extends NodeFacts>(
   nodes: readonly Facts[],
   { voterTable, quorums }: Pick<Gossip, 'voterTable' | 'quorums'>,
@@ -106,7 +112,9 @@ export function withVoters<Facts extends NodeFacts>(
     const isHome = enclave === self?.enclave;
     if (isHome && listed) return voterTable.nodesOf(listed).map((node, at) => idOf(node) ?? listed[at]?.id);
     const doAllVote = isHome ? quorums.writesNeedVoters : quorums.needsMostOf(enclave);
-    return doAllVote ? voterTable.replicasIn(enclave).map(idOf) : [];
+    const replicas = voterTable.replicasIn(enclave);
+    const isShorter = !isHome && reportsIn(nodes, enclave).some(({ seats }) => seats > 0 && seats < replicas.length);
+    return doAllVote && !isShorter ? replicas.map(idOf) : [];
   };
   const ids = new Map([...new Set(nodes.map(({ enclave }) => enclave))].map((name) => [name, idsIn(name)]));
   const rules: ListRules | undefined = listed && {
@@ -125,10 +133,11 @@ export function withVoters<Facts extends NodeFacts>(
 /**
  * Assesses the cluster. The node's own problems come first, because its view of the others may then be wrong.
  *
- * @param nodes all known nodes, including the assessing node
+ * @param known all known nodes, including the assessing node
  * @param attachment pass this if the assessing node is a transient
  */
-export function assess(nodes: readonly NodeFacts[], replication: number, attachment?: ParentFacts): Assessment {
+export function assess(known: readonly NodeFacts[], replication: number, attachment?: ParentFacts): Assessment {
+  const nodes = withoutDeparted(known, replication);
   const self = nodes.find(({ isSelf }) => isSelf);
   const own = self && ownProblem(self);
   if (own !== undefined) return own;
@@ -150,6 +159,28 @@ export function assess(nodes: readonly NodeFacts[], replication: number, attachm
   if (problems.length === 0 && failing === '') return { state: 'healthy', detail: allUp(nodes) };
   const others = enclaves.filter((enclave) => enclave !== home);
   return { state: 'degraded', detail: [...problems, whatWorks(nodes, failing, others)].join('; '), ...advice };
+}
+
+/**
+ * Leaves out the volunteers that have departed, because that is normal on a public network. They stay if a running node
+ * of their enclave needs them.
+ */
+export function withoutDeparted<Facts extends NodeFacts>(
+  nodes: readonly Facts[],
+  replication: number,
+): readonly Facts[] {
+  if (!nodes.some((node) => node.isRoot)) return nodes;
+  const home = nodes.find(({ isSelf }) => isSelf)?.enclave;
+  const isNeedy = (enclave: EnclaveCount): boolean =>
+    enclave.live < enclave.quorum ||
+    (enclave.name === home ? failingCalls(nodes, enclave, replication) !== '' : lacksVoters(nodes, enclave.name));
+  const needy = enclavesOf(nodes, replication)
+    .filter(isNeedy)
+    .map(({ name }) => name);
+  const running = new Set(nodes.filter(isUp).map(({ enclave }) => enclave));
+  const isNeeded = ({ enclave, isVoter }: NodeFacts): boolean =>
+    running.has(enclave) && (isVoter || needy.includes(enclave));
+  return nodes.filter((node) => node.isSelf || node.isRoot || node.state === 'alive' || isNeeded(node));
 }
 
 /** Says what would be lost if the assessing node stopped gracefully now. Returns `undefined` if stopping is harmless. */
@@ -227,8 +258,18 @@ function votersForWrites(nodes: readonly NodeFacts[], enclave: string): VoterCou
 function lacksVoters(nodes: readonly NodeFacts[], enclave: string): boolean {
   const voters = votersIn(nodes, enclave);
   if (voters !== undefined) return voters.live < voters.needed;
-  const reports = nodes.flatMap((node) => (node.enclave === enclave && isUp(node) && node.answer?.voters) || []);
+  const reports = reportsIn(nodes, enclave);
   return reports.length > 0 && reports.every(({ seats, running }) => seats > 0 && running.length < majorityOf(seats));
+}
+
+function reportsIn(nodes: readonly NodeFacts[], enclave: string): readonly Omit<VotersReport, 'list'>[] {
+  return nodes.flatMap((node) => (node.enclave === enclave && isUp(node) && node.answer?.voters) || []);
+}
+
+/** Whether the node runs and has a seat, but can't vote. A wait for old claims is reported separately. */
+function isUnable({ id, state, answer }: NodeFacts): boolean {
+  const { voters, blocked } = answer ?? {};
+  return state === 'alive' && voters?.canVote === false && voters.running.includes(id) && blocked === undefined;
 }
 
 export function isReplica({ state, standing, isSelf }: NodeFacts): boolean {
@@ -269,6 +310,10 @@ function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
     ),
     ...clause(inState('suspect'), 'not answering'),
     ...clause(waiting, 'not ready', waiting[0]?.answer?.waiting),
+    ...clause(
+      nodes.filter((node) => isUnable(node) && !waiting.includes(node)),
+      'on the voter list, but unable to vote',
+    ),
     ...clause(reporting(nodes, 'full'), 'out of storage'),
     ...clause(reporting(nodes, 'unwritable'), 'unable to save votes to disk'),
     ...blockedClause(nodes),
@@ -319,9 +364,18 @@ function failingCalls(
   { name, live, replicas }: EnclaveCount,
   replication: number,
 ): string {
-  const canLock = !lacksVoters(nodes, name);
+  const able = nodes.map((node): NodeFacts => (isUnable(node) ? { ...node, standing: 'learner' } : node));
+  const canLock = !lacksVoters(able, name);
   const canRead = votersForWrites(nodes, name) ? canLock : live >= readQuorumSize(replicas, replication);
   return [...(canLock ? [] : ['locks']), ...(canRead ? [] : ['quorum reads'])].join(' and ');
+}
+
+function adviceOnUnable(nodes: readonly NodeFacts[]): string | undefined {
+  const unable = nodes.find((node) => isUnable(node) && node.answer?.waiting === undefined);
+  return (
+    unable &&
+    `a voter first copies the data of the previous voters; if that doesn't end, ask ${unable.id} for its status`
+  );
 }
 
 function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {
@@ -331,7 +385,7 @@ function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {
 
 function adviceOnMissing(nodes: readonly NodeFacts[]): string | undefined {
   const missing = nodes.filter(isMissing);
-  if (missing.length === 0) return adviceOnStrayVoters(nodes);
+  if (missing.length === 0) return adviceOnStrayVoters(nodes) ?? adviceOnUnable(nodes);
   const [subject, them, they] = missing.length === 1 ? ['node', 'it', 'it is'] : ['nodes', 'them', 'they are'];
   if (!needsForce(nodes)) return `restart the dead ${subject}, or remove ${them} with "repram-node nodes rm --dead"`;
   return (

@@ -5,6 +5,7 @@ import type { Ports } from '../gossip/ports/ports.js';
 import type { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { Seeds } from '../omega/seeds.js';
 import type { TreeManager } from '../tree/tree-manager.js';
+import { AutoRemoval } from './auto-removal.js';
 import { ClusterGroups, type Groups } from './healing/cluster-groups.js';
 import { Healer } from './healing/healer.js';
 import type { Provisioner } from './healing/provisioner.js';
@@ -44,6 +45,7 @@ interface Options extends Pick<MigrationParts, 'abortAfterMs'> {
   readonly slot: ConfiguredSlot | undefined;
   readonly healAfterMs: number;
   readonly healTimeoutMs: number;
+  readonly removeDeadAfterMs: number | undefined;
 }
 
 /** The parts that change the cluster, for an operator or on their own. */
@@ -54,6 +56,7 @@ export interface ControlPlane {
   readonly migrations: Pick<Migrations, 'all' | 'get' | 'begin' | 'cancel'>;
   /** Only set if this node is a manager. */
   readonly healer: Healer | undefined;
+  readonly autoRemoval: AutoRemoval;
 }
 
 /** Builds the operations, and resumes a migration that a restart interrupted. */
@@ -71,5 +74,6 @@ export function buildOperations(ports: OperationsPorts, layers: Layers, options:
     options.slot && new Healer({ ...parts, groups, invitations, provisioner, remove, stepDown: stop }, options.slot);
   const migrations = new Migrations({ ...parts, healer, memory: ports.migrations?.memory, reached, stop });
   migrations.resume(ports.migrations?.remembered);
-  return { operations, invitations, groups, migrations, healer };
+  const autoRemoval = new AutoRemoval({ ...parts, operations, roots: layers.seeds.roots });
+  return { operations, invitations, groups, migrations, healer, autoRemoval };
 }

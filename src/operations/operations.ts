@@ -16,12 +16,13 @@ import { newMember } from '../gossip/peers/transitions.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Log } from '../gossip/ports/ports.js';
 import type { NodeInfo, Operation, OperationStep } from '../gossip/wire/message.js';
+import { isRoot } from '../gossip/wire/voter-list.js';
 import { type NodeFacts, standingOf, withVoters } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MIGRATION } from './migration/record.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
 import { type OperationRunner, operationIdOf, outcomeOf } from './operation-runner.js';
-import { ASK_MS, Removal } from './removal.js';
+import { ASK_MS, Removal, type RemovalOptions } from './removal.js';
 
 /** This node's view of one node in the cluster. */
 export interface NodeReport extends NodeFacts {
@@ -58,15 +59,6 @@ interface BelowQuorum {
   readonly unit: 'voter' | 'node';
   readonly live: number;
   readonly needed: number;
-}
-
-export interface RemovalOptions {
-  readonly force: boolean;
-  /**
-   * Set if another manager has taken the node's slot. Skips the majority check, which could fail because dead managers
-   * may outnumber the live ones. The healer applies its own safety rule instead.
-   */
-  readonly isReplaced?: true;
 }
 
 /** Cluster-wide operations, available on any node. The methods never throw or reject. */
@@ -155,7 +147,8 @@ export class ClusterOperations implements Operations {
     return answer;
   }
 
-  async #remove(id: string, { force, isReplaced }: RemovalOptions): Promise<RemovalAnswer> {
+  async #remove(id: string, options: RemovalOptions): Promise<RemovalAnswer> {
+    const { force, isReplaced } = options;
     const { self, gossip } = this.#parts;
     if (id === self.id) return { kind: 'self' };
     if (gossip.serving.removal !== undefined) return { kind: 'outside' };
@@ -166,12 +159,12 @@ export class ClusterOperations implements Operations {
     const lost = isKnown ? [] : await this.#lost();
     const member = members.get(id) ?? lost.find((other) => other.id === id);
     if (member === undefined || member.state === 'removed') {
-      if (known?.state === 'failed') return this.#beginRemoval(id, force);
+      if (known?.state === 'failed') return this.#beginRemoval(id, options);
       return { kind: members.tombstones.get(id) === undefined ? 'unknown' : 'already-removed' };
     }
     const finding = isLive(member) ? await gossip.presence.find(member, LIVES_MS) : undefined;
     const objection = force ? undefined : await this.#objection(member, finding, lost, isReplaced);
-    return objection ?? this.#beginRemoval(id, force, finding, member);
+    return objection ?? this.#beginRemoval(id, options, finding, member);
   }
 
   all(): readonly Operation[] {
@@ -237,11 +230,11 @@ export class ClusterOperations implements Operations {
     return live < needed ? { kind: 'below-quorum', enclave, unit, live, needed } : undefined;
   }
 
-  #beginRemoval(target: string, isForced: boolean, finding?: PresenceFinding, member?: Member): RemovalAnswer {
+  #beginRemoval(target: string, options: RemovalOptions, finding?: PresenceFinding, member?: Member): RemovalAnswer {
     const parts = { ...this.#parts, endOperationsOf: (id: string) => this.#endOperationsOf(id) };
     const id = operationIdOf('remove', target);
-    this.#parts.log.info('removing a node', { peer: target, task: id, forced: isForced });
-    const { steps } = new Removal(parts, target, isForced, finding, member);
+    this.#parts.log.info('removing a node', { peer: target, task: id, forced: options.force });
+    const { steps } = new Removal(parts, target, options, finding, member);
     return { kind: 'accepted', operation: this.#runner.begin({ id, kind: 'remove', target }, steps) };
   }
 
@@ -283,8 +276,8 @@ export class ClusterOperations implements Operations {
     if (operation.kind === MIGRATION && mayReturn) return;
     log.info('taking over an operation', { task: operation.id, from: operation.by });
     if (operation.kind === 'remove') {
-      const isForced = gossip.members.tombstones.get(operation.target) !== undefined;
-      this.#beginRemoval(operation.target, isForced);
+      const force = gossip.members.tombstones.get(operation.target) !== undefined;
+      this.#beginRemoval(operation.target, { force });
       return;
     }
     const hasLeft = operation.kind === 'drain' && gossip.members.get(operation.by)?.saidGoodbye === true;
@@ -333,9 +326,18 @@ export class ClusterOperations implements Operations {
   }
 }
 
-export function ownFacts({ id, enclave, zone, learner }: Self, { serving }: Pick<Gossip, 'serving'>): NodeFacts {
+export function ownFacts(self: Self, { serving }: Pick<Gossip, 'serving'>): NodeFacts {
+  const { id, enclave, zone, learner } = self;
   const state = serving.removal === undefined ? 'alive' : 'removed';
-  return { id, isSelf: true, enclave, state, ...(zone && { zone }), ...(learner && { standing: 'learner' }) };
+  return {
+    id,
+    isSelf: true,
+    enclave,
+    state,
+    ...(zone && { zone }),
+    ...(learner && { standing: 'learner' }),
+    ...(isRoot(self) && { isRoot: true }),
+  };
 }
 
 /**
@@ -343,19 +345,26 @@ export function ownFacts({ id, enclave, zone, learner }: Self, { serving }: Pick
  * started. They count towards the quorum, so they are marked dead and verified here too.
  */
 export function lostMembers(
-  { members, voterTable }: Pick<Gossip, 'members' | 'voterTable'>,
+  { members, voterTable, voters: { awaited } }: Pick<Gossip, 'members' | 'voterTable' | 'voters'>,
   self: Pick<Self, 'id' | 'enclave'>,
   answers: readonly (NodeAnswer | undefined)[],
 ): readonly Member[] {
   const lost = new Map<string, Member>();
-  const voters = voterTable.list?.voters ?? [];
-  const listed = voters.flatMap((voter): readonly NodeInfo[] => {
-    const { id, instance, incarnation } = voter;
-    const address = voterTable.nodeOf(voter, voters) === undefined ? parseHostPort(voter.address) : undefined;
-    const info = { id, port: 0, enclave: self.enclave, extension: { instance, incarnation } };
-    return address === undefined ? [] : [{ ...info, address: address.host, httpPort: address.port }];
-  });
-  for (const info of [...listed, ...answers.flatMap((answer) => answer?.dead ?? [])]) {
+  const { voters = [], former = [] } = voterTable.list ?? {};
+  const listed = [...voters, ...former.filter(({ id }) => awaited.includes(id))].flatMap(
+    (voter): readonly NodeInfo[] => {
+      const { id, instance, incarnation, rootListS } = voter;
+      const address = voterTable.nodeOf(voter, voters) === undefined ? parseHostPort(voter.address) : undefined;
+      const info = {
+        id,
+        port: 0,
+        enclave: self.enclave,
+        extension: { instance, incarnation, ...(rootListS !== undefined && { rootListS }) },
+      };
+      return address === undefined ? [] : [{ ...info, address: address.host, httpPort: address.port }];
+    },
+  );
+  for (const info of [...answers.flatMap((answer) => answer?.dead ?? []), ...listed]) {
     const isKnown = info.id === self.id || members.get(info.id) !== undefined;
     if (isKnown || members.tombstones.get(info.id) !== undefined) continue;
     lost.set(info.id, { ...newMember(info, 'hearsay', Number.NEGATIVE_INFINITY), state: 'dead', verified: true });

@@ -16,6 +16,17 @@ const ATTEMPTS = 6;
 const ATTEMPTS_OF_ORPHANS = 12;
 const AGAIN_MS = 250;
 
+export interface RemovalOptions {
+  readonly force: boolean;
+  /**
+   * Set if another manager has taken the node's slot. Skips the majority check, which could fail because dead managers
+   * may outnumber the live ones. The healer applies its own safety rule instead.
+   */
+  readonly isReplaced?: true;
+  /** Set if no operator asked for this forced removal. A node that turns out to be running then stays a member. */
+  readonly isAutomatic?: true;
+}
+
 export interface RemovalParts {
   readonly clock: Clock;
   readonly gossip: Gossip;
@@ -29,6 +40,7 @@ export class Removal {
   readonly #parts: RemovalParts;
   readonly #id: string;
   readonly #isForced: boolean;
+  readonly #isAutomatic: boolean;
   readonly #finding: PresenceFinding | undefined;
   #member: Member | undefined;
   /** The nodes attached to the removed node, if it could still report them. */
@@ -42,14 +54,15 @@ export class Removal {
   constructor(
     parts: RemovalParts,
     id: string,
-    isForced: boolean,
+    { force, isAutomatic }: RemovalOptions,
     finding: PresenceFinding | undefined,
     member: Member | undefined = parts.gossip.members.get(id),
   ) {
     this.#finding = finding;
     this.#parts = parts;
     this.#id = id;
-    this.#isForced = isForced;
+    this.#isForced = force;
+    this.#isAutomatic = isAutomatic === true;
     this.#member = member;
   }
 
@@ -78,6 +91,8 @@ export class Removal {
     if (member === undefined || this.#isBarred) return { state: 'skipped', detail: 'already removed' };
     const { presence, detail } = await this.#findOut(member, tell);
     if (presence === 'unavailable') return { state: 'done', detail: `unavailable: ${detail}` };
+    if (this.#isAutomatic && (presence === 'available' || presence === 'slow'))
+      return { state: 'failed', detail: `${presence}: ${detail}` };
     if (!this.#isForced)
       return {
         state: 'failed',
@@ -100,7 +115,9 @@ export class Removal {
   async #tell(): Promise<StepResult> {
     const { gossip } = this.#parts;
     this.#keptBefore = gossip.older.hints.keptFor(this.#id);
-    const tombstone = this.#isBarred ? gossip.members.tombstones.get(this.#id) : gossip.remove(this.#id, this.#member);
+    const tombstone = this.#isBarred
+      ? gossip.members.tombstones.get(this.#id)
+      : gossip.remove(this.#id, this.#member, this.#isAutomatic);
     if (tombstone === undefined) return { state: 'failed', detail: 'the node is no longer known' };
     let taken = 0;
     const lacking = await this.#untilNone(async () => {

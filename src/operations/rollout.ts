@@ -2,7 +2,7 @@ import { formatHostPort, sameHostPort } from '../gossip/basics/address.js';
 import { RETURN_MS } from '../gossip/belonging/belonging.js';
 import type { Operation } from '../gossip/wire/message.js';
 import { votersFor } from '../gossip/wire/voter-list.js';
-import { assess } from './assessment.js';
+import { assess, withoutDeparted } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';
@@ -17,20 +17,27 @@ export interface NextAnswer {
  * Decides whether a rolling update may stop the next node. That is safe if the cluster is healthy, every node answers,
  * knows all the others and has room for the data, every voter can vote, and no operation is running.
  *
- * @param nodes all nodes known to the reporting node, including itself
+ * @param known all nodes known to the reporting node, including itself
  */
 export function nextNode(
-  nodes: readonly NodeReport[],
+  known: readonly NodeReport[],
   operations: readonly Operation[],
   replication: number,
 ): NextAnswer {
+  const nodes = withoutDeparted(known, replication);
   // Full storage must not block the update, because raising the limit takes a restart.
   // Single blocked keys don't either, because a restarted node learns which they are.
+  // `votersObjection` checks who can vote.
   const facts = nodes.map((node) => {
-    const { blocked } = node.answer ?? {};
+    const { blocked, voters } = node.answer ?? {};
     return {
       ...node,
-      answer: { ...node.answer, full: false, blocked: blocked?.keys === undefined ? blocked : undefined },
+      answer: {
+        ...node.answer,
+        full: false,
+        blocked: blocked?.keys === undefined ? blocked : undefined,
+        ...(voters && { voters: { ...voters, canVote: true } }),
+      },
     };
   });
   const { state, detail, advice } = assess(facts, replication);
@@ -106,7 +113,8 @@ function votersObjection({ id, enclave, answer }: NodeReport, here: readonly Nod
   const reporting = here.filter((node) => node.enclave === enclave && node.answer?.voters !== undefined);
   const votes = ({ answer: other }: NodeReport): boolean => other?.voters?.list === list && other.voters.canVote;
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
-  const spares = reporting.filter((node) => !running.includes(node.id));
+  const isForRoots = reporting.every((node) => node.isRoot || !running.includes(node.id));
+  const spares = reporting.filter((node) => !running.includes(node.id) && (node.isRoot || !isForRoots));
   // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
   const isMixed = here.some((node) => node.enclave === enclave && node.isEarlier);
   const hasVacancy = running.length < Math.max(seats, votersFor(running.length + spares.length, isMixed));

@@ -2,100 +2,10 @@ import { describe, expect, test } from 'vitest';
 import { STALLED_AFTER_MS } from '../../src/gossip/peers/stalls.js';
 import { viewOf } from '../../src/node/status/cluster-view.js';
 import { problemsOf } from '../../src/node/status/readiness.js';
-import { votersOf } from '../../src/node/status/status-fields.js';
-import { isMissing, stopWarning } from '../../src/operations/assessment.js';
+import { stopWarning } from '../../src/operations/assessment.js';
 import { SimManagers } from './world/managers.js';
 import { type NodeOptions, SimDisk, type SimNode } from './world/node.js';
-import { Site } from './world/site.js';
-
-/** Long enough for every node to notice a death. */
-const NOTICED_S = 35;
-const ALL_WORK = { write: 201, read: true, lock: true };
-const NONE_WORK = { write: 202, read: false, lock: false };
-
-/** A cluster whose operator does only what `status` says. */
-class OperatedSite extends Site {
-  readonly #restarts = new Map<string, () => SimNode>();
-
-  /** Returns half or more of the voters as `most`, and a node that isn't among them as `asked`. */
-  async startCluster(size: number, config: NodeOptions['config'] = {}) {
-    for (let machine = 1; machine <= size; machine++) {
-      const options = { seeds: [1, 2, 3], disk: new SimDisk(), config };
-      this.#restarts.set(`n${machine}`, () => this.start(`n${machine}`, machine, options));
-      this.restart({ id: `n${machine}` });
-    }
-    await this.run(15);
-    return this.sides();
-  }
-
-  sides() {
-    const { nodes } = this.world;
-    const voters = nodes.filter(({ core }) => core.gossip.voters.report.canVote);
-    const most = voters.slice(0, Math.ceil(voters.length / 2)) as [SimNode, ...SimNode[]];
-    return { most, asked: nodes.findLast((node) => !most.includes(node)) as SimNode };
-  }
-
-  restart({ id }: { readonly id: string }): SimNode {
-    return this.#restarts.get(id)?.() as SimNode;
-  }
-
-  async kill(nodes: readonly SimNode[]): Promise<void> {
-    for (const node of [...nodes]) this.world.kill(node);
-    await this.run(NOTICED_S);
-  }
-
-  async status({ core }: SimNode) {
-    const nodes = await this.result(core.operations.nodes());
-    const answerOf = (id: string) => nodes.find((node) => node.id === id)?.answer;
-    const { assessment, facts } = viewOf(core, problemsOf(core), { answerOf });
-    const { state, detail, advice = '' } = assessment;
-    return { state, text: `${state}: ${detail}. ${advice}`, voters: votersOf(facts) };
-  }
-
-  async calls(node: SimNode) {
-    const key = `key ${this.world.elapsedMs}`;
-    const lock = {
-      key: `lock ${key}`,
-      condition: { ifNoneMatch: '*' },
-      value: { bytes: Buffer.from('x'), ttlSeconds: 5 },
-    };
-    return {
-      write: await this.put(node, key),
-      read: (await this.result(node.core.gossip.reader.read('unused'))).kind === 'absent',
-      lock: (await this.result(node.change(lock)))?.kind === 'written',
-    };
-  }
-
-  /** Runs the first command that the node's status prints. */
-  async follow(node: SimNode): Promise<void> {
-    const { operations, gossip } = node.core;
-    const { text } = await this.status(node);
-    const [, command = text] = /"repram-node ([^"]+)"/.exec(text) ?? [];
-    if (command === 'begin') {
-      expect([gossip.belonging.begin(), gossip.voters.beginNow()]).toContain(true);
-      return this.run(15);
-    }
-    expect(command).toMatch(/^nodes rm --dead( --force)?$/);
-    for (const { id } of (await this.result(operations.nodes())).filter(isMissing)) {
-      const now = await this.result(operations.node(id));
-      if (now === undefined || !isMissing(now)) continue;
-      const answer = await this.result(operations.remove(id, { force: command.endsWith('--force') }));
-      if (answer.kind !== 'accepted') throw new Error(`"${command}" was refused: ${answer.kind}`);
-      await this.world.runUntil(() => operations.get(answer.operation.id)?.state !== 'running', 60_000);
-      expect(operations.get(answer.operation.id)).toMatchObject({ state: 'done' });
-    }
-    await this.run(15);
-  }
-
-  /** @param seconds the default lets old claims expire */
-  async expectHealthy(seconds = 75): Promise<void> {
-    await this.run(seconds);
-    for (const node of this.world.nodes) {
-      expect((await this.status(node)).text).toMatch(/^healthy/);
-      expect(await this.calls(node)).toEqual(ALL_WORK);
-    }
-  }
-}
+import { ALL_WORK, NONE_WORK, NOTICED_S, OperatedSite } from './world/operated-site.js';
 
 async function cluster(size: number, config?: NodeOptions['config']) {
   const site = new OperatedSite();

@@ -12,7 +12,7 @@ import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
 export interface StartFacts {
   readonly self: Self;
   readonly members: Pick<MemberTable, 'live'>;
-  readonly voters: Pick<VoterTable, 'list' | 'nodesOf'>;
+  readonly voters: Pick<VoterTable, 'list' | 'nodesOf' | 'isWrittenOff'>;
   readonly seeds: ConfiguredSeeds;
   readonly book: Pick<SeedBook, 'findingOf' | 'stateOf' | 'refusalOf' | 'oddAnswerOf' | 'onePerMachine'>;
   readonly remembered: ClusterRecord | undefined;
@@ -142,7 +142,7 @@ function awaitedVoters(
   // The tie-breaker counts if it is back, but it may have stopped for good.
   return electors
     .map(({ id, address }, at) => ({ id, address, isBack: isAlive(nodes[at]) }))
-    .filter(({ isBack }, at) => isBack || at < list.voters.length);
+    .filter((voter, at) => voter.isBack || (at < list.voters.length && !voters.isWrittenOff(voter)));
 }
 
 function awaitedMembers({ self, members, book }: StartFacts, remembered: ClusterRecord): readonly Awaited[] {

@@ -157,9 +157,9 @@ export class Membership {
     if (conflict === 'duplicate-id') this.#log.warn(DUPLICATE_ID_WARNING, { peer: from });
   }
 
-  #learnSpeaker({ from, nodeInfo, updates }: PingMessage | PongMessage): void {
+  #learnSpeaker({ from, nodeInfo, updates = [] }: PingMessage | PongMessage): void {
     if (nodeInfo?.id !== from) return;
-    if (updates !== undefined) this.reunion.check(nodeInfo, updates);
+    this.reunion.check(nodeInfo, updates);
     this.#peers.members.learn(nodeInfo, 'direct');
   }
 
@@ -400,6 +400,7 @@ export class UpdateReceiver {
   #takeRemoved(told: Tombstone): void {
     // The sender doesn't know yet that this removal was undone.
     if (this.#members.tombstones.isLifted(told)) return this.#sender.tell({ kind: 'restored', tombstone: told });
+    if (this.#reunion.refutes(told)) return;
     if (told.id === this.#self.id) return this.#takeOwnRemoval(told);
     const tombstone = told.instance === undefined ? this.#bounded(told) : this.#raised(told);
     if (this.#members.remove(tombstone)) this.#sender.removed(this.#members.tombstones.get(told.id) ?? tombstone);

@@ -3,6 +3,7 @@ import { isGone, isLive, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { SEND_TIMEOUT_MS } from '../peers/sender.js';
 import { isSameRemoval } from '../peers/tombstones.js';
+import { isAlive } from '../peers/voter-table.js';
 import { EventQueue } from '../ports/event-queue.js';
 import { type Clock, counters, type Log, type Ports } from '../ports/ports.js';
 import type { MembershipUpdate, NodeInfo, Tombstone } from '../wire/message.js';
@@ -19,6 +20,9 @@ type Removal = Extract<MembershipUpdate, { readonly tombstone: Tombstone }>;
  * Each half ignores the other's updates, so the split would be permanent. A node detects the split when a removed
  * process replies that this node was removed too. The node then undoes the removals that only one half made, and the
  * halves rejoin as they would after any partition.
+ *
+ * An automatic removal needs less: any sign that the removed process is running undoes it. No operator would restart
+ * that process, and it may belong to the majority.
  */
 export class Reunion {
   /** Fires once for each split that is healed. */
@@ -55,6 +59,7 @@ export class Reunion {
       this.#updates.tell({ kind: 'restored', tombstone: ofSelf.tombstone });
     const ofSpeaker = members.tombstones.get(speaker.id);
     if (ofSpeaker === undefined || !members.tombstones.bars(speaker) || serving.removal !== undefined) return;
+    if (isDisproved(ofSpeaker, speaker.extension)) return void this.lift(ofSpeaker);
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
     // If a member on this side of the partition removed both nodes, there is no split. The sender is only forwarding
     // that removal.
@@ -73,6 +78,15 @@ export class Reunion {
     this.#tell(speaker.id, restored);
   }
 
+  /** Undoes an automatic removal of this process, or of one that answers this node. Returns whether it was one. */
+  refutes(tombstone: Tombstone): boolean {
+    const { self, members } = this.#peers;
+    const member = members.get(tombstone.id);
+    const isWrong = isAlive(member) ? isDisproved(tombstone, member?.extension) : isDisproved(tombstone, self);
+    if (isWrong) this.lift(tombstone);
+    return isWrong;
+  }
+
   /** Undoes a removal and gossips the change. Returns false if it was already undone. */
   lift(tombstone: Tombstone): boolean {
     if (!this.#peers.members.restore(tombstone)) return false;
@@ -80,7 +94,9 @@ export class Reunion {
       this.#counters.repram_cluster_splits_total.inc();
       this.splits.add();
       this.#log.warn(
-        'reuniting two halves of the cluster that had removed each other; both may have granted the same lock',
+        tombstone.isAutomatic
+          ? 'a node that was removed automatically is still running, so it rejoins; both sides may have granted the same lock'
+          : 'reuniting two halves of the cluster that had removed each other; both may have granted the same lock',
       );
     }
     this.#liftedMs = this.#clock.monotonicMs();
@@ -109,4 +125,11 @@ export class Reunion {
     const member = this.#peers.members.get(id);
     return id === this.#peers.self.id || (member !== undefined && isLive(member));
   }
+}
+
+function isDisproved(
+  { isAutomatic, instance }: Tombstone,
+  running: { readonly instance: string } | undefined,
+): boolean {
+  return isAutomatic === true && instance === running?.instance;
 }

@@ -65,6 +65,8 @@ type MutableMember = { -readonly [Field in keyof Member]: Member[Field] };
  */
 export class MemberTable {
   readonly tombstones: Tombstones;
+  /** Fires for each new tombstone, even if its node isn't in the table. */
+  readonly removals: EventQueue<void>;
   readonly otherClusters: OtherClusters;
   /** `undefined` if nodes of this cluster can join without a token. */
   readonly gate: JoinGate | undefined;
@@ -98,6 +100,7 @@ export class MemberTable {
     this.#identity = identity;
     this.#clock = ports.clock;
     this.#events = new EventQueue(ports.log, 'members');
+    this.removals = new EventQueue(ports.log, 'removals');
     this.#self = self;
     this.gate = gate;
     this.otherClusters = new OtherClusters(ports.log, self);
@@ -173,7 +176,7 @@ export class MemberTable {
 
   /** Whether an operator removed the node and it can only return with a join token. */
   isShutOut(id: string): boolean {
-    if (this.gate === undefined) return false;
+    if (this.gate === undefined || this.tombstones.get(id)?.isAutomatic) return false;
     const state = this.#members.get(id)?.state;
     return state === undefined ? this.tombstones.get(id) !== undefined : state === 'removed';
   }
@@ -300,6 +303,7 @@ export class MemberTable {
    */
   remove(tombstone: Tombstone): boolean {
     const isNew = this.tombstones.set(tombstone) === 'new';
+    if (isNew) this.removals.add();
     const member = this.#members.get(tombstone.id);
     if (member === undefined || member.state === 'removed') return isNew;
     if (isNew && this.tombstones.bars(memberInfo(member))) this.#apply(member, removed());

@@ -159,6 +159,7 @@ export function memberInfo(member: Member): NodeInfo {
  * - `overdue`: a suspect has had time to answer, and hasn't. No state change, but it stops counting towards a majority.
  * - `cleared`: a suspect answered.
  * - `refuted`: a suspect raised its incarnation to show that it is alive.
+ * - `relisted`: the member became a root, or is no longer one. No state change.
  * - `evicted`: the member was marked dead.
  * - `left`: the member announced that it was leaving, or another node took over its address.
  * - `removed`: an operator removed the member.
@@ -176,6 +177,7 @@ export type MemberEventKind =
   | 'overdue'
   | 'cleared'
   | 'refuted'
+  | 'relisted'
   | 'evicted'
   | 'left'
   | 'removed'
@@ -190,6 +192,7 @@ const QUIET: ReadonlySet<MemberEventKind> = new Set([
   'overdue',
   'cleared',
   'refuted',
+  'relisted',
   'verified',
   'spoke',
   'mentioned',

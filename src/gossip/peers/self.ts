@@ -27,6 +27,8 @@ export interface Self {
   /** The operator chose this node's id. */
   readonly isNamed?: true;
   readonly zone?: string;
+  /** See `NodeExtension.rootListS`. */
+  rootListS?: number | undefined;
   /** A copy of `Belonging`'s state, for sending to peers. Local code should query `Belonging` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
@@ -146,6 +148,7 @@ function selfExtension(self: Self): NodeExtension {
     ...(learner && { learner }),
     ...(canMigrate && { canMigrate }),
     ...(self.isNamed && { isNamed: true }),
+    ...(self.rootListS !== undefined && { rootListS: self.rootListS }),
     ...(self.zone && { zone: self.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),

@@ -1,6 +1,7 @@
 import { type HostPort, sameHostPort } from '../basics/address.js';
 import type { NodeExtension, NodeInfo } from '../wire/message.js';
 import { protocolOf } from '../wire/protocol.js';
+import { isRoot } from '../wire/voter-list.js';
 import { incarnationOf, isGone, isLive, type Member, type MemberEventKind, supports } from './member.js';
 
 /** A member is evicted after this many probes in a row are refused or reset. */
@@ -107,7 +108,8 @@ export function refuted(known: Member, info: NodeInfo, evidence: Evidence, nowMs
   } as const;
   if (!isLive(known)) return { fields: { ...fields, ...CLEARED }, kind: 'returned' };
   if (moved) return { fields: { ...fields, ...CLEARED }, kind: 'moved' };
-  return known.state === 'suspect' ? { fields, kind: 'refuted' } : { fields };
+  if (known.state === 'suspect') return { fields, kind: 'refuted' };
+  return isRoot(info.extension) === isRoot(known.extension) ? { fields } : { fields, kind: 'relisted' };
 }
 
 /**

@@ -3,7 +3,16 @@ import { holdsForMajority, type Majority } from '../basics/majority.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Log } from '../ports/ports.js';
 import { type Feature, hasFeature, PROTOCOL } from '../wire/protocol.js';
-import { isIn, isNamed, type Voter, type VoterList, type Witness } from '../wire/voter-list.js';
+import {
+  electorsOf,
+  isIn,
+  isNamed,
+  isRoot,
+  MIN_TOLERANT_VOTERS,
+  type Voter,
+  type VoterList,
+  type Witness,
+} from '../wire/voter-list.js';
 import { countsForQuorum, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
@@ -35,6 +44,8 @@ export class VoterTable {
   readonly changes: EventQueue<void>;
   /** Emits a member that seems to know another list than this node, or `undefined` if any member may. */
   readonly doubts: EventQueue<Member | undefined>;
+  /** Ids of the dead managers that the healer has replaced. */
+  replaced: readonly string[] = [];
   readonly #self: Self;
   readonly #members: MemberTable;
   readonly #address: string;
@@ -136,6 +147,39 @@ export class VoterTable {
     const isThere = (other: Member): boolean =>
       !isNamed(other.extension) && formatHostPort(other.address) === address && isFree(other.id);
     return this.#members.enclavePeers().find(isThere) ?? member;
+  }
+
+  /** Whether the node was removed, or the healer has replaced it. It then doesn't count, even without a majority. */
+  isWrittenOff({ id }: Pick<Voter, 'id'>): boolean {
+    const member = this.#members.get(id);
+    if (id === this.#self.id || isUp(member)) return false;
+    const isRemoved =
+      member === undefined ? this.#members.tombstones.get(id) !== undefined : member.state === 'removed';
+    return isRemoved || this.replaced.includes(id);
+  }
+
+  /** Returns the voter with its process's latest word on whether it is a root. */
+  updated(voter: Voter): Voter {
+    const known = voter.id === this.#self.id ? this.#self : this.#members.get(voter.id)?.extension;
+    const isOutdated = known?.instance === voter.instance && known.rootListS !== voter.rootListS;
+    return isOutdated ? { ...voter, rootListS: known.rootListS } : voter;
+  }
+
+  /**
+   * Whether the enclave has enough roots to leave the voting to them. A root counts while it runs or is on the list.
+   * All members know those roots, so they agree even if they hold different root lists.
+   */
+  get isForRoots(): boolean {
+    const running = this.#members.enclavePeers().filter(({ extension }) => isRoot(extension));
+    const listed = (this.#list ? electorsOf(this.#list) : []).filter(
+      (voter) => isRoot(this.updated(voter)) && !this.isWrittenOff(voter),
+    );
+    const roots = new Set([
+      ...running.map(({ address }) => formatHostPort(address)),
+      ...listed.map(({ address }) => address),
+    ]);
+    if (isRoot(this.#self)) roots.add(this.#address);
+    return roots.size >= MIN_TOLERANT_VOTERS && this.allSupport('rootVoters');
   }
 
   /** Names the processes that used this node's data directory before. They may have had another `--node-id`. */

@@ -49,6 +49,8 @@ export interface NodeExtension {
   readonly canMigrate?: true;
   /** The operator chose the node's id, so it stays the same after a restart. */
   readonly isNamed?: true;
+  /** Set on a root of a public network: the expiry of its newest root list, in Unix seconds. */
+  readonly rootListS?: number;
   /** Nodes in the same zone can fail together. */
   readonly zone?: string;
   /** The node is still looking for a cluster. Other nodes that meet it must not conclude that they have found one. */
@@ -101,6 +103,8 @@ export interface Tombstone {
   readonly leftMs?: number;
   /** Id of the node that received the removal request. */
   readonly by: string;
+  /** Set if no operator asked for the removal. It is undone if the process turns out to be running. */
+  readonly isAutomatic?: true;
 }
 
 /** The state of an operation or of one of its steps. */

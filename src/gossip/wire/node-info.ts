@@ -82,6 +82,7 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     ...(fields.flag('learner') && { learner: true }),
     ...(fields.flag('moves') && { canMigrate: true }),
     ...(fields.flag('named') && { isNamed: true }),
+    ...(fields.has('root') && { rootListS: fields.count('root', Number.MAX_SAFE_INTEGER) }),
     // A later release may allow more names.
     ...fields.parsed('zone', (zone) => (isZone(zone) ? { zone } : {})),
     ...(fields.flag('seeking') && { seeking: true }),
@@ -154,6 +155,7 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
     ...(learner && { learner }),
     ...(canMigrate && { moves: true }),
     ...(extension.isNamed && { named: true }),
+    ...(extension.rootListS !== undefined && { root: extension.rootListS }),
     ...(extension.zone && { zone: extension.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),

@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 8;
+export const PROTOCOL = 9;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -38,6 +38,8 @@ const SINCE = {
   jobBatches: 8,
   /** Publishes its attached nodes' places in waiting lines. */
   lines: 8,
+  /** Leaves the voting to the roots, if its enclave has enough of them. */
+  rootVoters: 9,
 } as const;
 
 export type Feature = keyof typeof SINCE;

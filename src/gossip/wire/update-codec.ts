@@ -113,6 +113,7 @@ function readTombstone(fields: FieldReader): Tombstone {
     expiresAtMs: fields.count('until', MAX_TIMESTAMP_MS),
     ...(fields.has('left') && { leftMs: fields.count('left', MAX_TIMESTAMP_MS) }),
     by: fields.id('by'),
+    ...(fields.flag('auto') && { isAutomatic: true }),
   };
 }
 
@@ -125,6 +126,7 @@ function tombstoneJson(tombstone: Tombstone): Readonly<Record<string, unknown>> 
     until: tombstone.expiresAtMs,
     ...(tombstone.leftMs !== undefined && { left: tombstone.leftMs }),
     by: tombstone.by,
+    ...(tombstone.isAutomatic && { auto: true }),
   };
 }
 

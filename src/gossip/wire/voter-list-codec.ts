@@ -43,15 +43,23 @@ export function readVoterList(value: unknown): VoterList | undefined {
   return isWhole ? { era, number, voters, former, longestSeconds, ...(breaksTies && { tieBreaker }) } : undefined;
 }
 
-function voterRow({ id, instance, incarnation, address, isNamed }: Voter): readonly unknown[] {
+function voterRow({ id, instance, incarnation, address, isNamed, rootListS }: Voter): readonly unknown[] {
+  if (rootListS !== undefined) return [id, instance, incarnation, address, isNamed === true, rootListS];
   return [id, instance, incarnation, address, ...(isNamed ? [true] : [])];
 }
 
 function readVoter(row: unknown): Voter | undefined {
-  const [id, instance, incarnation, address, named] = Array.isArray(row) ? row : [];
+  const [id, instance, incarnation, address, named, rootListS] = Array.isArray(row) ? row : [];
   const isWhole = isName(id) && isName(instance, MAX_INSTANCE_BYTES) && isCount(incarnation, Number.MAX_SAFE_INTEGER);
   return isWhole && isName(address, MAX_ADDRESS_BYTES)
-    ? { id, instance, incarnation, address, ...(named === true && { isNamed: true }) }
+    ? {
+        id,
+        instance,
+        incarnation,
+        address,
+        ...(named === true && { isNamed: true }),
+        ...(isCount(rootListS, Number.MAX_SAFE_INTEGER) && { rootListS }),
+      }
     : undefined;
 }
 

@@ -15,6 +15,8 @@ export interface Voter {
   readonly address: string;
   /** Set if the node keeps its id when it restarts. No other node can then take its place by using its address. */
   readonly isNamed?: true;
+  /** See `NodeExtension.rootListS`. Nodes that never met the voter rely on this copy. */
+  readonly rootListS?: number | undefined;
 }
 
 /**
@@ -65,10 +67,21 @@ export interface Era {
 /** Describes a node's current process as a voter. */
 export function voterOf(
   { id, address }: { readonly id: string; readonly address: HostPort },
-  process: Pick<Voter, 'instance' | 'incarnation'> & Naming,
+  process: Pick<Voter, 'instance' | 'incarnation' | 'rootListS'> & Naming,
 ): Voter {
-  const { instance, incarnation } = process;
-  return { id, instance, incarnation, address: formatHostPort(address), ...(isNamed(process) && { isNamed: true }) };
+  const { instance, incarnation, rootListS } = process;
+  return {
+    id,
+    instance,
+    incarnation,
+    address: formatHostPort(address),
+    ...(isNamed(process) && { isNamed: true }),
+    ...(rootListS !== undefined && { rootListS }),
+  };
+}
+
+export function isRoot(node: Pick<Voter, 'rootListS'> | undefined): boolean {
+  return node?.rootListS !== undefined;
 }
 
 export type ListName = Pick<VoterList, 'era' | 'number'>;
@@ -144,6 +157,8 @@ export function keptUnder(before: VoterList, next: VoterList): 'all' | 'votes' |
 
 /** In an enclave of up to this many nodes, every node is a voter. */
 export const MAX_VOTERS = 7;
+/** The smallest list that survives a failure. */
+export const MIN_TOLERANT_VOTERS = 3;
 
 /**
  * Returns how many of the `available` nodes become voters. Earlier releases change any list that doesn't have one,

@@ -140,6 +140,11 @@ export interface NodeConfig {
   readonly pingTimeoutMs: number;
   readonly syncIntervalMs: number;
   readonly recoveryIntervalMs: number;
+  /**
+   * Removes the dead nodes by force once the majority has been lost for this long. Off by default, because both sides of
+   * a longer partition may then grant the same claim.
+   */
+  readonly removeDeadAfterMs?: number | undefined;
   /** The manager group, if this node is a manager. Set together with `groupSize` and `logicalId`. */
   readonly group?: string | undefined;
   readonly groupSize?: number | undefined;

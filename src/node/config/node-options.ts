@@ -40,6 +40,8 @@ interface FlagForms {
   pingTimeout: Duration;
   syncInterval: Duration;
   recoveryInterval: Duration;
+  /** Off by default, because both sides of a longer partition may grant the same claim. */
+  removeDeadAfter: Duration;
   healAfter: Duration;
   healTimeout: Duration;
   maxMessageAge: Duration;

@@ -301,6 +301,12 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
   }),
   ...inGroup('Healing', {
+    removeDeadAfterMs: {
+      name: 'remove-dead-after',
+      summary:
+        'Remove dead nodes by force after this long without a majority. Both sides of a longer partition may grant a claim',
+      type: duration({ min: SECOND, max: 24 * HOUR }),
+    },
     group: {
       name: 'group',
       summary: 'Self-healing manager group to join',

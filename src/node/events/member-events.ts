@@ -37,6 +37,7 @@ const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
   verified: () => [],
   spoke: () => [],
   mentioned: () => [],
+  relisted: () => [],
   mute: () => [],
 };
 

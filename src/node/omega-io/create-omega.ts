@@ -5,7 +5,7 @@ import { RootListCache } from '../../omega/cache.js';
 import type { Files, HttpGet, Resolver } from '../../omega/ports.js';
 import { type OmegaStatus, RootRefresher, RootStatus } from '../../omega/refresher.js';
 import { parsePublicKey, RootListHolder, RootListVerifier } from '../../omega/root-list.js';
-import { throttled } from '../../omega/seeds.js';
+import { type RootSource, throttled } from '../../omega/seeds.js';
 import {
   DnsSource,
   FileSource,
@@ -66,6 +66,7 @@ export interface Omega {
   /** The current seeds. Empty if no list is in use and no peers are configured. */
   seeds(): readonly HostPort[];
   readonly isSigned: true;
+  readonly roots: RootSource;
   /** The seeds that come from the root list. */
   ownSeeds(): readonly HostPort[];
   /**
@@ -108,6 +109,11 @@ export function createOmega(
   return {
     label: 'the signed root list',
     isSigned: true,
+    roots: {
+      isPublic: config.network === 'public',
+      current: () => holder.current(),
+      refresh: () => refresher.refreshNow(),
+    },
     start: () => refresher.start(),
     stop: () => refresher.stop(),
     refresh: () => refresher.refresh(),

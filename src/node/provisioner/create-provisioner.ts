@@ -51,6 +51,7 @@ const SHARED = [
   'minTtlSeconds',
   'maxTtlSeconds',
   'profile',
+  'removeDeadAfterMs',
   'healAfterMs',
   'healTimeoutMs',
   'healCommand',

@@ -53,7 +53,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
       answer: survey.answerOf(id),
     };
   });
-  const facts = withVoters([own, ...others], gossip);
+  const facts = withVoters([{ ...own, answer: { ...answer, voters: gossip.voters.report } }, ...others], gossip);
   return { members, facts, assessment: assess(facts, gossip.replication), loss: latestLoss(facts) };
 }
 

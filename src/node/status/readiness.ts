@@ -30,22 +30,28 @@ export interface ReadinessReport {
  * are informational.
  */
 export function readinessOf(core: DataPlane): ReadinessReport {
-  return reportOf([
-    servingCheck(core),
-    memberCheck(core),
-    clusterCheck(core),
-    peersCheck(core),
-    treeCheck(core),
-    dataCheck(core),
-  ]);
+  const own = ownChecks(core);
+  const awaitsMajority =
+    core.tree.role === 'substrate' && core.belonging.isSettled && core.gossip.voters.awaitsMajority;
+  return reportOf(awaitsMajority ? [...own, NO_MAJORITY] : own);
+}
+
+const NO_MAJORITY: ReadinessCheck = {
+  name: 'quorum',
+  ok: false,
+  detail: 'waiting for a majority of the voters; "repram-node status" says which are missing, and what to do',
+};
+
+function ownChecks(core: DataPlane): readonly ReadinessCheck[] {
+  return [servingCheck, memberCheck, clusterCheck, peersCheck, treeCheck, dataCheck].map((check) => check(core));
 }
 
 /**
- * Returns the `waiting` field for status responses. It explains why the node is not ready, and is absent if the node is
- * ready.
+ * Says why the node itself is not ready, if it isn't. A missing majority is left
+ * out: the assessment reports it for the whole cluster, and healing must not wait for it.
  */
 export function waitingOf(core: DataPlane): { readonly waiting?: string } {
-  const { failed } = readinessOf(core);
+  const { failed } = reportOf(ownChecks(core));
   return failed.length === 0 ? {} : { waiting: failed.join('; ') };
 }
 

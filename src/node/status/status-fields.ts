@@ -9,7 +9,7 @@ import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { type ClusterView, viewOf } from './cluster-view.js';
 import { latestLoss, ownLoss } from './loss.js';
-import { waitingOf } from './readiness.js';
+import { readinessOf } from './readiness.js';
 import { contentsFor, usageOf } from './usage.js';
 
 /** What the fields of `GET /v1/status` are computed from. */
@@ -145,7 +145,7 @@ export const STATUS_FIELDS = {
   waiting: field({
     description: 'Why the node is not ready.',
     schema: ({ text }) => text,
-    value: ({ core }) => waitingOf(core).waiting,
+    value: ({ core }) => readinessOf(core).failed.join('; ') || undefined,
   }),
   stalled: field({
     description: 'Present while transfers to or from a peer keep timing out.',

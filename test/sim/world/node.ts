@@ -306,6 +306,7 @@ export class SimNode implements SimHost {
     if (listed === undefined) void search.start();
     else void listed.then(() => search.start());
     healer?.start();
+    this.core.autoRemoval.start();
   }
 
   answer({ path, headers, body }: HostRequest): HostAnswer | Promise<HostAnswer> {

@@ -1,5 +1,4 @@
 import { countsForQuorum, isAvailableFor, isGone, isLive, type Member, supports } from '../../peers/member.js';
-import { DEAD_MEMORY_MS } from '../../peers/member-table.js';
 import type { Peers } from '../../peers/peers.js';
 import { hasYieldedTo } from '../../peers/self.js';
 import { type Counted, isAlive, isUp } from '../../peers/voter-table.js';
@@ -7,7 +6,16 @@ import type { Clock } from '../../ports/ports.js';
 import type { ReplicaOutcome } from '../../ports/transport.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { ReplicaReply } from '../../wire/requests.js';
-import { electorsOf, isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../../wire/voter-list.js';
+import {
+  electorsOf,
+  isIn,
+  isRoot,
+  MAX_VOTERS,
+  type Voter,
+  type VoterList,
+  voterOf,
+  votersFor,
+} from '../../wire/voter-list.js';
 import type { ListAdopter } from './list-adopter.js';
 import { improving, nextSeating, type Seating, spread, type ZoneOf } from './next-list.js';
 
@@ -17,6 +25,8 @@ import { improving, nextSeating, type Seating, spread, type ZoneOf } from './nex
 const READY_MS = 500;
 /** How long a node must have been ready before it replaces a running voter. */
 const STEADY_MS = 10_000;
+/** How long a dead voter keeps its seat if no node can take it. That is enough for most reboots. */
+export const DROP_AFTER_MS: number = 3 * 60 * 1000;
 
 /** The voters that a list should have. */
 export interface Wanted {
@@ -24,11 +34,13 @@ export interface Wanted {
   readonly seating: Seating | undefined;
   /** Whether another node may soon be ready to become a voter. */
   readonly isLater: boolean;
+  /** Time until a dead voter may be dropped, or Infinity. */
+  readonly dueMs: number;
 }
 
 /**
  * - `stays`: the voter's process is running.
- * - `away`: it isn't, or can't be reached. It still counts until another node takes its place.
+ * - `away`: it isn't, or can't be reached. It still counts until it is replaced or dropped.
  * - `out`: it has left, was removed or is being replaced.
  */
 type Standing = 'stays' | 'away' | 'out';
@@ -39,20 +51,18 @@ export class CandidatePicker {
   readonly #peers: Peers;
   readonly #client: ReplicaClient;
   readonly #voters: ListAdopter;
-  readonly #startedMs: number;
   /** Ids of members that reject voter list requests. Bounded by the size of the enclave. */
   readonly #silent = new Set<string>();
   /** Monotonic time since which each of the last candidates has been ready, by instance. */
   #readyMs: ReadonlyMap<string, number> = new Map();
-  /** Ids of the dead managers that the healer has replaced. */
-  replaced: readonly string[] = [];
+  /** Monotonic time since which each voter has been away, by instance. */
+  #awayMs: ReadonlyMap<string, number> = new Map();
 
   constructor(clock: Clock, peers: Peers, client: ReplicaClient, voters: ListAdopter) {
     this.#clock = clock;
     this.#peers = peers;
     this.#client = client;
     this.#voters = voters;
-    this.#startedMs = clock.monotonicMs();
   }
 
   /** Only some releases with protocol version 2 can vote, so this node has to find out by asking. */
@@ -61,13 +71,13 @@ export class CandidatePicker {
   }
 
   async wanted(list: VoterList): Promise<Wanted> {
-    const { voters } = list;
     const table = this.#peers.voters;
-    const standings = await Promise.all(voters.map((voter) => this.#standingOf(voter, list)));
+    const standings = await Promise.all(list.voters.map((voter) => this.#standingOf(voter, list)));
+    const voters = list.voters.map((voter) => table.updated(voter));
     const those = (standing: Standing): readonly Voter[] => voters.filter((_, at) => standings[at] === standing);
     const staying = those('stays');
     const most = votersFor(MAX_VOTERS, table.isMixed);
-    const isFull = staying.length >= most;
+    const isFull = this.#eligible(staying).length >= most;
     const candidates = this.#candidates(voters, staying, isFull);
     const replies = await Promise.all(candidates.map((voter) => this.#askCandidate(voter, list)));
     // A node that is still catching up is better than no voter at all.
@@ -75,7 +85,10 @@ export class CandidatePicker {
     const joining = candidates.filter((_, at) => replies[at]?.isReady || (isUrgent && isStaying(replies[at])));
     const able = [...staying, ...joining];
     const steady = await this.#steadyOf(joining, staying, list);
+    const { overdue, dueMs } = this.#overdueOf(those('away'));
     const roll = {
+      overdue,
+      isForRoots: table.isForRoots,
       steady,
       zoneOf: this.#zoneOf,
       staying,
@@ -90,10 +103,11 @@ export class CandidatePicker {
       candidates.some((c, at) => c.id === id && replies[at]?.isLeaving);
     const isLater = isFull
       ? this.#maySpread(staying)
-      : able.length < most && this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
-    const seating = nextSeating(list, roll);
+      : this.#eligible(able).length < most &&
+        this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
+    const seating = nextSeating({ voters, tieBreaker: list.tieBreaker && table.updated(list.tieBreaker) }, roll);
     const isDeferred = seating === undefined && joining.length > 0 && !table.isMixed;
-    return { seating, isLater: isLater || isDeferred };
+    return { seating, isLater: isLater || isDeferred, dueMs };
   }
 
   /** Returns the nodes for a first list, or for the list that an operator starts. Current voters come first. */
@@ -108,13 +122,8 @@ export class CandidatePicker {
 
   /** Returns the voters that no longer count even without a majority, because an operator or the healer said so. */
   writtenOff({ voters }: VoterList): readonly Voter[] {
-    const { members } = this.#peers;
-    const isRemoved = (id: string): boolean =>
-      (members.get(id)?.state ?? (members.tombstones.get(id) && 'removed')) === 'removed';
-    return voters.filter(
-      (voter) =>
-        !isUp(this.#peers.voters.nodeOf(voter, voters)) && (isRemoved(voter.id) || this.replaced.includes(voter.id)),
-    );
+    const table = this.#peers.voters;
+    return voters.filter((voter) => table.isWrittenOff(voter) && !isUp(table.nodeOf(voter, voters)));
   }
 
   /** Sends this node's list to a member, and adopts the member's list if that is later. */
@@ -153,11 +162,27 @@ export class CandidatePicker {
   }
 
   #isOut(voter: Voter, node: Exclude<Counted, 'self'>, list: VoterList): boolean {
-    if (node !== undefined)
-      return isGone(node) || node.extension?.learner !== undefined || this.replaced.includes(node.id);
-    const isElsewhere = this.#peers.members.get(voter.id) !== undefined;
-    const isForgotten = this.#clock.monotonicMs() - this.#startedMs > DEAD_MEMORY_MS;
-    return isElsewhere || isForgotten || this.writtenOff(list).includes(voter);
+    if (this.writtenOff(list).includes(voter)) return true;
+    if (node !== undefined) return isGone(node) || node.extension?.learner !== undefined;
+    // The node has moved to another enclave.
+    return this.#peers.members.get(voter.id) !== undefined;
+  }
+
+  /** Returns the voters that have been away for `DROP_AFTER_MS`, and the time until the next one has. */
+  #overdueOf(away: readonly Voter[]): { readonly overdue: readonly Voter[]; readonly dueMs: number } {
+    const nowMs = this.#clock.monotonicMs();
+    const sinceMs = ({ instance }: Voter): number => this.#awayMs.get(instance) ?? nowMs;
+    this.#awayMs = new Map(away.map((voter) => [voter.instance, sinceMs(voter)]));
+    const leftMs = (voter: Voter): number => sinceMs(voter) + DROP_AFTER_MS - nowMs;
+    return {
+      overdue: away.filter((voter) => leftMs(voter) <= 0),
+      dueMs: Math.min(...away.map(leftMs).filter((ms) => ms > 0)),
+    };
+  }
+
+  /** Returns the nodes that may get a new seat. */
+  #eligible(nodes: readonly Voter[]): readonly Voter[] {
+    return this.#peers.voters.isForRoots ? nodes.filter(isRoot) : nodes;
   }
 
   get #departed(): readonly Voter[] {
@@ -184,7 +209,7 @@ export class CandidatePicker {
       .filter((member) => supports(member, 'lists'))
       .map((member) => voterOf(member, member.extension))
       .filter((voter) => !isIn(voters, voter));
-    return improving(voters, free, this.#zoneOf).length > 0;
+    return improving(voters, this.#eligible(free), this.#zoneOf).length > 0;
   }
 
   /**
@@ -226,18 +251,21 @@ export class CandidatePicker {
       .sort((a, b) => order(a) - order(b) || a.incarnation - b.incarnation);
     const useful = isFull ? improving(seated, free, this.#zoneOf) : free;
     const returned = useful.filter(({ id }) => placed.includes(id));
-    const newcomers = useful.filter(({ id }) => !placed.includes(id));
+    const newcomers = this.#eligible(useful).filter(({ id }) => !placed.includes(id));
     return [...returned, ...spread([...seated, ...returned], newcomers, this.#zoneOf)].slice(0, MAX_VOTERS);
   }
 
   /** A verified member without voting support can't become a voter until it restarts. */
   #mayJoin(): readonly string[] {
     const { self, members } = this.#peers;
+    const { isForRoots } = this.#peers.voters;
     const others = members
       .enclavePeers()
+      .filter((member) => !isForRoots || isRoot(member.extension))
       .filter((member) => supports(member, 'replicaRequests') || !member.verified)
       .filter(({ id, extension }) => !this.#silent.has(id) && extension?.learner === undefined);
-    return others.map(({ id }) => id).concat(this.#voters.isLeaving || members.ownCopies === 0 ? [] : [self.id]);
+    const isOut = this.#voters.isLeaving || members.ownCopies === 0 || (isForRoots && !isRoot(self));
+    return others.map(({ id }) => id).concat(isOut ? [] : [self.id]);
   }
 
   async #askCandidate(voter: Voter, list: VoterList): Promise<ReplicaReply<'voters'> | undefined> {

@@ -199,13 +199,14 @@ export class ListAdopter implements VotersView, ElectorView {
     return list !== undefined && !holdsForMajority(list.voters, (voter) => !this.isGoneForGood(voter));
   }
 
-  /** Whether the voter's process has exited or left the cluster. */
+  /** Whether the voter's process has exited, left the cluster or was written off. */
   isGoneForGood({ id, instance, incarnation, address }: Voter): boolean {
     const { self, members } = this.#peers;
     if (instance === self.instance) return false;
     // This node now has the voter's id or address, so the voter must have exited. Don't compare incarnations, because
     // the old one may be higher if the clock was ahead.
     if (id === self.id || address === this.#address) return true;
+    if (this.#peers.voters.isWrittenOff({ id })) return true;
     const member = members.get(id);
     const known = member?.extension;
     const isReplaced = known !== undefined && known.instance !== instance;

@@ -12,6 +12,7 @@ import {
   electorsOf,
   FIRST_LONGEST_S,
   isIn,
+  isRoot,
   longestFor,
   MAX_VOTERS,
   type VoterList,
@@ -62,9 +63,9 @@ const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
   'moved',
   'cleared',
   'refuted',
+  'relisted',
   'evicted',
   'left',
-  'removed',
 ]);
 
 /** One node's view of its enclave's voters. */
@@ -117,6 +118,8 @@ export class ListChanger {
   #looks = 0;
   #hasWarned = false;
   #hasJoined = false;
+  /** Set once this node has been able to serve calls that need a majority. */
+  #hasHadMajority = false;
   #isStopped = true;
 
   constructor(ports: GossipPorts, peers: Peers, client: ReplicaClient, voters: ListAdopter, isFirstRun: boolean) {
@@ -132,6 +135,8 @@ export class ListChanger {
     peers.voters.doubts.subscribe((member) => (member === undefined ? this.#doubt() : void this.#askOnce(member)));
     void voters.settled.then(() => this.#reviewSoon());
     peers.identity.changes.subscribe(() => this.#doubt());
+    // A removed voter may be missing from the member table, which then reports no event.
+    peers.members.removals.subscribe(() => this.#reviewSoon());
     peers.members.subscribe(({ kind, member }) => {
       if (member.enclave !== peers.self.enclave || !CHANGES.has(kind)) return;
       // The list may have changed while this node or the member was cut off.
@@ -171,14 +176,31 @@ export class ListChanger {
    * can't afford to stop another node.
    */
   get isJoining(): boolean {
-    const { self, members, voters } = this.#peers;
-    const { list, isLearning } = this.#voters;
+    const { members, voters } = this.#peers;
+    const { list } = this;
     if (this.#hasJoined || voters.isMixed || members.ownCopies === 0) return false;
     if (list === undefined) return this.#isListDue;
-    const isDue = list.voters.length < MAX_VOTERS || voters.nodesOf(list.voters).includes('self');
-    const isJoining = voters.hasVoters && (isIn(list.voters, self) ? isLearning : isDue);
-    this.#hasJoined = !isJoining && this.#voters.isSettled;
-    return isJoining;
+    const isJoining = this.#awaitsSeatOn(list);
+    this.#hasJoined = !isJoining && this.#voters.isSettled && !this.awaitsMajority;
+    return isJoining && voters.hasVoters;
+  }
+
+  /** Whether this node has never been able to serve quorum calls, because most voters are missing. */
+  get awaitsMajority(): boolean {
+    const { list, isMixed } = this.#peers.voters;
+    return !this.#hasHadMajority && !this.#hasJoined && list !== undefined && !isMixed && !this.#hasMajority;
+  }
+
+  get #hasMajority(): boolean {
+    return this.#peers.voters.majorityIn(this.#peers.self.enclave) === 'held';
+  }
+
+  #awaitsSeatOn(list: VoterList): boolean {
+    const { self, voters } = this.#peers;
+    if (isIn(list.voters, self)) return this.#voters.isLearning;
+    if (voters.isForRoots && !isRoot(self)) return false;
+    const taken = voters.isForRoots ? list.voters.filter((voter) => isRoot(voters.updated(voter))) : list.voters;
+    return taken.length < MAX_VOTERS || voters.nodesOf(list.voters).includes('self');
   }
 
   /** Whether this node is about to hear of a list, or its enclave is about to elect the first one. */
@@ -277,8 +299,8 @@ export class ListChanger {
 
   /** Records which dead managers the healer has replaced. They no longer count, even without a majority. */
   replace(ids: readonly string[]): void {
-    const isNew = ids.some((id) => !this.#picker.replaced.includes(id));
-    this.#picker.replaced = ids;
+    const isNew = ids.some((id) => !this.#peers.voters.replaced.includes(id));
+    this.#peers.voters.replaced = ids;
     if (isNew) this.#reviewSoon();
   }
 
@@ -437,6 +459,7 @@ export class ListChanger {
   /** Replaces voters that are gone, and adds voters if there are too few. */
   async #complete(list: VoterList): Promise<number | undefined> {
     const { voters: table } = this.#peers;
+    this.#hasHadMajority ||= this.#hasMajority && !this.#awaitsSeatOn(list);
     const alive = table.nodesOf(electorsOf(list)).filter(isAlive).length;
     const left = list.voters.length - this.#picker.writtenOff(list).length;
     if (left > 0 && alive < majorityOf(left)) return undefined;
@@ -448,7 +471,7 @@ export class ListChanger {
   async #changeInTurn(list: VoterList, rank: number): Promise<number | undefined> {
     const { clock } = this.#ports;
     const { ttlLimit, succession, rightToVote } = this.#voters;
-    const { seating, isLater } = await this.#picker.wanted(list);
+    const { seating, isLater, dueMs } = await this.#picker.wanted(list);
     if (this.list !== list) return AGAIN_MS;
     const mayLower =
       rank === 0 && list.longestSeconds > FIRST_LONGEST_S && this.#peers.voters.allSupport('lowerLimits');
@@ -457,7 +480,8 @@ export class ListChanger {
     if (seating === undefined && longestSeconds === list.longestSeconds && !isUnfinished) {
       this.#turnMs = undefined;
       if (isLater) return AGAIN_MS;
-      return mayLower ? UNUSED_MS / 2 : undefined;
+      if (mayLower) return UNUSED_MS / 2;
+      return Number.isFinite(dueMs) ? dueMs : undefined;
     }
     this.#turnMs ??= clock.monotonicMs() + rank * TURN_MS;
     const leftMs = this.#turnMs - clock.monotonicMs();

@@ -2,8 +2,10 @@ import { majorityOf } from '../../basics/majority.js';
 import {
   electorsOf,
   isIn,
+  isRoot,
   isSameNode,
   MAX_VOTERS,
+  MIN_TOLERANT_VOTERS,
   type Voter,
   type VoterList,
   votersFor,
@@ -21,6 +23,8 @@ export interface Roll {
   readonly staying: readonly Voter[];
   /** The voters whose processes have crashed or can't be reached. All other voters have left, or are leaving. */
   readonly away: readonly Voter[];
+  /** The voters in `away` that have been missing for minutes. */
+  readonly overdue: readonly Voter[];
   /** The other nodes that are ready to vote, in order of preference. */
   readonly joining: readonly Voter[];
   /** The nodes in `joining` that have been ready long enough to replace a running voter. */
@@ -32,6 +36,8 @@ export interface Roll {
   readonly departed: readonly Voter[];
   /** Whether the enclave has older nodes or 0.1 nodes. */
   readonly isMixed: boolean;
+  /** Whether only roots should vote. */
+  readonly isForRoots: boolean;
 }
 
 /**
@@ -41,7 +47,8 @@ export interface Roll {
  * A list of even size survives no more failures than the next smaller one. So it drops a voter that is away, or else
  * keeps a departed voter as its tie-breaker. Either way, every group that was a majority before still is one.
  */
-export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
+export function nextSeating(list: Seating, everybody: Roll): Seating | undefined {
+  const roll = withoutOverdue(withoutVolunteers(list, everybody));
   const { staying, away, joining, writtenOff, isMixed, zoneOf } = roll;
   const newcomers = without(joining, away);
   const seated = [...staying, ...without(joining, newcomers)];
@@ -57,6 +64,26 @@ export function nextSeating(list: Seating, roll: Roll): Seating | undefined {
   if (able.length < majorityOf(voters.length)) return undefined;
   const [departed] = without([...electorsOf(list), ...roll.departed], [...voters, ...writtenOff]);
   return { voters, tieBreaker: voters.length % 2 === 0 ? departed : undefined };
+}
+
+/** Leaves out the nodes that aren't roots, as soon as enough roots are ready to take over. */
+function withoutVolunteers(list: Seating, roll: Roll): Roll {
+  const [staying, joining] = [roll.staying.filter(isRoot), roll.joining.filter(isRoot)];
+  const listed = without(electorsOf(list).filter(isRoot), joining);
+  const areEnough =
+    listed.length + joining.length >= MIN_TOLERANT_VOTERS &&
+    staying.length + joining.length >= majorityOf(MIN_TOLERANT_VOTERS);
+  if (!roll.isForRoots || !areEnough) return roll;
+  const volunteers = [...electorsOf(list), ...roll.departed].filter((voter) => !isRoot(voter));
+  return { ...roll, staying, joining, away: roll.away.filter(isRoot), writtenOff: [...roll.writtenOff, ...volunteers] };
+}
+
+/** Drops the overdue voters while most voters run. The list stays large enough to survive a failure once they return. */
+function withoutOverdue(roll: Roll): Roll {
+  const { staying, away, overdue } = roll;
+  if (staying.length <= away.length) return roll;
+  const spare = Math.max(0, staying.length + away.length - MIN_TOLERANT_VOTERS);
+  return { ...roll, away: without(away, away.filter((voter) => isIn(overdue, voter)).slice(0, spare)) };
 }
 
 /**

@@ -1,0 +1,49 @@
+import { type HostPort, sameHostPort } from '../gossip/basics/address.js';
+import { holdsForMajority } from '../gossip/basics/majority.js';
+import type { Gossip } from '../gossip/gossip.js';
+import type { Self } from '../gossip/peers/self.js';
+import { isRoot } from '../gossip/wire/voter-list.js';
+import type { RootSource } from './seeds.js';
+
+/** Keeps this node's root list and the members' view of the roots in step. */
+export class RootWatch {
+  readonly #self: Self;
+  readonly #gossip: Gossip;
+  readonly #roots: RootSource;
+
+  constructor(self: Self, gossip: Gossip, roots: RootSource) {
+    this.#self = self;
+    this.#gossip = gossip;
+    this.#roots = roots;
+  }
+
+  /** Tells the members whether this node is a root. An expired list changes nothing, so the roots keep voting. */
+  announce(): void {
+    const [self, gossip, list] = [this.#self, this.#gossip, this.#roots.current()];
+    if (list === undefined || !this.#roots.isPublic || gossip.uplink !== undefined) return;
+    const rootListS = list.roots.some((root) => sameHostPort(root, self.address)) ? list.expiresS : undefined;
+    if (rootListS === self.rootListS) return;
+    gossip.become({ rootListS });
+    gossip.voterTable.doubts.add(undefined);
+  }
+
+  /**
+   * Looks for a newer list if a root has announced one, or if the owner has a reason to publish one. While most roots
+   * run, only they look, and the other nodes hear of the list from them.
+   */
+  refreshIfDoubtful(): void {
+    const list = this.#roots.current();
+    const runs = (root: HostPort): boolean => isRunningAt(this.#gossip, root);
+    const isTrusted =
+      list !== undefined &&
+      (isRoot(this.#self) ? list.roots.every(runs) : holdsForMajority(list.roots, runs)) &&
+      this.#gossip.members.live().every(({ extension }) => (extension?.rootListS ?? 0) <= list.expiresS);
+    if (!isTrusted) this.#roots.refresh();
+  }
+}
+
+/** Whether this node or one of its live members runs at a root's address. */
+export function isRunningAt({ belonging }: Pick<Gossip, 'belonging'>, root: HostPort): boolean {
+  const state = belonging.book.stateOf(root);
+  return state === 'itself' || state === 'met';
+}

@@ -1,0 +1,119 @@
+import { sameHostPort } from '../gossip/basics/address.js';
+import { holdsForMajority } from '../gossip/basics/majority.js';
+import type { Gossip } from '../gossip/gossip.js';
+import type { Member } from '../gossip/peers/member.js';
+import type { Self } from '../gossip/peers/self.js';
+import { isAlive } from '../gossip/peers/voter-table.js';
+import type { Clock, Log } from '../gossip/ports/ports.js';
+import { Ticker } from '../gossip/ports/timers.js';
+import { isRunningAt } from '../omega/root-watch.js';
+import type { RootSource } from '../omega/seeds.js';
+import { isMissing } from './assessment.js';
+import { lostMembers, type Operations } from './operations.js';
+
+const TICK_MS = 1000;
+/**
+ * The longest wait after this node was alone. When a partition ends, the members return one by one, and the first must
+ * not cause the removal of the others.
+ */
+const COMPANY_MS = 30_000;
+/** Minimum time between two attempts. */
+const AGAIN_TICKS = 5;
+
+export interface AutoRemovalParts {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly self: Self;
+  readonly gossip: Gossip;
+  readonly operations: Pick<Operations, 'remove'>;
+  readonly roots: RootSource | undefined;
+  readonly removeDeadAfterMs: number | undefined;
+}
+
+/**
+ * Runs the forced removal without an operator, in the two cases that somebody has allowed in advance:
+ *
+ * - The enclave has had no majority for `--remove-dead-after`.
+ * - The owner of a public network has signed a newer root list without a dead root.
+ *
+ * The removed nodes may only be cut off, so `Reunion` undoes such a removal when they return.
+ */
+export class AutoRemoval {
+  readonly #parts: AutoRemovalParts;
+  readonly #ticker: Ticker;
+  /** Monotonic times at which this node last had a majority, and was last alone. */
+  #workedMs: number;
+  #aloneMs: number;
+  /** For how many ticks a removal has been due. */
+  #ticks = 0;
+
+  constructor(parts: AutoRemovalParts) {
+    this.#parts = parts;
+    this.#workedMs = parts.clock.monotonicMs();
+    this.#aloneMs = this.#workedMs;
+    this.#ticker = new Ticker(parts.clock, TICK_MS, () => this.#tick());
+  }
+
+  start(): void {
+    if (this.#parts.removeDeadAfterMs !== undefined || this.#parts.roots?.isPublic) this.#ticker.start();
+  }
+
+  stop(): void {
+    this.#ticker.stop();
+  }
+
+  #tick(): void {
+    const { gossip, self, log, operations } = this.#parts;
+    if (gossip.uplink !== undefined || gossip.serving.refusal !== undefined) return this.stop();
+    const isLost = this.#isLostTooLong();
+    const due = this.#missing.filter(
+      (member) => (isLost && member.enclave === self.enclave) || this.#isDropped(member),
+    );
+    this.#ticks = due.length === 0 ? 0 : this.#ticks + 1;
+    // The members take turns, because one removal is enough.
+    if (this.#ticks <= 0 || this.#ticks <= gossip.members.live().filter(({ id }) => id < self.id).length) return;
+    this.#ticks = -AGAIN_TICKS;
+    const why = isLost
+      ? 'the majority has been lost for longer than --remove-dead-after'
+      : 'a newer root list has dropped them';
+    log.warn(`removing dead nodes by force, because ${why}`, { peers: due.map(({ id }) => id).join(', ') });
+    for (const { id } of due) void operations.remove(id, { force: true, isAutomatic: true });
+  }
+
+  /** The nodes that `nodes rm --dead` would remove. */
+  get #missing(): readonly Member[] {
+    const { gossip, self } = this.#parts;
+    const { voters = [] } = gossip.voterTable.list ?? {};
+    return [...gossip.members.all(), ...lostMembers(gossip, self, [])].filter(({ id, state }) =>
+      isMissing({ state, isVoter: voters.some((voter) => voter.id === id) }),
+    );
+  }
+
+  #isLostTooLong(): boolean {
+    const { clock, gossip, removeDeadAfterMs } = this.#parts;
+    if (removeDeadAfterMs === undefined) return false;
+    const { voterTable, voters, members } = gossip;
+    const nowMs = clock.monotonicMs();
+    const lacksVoters = voterTable.list === undefined ? voterTable.isMinority : !voterTable.hasVoters;
+    if (!lacksVoters && voters.awaited.length === 0) this.#workedMs = nowMs;
+    if (!members.enclavePeers().some(isAlive)) this.#aloneMs = nowMs;
+    return (
+      nowMs - this.#workedMs >= removeDeadAfterMs && nowMs - this.#aloneMs >= Math.min(COMPANY_MS, removeDeadAfterMs)
+    );
+  }
+
+  /**
+   * A replayed list drops nobody, because it is older than the list that the root has announced. Only the side that has
+   * most of the new roots may act.
+   */
+  #isDropped({ address, extension }: Member): boolean {
+    const { roots, gossip } = this.#parts;
+    if (extension?.rootListS === undefined || !roots?.isPublic) return false;
+    const list = roots.current();
+    if (list === undefined || list.expiresS <= extension.rootListS) return false;
+    return (
+      !list.roots.some((root) => sameHostPort(root, address)) &&
+      holdsForMajority(list.roots, (root) => isRunningAt(gossip, root))
+    );
+  }
+}

@@ -1,0 +1,117 @@
+import { describe, expect, test } from 'vitest';
+import { DROP_AFTER_MS } from '../../src/gossip/voting/list/candidate-picker.js';
+import { SimDisk, type SimNode } from './world/node.js';
+import { ALL_WORK, NONE_WORK, OperatedSite } from './world/operated-site.js';
+import { isReady } from './world/site.js';
+
+const DROP_AFTER_S = DROP_AFTER_MS / 1000;
+const AUTOMATIC = { removeDeadAfterMs: 60_000 };
+
+async function cluster(size: number, config = {}) {
+  const site = new OperatedSite();
+  await site.startCluster(size, config);
+  const [first, ...others] = site.world.nodes as [SimNode, ...SimNode[]];
+  return { site, first, others };
+}
+
+const seatsOf = ({ core }: SimNode) => core.gossip.voters.report.seats;
+const removedBy = ({ core }: SimNode) => core.gossip.members.tombstones.all().map(({ id }) => id);
+
+describe('while a majority runs', () => {
+  test.each([
+    { size: 5, dead: 2, seats: 3 },
+    { size: 7, dead: 3, seats: 4 },
+    { size: 5, dead: 1, seats: 4 },
+  ])('a list of $size drops $dead dead voters, and survives another failure', async ({ size, dead, seats }) => {
+    const { site, first, others } = await cluster(size);
+    await site.kill(others.slice(0, dead));
+    expect(seatsOf(first)).toBe(size);
+    await site.run(DROP_AFTER_S);
+    expect(seatsOf(first)).toBe(seats);
+    await site.kill(others.slice(dead, dead + 1));
+    expect(await site.calls(first)).toEqual(ALL_WORK);
+    for (const node of others.slice(0, dead + 1)) site.restart(node);
+    await site.expectHealthy(20);
+    expect(seatsOf(first)).toBe(size);
+  });
+
+  test('a list of three keeps its dead voter, even with --remove-dead-after', async () => {
+    const { site, first, others } = await cluster(3, AUTOMATIC);
+    await site.kill(others.slice(1));
+    await site.run(2 * DROP_AFTER_S);
+    expect([seatsOf(first), removedBy(first)]).toEqual([3, []]);
+  });
+
+  test('the minority of a long partition drops nobody, and gets its seats back', async () => {
+    const { site, first } = await cluster(5);
+    site.cut([1, 2]);
+    await site.run(2 * DROP_AFTER_S);
+    expect(site.world.nodes.map(seatsOf)).toEqual([5, 5, 3, 3, 3]);
+    expect(await site.calls(first)).toEqual(NONE_WORK);
+    site.heal();
+    await site.expectHealthy();
+    expect(seatsOf(first)).toBe(5);
+  });
+});
+
+describe('after most voters are lost', () => {
+  test('new nodes are not ready until the advised removal, which works although no node has met the dead', async () => {
+    const { site, first, others } = await cluster(3);
+    await site.kill(others);
+    const added = await site.startAll('n', [4, 5], () => ({ seeds: [1] }));
+    await site.run(60);
+    expect([first, ...added].map(isReady)).toEqual([true, false, false]);
+    expect((await site.status(added[0] as SimNode)).text).toMatch(/^no quorum: .*--force/);
+    await site.stop(first);
+    const restarted = site.restart(first);
+    await site.run(10);
+    await site.follow(restarted);
+    expect(site.world.nodes.map(isReady)).toEqual([true, true, true]);
+    await site.expectHealthy();
+  });
+
+  test.each([2, 3, 5])('--remove-dead-after restores a cluster of %i, but not while a node is alone', async (size) => {
+    const { site, first, others } = await cluster(size, AUTOMATIC);
+    await site.put(first, 'kept');
+    await site.kill(others);
+    await site.run(300);
+    expect(removedBy(first)).toEqual([]);
+    site.start('new', 9, { seeds: [1], config: AUTOMATIC });
+    await site.expectHealthy(110);
+    expect(site.holders('kept')).toBe('n1 new');
+  });
+
+  test('--remove-dead-after waits for its time', async () => {
+    const { site, first, others } = await cluster(5, AUTOMATIC);
+    await site.kill(others.slice(1));
+    await site.run(20);
+    expect(removedBy(first)).toEqual([]);
+    await site.run(15);
+    expect(removedBy(first).sort()).toEqual(['n3', 'n4', 'n5']);
+  });
+
+  test('--remove-dead-after ends the wait of a node that remembers the dead', async () => {
+    const { site, first, others } = await cluster(2, AUTOMATIC);
+    await site.kill([first, ...others]);
+    site.restart(first);
+    site.start('new', 9, { seeds: [1], config: AUTOMATIC, disk: new SimDisk() });
+    await site.expectHealthy(150);
+  });
+
+  test.each([
+    [4, 100],
+    [5, 100],
+    [5, 400],
+    [7, 100],
+  ])('--remove-dead-after loses none of %i nodes in a partition of %i s', async (size, seconds) => {
+    const { site, first, others } = await cluster(size, AUTOMATIC);
+    site.cut([1, 2]);
+    await site.run(seconds);
+    expect([await site.put(first, 'left'), await site.put(others.at(-1) as SimNode, 'right')]).toEqual([201, 201]);
+    site.heal();
+    await site.expectHealthy(120);
+    expect(site.clusters).toEqual([site.holders('left')]);
+    expect(site.clusters).toEqual([site.holders('right')]);
+    expect(seatsOf(first)).toBe(size);
+  });
+});
