@@ -21,7 +21,7 @@ groups:
         annotations:
           summary: "{{ $value }} nodes are dead, and Prometheus has stopped scraping at least one of them"
           description: >-
-            Dead nodes count toward the quorum size for a day, so one more failure may break the quorum. List them with
+            A dead node may still count toward the quorum size, so one more failure may break the quorum. List them with
             `repram-node nodes ls`. Restart them, or remove any that are permanently gone with `repram-node nodes rm ID
             --yes`.
 
@@ -47,7 +47,7 @@ groups:
           summary: "{{ $value | humanizePercentage }} of writes return 202 (no quorum)"
           description: >-
             Too few nodes acknowledge writes in time, so a single node failure could lose new writes. Restart nodes that
-            are down. Remove any that are permanently gone, because they count toward the quorum size for a day. If all
+            are down. Remove any that are permanently gone, because they may still count toward the quorum size. If all
             nodes are up, look for a node that is stalling.
 
       - alert: RepramWritesRefused

@@ -10,6 +10,8 @@ import { isRoot } from '../gossip/wire/voter-list.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
 
+const UNABLE = 'on the voter list, but unable to vote';
+
 /** How well the cluster works, as seen from one node. `status`, `next` and the status page all show it. */
 export interface Assessment {
   /** `stalled`, `not ready` and `removed` describe the assessing node. The other states describe its cluster. */
@@ -80,6 +82,8 @@ export interface VoterCount {
 export interface ParentFacts {
   readonly parent: string | undefined;
   readonly isCutOff: boolean;
+  /** What the members of its enclave have reported. */
+  readonly members?: readonly NodeFacts[];
 }
 
 export interface EnclaveCount {
@@ -287,13 +291,22 @@ function ownProblem({ id, state, answer }: NodeFacts): Assessment | undefined {
   return undefined;
 }
 
-function assessAttachment({ parent, isCutOff }: ParentFacts): Assessment {
+function assessAttachment({ parent, isCutOff, members = [] }: ParentFacts): Assessment {
   if (parent === undefined) {
     return { state: 'no quorum', detail: 'this node has no parent, and queues writes until it finds one' };
   }
-  if (!isCutOff) return { state: 'healthy', detail: `writes to this node go through ${parent}` };
+  if (!isCutOff) return assessVoting(parent, members) ?? { state: 'healthy', detail: `writes to this node go through ${parent}` };
   const detail = `this node's parent, ${parent}, is cut off from the majority, so values may be out of date`;
   return { state: 'degraded', detail };
+}
+
+/** Returns what keeps a transient's calls from being decided, if anything. Only a member can act on it. */
+function assessVoting(parent: string, members: readonly NodeFacts[]): Assessment | undefined {
+  const problems = [...clause(members.filter(isUnable), UNABLE), ...blockedClause(members)];
+  if (problems.length === 0) return undefined;
+  const blocked = mostBlocked(members)?.answer?.blocked;
+  const advice = `the status of a member, such as ${parent}, says what to do`;
+  return { state: 'degraded', detail: problems.join('; '), advice, ...(blocked && { blocked }) };
 }
 
 /** Stalls come first, because a path that drops large packets also makes nodes look as if they weren't answering. */
@@ -312,7 +325,7 @@ function problemsOf(nodes: readonly NodeFacts[]): readonly string[] {
     ...clause(waiting, 'not ready', waiting[0]?.answer?.waiting),
     ...clause(
       nodes.filter((node) => isUnable(node) && !waiting.includes(node)),
-      'on the voter list, but unable to vote',
+      UNABLE,
     ),
     ...clause(reporting(nodes, 'full'), 'out of storage'),
     ...clause(reporting(nodes, 'unwritable'), 'unable to save votes to disk'),

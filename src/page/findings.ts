@@ -40,12 +40,14 @@ export interface Recent {
 
 /** Returns the findings, most severe first. There is always at least one. */
 export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent: Recent): readonly HealthFinding[] {
+  const isHealthy = overview.assessment.state === 'healthy' && overview.role === 'substrate';
   const all = [
     headline(overview),
-    ...deadFindings(cluster),
+    // If the cluster is healthy, the missing nodes are volunteers.
+    ...(isHealthy ? [] : deadFindings(cluster)),
     ...margin(overview),
     ...attached(cluster),
-    ...suspectFindings(cluster),
+    ...(isHealthy ? [] : suspectFindings(cluster)),
     ...adrift(cluster),
     ...otherClusters(overview),
     ...why(overview),
@@ -102,7 +104,7 @@ function topicOf({ assessment: { state, advice = '' }, role, nodes }: Overview):
   if (advice.includes('repram-node begin')) return 'blocked';
   const topic = TOPICS[state];
   if (topic !== 'down') return topic;
-  if (role === 'transient') return 'adrift';
+  if (role === 'transient') return advice === '' ? 'adrift' : undefined;
   // This article is about missing nodes, so it doesn't fit a full store or disk.
   return advice !== '' || nodes.some((node) => node.state === 'suspect') ? topic : undefined;
 }
