@@ -11,12 +11,13 @@ import type {
 } from '../../gossip/ports/transport.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
-import type { BootstrapRequest, Message, PutsMessage } from '../../gossip/wire/message.js';
+import type { BootstrapRequest, Message, NodeInfo, PutsMessage } from '../../gossip/wire/message.js';
 import { decodeAnswer, decodeNodesAnswer, encodeMessage, MAX_ANSWER_BYTES } from '../../gossip/wire/message-codec.js';
 import { decodeBootstrapAnswer, encodeBootstrapRequest } from '../../gossip/wire/node-info.js';
 import { decodeAckCbor, encodePutsCbor } from '../../gossip/wire/puts-cbor.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { ReplicaOp, ReplicaQuestion, ReplicaRequest } from '../../gossip/wire/requests.js';
+import { isLoopback } from '../config/checks.js';
 import type { TlsMode } from '../config/node-config.js';
 import type { ClusterKeys } from '../envelope/authentication.js';
 import { type AgeBound, NO_SECRET, SIGNATURE_HEADER, TIME_HEADER } from '../envelope/authentication.js';
@@ -75,6 +76,8 @@ export class HttpTransport implements Transport {
   readonly #joinHeaders: SignedBody['headers'];
   readonly #dial: DialPeer;
   readonly #peers: LRUCache<string, PeerLink>;
+  /** Loopback seeds and the hosts that they advertise, by port. Holds at most one entry per loopback seed. */
+  readonly #localSeeds = new Map<number, { readonly seed: Seed; readonly advertised: string }>();
   readonly #counters;
   readonly #encoded = new EncodedOnce((message: Message) =>
     this.#named(this.#sign(encodeMessage(message)), largeWriteIn(message)),
@@ -205,7 +208,18 @@ export class HttpTransport implements Transport {
     if (status === 403 || status === 426)
       return { kind: 'turned-away', reason: quoted(Buffer.from(result.answer.body).toString()) };
     if (status !== 200) return { kind: 'failed', reason: `status ${status}`, status };
-    return this.#welcomeIn(seed, result.answer);
+    const outcome = this.#welcomeIn(seed, result.answer);
+    if (request.address === 'localhost' && isLoopback(seed.host)) this.#keepOnLoopback(seed, outcome);
+    return outcome;
+  }
+
+  /**
+   * A first node advertises its network address. Local nodes that found it on loopback keep dialing it there, so their
+   * cluster survives if a laptop changes networks.
+   */
+  #keepOnLoopback(seed: Seed, outcome: BootstrapOutcome): void {
+    const answerer = answererOf(outcome);
+    if (answerer?.httpPort === seed.port) this.#localSeeds.set(seed.port, { seed, advertised: answerer.address });
   }
 
   #welcomeIn(seed: Seed, received: PeerAnswer): BootstrapOutcome {
@@ -264,7 +278,9 @@ export class HttpTransport implements Transport {
     const name = formatSeed(to);
     let link = this.#peers.get(name);
     if (link === undefined) {
-      link = this.#dial(to, () => this.onConnectionLost?.(to));
+      const local = this.#localSeeds.get(to.port);
+      const via = local?.advertised === to.host && !isLoopback(to.host) ? local.seed : to;
+      link = this.#dial(via, () => this.onConnectionLost?.(to));
       this.#peers.set(name, link);
     }
     return link.post(request, keepBytes);
@@ -309,6 +325,12 @@ export class HttpTransport implements Transport {
     if (value === undefined) return signed;
     return { ...signed, headers: { ...signed.headers, [VALUE_HEADER]: encodeValueHeader(this.#keys, value) } };
   }
+}
+
+/** A member lists itself last. Older nodes and transients may not, and their answers have no `atMs`. */
+function answererOf(outcome: BootstrapOutcome): NodeInfo | undefined {
+  if (outcome.kind === 'other-cluster') return outcome.members.at(-1);
+  return outcome.kind === 'joined' && outcome.answer.atMs !== undefined ? outcome.answer.peers.at(-1) : undefined;
 }
 
 function largeWriteIn(message: Message): NamedValue | undefined {
