@@ -2,7 +2,7 @@
 
 import { WebSocket } from 'ws';
 import { type ConnectOptions, connect, type Repram } from '../client/index.js';
-import { formatHostPort } from '../gossip/basics/address.js';
+import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
 import { RepramError } from '../gossip/basics/error.js';
 import type { Clock, Log, Timer } from '../gossip/ports/ports.js';
 import { within } from '../gossip/ports/timers.js';
@@ -22,6 +22,7 @@ import { createNodeId, createSelf } from './identity.js';
 import { type Inputs, readInputs } from './inputs.js';
 import { type Omega, refusalOf } from './omega-io/create-omega.js';
 import { createHttpGet } from './omega-io/list-sources.js';
+import { type ChosenAddress, chooseAddress } from './own-address.js';
 import { OwnClients } from './own-clients.js';
 import { ownFetch } from './own-fetch.js';
 import { ownUrl } from './own-url.js';
@@ -36,6 +37,7 @@ import { OpenFiles } from './runtime/resources.js';
 import { Standstill } from './runtime/standstill.js';
 import { systemClock, systemRng } from './runtime/system-clock.js';
 import { createAskNode } from './seeds/ask-node.js';
+import { firstSeeds } from './seeds/first-seeds.js';
 import { JoinTokenSource } from './seeds/join-token-source.js';
 import { SeedDomains } from './seeds/seed-domains.js';
 import { drainAndStop, NodeStop } from './shutdown.js';
@@ -56,7 +58,7 @@ const ASYNC_DISPOSE: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.
 /** Handle to a running node. */
 export interface RunningNode {
   readonly nodeId: string;
-  /** The URL for other nodes and clients: the advertised address and the bound port. */
+  /** The URL for clients: `address` and the bound port. Without `address`, it is meant for this machine. */
   readonly url: string;
   readonly port: number;
   /**
@@ -176,12 +178,16 @@ export interface Replaced {
 /** Starts a node with a resolved configuration. Not exported from the package. */
 export async function startNodeWith(config: NodeConfig, replaced: Replaced): Promise<RunningNode> {
   const inputs = await readInputs(config);
+  const chosen = await chooseAddress(config, {
+    seeds: () => firstSeeds(config, inputs, replaced.env ?? process.env),
+    isCertified: (host) => inputs.tls?.covers(host) ?? true,
+  });
   const server = new HttpServer(config, inputs.tls);
   const identity = { given: config.nodeId, create: () => createNodeId(systemRng) };
   const dataDir = config.dataDir === undefined ? undefined : await openDataDir(config.dataDir, identity);
   let node: NodeParts | undefined;
   const listening = server.listen(config.httpPort, config.host, (port) => {
-    node = assemble(config, server, port, inputs, dataDir, replaced);
+    node = assemble(config, server, { host: chosen?.address ?? config.address, port }, inputs, dataDir, replaced);
     return node.handlers;
   });
   await listening.catch(async (error: unknown) => {
@@ -189,6 +195,7 @@ export async function startNodeWith(config: NodeConfig, replaced: Replaced): Pro
     throw error;
   });
   if (node === undefined) throw new TypeError('the server is listening but no node was created');
+  if (chosen !== undefined) logAddress(node.log, chosen);
   return run(config, node);
 }
 
@@ -209,14 +216,14 @@ type NodeParts = ReturnType<typeof assemble>;
 function assemble(
   config: NodeConfig,
   server: HttpServer,
-  port: number,
+  { host: address, port }: HostPort,
   { clientTokens, tls, createOmega, joinToken }: Inputs,
   dataDir: DataDir | undefined,
   replaced: Replaced,
 ) {
   const { clock = systemClock, reached, hasFastLane = true, env = process.env } = replaced;
   const [rng, metrics] = [systemRng, new PrometheusMetrics()];
-  const self = createSelf({ ...config, nodeId: dataDir?.nodeId ?? config.nodeId }, port, { clock, rng });
+  const self = createSelf({ ...config, address, nodeId: dataDir?.nodeId ?? config.nodeId }, port, { clock, rng });
   const log = replaced.log ?? createLog({ level: config.logLevel, format: config.logFormat }, self.id, metrics);
   for (const warning of replaced.warnings ?? []) log.warn(warning);
   const peerTls = tls && new PeerTls({ clock, log, metrics }, tls);
@@ -403,7 +410,9 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
     tls,
   } = node;
   const scheme = tls === undefined || tls.mode === 'allow' ? 'http' : 'https';
-  const url = `${scheme}://${formatHostPort(self.address)}`;
+  // Prefer loopback to a chosen address: only loopback clients are admins without a token, and have no rate limit.
+  const host = self.address.host === config.host ? config.host : config.address;
+  const url = `${scheme}://${formatHostPort({ ...self.address, host })}`;
   logWarnings(config, log, omega !== undefined);
   store.start();
   gossip.start();
@@ -411,7 +420,7 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
   node.collector.start(config.maxStorageBytes);
   standstill.start();
   clientTokens.start(node);
-  tls?.start(node, config.inbound === 'false' ? undefined : config.address);
+  tls?.start(node, config.inbound === 'false' ? undefined : self.address.host);
   if (config.clusterSecrets.length > 0) {
     log.info('message signing is enabled', { secrets: config.clusterSecrets.length, maxAgeMs: config.maxMessageAgeMs });
   }
@@ -489,6 +498,12 @@ function refusal(
       if (error !== undefined) resolve(error);
     });
   });
+}
+
+function logAddress(log: Log, { isGuess, ...fields }: ChosenAddress): void {
+  if (isGuess)
+    log.warn('found no route to a seed, so the advertised address is a guess; set --address if it is wrong', fields);
+  else log.info('chose the address to advertise; set --address to override it', fields);
 }
 
 /** Warns about settings that are valid but probably unintended or meant to be temporary. */

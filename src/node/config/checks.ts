@@ -121,15 +121,25 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || host.startsWith('127.');
 }
 
+export function isWildcard(host: string): boolean {
+  return /^(0\.0\.0\.0|[0:]+)$/.test(host);
+}
+
 /** Such an address always refers to the caller's own machine. */
-function isLoopbackOrWildcard(host: string): boolean {
-  return isLoopback(host) || /^(0\.0\.0\.0|[0:]+)$/.test(host);
+export function isLoopbackOrWildcard(host: string): boolean {
+  return isLoopback(host) || isWildcard(host);
+}
+
+/** If false, the node chooses its address when it starts. */
+export function isAddressGiven({ address, isAddressSet }: NodeConfig): boolean {
+  return isAddressSet ?? address !== OPTIONS.address.fallback;
 }
 
 /** Returns warnings for settings that are valid but probably unintended. */
 export function likelyMistakes(config: NodeConfig): readonly string[] {
   const remote = [...config.peers, ...(config.seedDomains ?? [])].some(({ host }) => !isLoopbackOrWildcard(host));
-  const unreachable = remote && isLoopbackOrWildcard(config.address);
+  const isLocal = isAddressGiven(config) ? isLoopbackOrWildcard(config.address) : isLoopback(config.host ?? '');
+  const unreachable = remote && isLocal;
   const isShut = config.joinPolicy === 'token' && !hasSeeds(config) && !hasRootListSource(config);
   const hasTokens = (config.clientToken ?? config.clientTokensFile) !== undefined;
   const isBesideOpenDoor = hasTokens && config.clusterSecrets.length === 0 && !isLoopback(config.host ?? '');
@@ -164,7 +174,7 @@ export function likelyMistakes(config: NodeConfig): readonly string[] {
 function loopbackAdvice(config: NodeConfig): string {
   return (
     `this node advertises the address ${config.address}, which peers on other machines cannot reach; ` +
-    'set --address (REPRAM_ADDRESS) to a reachable host'
+    `set ${isAddressGiven(config) ? '--address (REPRAM_ADDRESS)' : '--host (REPRAM_HOST)'} to a reachable host`
   );
 }
 

@@ -63,7 +63,7 @@ class GivenOptions {
   /** The default configuration, if the options are a complete one. */
   readonly #base: Readonly<Record<string, unknown>> | undefined;
 
-  constructor({ config, clusterSecrets, isReplicationSet: _, ...fields }: NodeOptions) {
+  constructor({ config, clusterSecrets, isReplicationSet: _, isAddressSet: __, ...fields }: NodeOptions) {
     const marks = [clusterSecrets, fields.gossipPort, fields.syncIntervalMs, fields.repairBandwidth];
     this.#base = marks.includes(undefined) ? undefined : { ...defaultConfig() };
     if (config !== undefined && typeof config !== 'string') this.problems.push('config: expected a file path');
@@ -162,5 +162,7 @@ export function resolveOptions(
   const input = { flags: { config: options.config }, given: values, env: env ?? {}, readFile: readTextFile };
   const result = resolveConfig(input, defaults);
   if (!result.ok) throw cannotStart(result.problems.join('\n'), result.isTemporary);
-  return resultOf({ ...result.config, ...(options.isReplicationSet && { isReplicationSet: true }) }, result.warnings);
+  const { isReplicationSet, isAddressSet } = options;
+  const marks = { ...(isReplicationSet && { isReplicationSet }), ...(isAddressSet && { isAddressSet }) };
+  return resultOf({ ...result.config, ...marks }, result.warnings);
 }

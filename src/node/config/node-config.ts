@@ -28,8 +28,10 @@ export interface NodeConfig {
   readonly gossipPort: number;
   /** Address to bind (IPv6 without brackets). Defaults to all IPv4 and IPv6 interfaces. */
   readonly host: string | undefined;
-  /** The normalised host that other nodes use to reach this node. */
+  /** The normalised host that other nodes use to reach this node. With the default, the node chooses one. */
   readonly address: string;
+  /** True if the operator set `address` to its default, `localhost`. The node then doesn't choose another. */
+  readonly isAddressSet?: true;
   /** Generated if not set. */
   readonly nodeId: string | undefined;
   readonly network: NetworkKind;
@@ -182,7 +184,7 @@ export interface Origin {
  * accepted.
  */
 export type ShownField =
-  | Exclude<keyof NodeConfig, 'clusterSecrets' | 'isReplicationSet'>
+  | Exclude<keyof NodeConfig, 'clusterSecrets' | 'isReplicationSet' | 'isAddressSet'>
   | 'clusterSecret'
   | 'alsoAcceptSecrets';
 

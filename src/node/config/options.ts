@@ -104,6 +104,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
       summary: 'Host that other nodes use to reach this node',
       type: advertisedHost,
       fallback: 'localhost',
+      unset: 'the local address that routes to the seeds',
     },
     enclave: {
       name: 'enclave',

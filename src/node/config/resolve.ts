@@ -238,7 +238,12 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<OptionValues
   applyBearerToken('healToken', sources, draft, readFile);
 
   const isReplicationSet = draft.origins.replication.kind !== 'default';
-  const config = { ...configOf(draft.settings, secrets.secrets), ...(isReplicationSet && { isReplicationSet }) };
+  const isAddressSet = draft.origins.address.kind !== 'default' && draft.settings.address === OPTIONS.address.fallback;
+  const config = {
+    ...configOf(draft.settings, secrets.secrets),
+    ...(isReplicationSet && { isReplicationSet }),
+    ...(isAddressSet && { isAddressSet }),
+  };
   const origins = { ...without(draft.origins, FILES_OF_OTHERS), ...secrets.origins };
   const problems = [
     ...draft.problems,

@@ -69,6 +69,10 @@ export class NodeTls {
     return this.#credentials;
   }
 
+  covers(host: string): boolean {
+    return checkServerIdentity(host, this.#credentials.certificate.toLegacyObject()) === undefined;
+  }
+
   /**
    * Starts polling the files. `address` is the advertised address, or `undefined` if the node accepts no inbound
    * connections.
@@ -140,7 +144,7 @@ export class NodeTls {
 
   #warnOfName(log: Log, address: string | undefined): void {
     const { certificate } = this.#credentials;
-    if (address === undefined || checkServerIdentity(address, certificate.toLegacyObject()) === undefined) return;
+    if (address === undefined || this.covers(address)) return;
     const flag = flagOf(OPTIONS.address);
     const names = certificate.subjectAltName ?? 'none';
     log.warn(`the TLS certificate does not match this node's ${flag}; peers will reject it when they connect`, {

@@ -1,0 +1,53 @@
+import type { HostPort } from '../../gossip/basics/address.js';
+import { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import type { Log } from '../../gossip/ports/ports.js';
+import { within } from '../../gossip/ports/timers.js';
+import { JoinTokens } from '../../gossip/topology/join-tokens.js';
+import { Seeds } from '../../omega/seeds.js';
+import type { NodeConfig } from '../config/node-config.js';
+import { ClusterKeys } from '../envelope/authentication.js';
+import { createSelf } from '../identity.js';
+import type { Inputs } from '../inputs.js';
+import { createHttpGet } from '../omega-io/list-sources.js';
+import { LOOKUP_MS } from '../own-address.js';
+import { PrometheusMetrics } from '../runtime/metrics.js';
+import { systemClock, systemRng } from '../runtime/system-clock.js';
+import { ForwardProxy } from '../transport/forward-proxy.js';
+import type { Environment } from '../transport/proxy-variables.js';
+import { JoinTokenSource } from './join-token-source.js';
+import { SeedDomains } from './seed-domains.js';
+
+const ignore = (): void => undefined;
+const NO_LOG: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+
+/**
+ * Reads every seed source once, before the node exists. Logs nothing, because the node reads them again and reports
+ * their problems.
+ *
+ * @throws RepramError `BAD_CONFIG` if the join token or a root list's key is invalid
+ */
+export async function firstSeeds(
+  config: NodeConfig,
+  { createOmega, joinToken }: Inputs,
+  env: Environment,
+): Promise<readonly HostPort[]> {
+  const ports = { clock: new ClusterClock(systemClock), rng: systemRng, metrics: new PrometheusMetrics(), log: NO_LOG };
+  const self = createSelf(config, config.httpPort, ports);
+  const invitation = joinToken && new JoinTokenSource(NO_LOG, joinToken.place);
+  if (joinToken !== undefined) {
+    const tokens = new JoinTokens(
+      ports,
+      self,
+      new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned),
+    );
+    invitation?.start({ tokens, joiner: { token: undefined } }, joinToken.read, joinToken.isOnlyWay);
+  }
+  const http = createHttpGet(new ForwardProxy(ports, env, () => false));
+  const omega = createOmega?.(config, self.address, ports, { http });
+  const domains = new SeedDomains(ports, config.seedDomains ?? []);
+  const sources = [omega, domains, invitation].filter((source) => source !== undefined);
+  await within(systemClock, Promise.all([omega?.start(), domains.refresh()]), LOOKUP_MS);
+  const seeds = new Seeds(config.peers, sources);
+  seeds.stop();
+  return seeds.current();
+}

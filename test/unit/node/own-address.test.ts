@@ -1,0 +1,72 @@
+import { expect, test } from 'vitest';
+import { resolveOptions } from '../../../src/node/config/embedded.js';
+import type { NodeOptions } from '../../../src/node/config/node-options.js';
+import { defaultConfig } from '../../../src/node/config/resolve.js';
+import { chooseAddress, type LocalNetwork } from '../../../src/node/own-address.js';
+
+const NAMES: Record<string, string[]> = {
+  both: ['fd00::2', '10.0.0.2'],
+  me: ['127.0.1.1'],
+  all: ['10.0.0.2', '10.0.0.9'],
+};
+const MAIN = '192.168.0.1';
+const NETWORK: LocalNetwork = {
+  addresses: () => ['127.0.0.1', 'fe80::1', 'fd00::1', '10.0.0.1', '10.0.0.9', MAIN],
+  resolve: async (name) => NAMES[name] ?? [],
+  sourceFor: async (ip) => (ip.includes(':') ? 'fd00::1' : ip.startsWith('10.') ? '10.0.0.1' : MAIN),
+};
+
+function choose(options: NodeOptions, network: Partial<LocalNetwork> = {}, isCertified = true) {
+  const { config } = resolveOptions(options);
+  const facts = { seeds: async () => config.peers, isCertified: () => isCertified };
+  return chooseAddress(config, facts, { ...NETWORK, ...network });
+}
+
+test.each<[NodeOptions, string | undefined]>([
+  [{}, MAIN],
+  [{ address: 'localhost' }, undefined],
+  [{ address: 'a.test' }, undefined],
+  [{ inbound: false }, undefined],
+  [{ peers: '10.0.0.2:8080' }, '10.0.0.1'],
+  [{ peers: '[fd00::2]:8080' }, 'fd00::1'],
+  [{ peers: 'both:8080' }, '10.0.0.1'],
+  [{ peers: 'all:8080' }, '10.0.0.9'],
+  [{ peers: '10.0.0.2:8080,10.0.0.9:8080' }, '10.0.0.9'],
+  [{ peers: '172.16.0.1:8080,10.0.0.2:8080,10.0.0.3:8080' }, '10.0.0.1'],
+  [{ peers: 'unknown:8080,localhost:8081,10.0.0.2:8080' }, '10.0.0.1'],
+  [{ peers: 'localhost:8080,127.0.0.1:8081,[::1]:8082,me:8083' }, 'localhost'],
+  [{ peers: 'me:8080' }, MAIN],
+  [{ peers: '10.0.0.2:8080', host: '127.0.0.1' }, 'localhost'],
+  [{ peers: '10.0.0.2:8080', host: '10.0.0.9' }, '10.0.0.9'],
+  [{ peers: '[fd00::2]:8080', host: '0.0.0.0' }, MAIN],
+  [{ host: 'fe80::1%eth0' }, 'localhost'],
+])('with %j, a node chooses %s', async (options, address) => {
+  expect((await choose(options))?.address).toBe(address);
+});
+
+test('a complete configuration remembers whether localhost was set', async () => {
+  expect(await choose(defaultConfig())).toMatchObject({ address: MAIN });
+  expect(await choose(resolveOptions({ address: 'localhost' }).config)).toBeUndefined();
+});
+
+test('the address is a guess if no seed resolves', async () => {
+  expect(await choose({ peers: 'unknown:8080' })).toMatchObject({ address: MAIN, isGuess: true });
+  expect(await choose({})).not.toHaveProperty('isGuess');
+});
+
+test('without routes, a node takes its first usable address, or localhost', async () => {
+  const sourceFor = async () => undefined;
+  expect(await choose({}, { sourceFor })).toMatchObject({ address: '10.0.0.1' });
+  expect(await choose({}, { sourceFor, addresses: () => ['::1', 'fe80::1'] })).toMatchObject({ address: 'localhost' });
+});
+
+test('only a node without seeds keeps localhost for the sake of its certificate', async () => {
+  expect(await choose({}, {}, false)).toMatchObject({ address: 'localhost' });
+  expect(await choose({ peers: '10.0.0.2:8080' }, {}, false)).toMatchObject({ address: '10.0.0.1' });
+});
+
+test('remote seeds cause a warning only if the node listens on loopback', () => {
+  const peers = '10.0.0.2:8080';
+  expect(resolveOptions({ peers }).warnings).toEqual([]);
+  expect(resolveOptions({ peers, host: '127.0.0.1' }).warnings).toEqual([expect.stringContaining('set --host')]);
+});
