@@ -13,6 +13,8 @@ export type PutOutcome = 'stored' | 'stale' | 'expired' | 'full';
 
 /** Called synchronously during each change. An observer may read the store but must not write to it. */
 export interface StoreObserver {
+  /** Returns how many more bytes the observer will count towards the storage cap once the entry is stored. */
+  bytesFor?(entry: Entry): number;
   /** A value was stored, replacing any previous value of its key. The entry is only valid until the next write. */
   stored(entry: Entry): void;
   /**

@@ -4,6 +4,7 @@ import { type ClockReading, compareReadings } from '../../gossip/basics/version.
 import type { Clock, Counter, Metrics } from '../../gossip/ports/ports.js';
 import type { Store, StoreObserver } from '../../gossip/ports/store.js';
 import type { QueueStats } from '../calls.js';
+import { isReceipt } from './receipts.js';
 import { decodeTask, nameOfTask, stateOf, type TaskFacts, type TaskState } from './task.js';
 
 /** The heap that a task takes in the index besides its id, and that a queue takes. Both count towards the storage cap. */
@@ -246,6 +247,13 @@ export class TaskIndex implements StoreObserver {
     return (this.queue(name) ?? new QueueIndex()).stats(this.#clock.nowMs());
   }
 
+  bytesFor(entry: Entry): number {
+    const name = nameOfTask(entry.key);
+    const queue = name && this.#queues.get(name.queue);
+    const isNew = name !== undefined && !queue?.tasks.has(name.id) && entry.bytes.byteLength > 0 && !isReceipt(entry);
+    return isNew ? bytesOf(queue, name.queue, name.id) : 0;
+  }
+
   stored(entry: Entry): void {
     const [name, task] = [nameOfTask(entry.key), decodeTask(entry)];
     if (name === undefined || task === undefined) return this.removed(entry.key, 'deleted');
@@ -301,6 +309,6 @@ export class TaskIndex implements StoreObserver {
 }
 
 /** Returns what one more task counts in the queue. Its id is a slice that keeps the whole key in memory. */
-function bytesOf({ tasks }: QueueIndex, name: string, id: string): number {
-  return TASK_BYTES + 2 * (name.length + id.length) + (tasks.size === 0 ? QUEUE_BYTES : 0);
+function bytesOf(queue: QueueIndex | undefined, name: string, id: string): number {
+  return TASK_BYTES + 2 * (name.length + id.length) + (queue?.tasks.size ? 0 : QUEUE_BYTES);
 }

@@ -313,8 +313,11 @@ export class MemoryStore implements Store {
   }
 
   /** Returns whether the entry fits if it replaces the one in `current`. Frees as many expired entries as necessary. */
-  #makeRoom({ key, bytes: { byteLength } }: Entry, current: number | undefined, nowMs: number, share: number): boolean {
-    const keyBytes = Buffer.byteLength(key);
+  #makeRoom(entry: Entry, current: number | undefined, nowMs: number, share: number): boolean {
+    const keyBytes = Buffer.byteLength(entry.key);
+    let { byteLength } = entry.bytes;
+    if (isReservedKey(entry.key))
+      for (const observer of this.#reservedObservers) byteLength += observer.bytesFor?.(entry) ?? 0;
     const formerBytes = current === undefined ? undefined : this.#slots.lengthOf(current);
     while (!this.#use.hasRoomFor(keyBytes, byteLength, formerBytes, share)) {
       const expired = this.#expiry.firstExpired(nowMs);
