@@ -1,7 +1,7 @@
 import { holdsForMajority, majorityOf } from '../gossip/basics/majority.js';
 import { listed } from '../gossip/basics/text.js';
 import type { Gossip } from '../gossip/gossip.js';
-import type { Member, MemberState } from '../gossip/peers/member.js';
+import { type Member, type MemberState, supports } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
 import type { VotersReport } from '../gossip/voting/list/list-changer.js';
@@ -54,6 +54,8 @@ export interface NodeFacts {
   readonly isVoter?: true;
   /** Set on a root of a public network. The other nodes of such a network are volunteers. */
   readonly isRoot?: true;
+  /** Older nodes don't answer quorum reads. */
+  readonly isOlder?: boolean;
   /** Set for the assessing node, if it knows a voter list. */
   readonly rules?: ListRules;
   /** What the node reported about itself. */
@@ -96,9 +98,14 @@ export interface EnclaveCount {
   readonly quorum: number;
 }
 
-export function standingOf({ verified, extension }: Member): Pick<NodeFacts, 'standing' | 'isRoot'> {
+export function standingOf(member: Member): Pick<NodeFacts, 'standing' | 'isRoot' | 'isOlder'> {
+  const { verified, extension } = member;
   const standing = verified ? extension?.learner && 'learner' : 'unverified';
-  return { ...(standing && { standing }), ...(isRoot(extension) && { isRoot: true }) };
+  return {
+    ...(standing && { standing }),
+    ...(isRoot(extension) && { isRoot: true }),
+    ...(!supports(member, 'replicaRequests') && { isOlder: true }),
+  };
 }
 
 /**
@@ -151,9 +158,12 @@ export function assess(known: readonly NodeFacts[], replication: number, attachm
   const enclaves = enclavesOf(nodes, replication);
   const home = enclaves.find(({ name }) => name === self?.enclave);
   const blocked = mostBlocked(nodes)?.answer?.blocked;
-  const tips = [adviceOnMissing(nodes), adviceOnStorage(nodes), blocked && BEGIN_ADVICE].filter(
-    (tip) => tip !== undefined,
-  );
+  const tips = [
+    adviceOnMissing(nodes),
+    adviceOnOlder(nodes, home, replication),
+    adviceOnStorage(nodes),
+    blocked && BEGIN_ADVICE,
+  ].filter((tip) => tip !== undefined);
   const advice = { ...(tips.length > 0 && { advice: tips.join('; ') }), ...(blocked && { blocked }) };
   const failing = home === undefined ? '' : failingCalls(nodes, home, replication);
   if (home !== undefined && home.live < home.quorum) {
@@ -295,7 +305,8 @@ function assessAttachment({ parent, isCutOff, members = [] }: ParentFacts): Asse
   if (parent === undefined) {
     return { state: 'no quorum', detail: 'this node has no parent, and queues writes until it finds one' };
   }
-  if (!isCutOff) return assessVoting(parent, members) ?? { state: 'healthy', detail: `writes to this node go through ${parent}` };
+  if (!isCutOff)
+    return assessVoting(parent, members) ?? { state: 'healthy', detail: `writes to this node go through ${parent}` };
   const detail = `this node's parent, ${parent}, is cut off from the majority, so values may be out of date`;
   return { state: 'degraded', detail };
 }
@@ -379,7 +390,9 @@ function failingCalls(
 ): string {
   const able = nodes.map((node): NodeFacts => (isUnable(node) ? { ...node, standing: 'learner' } : node));
   const canLock = !lacksVoters(able, name);
-  const canRead = votersForWrites(nodes, name) ? canLock : live >= readQuorumSize(replicas, replication);
+  const canRead = votersForWrites(nodes, name)
+    ? canLock
+    : live - olderIn(nodes, name).length >= readQuorumSize(replicas, replication);
   return [...(canLock ? [] : ['locks']), ...(canRead ? [] : ['quorum reads'])].join(' and ');
 }
 
@@ -389,6 +402,21 @@ function adviceOnUnable(nodes: readonly NodeFacts[]): string | undefined {
     unable &&
     `a voter first copies the data of the previous voters; if that doesn't end, ask ${unable.id} for its status`
   );
+}
+
+function olderIn(nodes: readonly NodeFacts[], name: string): readonly string[] {
+  return nodes.filter((node) => node.isOlder && node.enclave === name && isUp(node)).map(({ id }) => id);
+}
+
+function adviceOnOlder(
+  nodes: readonly NodeFacts[],
+  home: EnclaveCount | undefined,
+  replication: number,
+): string | undefined {
+  if (home === undefined) return undefined;
+  const older = olderIn(nodes, home.name);
+  const areTooMany = home.replicas - older.length < readQuorumSize(home.replicas, replication);
+  return areTooMany ? `if you need quorum reads, replace the older nodes: ${listed(older)}` : undefined;
 }
 
 function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {

@@ -27,11 +27,12 @@ export function nextNode(
   const nodes = withoutDeparted(known, replication);
   // Full storage must not block the update, because raising the limit takes a restart.
   // Single blocked keys don't either, because a restarted node learns which they are.
-  // `votersObjection` checks who can vote.
+  // Nor do older nodes, because the update may replace them. `votersObjection` checks who can vote.
   const facts = nodes.map((node) => {
     const { blocked, voters } = node.answer ?? {};
     return {
       ...node,
+      isOlder: false,
       answer: {
         ...node.answer,
         full: false,

@@ -32,8 +32,14 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
   const own = { ...ownFacts(self, gossip), answer };
   if (tree.role === 'transient') {
     const { parent, isParentCutOff } = tree.transient.status;
-    const known = tree.transient.members.map(({ id, enclave }): NodeFacts => ({ id, isSelf: false, enclave, state: 'alive', answer: survey.answerOf(id) }));
-    const attachment = { parent: parent?.id, isCutOff: isParentCutOff, members: known.filter(({ enclave }) => enclave === self.enclave) };
+    const known = tree.transient.members.map(
+      ({ id, enclave }): NodeFacts => ({ id, isSelf: false, enclave, state: 'alive', answer: survey.answerOf(id) }),
+    );
+    const attachment = {
+      parent: parent?.id,
+      isCutOff: isParentCutOff,
+      members: known.filter(({ enclave }) => enclave === self.enclave),
+    };
     const loss = latestLoss([own, ...known]);
     return { members: [], facts: [own], assessment: assess([own], gossip.replication, attachment), loss };
   }

@@ -79,3 +79,27 @@ test.each<[readonly MemberState[], string]>([
   const { state, detail } = assess(voters, 3);
   expect(`${state}: ${detail}`).toBe(text);
 });
+
+test.each([
+  [['n2'], 'n2 is on the voter list, but unable to vote; writes still work'],
+  [
+    ['n1', 'n2'],
+    'n1 and n2 are on the voter list, but unable to vote; plain writes still work, but locks and quorum reads fail',
+  ],
+])('reports that %j cannot vote, also on an attached node', (unable, detail) => {
+  const nodes = cluster('alive', 'alive').map((node): NodeFacts => {
+    const voters = { seats: 3, running: ['n1', 'n2', 'n3'], canVote: !unable.includes(node.id) };
+    return { ...node, isVoter: true, answer: { voters } };
+  });
+  expect(assess(nodes, 3)).toMatchObject({ state: 'degraded', detail });
+  expect(assess(cluster(), 3, { parent: 'n3', isCutOff: false, members: nodes }).state).toBe('degraded');
+});
+
+test('is not healthy if older nodes leave too few replicas for a quorum read', () => {
+  expect(assess(cluster('alive', { isOlder: true }), 3).state).toBe('healthy');
+  expect(assess(cluster({ isOlder: true }), 3)).toEqual({
+    state: 'degraded',
+    detail: 'plain writes still work, but quorum reads fail',
+    advice: 'if you need quorum reads, replace the older nodes: n2',
+  });
+});

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { DEAD_MEMORY_MS } from '../../../../../src/gossip/peers/member-table.js';
 import { VoterTable } from '../../../../../src/gossip/peers/voter-table.js';
-import { CandidatePicker } from '../../../../../src/gossip/voting/list/candidate-picker.js';
+import { CandidatePicker, DROP_AFTER_MS } from '../../../../../src/gossip/voting/list/candidate-picker.js';
 import { PROTOCOL } from '../../../../../src/gossip/wire/protocol.js';
 import { RecordingLog } from '../../../../support/ports.js';
 import { VirtualClock } from '../../../../support/virtual-clock.js';
@@ -46,7 +45,7 @@ function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
     const { seating, isLater } = await choice.wanted(listOf(names));
     return { names: seating?.voters.map(({ instance }) => instance).join(''), isLater };
   };
-  return { clock, choice, members, wanted };
+  return { clock, choice, members, table, wanted };
 }
 
 const DEAD = { state: 'dead' };
@@ -87,17 +86,18 @@ test.each([
   expect(await choosing({ b: {}, c }).wanted('a')).toEqual({ names: 'ab', isLater: true });
 });
 
-test('a voter that this node has never met stays for as long as a dead member would', async () => {
-  const { clock, wanted } = choosing({ b: {} });
-  await clock.run(DEAD_MEMORY_MS);
-  expect((await wanted('abc')).names).toBeUndefined();
+test('voters that this node has never met are dropped like dead ones, down to three', async () => {
+  const { clock, wanted } = choosing(healthy('bc'));
+  expect((await wanted('abcde')).names).toBeUndefined();
+  await clock.run(DROP_AFTER_MS - 1);
+  expect((await wanted('abcde')).names).toBeUndefined();
   await clock.run(1);
-  expect((await wanted('abc')).names).toBe('ab');
+  expect((await wanted('abcde')).names).toBe('abc');
 });
 
 test('only removed voters and managers that the healer has replaced are written off', () => {
-  const { choice } = choosing({ b: DEAD, c: REMOVED, d: DEAD, e: LEFT, f: {} });
-  choice.replaced = ['d', 'f'];
+  const { choice, table } = choosing({ b: DEAD, c: REMOVED, d: DEAD, e: LEFT, f: {} });
+  table.replaced = ['d', 'f'];
   expect(choice.writtenOff(listOf('abcdef')).map(({ id }) => id)).toEqual(['c', 'd']);
 });
 

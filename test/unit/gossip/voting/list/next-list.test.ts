@@ -14,7 +14,14 @@ function seatingOf(text) {
 function next(text, { out = '', away = '', joining = '', removed = '', departed = '' }) {
   const list = seatingOf(text);
   const staying = list.voters.filter(({ id }) => !(out + away + removed).includes(id));
-  const roll = { staying, away: named(away), joining: named(joining), writtenOff: named(removed), isMixed: false };
+  const roll = {
+    staying,
+    away: named(away),
+    joining: named(joining),
+    writtenOff: named(removed),
+    overdue: [],
+    isMixed: false,
+  };
   const { voters, tieBreaker } =
     nextSeating(list, { ...roll, departed: named(departed), steady: [], zoneOf: () => undefined }) ?? list;
   return voters.map(({ id }) => id).join('') + (tieBreaker ? `+${tieBreaker.id}` : '');
@@ -55,7 +62,7 @@ test.each([
 const zoneOf = ({ id }) => id[0];
 const inZones = (zones) => [...zones].map((zone, at) => voterNamed(zone + at));
 const seatsIn = (voters, zone) => voters.filter((voter) => zoneOf(voter) === zone).length;
-const QUIET = { away: [], departed: [], writtenOff: [], isMixed: false, zoneOf };
+const QUIET = { away: [], departed: [], writtenOff: [], overdue: [], isMixed: false, zoneOf };
 
 test('a free seat goes to the emptiest zone, but a running voter gives way only to a steady node', () => {
   const nodes = inZones('aaaabbbabc');
