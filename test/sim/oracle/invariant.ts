@@ -42,6 +42,12 @@ export const INVARIANTS = {
   noRollback: 'a node never goes back to an older root list',
   history: 'client results match the order of versions',
   registers: 'conditional writes to a key have a single order',
+  health: '"healthy" means that every kind of call works',
+  advice: 'the advice of status restores the cluster',
+  openWrites: 'writes get 201 while most roots run',
+  oneHolder: 'no lock of an open network has two holders',
+  rootsStay: 'no root of the newest list is removed',
+  selfHealing: 'an open network becomes healthy without an operator',
 } as const;
 
 export type InvariantName = (typeof INVARIANTS)[keyof typeof INVARIANTS];

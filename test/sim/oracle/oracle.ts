@@ -25,6 +25,10 @@ const SCAN_INTERVAL_MS = 1000;
 /** The invariants that assume nothing about clusters or quorums. */
 const ALWAYS = [StoredIsKept, VersionsAreNames, ValuesAreGenuine, BoundsHold, AttachedToOne] as const;
 
+function holdsAlways(invariant: Invariant): boolean {
+  return ALWAYS.some((kind) => invariant instanceof kind);
+}
+
 interface OracleOptions {
   /** Checks only the invariants that hold with any number of clusters and failures. `atRest` can't be used then. */
   readonly isUnrestricted?: boolean;
@@ -43,7 +47,8 @@ export class Oracle implements WorldObserver {
   readonly tree: TreeWatch;
   readonly #world: World;
   readonly #ledger: Ledger;
-  readonly #invariants: readonly Invariant[];
+  readonly #cast: Cast;
+  #invariants: readonly Invariant[];
   readonly #rest: RestParts;
   #nextScanMs: number;
 
@@ -53,6 +58,7 @@ export class Oracle implements WorldObserver {
     this.#ledger = new Ledger(world);
     const cast = new Cast(world);
     const tree = new TreeWatch(cast);
+    this.#cast = cast;
     this.tree = tree;
     const acquaintances = new Acquaintances(world, cast);
     const convergence = new Convergence(world);
@@ -83,7 +89,7 @@ export class Oracle implements WorldObserver {
       new RootListsAreTrusted(world),
       this.registers,
     ];
-    this.#invariants = isUnrestricted ? all.filter((each) => ALWAYS.some((kind) => each instanceof kind)) : all;
+    this.#invariants = isUnrestricted ? all.filter(holdsAlways) : all;
     const reattachment = new Reattachment(world, tree);
     this.#rest = { ledger: this.#ledger, convergence, reattachment, idle, history, invariants: this.#invariants };
     // `cast` and `tree` come first, because the other observers depend on them.
@@ -91,6 +97,13 @@ export class Oracle implements WorldObserver {
     for (const observer of [cast, tree, this, ...ofOneCluster, ...this.#invariants]) {
       world.observe(observer);
     }
+  }
+
+  /** Goes on as with `isUnrestricted`, and drops the scenario's own observers. */
+  unrestrict(): void {
+    this.#invariants = this.#invariants.filter(holdsAlways);
+    this.#world.resetObservers();
+    for (const observer of [this.#cast, this.tree, this, ...this.#invariants]) this.#world.observe(observer);
   }
 
   started(host: SimHost): void {

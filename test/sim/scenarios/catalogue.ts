@@ -1,3 +1,5 @@
+import { withCheckUp } from './advice/check-up.js';
+import { lostMachines } from './advice/lost-machines.js';
 import { anything } from './anything/anything.js';
 import { clockSkew, loss, oneSlowNode, randomEverything } from './bad-days.js';
 import { carefulOperator } from './careful-operator.js';
@@ -10,6 +12,7 @@ import { jobs } from './jobs/jobs.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
 import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
+import { openNetwork, openNetworkDay } from './open-network/open-network.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
 import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } from './refills.js';
 import { removedForADay } from './removals.js';
@@ -102,7 +105,10 @@ export const DRAWN: readonly Scenario[] = [
   ...CLAIMS,
   carefulOperator,
   jobs,
-];
+  openNetwork,
+]
+  .map((scenario) => withCheckUp(scenario))
+  .concat(lostMachines);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [
@@ -120,6 +126,7 @@ const LONG: readonly Scenario[] = [
   lossyWrites('lossy-writes-of-300', 200, 300, 3),
   lateJoiner(100_000),
   lostZones(30),
+  withCheckUp(openNetworkDay),
 ];
 
 const PLAYED: readonly Scenario[] = [...DRAWN, ...SCRIPTED, ...TREE, ...TRAPS];

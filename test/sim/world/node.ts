@@ -181,6 +181,7 @@ export class SimNode implements SimHost {
   readonly process: SimProcess;
   readonly clock: ProcessClock;
   readonly config: NodeConfig;
+  readonly disk: SimDisk | undefined;
   readonly self: Self;
   readonly core: Core;
   /** Set if a root list is configured. */
@@ -200,6 +201,7 @@ export class SimNode implements SimHost {
     const { machine, network, rng } = parts;
     this.machine = machine;
     this.config = config;
+    this.disk = parts.disk;
     this.process = new SimProcess(parts.clock, parts.onRun);
     this.clock = new ProcessClock(parts.clock, machine.wall, this.process);
     this.#log = new NodeLog(parts.log);

@@ -161,6 +161,10 @@ export class Broadcast {
     }
   }
 
+  clear(): void {
+    for (const listeners of this.#listeners.values()) listeners.length = 0;
+  }
+
   add(observer: WorldObserver): void {
     for (const [hook, listeners] of this.#listeners) {
       const listener: Listener | undefined = observer[hook];

@@ -62,12 +62,18 @@ export class World {
     const linkPorts = { clock: this.clock, network: this.network, rng: this.fork('links') };
     this.links = new SimLinks(linkPorts, this.#observer);
     this.clients = new SimClients(this.clock, this.#observer);
-    // These come first, so that a write's version is recorded before other observers see its entry.
-    this.observe(this.clients);
-    this.observe(this.contenders);
     const parts = { clock: this.clock, network: this.network, observer: this.#observer };
     this.#processes = new ProcessTable(parts);
     this.#stepper = new Stepper(parts, seed);
+    this.resetObservers();
+  }
+
+  /** Drops all observers except the world's own. */
+  resetObservers(): void {
+    this.#broadcast.clear();
+    // These come first, so that a write's version is recorded before other observers see its entry.
+    this.observe(this.clients);
+    this.observe(this.contenders);
     const note = (node: string, kind: string, text: string): void => this.note(kind, text, node);
     if (this.isLogged) this.observe(logTo(note, (entry) => this.clients.writeOf(entry)));
   }

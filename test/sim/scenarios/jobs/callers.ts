@@ -61,7 +61,7 @@ export class Callers {
   }
 }
 
-async function serve({ core: { jobs }, clock }: SimNode, call: JobCall) {
+export async function serve({ core: { jobs }, clock }: SimNode, call: JobCall) {
   if (call.kind === 'get' && call.isAwaited) {
     const { result, stopWaiting } = jobs.outcomes.begin(call);
     clock.setTimer(WAIT_MS, stopWaiting);

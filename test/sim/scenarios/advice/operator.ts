@@ -1,0 +1,48 @@
+import { viewOf } from '../../../../src/node/status/cluster-view.js';
+import { problemsOf } from '../../../../src/node/status/readiness.js';
+import { votersOf } from '../../../../src/node/status/status-fields.js';
+import { isMissing } from '../../../../src/operations/assessment.js';
+import type { SimNode } from '../../world/node.js';
+import type { World } from '../../world/world.js';
+import { answerTo } from './calls.js';
+
+const REMOVAL_MS = 60_000;
+
+/** Returns what `repram-node status` shows on the node, and the first command that it advises. */
+export async function statusOf(world: World, { core }: SimNode) {
+  const nodes = await answerTo(world, core.operations.nodes());
+  const answerOf = (id: string) => {
+    const answer = nodes?.find((node) => node.id === id)?.answer;
+    const other = world.nodes.find((node) => node.id === id);
+    if (other === undefined || (answer === undefined && core.tree.role !== 'transient')) return answer;
+    return {
+      role: other.core.tree.role,
+      children: [],
+      peers: other.peers,
+      dead: [],
+      ...answer,
+      ...problemsOf(other.core),
+    };
+  };
+  const { assessment, facts } = viewOf(core, problemsOf(core), { answerOf });
+  const { state, detail, advice = '' } = assessment;
+  const text = `${state}: ${detail}. ${advice}`;
+  return { state, text, command: /"repram-node ([^"]+)"/.exec(text)?.[1], voters: votersOf(facts) };
+}
+
+/** Runs a command that `status` advises. Returns why it failed, if it did. */
+export async function runCommand(world: World, node: SimNode, command: string): Promise<string | undefined> {
+  if (command === 'begin') return node.begin() ? undefined : 'the node waits for nothing';
+  if (!/^nodes rm --dead( --force)?$/.test(command)) return 'unknown command';
+  const { operations } = node.core;
+  for (const { id } of (await answerTo(world, operations.nodes()))?.filter(isMissing) ?? []) {
+    const now = await answerTo(world, operations.node(id));
+    if (now === undefined || !isMissing(now)) continue;
+    const answer = await answerTo(world, operations.remove(id, { force: command.endsWith('--force') }));
+    if (answer?.kind !== 'accepted') return `the removal of ${id} was refused: ${answer?.kind}`;
+    const state = () => operations.get(answer.operation.id)?.state;
+    await world.runUntil(() => state() !== 'running', REMOVAL_MS);
+    if (state() !== 'done') return `the removal of ${id} is ${state()}`;
+  }
+  return undefined;
+}
