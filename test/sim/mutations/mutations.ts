@@ -30,6 +30,7 @@ import { CHECKS } from '../scenarios/traps/support.js';
 import { TREE_CHECKS } from '../scenarios/tree.js';
 import { SimNode } from '../world/node.js';
 import { JOBS } from './jobs.js';
+import { OPERATIONS } from './operations.js';
 import type { Mutation } from './patch.js';
 import { both, getter, method, type Plant } from './patch.js';
 import { VOTERS } from './voters.js';
@@ -427,4 +428,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TRAFFIC,
   ...TREE,
   ...LIFE_CYCLE,
+  ...OPERATIONS,
 ];

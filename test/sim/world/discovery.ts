@@ -33,6 +33,8 @@ const EVIL: readonly string[] = ['10.9.9.9:8080'];
 export class Discovery {
   /** Applies to all machines that can reach DNS. */
   weather: Weather = 'truth';
+  /** If set, DNS serves this earlier list as if it were the newest. */
+  replayed: string | undefined;
   /** Machines that can't reach DNS. Bounded by the number of machines in the run. */
   readonly cutOff = new Set<Machine>();
   readonly #rng: () => Rng;
@@ -60,6 +62,10 @@ export class Discovery {
     this.#genuine.add(nameOf(this.#newestS, nodes));
   }
 
+  get newest(): string | undefined {
+    return this.#published.at(-1);
+  }
+
   /** Returns true if this list was published. */
   isGenuine(expiresS: number, nodes: readonly string[]): boolean {
     return this.#genuine.has(nameOf(expiresS, nodes));
@@ -84,7 +90,7 @@ export class Discovery {
   }
 
   #record(): string | undefined {
-    const newest = this.#published.at(-1);
+    const newest = this.replayed ?? this.newest;
     if (this.weather === 'old') return this.#published[Math.floor(this.#draw() * this.#published.length)];
     return this.weather === 'forged' && newest !== undefined ? this.#forged(newest) : newest;
   }

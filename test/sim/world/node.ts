@@ -145,10 +145,12 @@ const NO_SERVER = { close: (): Promise<void> => Promise.resolve(), destroy: (): 
 const NOTHING_OPEN = { close: (): void => undefined };
 const NO_STANDSTILL = { stop: (): void => undefined };
 
-/** A node's configuration, plus settings that only the measurements use. */
+/** A node's configuration, plus settings that only the simulation uses. */
 export interface SimConfig extends NodeConfig {
   /** If true (the default), the failure detector waits longer while the node itself is unhealthy. */
   readonly localHealth?: boolean;
+  /** Treats the id as generated. A real generated id contains the host's name, which would make runs irreproducible. */
+  readonly isUnnamed?: boolean;
 }
 
 interface NodeParts {
@@ -207,6 +209,7 @@ export class SimNode implements SimHost {
     this.#log = new NodeLog(parts.log);
     const ports = { clock: this.clock, rng, log: this.#log, metrics: this.metrics };
     this.self = createSelf(config, machine.address.port, ports);
+    if (config.isUnnamed) Reflect.deleteProperty(this.self, 'isNamed');
     const connectionParts = { clock: this.clock, network, machine, process: this.process };
     const dial = (address: HostPort, onLost: () => void): SimConnections => {
       const connections = new SimConnections(connectionParts, address, onLost);

@@ -1,8 +1,5 @@
 import { expect } from 'vitest';
-import { viewOf } from '../../../src/node/status/cluster-view.js';
-import { problemsOf } from '../../../src/node/status/readiness.js';
-import { votersOf } from '../../../src/node/status/status-fields.js';
-import { isMissing } from '../../../src/operations/assessment.js';
+import { runCommand, statusOf } from '../scenarios/advice/operator.js';
 import { type NodeOptions, SimDisk, type SimNode } from './node.js';
 import { Site } from './site.js';
 
@@ -42,12 +39,8 @@ export class OperatedSite extends Site {
     await this.run(NOTICED_S);
   }
 
-  async status({ core }: SimNode) {
-    const nodes = await this.result(core.operations.nodes());
-    const answerOf = (id: string) => nodes.find((node) => node.id === id)?.answer;
-    const { assessment, facts } = viewOf(core, problemsOf(core), { answerOf });
-    const { state, detail, advice = '' } = assessment;
-    return { state, text: `${state}: ${detail}. ${advice}`, voters: votersOf(facts) };
+  status(node: SimNode) {
+    return statusOf(this.world, node);
   }
 
   async calls(node: SimNode) {
@@ -66,22 +59,8 @@ export class OperatedSite extends Site {
 
   /** Runs the first command that the node's status prints. */
   async follow(node: SimNode): Promise<void> {
-    const { operations, gossip } = node.core;
-    const { text } = await this.status(node);
-    const [, command = text] = /"repram-node ([^"]+)"/.exec(text) ?? [];
-    if (command === 'begin') {
-      expect([gossip.belonging.begin(), gossip.voters.beginNow()]).toContain(true);
-      return this.run(15);
-    }
-    expect(command).toMatch(/^nodes rm --dead( --force)?$/);
-    for (const { id } of (await this.result(operations.nodes())).filter(isMissing)) {
-      const now = await this.result(operations.node(id));
-      if (now === undefined || !isMissing(now)) continue;
-      const answer = await this.result(operations.remove(id, { force: command.endsWith('--force') }));
-      if (answer.kind !== 'accepted') throw new Error(`"${command}" was refused: ${answer.kind}`);
-      await this.world.runUntil(() => operations.get(answer.operation.id)?.state !== 'running', 60_000);
-      expect(operations.get(answer.operation.id)).toMatchObject({ state: 'done' });
-    }
+    const { text, command = text } = await this.status(node);
+    expect(await runCommand(this.world, node, command), command).toBeUndefined();
     await this.run(15);
   }
 

@@ -25,6 +25,7 @@ class CheckUp {
   readonly #world: World;
   readonly #rng: Rng;
   readonly #journal: string[] = [];
+  #joined = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -78,6 +79,7 @@ class CheckUp {
     const isFull = node.core.store.isFull || node.core.gossip.repair.unheld > 0;
     if (isFull && text.includes('raise --max-storage-mb')) await this.#restart(node, { maxStorageBytes: 0 });
     else if (text.includes('restart it to rejoin')) await this.#restart(node);
+    else if (command === undefined && text.includes('replace the older nodes')) this.#replaceOlder(node);
     else if (command === undefined) return false;
     else {
       this.#world.count(`advice followed: ${command}`);
@@ -95,25 +97,34 @@ class CheckUp {
     this.#log(`lost for good (${how}): ${idsOf(lost)}`);
     for (const node of lost) world[how](node);
     await world.run(NOTICED_PINGS * survivor.config.pingIntervalMs);
-    for (let count = wholeBetween(rng, 0, 2); count > 0; count--) this.#join(`new${count}`, survivor);
+    for (let count = wholeBetween(rng, 0, 2); count > 0; count--) this.#join(survivor);
     await world.run(LOOK_MS);
     if (chance(rng, 0.4)) await this.#restart(survivor);
     await world.run(LOOK_MS);
   }
 
-  #join(id: string, { address, enclave, disk, config }: SimNode): void {
+  #replaceOlder(seed: SimNode): void {
+    for (const host of this.#world.hosts.filter(({ kind }) => kind === 'legacy')) {
+      this.#world.kill(host);
+      this.#join(seed);
+    }
+  }
+
+  #join({ address, enclave, disk, config }: SimNode): void {
     const { nodeId, address: host, peers, group, groupSize, logicalId, ...shared } = config;
+    const id = `new${++this.#joined}`;
     this.#log(`${id} joins through ${nodeId}`);
-    const own = { id, enclave, address: { host: `10.8.0.${id.at(-1)}`, port: address.port }, seeds: [address] };
+    const own = { id, enclave, address: { host: `10.8.0.${this.#joined}`, port: address.port }, seeds: [address] };
     this.#world.startNode({ ...own, config: shared, ...(disk && { disk: new SimDisk() }) });
   }
 
   /** The node's new seeds are the running members. */
   async #restart(node: SimNode, changes: Partial<SimConfig> = {}): Promise<void> {
     const world = this.#world;
-    const { id, address, disk } = node;
-    const config = { ...node.config, peers: world.members.map((member) => member.address), ...changes };
-    this.#log(`${id} restarts ${disk ? 'with' : 'without'} a data directory`);
+    const { address, disk } = node;
+    const id = node.self.isNamed ? node.id : `${node.id}.2`;
+    const config = { ...node.config, nodeId: id, peers: world.members.map((member) => member.address), ...changes };
+    this.#log(`${node.id} restarts as ${id}, ${disk ? 'with' : 'without'} a data directory`);
     await answerTo(world, world.leave(node));
     world.kill(node);
     world.startNode({ id, address, config, ...(disk && { disk }) });

@@ -11,7 +11,12 @@ export const lostMachines: Scenario = withCheckUp(
     isUnrestricted: true,
     play: async (world) => {
       const rng = world.fork('plan');
-      const cluster = new SimCluster(world, { haveDisks: chance(rng, 0.5) });
+      const haveDisks = chance(rng, 0.5);
+      const config = {
+        isUnnamed: !haveDisks && chance(rng, 0.5),
+        removeDeadAfterMs: pick(rng, [undefined, undefined, undefined, 10_000, 45_000]),
+      };
+      const cluster = new SimCluster(world, { haveDisks, config });
       await running(cluster, pick(rng, [2, 3, 3, 3, 4, 5, 5, 9]) ?? 3);
       cluster.addTransients(Number(chance(rng, 0.3)));
       await cluster.startAll();

@@ -78,9 +78,10 @@ export class OpenNetwork {
   }
 
   restartRoot(root: SimNode): void {
-    const { id, address, disk } = root;
-    this.log(`${id} restarts`);
-    const next = this.world.startNode({ id, address, config: this.#config, ...(disk && { disk }) });
+    const { address, disk, config } = root;
+    const id = root.self.isNamed ? root.id : `r${++this.#ids}`;
+    this.log(`${root.id} restarts as ${id}`);
+    const next = this.world.startNode({ id, address, config: { ...config, nodeId: id }, ...(disk && { disk }) });
     this.roots = this.roots.map((each) => (each === root ? next : each));
   }
 
@@ -111,7 +112,7 @@ export class OpenNetwork {
     this.log(`${id} starts`);
     return this.world.startNode({
       id,
-      config: { ...this.#config, ...config },
+      config: { ...this.#config, ...config, isUnnamed: !hasDisk && chance(this.rng, 0.5) },
       ...(hasDisk && { disk: new SimDisk() }),
     });
   }

@@ -29,6 +29,11 @@ function without(nodes: readonly SimNode[], left: readonly SimNode[]): readonly 
   return nodes.filter((node) => !left.includes(node));
 }
 
+/** Roots that all start afresh can't know of old locks until a survivor finds them, so those locks must expire first. */
+function forgottenMs({ roots }: OpenNetwork, dead: readonly SimNode[]): number {
+  return dead.length === roots.length ? LONGEST_LOCK_S * SECOND_MS : 0;
+}
+
 const volunteersVanish: Incident = async (network) => {
   await network.vanish();
   await pass(network, 0, MINUTE_MS);
@@ -43,14 +48,39 @@ const rootsRestart: Incident = async (network) => {
   for (const root of away) network.restartRoot(root);
 };
 
-/** DNS serves earlier lists, which may lack the roots that are down. */
-const listsAreReplayed: Incident = async (network) => {
-  network.log('DNS replays old lists');
-  network.world.discovery.weather = 'old';
-  await rootsRestart(network);
-  await pass(network, 0, MINUTE_MS);
+/** Most or all roots go down at once. A majority returns first, and must serve without the others. */
+const mostRootsRestart: Incident = async (network) => {
+  const away = network.some(network.roots, network.minority + 1);
+  network.excused = 'all';
+  await network.end(away, chance(network.rng, 0.5) ? 'kill' : 'cutPower');
+  if (chance(network.rng, 0.5)) await network.vanish();
+  await pass(network, forgottenMs(network, away), MINUTE_MS);
+  const late = network.some(away, 0, network.minority);
+  for (const root of without(away, late)) network.restartRoot(root);
+  if (late.length === 0) return;
+  await network.world.run(RETURN_MS);
+  network.excused = [];
+  await network.world.run(30 * SECOND_MS);
+  for (const root of late) network.restartRoot(root);
+};
+
+/** A new root is down while DNS serves the list from before it. Volunteers that join then know no other list. */
+const listIsReplayed: Incident = async (network) => {
+  const { world, roots } = network;
+  const old = world.discovery.newest;
+  await replaceDead(network, 1, 1);
+  await network.vanish();
+  await world.run(MINUTE_MS);
+  network.log('DNS replays the previous list');
+  world.discovery.replayed = old;
+  network.welcome();
+  await pass(network, 0, 30 * SECOND_MS);
+  const added = without(network.roots, roots);
+  await network.end(added);
+  await pass(network, MINUTE_MS, 2 * MINUTE_MS);
+  for (const root of added) network.restartRoot(root);
   network.log('DNS serves the newest list');
-  network.world.discovery.weather = 'truth';
+  world.discovery.replayed = undefined;
 };
 
 /** A minority of the roots is cut off with some volunteers. Its side may have more nodes than the other. */
@@ -65,33 +95,35 @@ const networkSplits: Incident = async (network) => {
   world.network.heal();
 };
 
-/** The owner follows the guide: start the new roots, publish, and keep the old roots until the old list expires. */
-const rootsChange: Incident = async (network) => {
+/** The owner starts new roots and publishes a list. The guide says to keep the old roots until the old list expires. */
+async function changeRoots(network: OpenNetwork, isHasty: boolean): Promise<void> {
   const old = network.some(network.roots, 1);
   const kept = without(network.roots, old);
   const added = network.startRoots(Math.max(0, wholeBetween(network.rng, 3, 5) - kept.length));
   await pass(network, 10 * SECOND_MS, MINUTE_MS);
   network.publish([...kept, ...added]);
-  await network.world.run(network.listLifetimeMs);
+  await network.world.run(isHasty ? between(network.rng, 0, MINUTE_MS) : network.listLifetimeMs);
+  if (isHasty) network.excused = 'all';
   await network.end(old);
-};
+}
 
 /** Roots die for good, and the owner publishes a list with new machines in their places. */
 async function replaceDead(network: OpenNetwork, min: number, max: number): Promise<void> {
   const dead = network.some(network.roots, min, max);
   if (dead.length > network.minority) network.excused = 'all';
   await network.end(dead, chance(network.rng, 0.5) ? 'kill' : 'cutPower');
-  // Roots that are all new can't know of old locks until a survivor finds them.
-  await pass(network, dead.length === network.roots.length ? LONGEST_LOCK_S * SECOND_MS : 0, 2 * MINUTE_MS);
+  await pass(network, forgottenMs(network, dead), 2 * MINUTE_MS);
   network.publish([...without(network.roots, dead), ...network.startRoots(dead.length)]);
 }
 
 const INCIDENTS: readonly Incident[] = [
   volunteersVanish,
   rootsRestart,
-  listsAreReplayed,
+  mostRootsRestart,
+  listIsReplayed,
   networkSplits,
-  rootsChange,
+  (network) => changeRoots(network, false),
+  (network) => changeRoots(network, true),
   (network) => replaceDead(network, 1, network.minority),
   (network) => replaceDead(network, network.minority + 1, network.roots.length - 1),
   (network) => replaceDead(network, network.roots.length, network.roots.length),
@@ -148,7 +180,7 @@ export const openNetwork: Scenario = {
   name: 'open-network',
   summary: 'a public network without an operator: volunteers vanish, and roots restart, change and die; writes get 201',
   isUnrestricted: true,
-  play: (world) => play(world, 0, 10 * MINUTE_MS, 40 * SECOND_MS),
+  play: (world) => play(world, 0, 5 * MINUTE_MS, 40 * SECOND_MS),
 };
 
 export const openNetworkDay: Scenario = {

@@ -1,5 +1,5 @@
 import type { Rng } from '../../../../src/gossip/ports/ports.js';
-import { waitingOf } from '../../../../src/node/status/readiness.js';
+import { readinessOf } from '../../../../src/node/status/readiness.js';
 import { INVARIANTS } from '../../oracle/invariant.js';
 import type { SimNode } from '../../world/node.js';
 import { idsOf } from '../anything/fleet.js';
@@ -32,7 +32,7 @@ export class Users {
     world.after(arrivalMs(this.#rng, VISITS_PER_SECOND), () => {
       if (!this.isRunning) return;
       const node = pick(this.#rng, world.nodes);
-      if (node !== undefined && waitingOf(node.core).waiting === undefined) {
+      if (node !== undefined && readinessOf(node.core).ready) {
         this.#write(node, world.elapsedMs + (node.isTransient ? REATTACH_MS : 0));
         this.#lock(node);
       }

@@ -1,0 +1,50 @@
+// Deliberate bugs in what `status` says, and in how a network recovers.
+import { Gossip } from '../../../src/gossip/gossip.js';
+import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
+import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
+import { ListChanger } from '../../../src/gossip/voting/list/list-changer.js';
+import { AutoRemoval } from '../../../src/operations/auto-removal.js';
+import { INVARIANTS } from '../oracle/invariant.js';
+import { both, getter, type Mutation, method } from './patch.js';
+
+export const OPERATIONS: readonly Mutation[] = [
+  {
+    name: 'status-hides-voters-that-cannot-vote',
+    caughtBy: INVARIANTS.health,
+    scenario: 'lost-machines',
+    plant: both(
+      getter(ListChanger, 'blocked', () => undefined),
+      getter(ListChanger, 'report', (_, report) => ({ ...report, canVote: true })),
+    ),
+  },
+  {
+    name: 'removed-voters-still-count',
+    caughtBy: INVARIANTS.advice,
+    scenario: 'lost-machines',
+    plant: method(VoterTable, 'isWrittenOff', () => false),
+  },
+  {
+    name: 'volunteers-vote',
+    caughtBy: INVARIANTS.openWrites,
+    scenario: 'open-network',
+    plant: getter(VoterTable, 'isForRoots', () => false),
+  },
+  {
+    name: 'dropped-roots-stay-members',
+    caughtBy: INVARIANTS.selfHealing,
+    scenario: 'open-network',
+    plant: method(AutoRemoval, 'start', () => undefined),
+  },
+  {
+    name: 'a-replayed-list-counts-as-newer',
+    caughtBy: INVARIANTS.rootsStay,
+    scenario: 'open-network',
+    plant: method(Gossip, 'become', (_, become, change) => become(change.rootListS ? { rootListS: 1 } : change)),
+  },
+  {
+    name: 'a-claim-ignores-the-holder',
+    caughtBy: INVARIANTS.oneHolder,
+    scenario: 'open-network',
+    plant: method(ConditionalWriter, 'make', (_, make, change) => make({ ...change, condition: {} })),
+  },
+];
