@@ -21,12 +21,15 @@ export const OPERATIONS: readonly Mutation[] = [
     name: 'removed-voters-still-count',
     caughtBy: INVARIANTS.advice,
     scenario: 'lost-machines',
-    plant: method(VoterTable, 'isWrittenOff', () => false),
+    plant: both(
+      method(VoterTable, 'isWrittenOff', () => false),
+      method(ListChanger, 'beginNow', () => false),
+    ),
   },
   {
     name: 'volunteers-vote',
     caughtBy: INVARIANTS.openWrites,
-    scenario: 'open-network',
+    scenario: 'vanished-volunteers',
     plant: getter(VoterTable, 'isForRoots', () => false),
   },
   {
@@ -38,7 +41,7 @@ export const OPERATIONS: readonly Mutation[] = [
   {
     name: 'a-replayed-list-counts-as-newer',
     caughtBy: INVARIANTS.rootsStay,
-    scenario: 'open-network',
+    scenario: 'replayed-list',
     plant: method(Gossip, 'become', (_, become, change) => become(change.rootListS ? { rootListS: 1 } : change)),
   },
   {

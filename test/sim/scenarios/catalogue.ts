@@ -12,7 +12,7 @@ import { jobs } from './jobs/jobs.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
 import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
-import { openNetwork, openNetworkDay } from './open-network/open-network.js';
+import { OPEN_TRAPS, openNetwork, openNetworkDay } from './open-network/open-network.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
 import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } from './refills.js';
 import { removedForADay } from './removals.js';
@@ -57,6 +57,7 @@ const TRAPS: readonly Scenario[] = [
   treeFull,
   treeEarly,
   treeLateCount,
+  ...OPEN_TRAPS,
 ];
 
 /** Scripted scenarios that are fast enough to run on every change. */

@@ -78,7 +78,7 @@ class CheckUp {
     const { text, command } = await statusOf(this.#world, node);
     const isFull = node.core.store.isFull || node.core.gossip.repair.unheld > 0;
     if (isFull && text.includes('raise --max-storage-mb')) await this.#restart(node, { maxStorageBytes: 0 });
-    else if (text.includes('restart it to rejoin')) await this.#restart(node);
+    else if (/restart it (to rejoin|with other seeds)/.test(text)) await this.#restart(node);
     else if (command === undefined && text.includes('replace the older nodes')) this.#replaceOlder(node);
     else if (command === undefined) return false;
     else {

@@ -39,6 +39,12 @@ const volunteersVanish: Incident = async (network) => {
   await pass(network, 0, MINUTE_MS);
 };
 
+const crowdVanishes: Incident = async (network) => {
+  network.welcome();
+  await network.world.run(20 * SECOND_MS);
+  await network.end(network.volunteers, 'cutPower');
+};
+
 /** A minority of the roots is away, sometimes for so long that it loses its seats. */
 const rootsRestart: Incident = async (network) => {
   const away = network.some(network.roots, 1, network.minority);
@@ -156,17 +162,36 @@ async function settle(network: OpenNetwork, users: Users): Promise<void> {
   }
 }
 
+interface Plan {
+  readonly incidents: readonly Incident[];
+  readonly lastsMs: number;
+  readonly listLifetimeMs: number;
+  /** The longest time between two incidents. */
+  readonly pauseMs: number;
+  /** The share of the seeds with the `lan` profile, whose pings cost three times as much. */
+  readonly lanShare: number;
+}
+
+const ROUND: Plan = {
+  incidents: INCIDENTS,
+  lastsMs: 0,
+  listLifetimeMs: 5 * MINUTE_MS,
+  pauseMs: 40 * SECOND_MS,
+  lanShare: 0.3,
+};
+const DAY: Plan = { ...ROUND, lastsMs: 24 * HOUR_MS, listLifetimeMs: HOUR_MS, pauseMs: 15 * MINUTE_MS, lanShare: 0 };
+
 /** Plays every incident once in random order, and repeats that until `lastsMs` have passed. */
-async function play(world: World, lastsMs: number, listLifetimeMs: number, pauseMs: number): Promise<void> {
+async function play(world: World, { incidents, lastsMs, listLifetimeMs, pauseMs, lanShare }: Plan): Promise<void> {
   const rng = world.fork('plan');
-  const network = new OpenNetwork(world, lastsMs === 0 && chance(rng, 0.3) ? 'lan' : 'wan', listLifetimeMs);
+  const network = new OpenNetwork(world, chance(rng, lanShare) ? 'lan' : 'wan', listLifetimeMs);
   const users = new Users(network);
   network.publish(network.startRoots(pick(rng, [3, 3, 3, 4, 5]) ?? 3));
   network.keepSigning();
   users.start();
   await settle(network, users);
   do {
-    for (const incident of shuffled(rng, INCIDENTS)) {
+    for (const incident of shuffled(rng, incidents)) {
       network.welcome();
       await pass(network, 10 * SECOND_MS, pauseMs);
       await incident(network);
@@ -180,12 +205,28 @@ export const openNetwork: Scenario = {
   name: 'open-network',
   summary: 'a public network without an operator: volunteers vanish, and roots restart, change and die; writes get 201',
   isUnrestricted: true,
-  play: (world) => play(world, 0, 5 * MINUTE_MS, 40 * SECOND_MS),
+  play: (world) => play(world, ROUND),
 };
 
 export const openNetworkDay: Scenario = {
   name: 'open-network-day',
   summary: 'like open-network, but for a whole day, and with root lists that last an hour',
   isUnrestricted: true,
-  play: (world) => play(world, 24 * HOUR_MS, HOUR_MS, 15 * MINUTE_MS),
+  play: (world) => play(world, DAY),
 };
+
+/** Single incidents, which expose a deliberate defect much sooner than a whole round. */
+export const OPEN_TRAPS: readonly Scenario[] = [
+  {
+    name: 'vanished-volunteers',
+    summary: 'all volunteers of a public network lose power; writes still get 201',
+    isUnrestricted: true,
+    play: (world) => play(world, { ...ROUND, incidents: [crowdVanishes] }),
+  },
+  {
+    name: 'replayed-list',
+    summary: 'DNS replays the list from before a root that is down; nobody removes that root',
+    isUnrestricted: true,
+    play: (world) => play(world, { ...ROUND, incidents: [listIsReplayed] }),
+  },
+];
