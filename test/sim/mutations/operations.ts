@@ -42,6 +42,7 @@ export const OPERATIONS: readonly Mutation[] = [
     name: 'a-replayed-list-counts-as-newer',
     caughtBy: INVARIANTS.rootsStay,
     scenario: 'replayed-list',
+    seed: 3,
     plant: method(Gossip, 'become', (_, become, change) => become(change.rootListS ? { rootListS: 1 } : change)),
   },
   {
