@@ -11,9 +11,9 @@ import { startTestNode } from '../contract/support/test-node.js';
 import { Certificates, type TlsFiles } from '../support/certificates.js';
 import { listening } from '../support/listening.js';
 
-const certificates = new Certificates('ca');
-const forProxy = certificates.issue('ca', 'proxy');
-const forNode = certificates.issue('ca', 'node', { names: 'DNS:hidden.test' });
+const certificates = await Certificates.create('ca');
+const forProxy = await certificates.issue('ca', 'proxy');
+const forNode = await certificates.issue('ca', 'node', { names: ['hidden.test'] });
 const TRUSTING = { NODE_EXTRA_CA_CERTS: forProxy.tlsCaFile };
 
 let node: RunningNode;

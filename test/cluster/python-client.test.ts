@@ -75,8 +75,8 @@ test.concurrent('the Python client encrypts values', async ({ skip }) => {
 
 test.concurrent('the Python client sends a token and trusts a custom CA', async ({ skip }) => {
   skip(!hasPython, NO_PYTHON);
-  const certificates = new Certificates('ca');
-  const files = certificates.issue('ca', 'node', { names: 'IP:127.0.0.1,DNS:node.invalid' });
+  const certificates = await Certificates.create('ca');
+  const files = await certificates.issue('ca', 'node', { names: ['127.0.0.1', 'node.invalid'] });
   const nodes = [await startTestNode({ clientToken: TOKEN }), await startTestNode(files)] as const;
   try {
     await Promise.all([

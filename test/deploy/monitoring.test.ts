@@ -38,7 +38,7 @@ describe('monitoring', () => {
   describe.skipIf(programs === undefined)('with Prometheus', () => {
     const installation = new Installation();
     const cluster = new ProcessCluster();
-    const certificates = new Certificates('ca');
+    const certificates = await Certificates.create('ca');
     let url = '';
     let prometheus: ChildProcess | undefined;
 
@@ -52,7 +52,7 @@ describe('monitoring', () => {
     beforeAll(async () => {
       // Configure a certificate so that its metrics exist. Allow plaintext, because the Prometheus config scrapes
       // without TLS.
-      const { tlsCertFile, tlsKeyFile } = certificates.issue('ca', 'node');
+      const { tlsCertFile, tlsKeyFile } = await certificates.issue('ca', 'node');
       const options = join(installation.folder, 'node.toml');
       writeFileSync(options, `tls_cert_file = "${tlsCertFile}"\ntls_key_file = "${tlsKeyFile}"\ntls_mode = "allow"\n`);
       const group = { REPRAM_GROUP: 'managers', REPRAM_GROUP_SIZE: '2', REPRAM_CONFIG: options };

@@ -43,8 +43,8 @@ const ODD_NAMES = ['/v1/data/', '/v1/queues/'].flatMap((prefix) =>
 );
 const MCP_HEADERS = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
 
-const certificates = new Certificates('ca');
-const tls = certificates.issue('ca', 'proxy');
+const certificates = await Certificates.create('ca');
+const tls = await certificates.issue('ca', 'proxy');
 const ca = certificates.read('ca.pem');
 const clusterSecrets = ['a secret that only this test knows'];
 const running: RunningNode[] = [];

@@ -1,7 +1,20 @@
-import { execFileSync } from 'node:child_process';
+// x509 depends on tsyringe, which needs this polyfill on the global object.
+import 'reflect-metadata';
+import { KeyObject, webcrypto } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import {
+  AuthorityKeyIdentifierExtension,
+  BasicConstraintsExtension,
+  type Extension,
+  KeyUsageFlags,
+  KeyUsagesExtension,
+  SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
+  X509CertificateGenerator,
+} from '@peculiar/x509';
 
 /** A node's TLS options. */
 export interface TlsFiles {
@@ -10,20 +23,27 @@ export interface TlsFiles {
   readonly tlsCaFile: string;
 }
 
-const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
-/** Python 3.13 and later reject a CA without this extension. */
-const CA_USAGE = ['-addext', 'keyUsage=critical,keyCertSign,cRLSign'];
+const DAY_MS = 24 * 60 * 60 * 1000;
+const CA_DAYS = 30;
+const CA_EXTENSIONS = [
+  new BasicConstraintsExtension(true, undefined, true),
+  // Python 3.13 and later reject a CA without this extension.
+  new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
+];
 
-/** Test CAs and their certificates, in a temporary directory. Requires `openssl`. */
+/** Test CAs and their certificates, as `<name>.pem` and `<name>.key` in a temporary directory. */
 export class Certificates {
   readonly directory: string = mkdtempSync(join(tmpdir(), 'repram-tls-'));
+  readonly #keys = new Map<string, webcrypto.CryptoKeyPair>();
 
-  constructor(...cas: readonly string[]) {
-    for (const ca of cas) {
-      const files = ['-keyout', this.path(`${ca}.key`), '-out', this.path(`${ca}.pem`)];
-      openssl('req', '-x509', ...NEW_KEY, ...CA_USAGE, '-subj', `/CN=${ca}`, '-days', '30', ...files);
-    }
+  /** Creates a self-signed CA for each name. */
+  static async create(...cas: readonly string[]): Promise<Certificates> {
+    const certificates = new Certificates();
+    for (const ca of cas) await certificates.#write(ca, ca, CA_DAYS, CA_EXTENSIONS);
+    return certificates;
   }
+
+  private constructor() {}
 
   path(file: string): string {
     return join(this.directory, file);
@@ -33,26 +53,45 @@ export class Certificates {
     return readFileSync(this.path(file), 'utf8');
   }
 
-  /** Issues a node certificate signed by `ca`. Pass `days: -1` for an expired certificate. */
-  issue(ca: string, name: string, { names = 'IP:127.0.0.1', days = 10 } = {}): TlsFiles {
-    const [cert, key, request, extensions] = ['pem', 'key', 'csr', 'ext'].map((end) => this.path(`${name}.${end}`)) as [
-      string,
-      string,
-      string,
-      string,
-    ];
-    openssl('req', '-new', ...NEW_KEY, '-subj', `/CN=${name}`, '-keyout', key, '-out', request);
-    writeFileSync(extensions, `subjectAltName=${names}\n`);
-    const signer = ['-CA', this.path(`${ca}.pem`), '-CAkey', this.path(`${ca}.key`), '-CAcreateserial'];
-    openssl('x509', '-req', '-in', request, ...signer, '-days', String(days), '-extfile', extensions, '-out', cert);
-    return { tlsCertFile: cert, tlsKeyFile: key, tlsCaFile: this.path(`${ca}.pem`) };
+  /** Issues a certificate signed by `ca`. Pass `days: -1` for an expired certificate, and `isCa` for an intermediate. */
+  async issue(ca: string, name: string, { names = ['127.0.0.1'], days = 10, isCa = false } = {}): Promise<TlsFiles> {
+    const hosts = new SubjectAlternativeNameExtension(
+      names.map((value) => ({ type: isIP(value) ? 'ip' : 'dns', value })),
+    );
+    await this.#write(ca, name, days, isCa ? CA_EXTENSIONS : [hosts]);
+    return {
+      tlsCertFile: this.path(`${name}.pem`),
+      tlsKeyFile: this.path(`${name}.key`),
+      tlsCaFile: this.path(`${ca}.pem`),
+    };
   }
 
   remove(): void {
     rmSync(this.directory, { recursive: true });
   }
-}
 
-function openssl(...args: readonly string[]): void {
-  execFileSync('openssl', args, { stdio: 'pipe' });
+  async #write(ca: string, name: string, days: number, extensions: readonly Extension[]): Promise<void> {
+    const keys = await webcrypto.subtle.generateKey({ name: 'ECDSA', namedCurve: 'P-256' }, true, ['sign', 'verify']);
+    this.#keys.set(name, keys);
+    const signer = this.#keys.get(ca);
+    if (signer === undefined) throw new Error(`there is no CA named ${ca}`);
+    const expiresMs = Date.now() + days * DAY_MS;
+    const cert = await X509CertificateGenerator.create({
+      subject: [{ CN: [name] }],
+      issuer: [{ CN: [ca] }],
+      notBefore: new Date(Math.min(Date.now(), expiresMs - DAY_MS)),
+      notAfter: new Date(expiresMs),
+      signingAlgorithm: { name: 'ECDSA', hash: 'SHA-256' },
+      signingKey: signer.privateKey,
+      publicKey: keys.publicKey,
+      extensions: [
+        ...extensions,
+        await SubjectKeyIdentifierExtension.create(keys.publicKey),
+        await AuthorityKeyIdentifierExtension.create(signer.publicKey),
+      ],
+    });
+    const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' });
+    writeFileSync(this.path(`${name}.pem`), `${cert.toString('pem').trim()}\n`);
+    writeFileSync(this.path(`${name}.key`), key, { mode: 0o600 });
+  }
 }

@@ -86,9 +86,9 @@ describe.each([
 });
 
 test('requests over TLS stay in the fast lane, even if each follows its answer at once', async () => {
-  const certificates = new Certificates('ca');
+  const certificates = await Certificates.create('ca');
   onTestFinished(() => certificates.remove());
-  const node = await startTestNode({ ...certificates.issue('ca', 'node'), clientToken: READER });
+  const node = await startTestNode({ ...(await certificates.issue('ca', 'node')), clientToken: READER });
   onTestFinished(() => node.stop());
   const { answer } = PlainRoutes.prototype;
   const lane = vi.spyOn(PlainRoutes.prototype, 'answer');

@@ -17,9 +17,9 @@ const WRITE_PAUSE_MS = 30;
 
 let certificates: Certificates;
 let files: TlsFiles;
-beforeAll(() => {
-  certificates = new Certificates('ca');
-  files = certificates.issue('ca', 'member');
+beforeAll(async () => {
+  certificates = await Certificates.create('ca');
+  files = await certificates.issue('ca', 'member');
 });
 afterAll(() => certificates.remove());
 

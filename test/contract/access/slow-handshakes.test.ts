@@ -8,8 +8,8 @@ import { MAX_HANDSHAKES, PeerConnections } from '../../../src/node/transport/pee
 import { LANE_CONNECTIONS, MAX_QUEUED_REQUESTS } from '../../../src/node/transport/peer-link.js';
 import { Certificates } from '../../support/certificates.js';
 
-const certificates = new Certificates('ca');
-certificates.issue('ca', 'peer');
+const certificates = await Certificates.create('ca');
+await certificates.issue('ca', 'peer');
 afterAll(() => certificates.remove());
 
 /** Starts a TLS peer that leaves its connections in a backlog until it thaws. */

@@ -18,9 +18,9 @@ let certificates: Certificates;
 let files: TlsFiles;
 const running: RunningNode[] = [];
 
-beforeAll(() => {
-  certificates = new Certificates('ca', 'other');
-  files = certificates.issue('ca', 'member');
+beforeAll(async () => {
+  certificates = await Certificates.create('ca', 'other');
+  files = await certificates.issue('ca', 'member');
 });
 
 afterAll(() => certificates.remove());
@@ -151,7 +151,7 @@ describe('a node with incompatible TLS settings is not ready and explains why', 
 
   test('if the other nodes do not trust its certificate', async () => {
     const seed = await start(files);
-    const stranger = certificates.issue('other', 'stranger');
+    const stranger = await certificates.issue('other', 'stranger');
     const node = await start({ ...stranger, peers: [{ host: '127.0.0.1', port: seed.port }] });
     const detail = "one node rejects the other's certificate";
     await expect

@@ -23,11 +23,11 @@ let certificates: Certificates;
 let member: TlsFiles;
 const running: RunningNode[] = [];
 
-beforeAll(() => {
-  certificates = new Certificates('ca', 'other');
-  member = certificates.issue('ca', 'member');
-  certificates.issue('other', 'stranger');
-  certificates.issue('ca', 'expired', { days: -1 });
+beforeAll(async () => {
+  certificates = await Certificates.create('ca', 'other');
+  member = await certificates.issue('ca', 'member');
+  await certificates.issue('other', 'stranger');
+  await certificates.issue('ca', 'expired', { days: -1 });
 });
 
 afterAll(() => certificates.remove());
@@ -179,7 +179,7 @@ test('both sides log a warning if a node has a different CA or no TLS', async ()
 });
 
 test('new connections get a renewed certificate, and existing connections stay open', async () => {
-  const next = certificates.issue('ca', 'renewed');
+  const next = await certificates.issue('ca', 'renewed');
   let isRenewed = false;
   const renewal = new Map([
     [member.tlsCertFile, next.tlsCertFile],

@@ -12,9 +12,9 @@ let certificates: Certificates;
 let files: TlsFiles;
 const nodes = new TreeNodes({ clientToken: TOKEN, profile: 'local' });
 
-beforeAll(() => {
-  certificates = new Certificates('ca');
-  files = certificates.issue('ca', 'member');
+beforeAll(async () => {
+  certificates = await Certificates.create('ca');
+  files = await certificates.issue('ca', 'member');
 });
 
 afterAll(() => certificates.remove());

@@ -134,9 +134,9 @@ describe('a node behind a forward proxy', () => {
   });
 });
 
-describe('TLS through a forward proxy', () => {
-  const certificates = new Certificates('ca');
-  const files = certificates.issue('ca', 'node', { names: 'DNS:hidden.test,IP:127.0.0.1' });
+describe('TLS through a forward proxy', async () => {
+  const certificates = await Certificates.create('ca');
+  const files = await certificates.issue('ca', 'node', { names: ['hidden.test', '127.0.0.1'] });
   afterAll(() => certificates.remove());
 
   it("checks the certificate against the parent's name, not the proxy's", async () => {

@@ -11,9 +11,9 @@ import { echo, waitUntil } from '../support/mux-world.js';
 
 let certificates: Certificates;
 
-beforeAll(() => {
-  certificates = new Certificates('ca');
-  certificates.issue('ca', 'member');
+beforeAll(async () => {
+  certificates = await Certificates.create('ca');
+  await certificates.issue('ca', 'member');
 });
 
 afterAll(() => certificates.remove());

@@ -8,11 +8,11 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 
 let certificates: Certificates;
 
-beforeAll(() => {
-  certificates = new Certificates('ca');
-  certificates.issue('ca', 'node');
-  certificates.issue('ca', 'old', { names: 'DNS:old\nbasicConstraints=critical,CA:true', days: -1 });
-  certificates.issue('old', 'below');
+beforeAll(async () => {
+  certificates = await Certificates.create('ca');
+  await certificates.issue('ca', 'node');
+  await certificates.issue('ca', 'old', { isCa: true, days: -1 });
+  await certificates.issue('old', 'below');
   writeFileSync(certificates.path('chain.pem'), certificates.read('below.pem') + certificates.read('old.pem'));
   writeFileSync(certificates.path('empty'), '');
   writeFileSync(certificates.path('nonsense'), 'this is = not = it');

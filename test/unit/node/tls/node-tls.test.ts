@@ -25,11 +25,11 @@ const files: Pick<Files, 'read'> = {
   read: (path, maxBytes) => systemFiles.read(links.get(path) ?? path, maxBytes),
 };
 
-beforeAll(() => {
-  certificates = new Certificates('ca', 'other');
-  [first, second] = [certificates.issue('ca', 'first'), certificates.issue('ca', 'second', { days: 20 })];
-  certificates.issue('ca', 'between', { names: 'DNS:between\nbasicConstraints=critical,CA:true' });
-  below = certificates.issue('between', 'below');
+beforeAll(async () => {
+  certificates = await Certificates.create('ca', 'other');
+  [first, second] = [await certificates.issue('ca', 'first'), await certificates.issue('ca', 'second', { days: 20 })];
+  await certificates.issue('ca', 'between', { isCa: true });
+  below = await certificates.issue('between', 'below');
 });
 
 afterAll(() => certificates.remove());
@@ -200,6 +200,6 @@ test.each<readonly [string, () => TlsFiles, string]>([
   ],
   ['that has expired', () => certificates.issue('ca', 'old', { days: -1 }), 'old.pem": the certificate expired at'],
 ])('fails to start with a file %s', async (_, config, reason) => {
-  const opening = NodeTls.open(config(), files, clock.nowMs());
+  const opening = NodeTls.open(await config(), files, clock.nowMs());
   await expect(opening).rejects.toMatchObject({ code: 'BAD_CONFIG', message: expect.stringContaining(reason) });
 });
