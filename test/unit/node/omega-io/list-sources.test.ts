@@ -139,7 +139,8 @@ describe('HTTP', () => {
   it('aborts an endless response', async () => {
     handler = (_, response) => {
       response.on('error', () => undefined);
-      const write = (): void => void (response.writable && response.write('x'.repeat(1000), write));
+      // After a failed write, the response still counts as writable. Writing on would starve the event loop.
+      const write = (error?: Error | null): void => void (!error && response.write('x'.repeat(1000), write));
       write();
     };
     expect(await httpGet.get(origin, 10_000)).toEqual({ kind: 'too-long' });
