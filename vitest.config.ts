@@ -22,6 +22,8 @@ const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 
 /** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
+/** For tests that simulate or install programs synchronously, and so may block the event loop for minutes. */
+const BLOCKING = { env: { MAX_BLOCKED_MS: String(8 * HANGS_MS) } };
 
 /** Slow contract tests. They run with the cluster tests, to keep `npm test` well under three minutes on two cores. */
 const LONG_CONTRACT = [
@@ -56,6 +58,8 @@ const project = (name: string, options: Record<string, unknown>) => ({
   test: {
     name,
     include: [filesIn(name)],
+    setupFiles: ['test/support/watchdog.ts'],
+    env: { MAX_BLOCKED_MS: String(HANGS_MS) },
     testTimeout: HANGS_MS,
     hookTimeout: HANGS_MS,
     expect: { poll: { timeout: HANGS_MS / 2, interval: 50 } },
@@ -70,12 +74,12 @@ export default defineConfig({
       project('computing', { ...COMPUTING, include: [...['unit', 'property', 'compat'].map(filesIn), ...SIM_SAMPLE] }),
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
-      project('sim', { ...COMPUTING, ...NATIVE_IMPORTS, exclude: SIM_SAMPLE }),
+      project('sim', { ...COMPUTING, ...NATIVE_IMPORTS, ...BLOCKING, exclude: SIM_SAMPLE }),
       project('cluster', { ...TIMED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
       // Needs system programs. Its tests install packages and restart whole clusters, so they get more time.
-      project('deploy', { ...TIMED, testTimeout: 3 * HANGS_MS, hookTimeout: 3 * HANGS_MS }),
+      project('deploy', { ...TIMED, ...BLOCKING, testTimeout: 3 * HANGS_MS, hookTimeout: 3 * HANGS_MS }),
       // Needs Wine.
-      project('windows', TIMED),
+      project('windows', { ...TIMED, ...BLOCKING }),
     ],
   },
 });
