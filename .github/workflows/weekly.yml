@@ -10,7 +10,7 @@ permissions:
 
 jobs:
   large-model:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
@@ -24,7 +24,7 @@ jobs:
       - run: npm run model -- --large
 
   new-seeds:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@v5

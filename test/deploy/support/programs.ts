@@ -53,8 +53,11 @@ export function findPrometheus(): PrometheusPrograms | undefined {
   if (isThere('promtool') && isThere('prometheus')) return { promtool: 'promtool', prometheus: 'prometheus' };
   const unpacked = unpack('prometheus');
   if (unpacked === undefined) return missing('Prometheus');
-  const bin = join(unpacked, 'usr', 'bin');
-  return { promtool: join(bin, 'promtool'), prometheus: join(bin, 'prometheus') };
+  const prometheus = join(unpacked, 'usr', 'bin', 'prometheus');
+  // Newer releases of Debian and Ubuntu have a separate package for promtool.
+  const promtool = join('usr', 'bin', 'promtool');
+  const folder = existsSync(join(unpacked, promtool)) ? unpacked : unpack('promtool');
+  return folder === undefined ? missing('promtool') : { promtool: join(folder, promtool), prometheus };
 }
 
 /**
