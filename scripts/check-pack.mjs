@@ -1,5 +1,5 @@
 // Smoke-tests the package. Installs it into three empty folders (from its tarball, its folder and its last commit),
-// then uses npx to run a three-node cluster with one node from each install.
+// then uses npx to run a three-node cluster with one node from each install. Also checks a global install.
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -36,6 +36,7 @@ const packed = await step(['pack', '--silent', '--pack-destination', folder], RO
 const tarball = packed.trim().split('\n').at(-1);
 const packages = { tarball: join(folder, tarball), folder: ROOT, git: `git+${pathToFileURL(ROOT)}` };
 const homes = await Promise.all(Object.entries(packages).map(([name, spec]) => installed(spec, join(folder, name))));
+await checkGlobalInstall(join(folder, 'global'));
 
 const ports = [await freePort(), await freePort(), await freePort()];
 for (const [i, port] of ports.entries()) nodes.push(startNode(port, homes[i]));
@@ -57,7 +58,9 @@ process.exit(0);
 async function installed(spec, home) {
   mkdirSync(home);
   await step(['init', '--yes'], home);
-  await step(['install', '--silent', '--no-audit', '--no-fund', spec], home);
+  // npm 12 rejects a git URL by default.
+  const flags = spec.startsWith('git+') ? ['--allow-git=root'] : [];
+  await step(['install', '--silent', '--no-audit', '--no-fund', ...flags, spec], home);
   // If the command were missing, npx would look for it elsewhere and hide the problem.
   if (!existsSync(join(home, 'node_modules', '.bin', 'repram-node')))
     fail(`the repram-node command is missing after installing from ${spec}`);
@@ -67,6 +70,11 @@ async function installed(spec, home) {
   const requires = "require('repram-node').startNode.name + require('repram-node/client').connect.name";
   await promisify(execFile)(process.execPath, ['-e', requires], { cwd: home });
   return home;
+}
+
+async function checkGlobalInstall(prefix) {
+  await step(['install', '--global', '--install-links', '--prefix', prefix, '.'], ROOT);
+  await promisify(execFile)(join(prefix, 'bin', 'repram-node'), ['--version']);
 }
 
 async function checkAdapters(home) {

@@ -1,5 +1,5 @@
 // npm runs this after `npm install` in a clone, before `npm pack`, and when the package is installed from a folder or
-// from git.
+// from git. npm 12 skips it for a linked folder, unless the installing project lists that folder in `allowScripts`.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, COMPILER, install, isBuilt, ROOT } from './lib/prepare.mjs';
