@@ -35,7 +35,7 @@ describe('monitoring', () => {
     expect([...texts.matchAll(/--[a-z][a-z-]+/g)].map(([flag]) => flag).filter((flag) => !flags.has(flag))).toEqual([]);
   });
 
-  describe.skipIf(programs === undefined)('with Prometheus', () => {
+  describe.skipIf(programs === undefined)('with Prometheus', async () => {
     const installation = new Installation();
     const cluster = new ProcessCluster();
     const certificates = await Certificates.create('ca');
