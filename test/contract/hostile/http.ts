@@ -102,7 +102,8 @@ export const RAW_INPUTS: readonly HostileInput[] = [
   header('header named constructor', 'constructor: polluted', 200),
   header('header of 100 kB', `X-Y: ${'a'.repeat(100_000)}`, 431),
   header('header name of 100 kB', `${'a'.repeat(100_000)}: y`, 431),
-  header('3000 short headers', Array(3000).fill('X-Y: z').join('|'), 200),
+  // Above about 1000 headers, Node.js 20 drops the rest and Node.js 26 rejects the request.
+  header('900 short headers', Array(900).fill('X-Y: z').join('|'), 200),
   header('9000 short headers', Array(9000).fill('X-Y: z').join('|'), 431),
   header('Origin with bytes above 0x7f', 'Origin: \xff\xfe', 200),
   header('Origin with a tab', 'Origin: a\tb', 200),
