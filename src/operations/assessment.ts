@@ -303,7 +303,11 @@ function ownProblem({ id, state, answer }: NodeFacts): Assessment | undefined {
 
 function assessAttachment({ parent, isCutOff, members = [] }: ParentFacts): Assessment {
   if (parent === undefined) {
-    return { state: 'no quorum', detail: 'this node has no parent, and queues writes until it finds one' };
+    return {
+      state: 'no quorum',
+      detail: 'this node has no parent, and queues writes until it finds one',
+      advice: 'check the network; if its seeds are gone for good, restart it with other seeds',
+    };
   }
   if (!isCutOff)
     return assessVoting(parent, members) ?? { state: 'healthy', detail: `writes to this node go through ${parent}` };

@@ -104,7 +104,7 @@ function topicOf({ assessment: { state, advice = '' }, role, nodes }: Overview):
   if (advice.includes('repram-node begin')) return 'blocked';
   const topic = TOPICS[state];
   if (topic !== 'down') return topic;
-  if (role === 'transient') return advice === '' ? 'adrift' : undefined;
+  if (role === 'transient') return state === 'no quorum' || advice === '' ? 'adrift' : undefined;
   // This article is about missing nodes, so it doesn't fit a full store or disk.
   return advice !== '' || nodes.some((node) => node.state === 'suspect') ? topic : undefined;
 }

@@ -127,9 +127,9 @@ describe.runIf(hasNamespaces)('without --address', () => {
   });
 
   test('a first node keeps localhost if its certificate covers nothing else', async () => {
-    const certificates = new Certificates('ca');
+    const certificates = await Certificates.create('ca');
     onTestFinished(() => certificates.remove());
-    const { tlsCertFile, tlsKeyFile } = certificates.issue('ca', 'a', { names: 'DNS:localhost' });
+    const { tlsCertFile, tlsKeyFile } = await certificates.issue('ca', 'a', { names: ['localhost'] });
     a.startNode('--tls-cert-file', tlsCertFile, '--tls-key-file', tlsKeyFile);
     await expect.poll(() => a.log).toMatch(/"address":"localhost.*does not cover 10\.0\.0\.1/);
   });

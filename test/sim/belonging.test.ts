@@ -451,6 +451,7 @@ describe('a node with a data directory', () => {
     expect([first, ...fresh].map(isReady)).toEqual([false, false, false]);
     expect(checks(fresh[0])).toContain('n1 is waiting for its former members');
     first.core.belonging.begin();
+    first.core.gossip.voters.beginNow();
     await site.run(3);
     expect([first, ...fresh].map(isReady)).toEqual([true, true, true]);
   });
@@ -551,7 +552,13 @@ describe('a node with a data directory', () => {
     site.start('n1', 1, options(1));
     await site.startAll('new', [2, 3], options);
     await site.run(10);
-    expect([site.clusters, site.world.nodes.every(isReady)]).toEqual([['n1 new2 new3'], true]);
+    expect(site.clusters).toEqual(['n1 new2 new3']);
+    // The node brings its voter list along, and four of those five voters are missing.
+    const [first] = site.world.nodes;
+    expect([isReady(first), await site.put(first, 'k')]).toEqual([false, 202]);
+    first.core.gossip.voters.beginNow();
+    await site.run(3);
+    expect(site.world.nodes.every(isReady)).toBe(true);
   });
 
   test('follows new seeds to another cluster without merging the two clusters', async () => {

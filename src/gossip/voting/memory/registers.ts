@@ -248,7 +248,7 @@ export class Registers {
     if (decided === undefined || whole === undefined) return undefined;
     // A majority has the value already, so a full voter needn't keep it.
     const record = { key, accepted: ballot, decided: this.#canStore(key, whole) ? whole : withoutValue(whole) };
-    if (register !== undefined || this.#hasRoomFor(step, false)) this.#copy(record);
+    if (register !== undefined || this.#hasRoomFor(record, false)) this.#copy(record);
     const bytes = decided.bytes ?? whole.bytes;
     return bytes !== undefined || isDeletion(decided.version) ? withBytes(decided, bytes) : undefined;
   }
@@ -385,8 +385,8 @@ export class Registers {
   }
 
   /** @param isNewValue true if the register is for a new value, which may not use the last part of the storage */
-  #hasRoomFor({ key }: VoteStep, isNewValue: boolean): boolean {
-    return this.#store.hasRoomBeside(bytesOf(key, undefined), isNewValue);
+  #hasRoomFor({ key, decided }: Pick<VoteStep, 'key' | 'decided'>, isNewValue: boolean): boolean {
+    return this.#store.hasRoomBeside(bytesOf(key, decided), isNewValue);
   }
 
   /** Updates what the register counts towards the storage cap. */
