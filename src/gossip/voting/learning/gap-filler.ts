@@ -11,7 +11,7 @@ import type { Gaps } from './gaps.js';
 
 /** Delay between requests to one previous voter. */
 const AGAIN = { baseMs: 25, capMs: 100 } as const;
-/** The same delay once that voter has nothing left to send, and can only shorten the wait for old claims. */
+/** The same delay once this node has the values, and only waits for old claims to expire. */
 const WAITING = { baseMs: 100, capMs: 5000 } as const;
 
 /** A teacher's new answer must shorten the wait by this much. Smaller differences may just be network latency. */
@@ -154,8 +154,7 @@ export class GapFiller {
         teacher.giveUpMs = copier.attempted(member, await this.#ask(teacher, member));
         this.#judge();
       }
-      const isUrgent = this.#term.isLearning && (teacher.values === 'unknown' || teacher.values === 'offered');
-      const pauseMs = isUrgent ? ceilingMs(attempts++, AGAIN) : ceilingMs(waits++, WAITING);
+      const pauseMs = this.#term.isLearning ? ceilingMs(attempts++, AGAIN) : ceilingMs(waits++, WAITING);
       if (!this.#isOver) await clock.sleep(pauseMs, this.#signal);
     }
   }
