@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { freePort, isRunning, peersOf } from './lib/local-nodes.mjs';
 import { build, install, ROOT } from './lib/prepare.mjs';
 
-const SEES_ALL_WITHIN_MS = 15_000;
+const READY_WITHIN_MS = 60_000;
 
 const args = process.argv.slice(2);
 if (args.length > 0) {
@@ -40,7 +40,7 @@ await checkGlobalInstall(join(folder, 'global'));
 
 const ports = [await freePort(), await freePort(), await freePort()];
 for (const [i, port] of ports.entries()) nodes.push(startNode(port, homes[i]));
-await everyoneSeesEveryone();
+await untilClusterIsReady();
 const url = (port) => `http://127.0.0.1:${port}/v1/data/packed`;
 const put = await fetch(url(ports[0]), { method: 'PUT', body: 'from the tarball' });
 // The quorum is two of three, so the third node may not have its copy yet.
@@ -104,15 +104,20 @@ function killGroup(node, signal) {
   }
 }
 
-async function everyoneSeesEveryone() {
-  const deadlineMs = Date.now() + SEES_ALL_WITHIN_MS;
+async function untilClusterIsReady() {
+  const deadlineMs = Date.now() + READY_WITHIN_MS;
   for (;;) {
     const counts = await Promise.all(ports.map(peersOf));
-    if (counts.every((count) => count === ports.length - 1)) return;
+    const haveMet = counts.every((count) => count === ports.length - 1);
+    if (haveMet && (await Promise.all(ports.map(isReady))).every(Boolean)) return;
     if (Date.now() > deadlineMs)
       fail(`timed out waiting for the cluster to form; peers per node: ${counts.join(', ')}`);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
+}
+
+async function isReady(port) {
+  return (await fetch(`http://127.0.0.1:${port}/readyz`, { method: 'HEAD' })).ok;
 }
 
 async function step(args, cwd) {
