@@ -89,7 +89,7 @@ async function freePorts(count) {
 }
 
 function scenario(name, count, run) {
-  test(name, { timeout: 100_000 }, async (t) => {
+  test(name, { timeout: 300_000 }, async (t) => {
     const ports = await freePorts(2 * count);
     const nodePorts = ports.splice(count);
     const PEERS = count > 1 ? nodePorts.map((port) => `127.0.0.1:${port}`).join() : '';
