@@ -43,7 +43,7 @@ export class RootWatch {
 }
 
 /** Whether this node or one of its live members runs at a root's address. */
-export function isRunningAt({ belonging }: Pick<Gossip, 'belonging'>, root: HostPort): boolean {
+function isRunningAt({ belonging }: Pick<Gossip, 'belonging'>, root: HostPort): boolean {
   const state = belonging.book.stateOf(root);
   return state === 'itself' || state === 'met';
 }

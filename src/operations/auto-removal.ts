@@ -1,12 +1,12 @@
 import { sameHostPort } from '../gossip/basics/address.js';
 import { holdsForMajority } from '../gossip/basics/majority.js';
 import type { Gossip } from '../gossip/gossip.js';
-import type { Member } from '../gossip/peers/member.js';
+import { lastSignMs, type Member } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
 import { isAlive } from '../gossip/peers/voter-table.js';
 import type { Clock, Log } from '../gossip/ports/ports.js';
 import { Ticker } from '../gossip/ports/timers.js';
-import { isRunningAt } from '../omega/root-watch.js';
+import { electorsOf, type Voter } from '../gossip/wire/voter-list.js';
 import type { RootSource } from '../omega/seeds.js';
 import { isMissing } from './assessment.js';
 import { lostMembers, type Operations } from './operations.js';
@@ -80,10 +80,10 @@ export class AutoRemoval {
     for (const { id } of due) void operations.remove(id, { force: true, isAutomatic: true });
   }
 
-  /** The nodes that `nodes rm --dead` would remove. */
+  /** The nodes that `nodes rm --dead` would remove, and a tie-breaker that has left. */
   get #missing(): readonly Member[] {
     const { gossip, self } = this.#parts;
-    const { voters = [] } = gossip.voterTable.list ?? {};
+    const voters = this.#electors;
     return [...gossip.members.all(), ...lostMembers(gossip, self, [])].filter(({ id, state }) =>
       isMissing({ state, isVoter: voters.some((voter) => voter.id === id) }),
     );
@@ -106,14 +106,20 @@ export class AutoRemoval {
    * A replayed list drops nobody, because it is older than the list that the root has announced. Only the side that has
    * most of the new roots may act.
    */
-  #isDropped({ address, extension }: Member): boolean {
-    const { roots, gossip } = this.#parts;
-    if (extension?.rootListS === undefined || !roots?.isPublic) return false;
-    const list = roots.current();
-    if (list === undefined || list.expiresS <= extension.rootListS) return false;
-    return (
-      !list.roots.some((root) => sameHostPort(root, address)) &&
-      holdsForMajority(list.roots, (root) => isRunningAt(gossip, root))
-    );
+  #isDropped({ id, address, extension, sinceMs }: Member): boolean {
+    const { roots, gossip, self } = this.#parts;
+    // A root that saw the newer list before it died is a root only on the voter list.
+    const rootListS = extension?.rootListS ?? this.#electors.find((voter) => voter.id === id)?.rootListS;
+    const list = roots?.isPublic ? roots.current() : undefined;
+    if (rootListS === undefined || list === undefined || list.expiresS <= rootListS) return false;
+    if (list.roots.some((root) => sameHostPort(root, address))) return false;
+    // This node may have just been cut off, and not have noticed yet that the new roots are silent too.
+    const heard = [self, ...gossip.members.live().filter((member) => isAlive(member) && lastSignMs(member) > sinceMs)];
+    return holdsForMajority(list.roots, (root) => heard.some((node) => sameHostPort(node.address, root)));
+  }
+
+  get #electors(): readonly Voter[] {
+    const { list } = this.#parts.gossip.voterTable;
+    return list === undefined ? [] : electorsOf(list);
   }
 }

@@ -152,7 +152,7 @@ export class ClusterOperations implements Operations {
     const { self, gossip } = this.#parts;
     if (id === self.id) return { kind: 'self' };
     if (gossip.serving.removal !== undefined) return { kind: 'outside' };
-    const known = gossip.operations.get(operationIdOf('remove', id));
+    const known = gossip.operations.get(removalIdOf(id, options));
     if (known?.state === 'running') return { kind: 'accepted', operation: known };
     const { members } = gossip;
     const isKnown = members.get(id) !== undefined || members.tombstones.get(id) !== undefined;
@@ -232,7 +232,7 @@ export class ClusterOperations implements Operations {
 
   #beginRemoval(target: string, options: RemovalOptions, finding?: PresenceFinding, member?: Member): RemovalAnswer {
     const parts = { ...this.#parts, endOperationsOf: (id: string) => this.#endOperationsOf(id) };
-    const id = operationIdOf('remove', target);
+    const id = removalIdOf(target, options);
     this.#parts.log.info('removing a node', { peer: target, task: id, forced: options.force });
     const { steps } = new Removal(parts, target, options, finding, member);
     return { kind: 'accepted', operation: this.#runner.begin({ id, kind: 'remove', target }, steps) };
@@ -277,7 +277,8 @@ export class ClusterOperations implements Operations {
     log.info('taking over an operation', { task: operation.id, from: operation.by });
     if (operation.kind === 'remove') {
       const force = gossip.members.tombstones.get(operation.target) !== undefined;
-      this.#beginRemoval(operation.target, { force });
+      const isAutomatic = operation.id === removalIdOf(operation.target, { isAutomatic: true });
+      this.#beginRemoval(operation.target, { force, ...(isAutomatic && { isAutomatic }) });
       return;
     }
     const hasLeft = operation.kind === 'drain' && gossip.members.get(operation.by)?.saidGoodbye === true;
@@ -324,6 +325,11 @@ export class ClusterOperations implements Operations {
       ...(answer && { answer }),
     };
   }
+}
+
+/** An automatic removal has its own id, so that it stays automatic if another node takes it over. */
+function removalIdOf(target: string, { isAutomatic }: Pick<RemovalOptions, 'isAutomatic'>): string {
+  return operationIdOf('remove', isAutomatic ? `${target}\nautomatic` : target);
 }
 
 export function ownFacts(self: Self, { serving }: Pick<Gossip, 'serving'>): NodeFacts {

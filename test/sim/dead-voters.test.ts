@@ -115,3 +115,31 @@ describe('after most voters are lost', () => {
     expect(seatsOf(first)).toBe(size);
   });
 });
+
+describe('an automatic removal is undone', () => {
+  test.each([1, 3])('if %i of the removed nodes restarted during the partition', async (count) => {
+    const { site, others } = await cluster(5, AUTOMATIC);
+    site.cut([1, 2]);
+    for (const node of others.slice(-count)) {
+      site.world.kill(node);
+      site.restart(node);
+      await site.run(15);
+    }
+    await site.run(100);
+    site.heal();
+    await site.expectHealthy(120);
+    expect(site.clusters).toEqual(['n1 n2 n3 n4 n5']);
+  });
+
+  test('if another node took it over', async () => {
+    const { site, first, others } = await cluster(7, AUTOMATIC);
+    site.cut([1, 2, 3]);
+    expect(await site.world.runUntil(() => others[0].core.operations.all().length > 0, 120_000)).toBe(true);
+    await site.kill([first]);
+    expect(others[0].core.gossip.members.tombstones.all().filter(({ isAutomatic }) => !isAutomatic)).toEqual([]);
+    site.heal();
+    site.restart(first);
+    await site.expectHealthy(120);
+    expect(site.clusters).toEqual(['n1 n2 n3 n4 n5 n6 n7']);
+  });
+});

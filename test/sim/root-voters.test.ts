@@ -157,3 +157,22 @@ test('a dropped root that was only cut off returns as a volunteer', async () => 
   await site.expectHealthy();
   expect([site.clusters, site.votersOf(3)]).toEqual([['n1 n2 n3 n4'], 'n1 n2 n4']);
 });
+
+test('volunteers vote again if a newer list drops a root that has stopped', async () => {
+  const site = await network([1, 2, 3], [4]);
+  await site.stop(site.node(3));
+  site.publish(1, 2);
+  await site.expectHealthy(60);
+  expect(site.votersOf(1)).toBe('n1 n2 n4');
+});
+
+test('a dropped root is removed although it saw the newer list before it died', async () => {
+  const site = await network([1, 2, 3], [4]);
+  await site.vanish(1, 2);
+  site.publish(4, 7, 8);
+  await site.run(45);
+  await site.vanish(3);
+  await site.join([7, 8]);
+  await site.expectHealthy(120);
+  expect(site.removed).toEqual(['n1', 'n2', 'n3']);
+});

@@ -2,7 +2,7 @@ import { MAX_UPDATES } from '../basics/limits.js';
 import { isGone, isLive, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { SEND_TIMEOUT_MS } from '../peers/sender.js';
-import { isSameRemoval } from '../peers/tombstones.js';
+import { bars, isSameRemoval } from '../peers/tombstones.js';
 import { isAlive } from '../peers/voter-table.js';
 import { EventQueue } from '../ports/event-queue.js';
 import { type Clock, counters, type Log, type Ports } from '../ports/ports.js';
@@ -59,7 +59,7 @@ export class Reunion {
       this.#updates.tell({ kind: 'restored', tombstone: ofSelf.tombstone });
     const ofSpeaker = members.tombstones.get(speaker.id);
     if (ofSpeaker === undefined || !members.tombstones.bars(speaker) || serving.removal !== undefined) return;
-    if (isDisproved(ofSpeaker, speaker.extension)) return void this.lift(ofSpeaker);
+    if (ofSpeaker.isAutomatic) return void this.lift(ofSpeaker);
     const remover = ofSelf && members.get(ofSelf.tombstone.by);
     // If a member on this side of the partition removed both nodes, there is no split. The sender is only forwarding
     // that removal.
@@ -78,11 +78,15 @@ export class Reunion {
     this.#tell(speaker.id, restored);
   }
 
-  /** Undoes an automatic removal of this process, or of one that answers this node. Returns whether it was one. */
+  /** Undoes an automatic removal that bars this process, or a member that is alive. Returns true if it did. */
   refutes(tombstone: Tombstone): boolean {
     const { self, members } = this.#peers;
     const member = members.get(tombstone.id);
-    const isWrong = isAlive(member) ? isDisproved(tombstone, member?.extension) : isDisproved(tombstone, self);
+    const isSelf = tombstone.id === self.id;
+    const isWrong =
+      tombstone.isAutomatic === true &&
+      (isSelf || isAlive(member)) &&
+      bars(tombstone, isSelf ? self : member?.extension);
     if (isWrong) this.lift(tombstone);
     return isWrong;
   }
@@ -125,11 +129,4 @@ export class Reunion {
     const member = this.#peers.members.get(id);
     return id === this.#peers.self.id || (member !== undefined && isLive(member));
   }
-}
-
-function isDisproved(
-  { isAutomatic, instance }: Tombstone,
-  running: { readonly instance: string } | undefined,
-): boolean {
-  return isAutomatic === true && instance === running?.instance;
 }

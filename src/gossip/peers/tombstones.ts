@@ -1,6 +1,6 @@
 import { MAX_TIMESTAMP_MS } from '../basics/limits.js';
 import { type Clock, counters, type Metrics } from '../ports/ports.js';
-import type { NodeInfo, Tombstone } from '../wire/message.js';
+import type { NodeExtension, NodeInfo, Tombstone } from '../wire/message.js';
 import { incarnationOf, type Member, supports } from './member.js';
 
 /** How long a removal bars a node. */
@@ -111,9 +111,7 @@ export class Tombstones {
    */
   bars({ id, extension }: NodeInfo): boolean {
     const tombstone = this.get(id);
-    if (tombstone === undefined) return false;
-    if (extension !== undefined && extension.instance === tombstone.instance) return true;
-    return extension === undefined || extension.incarnation <= tombstone.incarnation;
+    return tombstone !== undefined && bars(tombstone, extension);
   }
 
   all(): readonly Tombstone[] {
@@ -150,6 +148,16 @@ export class Tombstones {
   #isOver({ untilMs }: StoredTombstone): boolean {
     return this.#clock.nowMs() >= untilMs;
   }
+}
+
+/** See `Tombstones.bars`. */
+export function bars(
+  tombstone: Tombstone,
+  process: Pick<NodeExtension, 'instance' | 'incarnation'> | undefined,
+): boolean {
+  return (
+    process === undefined || process.instance === tombstone.instance || process.incarnation <= tombstone.incarnation
+  );
 }
 
 /** Creates the tombstone for a member that an operator removed through node `by`. */

@@ -158,7 +158,7 @@ export class VoterTable {
     return isRemoved || this.replaced.includes(id);
   }
 
-  /** Returns the voter with its process's latest word on whether it is a root. */
+  /** Returns the voter with its current root status. */
   updated(voter: Voter): Voter {
     const known = voter.id === this.#self.id ? this.#self : this.#members.get(voter.id)?.extension;
     const isOutdated = known?.instance === voter.instance && known.rootListS !== voter.rootListS;

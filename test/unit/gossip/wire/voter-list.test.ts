@@ -9,6 +9,7 @@ import {
   longestFor,
   votersFor,
 } from '../../../../src/gossip/wire/voter-list.js';
+import { readVoterList, voterListFields } from '../../../../src/gossip/wire/voter-list-codec.js';
 
 const ERA = { losses: 0, sinceMs: 1000, by: 'b' };
 
@@ -85,4 +86,16 @@ test.each([
   ['it names other previous voters', list(2, 'abd'), 'abx', false],
 ])('whether a list directly follows another if %s', (_, next, former, isNext) => {
   expect(follows(list(1, 'abc'), { ...next, former: list(1, former).voters })).toBe(isNext);
+});
+
+test('a saved list opens with or without the field for roots', () => {
+  const rows = [
+    ['a', 'a1', 1, 'a:8080'],
+    ['b', 'b1', 1, 'b:8080', true],
+    ['c', 'c1', 1, 'c:8080', false, 1_800_000_000],
+  ];
+  const saved = [[0, 1000, 'b'], 2, rows, [], 60];
+  const opened = readVoterList(saved);
+  expect(opened.voters.map(({ rootListS }) => rootListS)).toEqual([undefined, undefined, 1_800_000_000]);
+  expect(voterListFields(opened)).toEqual(saved);
 });
