@@ -20,6 +20,9 @@ const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence
  */
 const TIMED = { maxWorkers: 4, isolate: false, sequence: { groupOrder: 1 } };
 
+/** Each of these files starts many processes. Three files keep two cores busy, and more would only slow the nodes. */
+const CROWDED = { ...TIMED, maxWorkers: 3, sequence: { groupOrder: 2 } };
+
 /** Meant to catch hangs, not slow tests. On a busy machine everything can take ten times as long as usual. */
 const HANGS_MS = 120_000;
 /** For tests that simulate or install programs synchronously, and so may block the event loop for minutes. */
@@ -75,7 +78,7 @@ export default defineConfig({
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
       project('sim', { ...COMPUTING, ...NATIVE_IMPORTS, ...BLOCKING, exclude: SIM_SAMPLE }),
-      project('cluster', { ...TIMED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
+      project('cluster', { ...CROWDED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
       // Needs system programs. Its tests install packages and restart whole clusters, so they get more time.
       project('deploy', { ...TIMED, ...BLOCKING, testTimeout: 3 * HANGS_MS, hookTimeout: 3 * HANGS_MS }),
       // Needs Wine.

@@ -74,8 +74,8 @@ class Claims(unittest.TestCase):
 class Renewals(unittest.TestCase):
     def test_keeps_a_claim_beyond_its_ttl(self):
         client = connect(URLS)
-        with client.claim("kept", ttl=2, value="me") as held:
-            self.assertIsNone(connect(URLS[1]).claim("kept", wait=2.5))
+        with client.claim("kept", ttl=4, value="me") as held:
+            self.assertIsNone(connect(URLS[1]).claim("kept", wait=4.5))
             self.assertEqual(client.get_json("kept")["value"], "me")
             self.assertTrue(held.held)
         self.assertIsNone(client.get("kept", quorum=True))

@@ -3,8 +3,12 @@ import { delimiter, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'vitest';
 import { PYTHON } from '../../scripts/lib/python.mjs';
+import { Slots } from '../../src/client/slots.js';
 
 const PYTHONPATH = [resolve('clients/python'), resolve('test/python')].join(delimiter);
+
+/** Many interpreters that start at once leave the nodes too little CPU time to renew short claims. */
+const interpreters = new Slots(3);
 
 interface TestedNode {
   readonly url: string;
@@ -20,6 +24,11 @@ export async function runPythonTests(
 ): Promise<void> {
   const NODES = JSON.stringify(nodes.map(({ url, pid }) => ({ url, pid })));
   const options = { env: { PATH: process.env['PATH'], PYTHONPATH, PYTHONDONTWRITEBYTECODE: '1', ...env, NODES } };
-  const { stderr } = await promisify(execFile)(PYTHON, ['-X', 'dev', '-m', 'unittest', name], options);
-  expect(stderr).toMatch(/\nOK\n$/);
+  await interpreters.wait(PYTHON, undefined);
+  try {
+    const { stderr } = await promisify(execFile)(PYTHON, ['-X', 'dev', '-m', 'unittest', name], options);
+    expect(stderr).toMatch(/\nOK\n$/);
+  } finally {
+    interpreters.release(PYTHON);
+  }
 }
