@@ -1,4 +1,12 @@
-import { FAILURES, NODE_HEADER, PROXY_HINT, refusalText, retryAfterMs, SECRET_VARIABLE } from './http-api.js';
+import {
+  FAILURES,
+  LATE_STATUS,
+  NODE_HEADER,
+  PROXY_HINT,
+  refusalText,
+  retryAfterMs,
+  SECRET_VARIABLE,
+} from './http-api.js';
 import { unsendableKeyText } from './key-paths.js';
 import { secondsText, TimeUp } from './time.js';
 
@@ -179,6 +187,11 @@ export function isOutdated(error: unknown): boolean {
 /** Whether a node set the task aside because it couldn't keep the result. That answer is final. */
 export function wasSetAside(error: unknown): boolean {
   return error instanceof Refused && error.isFromNode && error.message.includes('The task was set aside');
+}
+
+/** Whether a node refused an attempt because of its deadline. */
+export function isLate(outcome: unknown): boolean {
+  return outcome instanceof Refused && outcome.isFromNode && outcome.status === LATE_STATUS;
 }
 
 const NOTHING = new Uint8Array(0);

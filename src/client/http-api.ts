@@ -15,6 +15,15 @@ export const CUT_OFF_HEADER = 'X-REPRAM-Cut-Off';
 /** A node sends this header if it took the key from the query string. Earlier releases and older nodes can't. */
 export const KEY_HEADER = 'X-REPRAM-Key';
 
+/** A change may carry `FROM-UNTIL` in this header: the span of cluster time in which it may take effect. */
+export const DEADLINE_HEADER = 'X-REPRAM-Deadline';
+
+/** The cluster time in milliseconds. Nodes send it in answer to a deadline and to a health check. */
+export const CLUSTER_TIME_HEADER = 'X-REPRAM-Time';
+
+/** The status for a change that has missed its deadline. */
+export const LATE_STATUS = 408;
+
 /** A call may send its TTL in this header instead of the query string. */
 export const TTL_HEADER = 'X-TTL';
 

@@ -43,6 +43,9 @@ export const CALL = {
  *
  * `EXACT_PUT` and `EXACT_CHANGE` are a `PUT` and a `CHANGE` with an exact TTL. Earlier releases return 400.
  *
+ * The body of `DEADLINE` is that of `DEADLINE_HEADER`. It applies to all later changes, and is answered with
+ * `TIME_STATUS`. Earlier releases return 400.
+ *
  * The other operations are the calls on counters and queues. The key is the counter's key or the queue's name. The body
  * is the query string of the HTTP call, followed by a line feed and the HTTP body if there is one. The answer has the
  * same status and body as over HTTP. Releases that lack the call return 400.
@@ -75,7 +78,11 @@ export const OPERATIONS = {
   CLEAR: 24,
   QUEUES: 25,
   TURN: 26,
+  DEADLINE: 27,
 } as const;
+
+/** An answer with this status or `LATE_STATUS` has the cluster time in `created`. */
+export const TIME_STATUS = 204;
 
 /**
  * `FAILOVER` says that the client has other nodes to go to. From that call on, a node that is cut off from its cluster

@@ -78,10 +78,16 @@ export type Failure = (typeof FAILURES)[number];
 
 const INCREMENT = { by: isInteger, limit: optional(isInteger), ttlSeconds: isSeconds };
 const LEASED = { queue: isQueueName, id: isTaskId, leaseId: isRandomId };
+/**
+ * A deadline in cluster time, for the calls that would do harm after their client has moved on. The others only read,
+ * or need a lease.
+ */
+const TIMED = { untilMs: optional(isNatural) };
 
 const CALLS = {
-  increment: { key: isClientKey, steps: listOf(INCREMENT) },
+  increment: { ...TIMED, key: isClientKey, steps: listOf(INCREMENT) },
   add: {
+    ...TIMED,
     queue: isQueueName,
     id: isTaskId,
     requestId: isRandomId,
@@ -92,7 +98,7 @@ const CALLS = {
     resultSeconds: optional(isSeconds),
     limitSeconds: optional(isSeconds),
   },
-  take: { queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds },
+  take: { ...TIMED, queue: isQueueName, leaseId: isRandomId, leaseSeconds: isSeconds },
   renew: { ...LEASED, leaseSeconds: isSeconds },
   /** `data` is the result. `failure` says why the result can't be kept. */
   done: { ...LEASED, data: optional(isData), failure: optional(oneOf(...FAILURES)) },
@@ -101,11 +107,11 @@ const CALLS = {
   /** With `fence`, the call does nothing if the task has been taken again, even under the same lease id. */
   postpone: { ...LEASED, delayMs: isNatural, fence: optional(isNatural) },
   get: { queue: isQueueName, id: isTaskId, isAwaited: optional(isFlag) },
-  cancel: { queue: isQueueName, id: isTaskId, requestId: isRandomId },
-  clear: { queue: isQueueName, cursor: optional(isCursor) },
+  cancel: { ...TIMED, queue: isQueueName, id: isTaskId, requestId: isRandomId },
+  clear: { ...TIMED, queue: isQueueName, cursor: optional(isCursor) },
   queues: { prefix: isText, cursor: optional(isQueueName) },
   release: { queue: isQueueName, leaseId: isRandomId },
-  restore: { queue: isQueueName, id: isTaskId },
+  restore: { ...TIMED, queue: isQueueName, id: isTaskId },
   stats: { queue: isQueueName },
   aside: { queue: isQueueName, cursor: optional(isCursor) },
 };
@@ -155,6 +161,7 @@ const OUTCOMES = {
   unknown: {},
   full: {},
   overloaded: {},
+  late: {},
 };
 
 export type Increment = Fields<typeof INCREMENT>;
@@ -165,6 +172,9 @@ export type ListedTask = Fields<typeof LISTED>;
 export type JobCall = OneOf<typeof CALLS>;
 export type CallOf<Kind extends JobCall['kind']> = Extract<JobCall, { readonly kind: Kind }>;
 export type QueueCall = Exclude<JobCall, { readonly kind: 'increment' }>;
+type TimedCall = CallOf<
+  { [Kind in JobCall['kind']]: 'untilMs' extends keyof (typeof CALLS)[Kind] ? Kind : never }[JobCall['kind']]
+>;
 /** `entry` is the value that the call wrote, if the caller's node needs it. */
 export type JobOutcome = OneOf<typeof OUTCOMES> & { readonly entry?: Entry | undefined };
 
@@ -173,6 +183,10 @@ export type OutcomeOf<Kind extends JobOutcome['kind']> = Extract<JobOutcome, { r
 export const UNMET: JobOutcome = { kind: 'unmet' };
 export const UNKNOWN: JobOutcome = { kind: 'unknown' };
 export const OVERLOADED: JobOutcome = { kind: 'overloaded' };
+export const LATE: JobOutcome = { kind: 'late' };
+
+/** Asks a voter to finish its open votes on tasks, so that the sender can copy them from its store. */
+export const FINISH_VOTES = { kind: 'finish-votes' } as const;
 
 const CALL_SHAPES = new Map<unknown, Shape>(Object.entries(CALLS));
 const OUTCOME_SHAPES = new Map<unknown, Shape>(Object.entries(OUTCOMES));
@@ -198,6 +212,10 @@ export type Place = Fields<typeof PLACE>;
 
 export function isPlace(value: unknown): value is Place {
   return fits(PLACE, value);
+}
+
+export function isTimed(call: JobCall): call is TimedCall {
+  return 'untilMs' in CALLS[call.kind];
 }
 
 export function bytesOf(call: JobCall | JobOutcome): number {

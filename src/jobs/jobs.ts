@@ -9,7 +9,18 @@ import { PendingValues } from '../gossip/replication/writes/writer.js';
 import type { JsonObject } from '../gossip/wire/fields.js';
 import type { ReplicaReply, ReplicaRequest } from '../gossip/wire/requests.js';
 import { VOTE_TIMEOUT_MS } from '../gossip/wire/votes.js';
-import { bytesOf, isJobCall, isPlace, type JobCall, type JobOutcome, MAX_CALLS, OVERLOADED, UNKNOWN } from './calls.js';
+import {
+  bytesOf,
+  FINISH_VOTES,
+  isJobCall,
+  isPlace,
+  isTimed,
+  type JobCall,
+  type JobOutcome,
+  MAX_CALLS,
+  OVERLOADED,
+  UNKNOWN,
+} from './calls.js';
 import { Batches } from './counters/batches.js';
 import { decodeCalls, encodeOutcomes } from './forwarding/call-batch.js';
 import { Coordinator } from './forwarding/coordinator.js';
@@ -28,15 +39,7 @@ import { Takes } from './waiting/takes.js';
 
 const UNSUPPORTED: JobOutcome = { kind: 'declined', why: "another node doesn't support this call; upgrade all nodes" };
 
-/** The calls that do harm if they run after their client has moved on. The others only read, or need a lease. */
-const HARMFUL_IF_LATE: ReadonlySet<JobCall['kind']> = new Set([
-  'add',
-  'take',
-  'restore',
-  'cancel',
-  'clear',
-  'increment',
-]);
+/** The only protection for a call without a deadline, such as one from curl or an earlier client. */
 const THAWING: JobOutcome = { kind: 'declined', why: 'the node has just resumed after a pause; try again' };
 
 /** The calls that may come in any number, and how many of each run at once. */
@@ -90,7 +93,7 @@ export class Jobs {
     this.queues = queues;
     this.#coordinator = new Coordinator(ports, self, gossip, this.index, queues);
     this.#forwarding = new Forwarding(ports, self, gossip, this.#coordinator, timeoutMs);
-    this.#increments = new Batches((call, onStuck) => this.#send(call, onStuck));
+    this.#increments = new Batches(ports.clock, (call, onStuck) => this.#send(call, onStuck));
     this.#tickets = new Tickets(ports.clock, self.instance);
     this.#values = new PendingValues(ports);
     this.#gates = Object.fromEntries(
@@ -112,7 +115,7 @@ export class Jobs {
 
   /** Runs a call of a client or an attached node. Never rejects. */
   run(call: JobCall): Promise<JobOutcome> {
-    if (HARMFUL_IF_LATE.has(call.kind) && this.#standstill?.isThawing) return Promise.resolve(THAWING);
+    if (isTimed(call) && call.untilMs === undefined && this.#standstill?.isThawing) return Promise.resolve(THAWING);
     if (call.kind === 'increment') return this.#increments.add(call);
     const run = (): Promise<JobOutcome> => this.#limited(call, () => this.#send(call));
     return call.kind === 'release' ? this.takes.end(call).then(run) : run();
@@ -142,6 +145,7 @@ export class Jobs {
   async #receive(request: ReplicaRequest<'job'>, isAttached: boolean): Promise<ReplicaReply<'job'>> {
     const { call, ticket, instance, clusterMs = 0 } = request;
     if (isAttached) return this.#receiveOfAttached(call);
+    if (call['kind'] === FINISH_VOTES.kind) return this.#coordinator.finishVotes().then(() => ({ op: 'job' }));
     if (ticket === undefined || instance === undefined) return replyOf(UNSUPPORTED);
     // The sender of an old request may have moved on to another coordinator. If it hasn't, it asks again.
     if (this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS) return { op: 'job' };

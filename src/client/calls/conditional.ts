@@ -48,13 +48,14 @@ export async function change(nodes: Nodes, given: ChangeCall): Promise<ClientAns
     body,
     signal,
     isRenewal,
+    isGuarded: ONE_TAG.test(condition),
   };
   try {
     return await nodes.ask(call);
   } catch (error) {
     if (ttl === KEEP_TTL && error instanceof Refused && error.message.includes(KEEP_UNKNOWN))
       throw new Refused(`${error.message} (${KEEP_HINT})`, error.status);
-    if (!(error instanceof OutcomeUnknown && ONE_TAG.test(condition))) throw error;
+    if (!(error instanceof OutcomeUnknown && call.isGuarded)) throw error;
     const there = {
       method: 'HEAD',
       path: `${path}?consistency=quorum`,

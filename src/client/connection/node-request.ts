@@ -20,6 +20,8 @@ export interface NodeRequest {
   readonly waitsMs?: number;
   /** Skips the health check before a conditional write. A lease can handle an unknown outcome, but has little time. */
   readonly isRenewal?: boolean | undefined;
+  /** The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed. */
+  readonly isGuarded?: boolean | undefined;
 }
 
 interface ValueCall {
@@ -52,6 +54,11 @@ export interface JobCall {
 /** Whether the call ends with `OutcomeUnknown` once it may have been applied. Only its caller may repeat it. */
 export function isSentOnce({ method, value, job }: NodeRequest): boolean {
   return job === undefined ? value?.condition !== undefined : method === 'POST' && job.operation !== OPERATIONS.TURN;
+}
+
+/** Whether each attempt of the call carries a deadline. */
+export function isChange(call: NodeRequest): boolean {
+  return call.method === 'PUT' || isSentOnce(call);
 }
 
 /** Calls on queues can settle an unknown outcome, so they don't test a connection before they use it. */

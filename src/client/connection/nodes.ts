@@ -1,4 +1,4 @@
-import { type ClientAnswer, factsIn } from '../entry.js';
+import { type ClientAnswer, factsIn, whole } from '../entry.js';
 import {
   BadUsage,
   BLOCK_POLL_MS,
@@ -6,6 +6,7 @@ import {
   canWaitOut,
   isFromNode,
   isInterruption,
+  isLate,
   isPassing,
   mayHaveHappened,
   NotReachable,
@@ -18,16 +19,24 @@ import {
   unreachable,
   unsendableKey,
 } from '../errors.js';
-import { CUT_OFF_HEADER, HEALTH_PATH, parseNodeUrl, READY_PATH } from '../http-api.js';
+import {
+  CLUSTER_TIME_HEADER,
+  CUT_OFF_HEADER,
+  DEADLINE_HEADER,
+  HEALTH_PATH,
+  parseNodeUrl,
+  READY_PATH,
+} from '../http-api.js';
 import { KeyPaths } from '../key-paths.js';
-import { OPERATIONS } from '../session-format.js';
+import { BY_HTTP, OPERATIONS } from '../session-format.js';
 import { Slots } from '../slots.js';
 import { noAnswerWithin, pause, TimeUp, within } from '../time.js';
 import type { WebSocketClass } from '../types.js';
+import { type Deadline, Deadlines } from './deadlines.js';
 import { type Exchange, type ExchangeRequest, exchangeOver, type Fetch, fetchOf, type HttpReply } from './exchange.js';
 import { MajoritySearch } from './majority.js';
-import { isOnQueue, isSentOnce, type NodeRequest, pathOf } from './node-request.js';
-import { canShareWork, mustUseFetch } from './platform.js';
+import { isChange, isOnQueue, isSentOnce, type NodeRequest, pathOf } from './node-request.js';
+import { canShareWork, hasCors, mustUseFetch } from './platform.js';
 import { Pulse } from './pulse.js';
 import { resendIfDropped } from './resend.js';
 import type { SessionAnswer } from './session-frames.js';
@@ -80,6 +89,9 @@ const SURE_MS = 5000;
 /** Maximum number of HTTP requests to one node at once, apart from long polls and streams. Each needs a socket. */
 const MAX_REQUESTS = 64;
 
+/** A change moves on to the next node after missing this many deadlines. */
+const MAX_MISSES = 8;
+
 /** Timeout for opening a stream if there are other nodes to try. It allows time to set up a new connection. */
 const OPENING_MS = 2000;
 
@@ -106,6 +118,9 @@ export class Nodes {
       this.avoid(url);
     },
   });
+  readonly #deadlines: Deadlines;
+  /** The nodes that have told their time, and so allow `DEADLINE_HEADER`. */
+  readonly #timed = new Set<string>();
   readonly #keyPaths = new KeyPaths();
   readonly #sockets = new Slots(MAX_REQUESTS);
   /** Base URLs, starting with the node that last responded. */
@@ -124,12 +139,19 @@ export class Nodes {
       throw new BadUsage("fetch is not available on this platform; pass it to connect as the 'fetch' option");
     this.#urls = [...new Set(nodes.map(baseUrl))];
     this.timeoutMs = timeoutMs;
+    this.#deadlines = new Deadlines(this.canFailOver);
     const request = fetchOf(send, token);
     this.fetch = (url, path, init) => this.#suspecting(url, false, request(url, path, init));
     this.#exchange = exchange ?? exchangeOver(request);
     this.#pulse = new Pulse((url, signal) => this.#exchange(url, HEALTH_PATH, { method: 'GET', signal }));
     this.#allSessions =
-      Socket && new Sessions(Socket, token, (url, onHung) => this.#pulse.watch(url, HANGS_MS, onHung));
+      Socket &&
+      new Sessions(
+        Socket,
+        token,
+        (url, onHung) => this.#pulse.watch(url, HANGS_MS, onHung),
+        (ms) => this.#deadlines.heard(ms),
+      );
   }
 
   /** Checked for each call, because a client may be created before its framework replaces `fetch`. */
@@ -217,7 +239,7 @@ export class Nodes {
    * Tries each node in turn, or only those in `urls`. A node that sends `Retry-After` is retried after that delay if
    * the timeout allows.
    *
-   * Repeating a plain PUT is harmless, since it writes the same value again. A conditional write or a delete that may
+   * A plain PUT is repeated once the deadline of its last attempt has passed. A conditional write or a delete that may
    * have been applied rejects with `OutcomeUnknown` instead.
    */
   async ask(call: NodeRequest, urls?: readonly string[]): Promise<ClientAnswer> {
@@ -282,7 +304,7 @@ export class Nodes {
   /** Returns errors instead of throwing them. Throws only if the caller or its framework stopped the call. */
   async #askOne(url: string, call: NodeRequest, ms: number, hangsMs: number): Promise<ClientAnswer | Error> {
     try {
-      return await this.#send({ url, call, startMs: performance.now(), ms, hangsMs }, ms);
+      return await this.#send({ url, call, startMs: performance.now(), ms, hangsMs, open: undefined }, ms);
     } catch (error) {
       call.signal?.throwIfAborted();
       return unreachable(url, error);
@@ -306,7 +328,7 @@ export class Nodes {
     }
     let fault: unknown;
     try {
-      const answer = await this.#send({ url, call, startMs, ms, hangsMs });
+      const answer = await this.#send({ url, call, startMs, ms, hangsMs, open: undefined });
       if (!(answer instanceof Error && mayHaveHappened(answer))) return answer;
       fault = answer;
     } catch (error) {
@@ -328,21 +350,82 @@ export class Nodes {
     return !this.#pulse.hasHeard(url, performance.now() - SURE_MS);
   }
 
-  /** Uses the node's session if one is open, and otherwise one of a limited number of sockets. */
-  async #send(attempt: Attempt, leftMs = leftOf(attempt)): Promise<ClientAnswer | Error> {
+  #send(attempt: Attempt, leftMs = leftOf(attempt)): Promise<ClientAnswer | Error> {
+    return isChange(attempt.call) ? this.#sendChange(attempt) : this.#transmit(attempt, leftMs);
+  }
+
+  /** Sends a change again if it misses its deadline. If its outcome is unknown, this ends only after the deadline. */
+  async #sendChange(attempt: Attempt): Promise<ClientAnswer | Error> {
+    for (let misses = 1; ; misses++) {
+      const sentMs = performance.now();
+      const outcome = await this.#transmit(attempt).catch(async (error: unknown) => {
+        await this.#abandon(attempt, error);
+        throw error;
+      });
+      if (!(outcome instanceof Error)) {
+        this.#deadlines.met(performance.now() - sentMs);
+        return outcome;
+      }
+      await this.#abandon(attempt, outcome);
+      if (!isLate(outcome) || misses === MAX_MISSES) return outcome;
+      const pauseMs = this.#deadlines.missed(performance.now() - sentMs);
+      await pause(Math.min(pauseMs, leftOf(attempt)), attempt.call.signal);
+      if (leftOf(attempt) <= 1) return outcome;
+    }
+  }
+
+  async #abandon(attempt: Attempt, fault: unknown): Promise<void> {
+    const { url, call } = attempt;
+    if (call.signal?.aborted || isInterruption(fault) || !mayHaveHappened(fault)) attempt.open = undefined;
+    // Other calls shouldn't meet the same fault while this one waits.
+    if (attempt.open !== undefined) this.avoid(url);
+    await this.#waitOut(attempt, call.signal);
+  }
+
+  #stamp(attempt: Attempt): string | undefined {
+    const { call } = attempt;
+    if (!isChange(call)) return undefined;
+    const deadline = this.#deadlines.next(call.body?.length ?? 0, leftOf(attempt));
+    if (!call.isGuarded) attempt.open = deadline;
+    return deadline.text;
+  }
+
+  async #waitOut(attempt: Attempt, signal: AbortSignal | undefined): Promise<void> {
+    if (attempt.open !== undefined) await this.#deadlines.waitOut(attempt.open, signal);
+    attempt.open = undefined;
+  }
+
+  /** Uses the node's session if one is open, and otherwise HTTP. */
+  async #transmit(attempt: Attempt, leftMs = leftOf(attempt)): Promise<ClientAnswer | Error> {
     const { url, call } = attempt;
     const hadSession = this.#sessions?.isOpenTo(url) === true;
-    const answer = await this.#askSession(url, call, leftMs);
+    const answer = await this.#askSession(attempt, leftMs);
     if (answer !== undefined) return answer;
+    let outcome: ClientAnswer | Error | undefined;
+    try {
+      outcome = await this.#askOnSocket(attempt, hadSession);
+    } catch (error) {
+      // Retry once, because a keep-alive connection goes stale when its node restarts and we only find out by using it.
+      const mayRepeat = !isSentOnce(call) && !(error instanceof TimeUp);
+      if (!mayRepeat || isInterruption(error) || !this.#pulse.hasHeard(url)) throw error;
+      if (!mayHaveHappened(error)) attempt.open = undefined;
+      outcome = await this.#askOnSocket(attempt, true);
+    }
+    return outcome ?? this.#transmit(attempt);
+  }
+
+  /** Uses one of a limited number of sockets. Returns `undefined` if a session has opened while the call waited. */
+  async #askOnSocket(attempt: Attempt, needsHttp: boolean): Promise<ClientAnswer | Error | undefined> {
+    const { url, call } = attempt;
+    if (attempt.open !== undefined) await this.#waitOut(attempt, call.signal);
     if (call.waitsMs !== undefined) return this.#askByHttp(attempt);
     const fault = this.#sockets.take(url) ? undefined : await this.#waitForSocket(attempt);
     if (fault !== undefined) return fault;
     try {
-      if (hadSession || !this.#sessions?.isOpenTo(url)) return await this.#askByHttp(attempt);
+      return needsHttp || !this.#sessions?.isOpenTo(url) ? await this.#askByHttp(attempt) : undefined;
     } finally {
       this.#sockets.release(url);
     }
-    return this.#send(attempt);
   }
 
   /** Returns an error if the call got no socket. Nothing was sent then, so even a conditional write may move on. */
@@ -358,16 +441,18 @@ export class Nodes {
     // The socket may be free only because the calls ahead gave up, just before this one would have.
     const quietMs = performance.now() - HUNG_SHARE * hangsMs;
     const isHung = sinceMs < quietMs && !this.#pulse.hasHeard(url, quietMs);
-    const isLate = isSentOnce(call) && leftOf(attempt) < Math.min(ms, HANGS_MS) / 2;
-    if (!isHung && !isLate) return undefined;
+    const isShort = isSentOnce(call) && leftOf(attempt) < Math.min(ms, HANGS_MS) / 2;
+    if (!isHung && !isShort) return undefined;
     this.#sockets.release(url);
     return unreachable(url, isHung ? unresponsive(hangsMs) : noAnswerWithin(ms));
   }
 
   /** Returns `undefined` if the call should use HTTP instead, including when the session closed before the response. */
-  async #askSession(url: string, call: NodeRequest, ms: number): Promise<ClientAnswer | Error | undefined> {
-    const answer = await this.#sessions?.ask(url, call, ms, this.canFailOver);
-    if (answer === undefined) return undefined;
+  async #askSession(attempt: Attempt, ms: number): Promise<ClientAnswer | Error | undefined> {
+    const { url, call } = attempt;
+    const answer = await this.#sessions?.ask(url, call, ms, this.canFailOver, () => this.#stamp(attempt));
+    if (answer?.status === BY_HTTP) attempt.open = undefined;
+    if (answer === undefined || answer.status === BY_HTTP) return undefined;
     this.#pulse.heard(url);
     return isExpected(call, answer.status)
       ? answerOf(call, answer)
@@ -379,11 +464,6 @@ export class Nodes {
     if (sessions !== undefined) sessions.requests++;
     try {
       return await this.#request(attempt);
-    } catch (error) {
-      // Retry once, because a keep-alive connection goes stale when its node restarts and we only find out by using it.
-      const mayRepeat = !isSentOnce(attempt.call) && !(error instanceof TimeUp);
-      if (!mayRepeat || isInterruption(error) || !this.#pulse.hasHeard(attempt.url)) throw error;
-      return await this.#request(attempt);
     } finally {
       if (sessions !== undefined) sessions.requests--;
     }
@@ -392,9 +472,10 @@ export class Nodes {
   #request(attempt: Attempt): Promise<ClientAnswer | Error> {
     const { url, call } = attempt;
     const { method, body } = call;
-    const headers = method === 'HEAD' ? { ...call.headers, ...UNCOMPRESSED } : (call.headers ?? {});
     const send = async (signal: AbortSignal): Promise<ClientAnswer | Error> => {
-      const reply = await this.#keyPaths.send<HttpReply>(url, pathOf(call, url), {
+      if (attempt.open !== undefined) await this.#waitOut(attempt, signal);
+      const { path, headers } = this.#headOf(attempt);
+      const reply = await this.#keyPaths.send<HttpReply>(url, path, {
         send: (sent) => this.#read(url, sent, { method, headers, body, signal }),
         get: (sent) => this.#read(url, sent, { method: 'GET', signal }),
         hasHeader: (answer, name) => answer.headers.has(name),
@@ -406,6 +487,17 @@ export class Nodes {
     const checkNode = (isThorough: boolean) => this.#pulse.check(url, OPENING_MS, isThorough);
     const resend = { call, send, wasIdle: this.#wasIdle(url), checkNode };
     return this.#watching(attempt, (signal) => resendIfDropped(resend, signal));
+  }
+
+  #headOf(attempt: Attempt): { readonly path: string; readonly headers: Readonly<Record<string, string>> } {
+    const { url, call } = attempt;
+    const [path, { headers = {} }, deadline] = [pathOf(call, url), call, this.#stamp(attempt)];
+    if (deadline === undefined)
+      return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
+    // Older nodes would make a browser reject the header.
+    if (call.job === undefined && hasCors() && !this.#timed.has(url))
+      return { path: `${path}${path.includes('?') ? '&' : '?'}deadline=${deadline}`, headers };
+    return { path, headers: { ...headers, [DEADLINE_HEADER]: deadline } };
   }
 
   /** Runs `task` with a signal that aborts if the caller does, the time is up, or the node hangs. */
@@ -424,6 +516,10 @@ export class Nodes {
   async #read(url: string, path: string, request: ExchangeRequest): Promise<HttpReply> {
     const reply = await this.#pulse.counting(url, this.#exchange(url, path, request));
     this.#pulse.heard(url);
+    const clusterMs = whole(reply.headers.get(CLUSTER_TIME_HEADER) ?? '');
+    if (clusterMs === undefined) return reply;
+    this.#deadlines.heard(clusterMs);
+    this.#timed.add(url);
     return reply;
   }
 }
@@ -436,6 +532,8 @@ interface Attempt {
   readonly startMs: number;
   readonly ms: number;
   readonly hangsMs: number;
+  /** The deadline of a request that was sent, and may still take effect. */
+  open: Deadline | undefined;
 }
 
 function doubtAbout(call: NodeRequest): string {

@@ -16,3 +16,8 @@ const NEXT_PATCH = Symbol.for('next-patch');
 export function mustUseFetch(): boolean {
   return NEXT_PATCH in globalThis;
 }
+
+/** Whether a request header needs the node's consent, as in browsers. */
+export function hasCors(): boolean {
+  return 'origin' in globalThis;
+}

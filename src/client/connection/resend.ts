@@ -21,8 +21,7 @@ export interface Resend<T> {
  * Sends an HTTP request, and sends it once more if only its connection seems dead. A NAT or load balancer can drop a
  * keep-alive connection without telling either end.
  *
- * Two reads race, since the first may only be slow. A write is aborted before it is resent. Otherwise the call could
- * return while its duplicate is still on the way, and the duplicate could overwrite the caller's next write.
+ * Two reads race, since the first may only be slow. A write is aborted, and `send` then waits for its deadline.
  */
 export function resendIfDropped<T>({ call, wasIdle, send, checkNode }: Resend<T>, signal: AbortSignal): Promise<T> {
   const isPlainWrite = call.method === 'PUT' && call.value?.condition === undefined;

@@ -2,7 +2,8 @@ import { type Question, Questions } from '../../gossip/ports/questions.js';
 import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { isArrayBuffer, type RequestBody } from '../arguments.js';
 import { type ClientAnswer, whole } from '../entry.js';
-import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH } from '../session-format.js';
+import { LATE_STATUS } from '../http-api.js';
+import { BY_HTTP, MAX_BATCH_BYTES, MAX_BODY_BYTES, OPERATIONS, SESSION_PATH, TIME_STATUS } from '../session-format.js';
 import { every, noAnswerWithin, onAbort, pause, platformClock } from '../time.js';
 import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
@@ -30,7 +31,7 @@ const STALE_MS = 5000;
 
 /** Browsers can't send WebSocket pings. Every release answers this call at once, and any answer will do. */
 const PING: SessionCall = { operation: OPERATIONS.HEAD, key: 'ping' };
-/** No other call has this id. */
+/** Only pings and deadlines have this id. */
 const PING_ID = 0;
 
 interface SessionOwner {
@@ -38,6 +39,7 @@ interface SessionOwner {
   isCalling(): boolean;
   /** Calls `onHung` if the node hangs. Returns a function that stops watching. */
   watch(onHung: () => void): () => void;
+  toldTime(clusterMs: number): void;
   /** Called when the session opens, at most once. */
   opened(): void;
   /** Called exactly once, when the session closes or fails to open. */
@@ -79,6 +81,8 @@ class Session {
   #quietMs = 0;
   #isPinging = false;
   #hasAnswered = false;
+  /** The deadline that applies to the next change, or false if the node's release has none. */
+  #deadline: string | false = '';
   /** When the session opened or last received a message. */
   #heardMs = 0;
 
@@ -114,6 +118,12 @@ class Session {
 
   close(): void {
     this.#end('unused');
+  }
+
+  setDeadline(text: string | undefined): void {
+    if (text === undefined || this.#deadline === false || text === this.#deadline) return;
+    this.#deadline = text;
+    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: text });
   }
 
   get canHoldMore(): boolean {
@@ -177,6 +187,8 @@ class Session {
     this.#isPinging = false;
     this.#hasAnswered = true;
     const take = (id: number, answer: SessionAnswer) => {
+      if (answer.status === TIME_STATUS || answer.status === LATE_STATUS) this.#owner.toldTime(answer.createdMs);
+      if (id === PING_ID && answer.status === UNKNOWN) this.#deadline = false;
       this.#held.delete(id);
       this.#asked.settle(id, answer);
     };
@@ -257,6 +269,9 @@ const ANSWER_MS = 10_000;
 /** Calls `onHung` if the node at `url` hangs. Returns a function that stops watching. */
 type WatchPulse = (url: string, onHung: () => void) => () => void;
 
+/** Starts the deadline of a change that is about to be sent, and returns its text. */
+type Stamp = () => string | undefined;
+
 /**
  * Manages a client's WebSocket sessions, at most one per node. `Nodes` offers each call here first and falls back to
  * HTTP if no session is open. A session opens when the client makes many calls or starts a long poll, and closes when
@@ -266,13 +281,20 @@ export class Sessions {
   readonly #Socket: WebSocketClass;
   readonly #token: string | undefined;
   readonly #watch: WatchPulse;
+  readonly #toldTime: SessionOwner['toldTime'];
   /** Number of HTTP calls that the client has in flight. */
   requests = 0;
   /** Keyed by URL, with at most one entry per configured node. */
   readonly #lines = new Map<string, SessionSlot>();
   #isClosed = false;
 
-  constructor(Socket: WebSocketClass, token: string | undefined, watch: WatchPulse) {
+  constructor(
+    Socket: WebSocketClass,
+    token: string | undefined,
+    watch: WatchPulse,
+    toldTime: SessionOwner['toldTime'],
+  ) {
+    this.#toldTime = toldTime;
     this.#Socket = Socket;
     this.#token = token;
     this.#watch = watch;
@@ -288,12 +310,18 @@ export class Sessions {
   }
 
   /**
-   * Sends a call over a session. Returns `undefined` if the call should use HTTP instead. Rejects like `Session.ask`.
+   * Sends a call over a session. Returns `undefined` or `BY_HTTP` if the call should use HTTP. Rejects like `Session.ask`.
    * Also rejects if the session closes after a conditional write was sent, since the write may have been applied.
    */
-  ask(url: string, call: NodeRequest, ms: number, canFailOver: boolean): Promise<SessionAnswer | undefined> {
-    if (call.job !== undefined) return this.#askJob(url, call, call.job, ms, canFailOver);
-    return this.#askValue(url, call, ms, canFailOver);
+  ask(
+    url: string,
+    call: NodeRequest,
+    ms: number,
+    canFailOver: boolean,
+    stamp: Stamp,
+  ): Promise<SessionAnswer | undefined> {
+    if (call.job !== undefined) return this.#askJob(url, call, call.job, ms, canFailOver, stamp);
+    return this.#askValue(url, call, ms, canFailOver, stamp);
   }
 
   async #askValue(
@@ -301,14 +329,15 @@ export class Sessions {
     call: NodeRequest,
     ms: number,
     canFailOver: boolean,
+    stamp: Stamp,
   ): Promise<SessionAnswer | undefined> {
     const told = toldOf(call, canFailOver);
     if (told === undefined) return undefined;
     if (told.operation === OPERATIONS.WAIT) return this.hold(url, told, call.signal);
     const session = this.#sessionWith(url);
+    session?.setDeadline(stamp());
     const answer = await session?.ask(told, ms, call.signal);
-    if (call.value?.condition === undefined && !isExact(call.value?.ttl))
-      return answer?.status === BY_HTTP ? undefined : answer;
+    if (call.value?.condition === undefined && !isExact(call.value?.ttl)) return answer;
     return session && unlessForHttp(call, answer);
   }
 
@@ -318,6 +347,7 @@ export class Sessions {
     job: JobCall,
     ms: number,
     canFailOver: boolean,
+    stamp: Stamp,
   ): Promise<SessionAnswer | undefined> {
     const { waitsMs, signal, body } = call;
     const isHeld = waitsMs !== undefined;
@@ -330,6 +360,7 @@ export class Sessions {
     const head = { operation: job.operation, key: job.subject, canFailOver, isHeld, body: job.query(url) };
     const told = body === undefined ? head : changeOf(head, head.body, body);
     if (told === undefined) return undefined;
+    session.setDeadline(stamp());
     return unlessForHttp(call, await session.ask(told, isHeld ? waitsMs + ANSWER_MS : ms, signal));
   }
 
@@ -406,6 +437,7 @@ export class Sessions {
           opened();
         },
         ended,
+        toldTime: this.#toldTime,
       });
     } catch {
       // Browsers throw if an HTTPS page opens an unencrypted WebSocket.
@@ -432,10 +464,10 @@ const NEW_LINE: SessionSlot = {
   ...{ hasOpened: false, holds: true },
 };
 
-/** Handles the answer to an operation that earlier releases may not know. Returns `undefined` to use HTTP instead. */
+/** Handles the answer to an operation that earlier releases may not know. */
 function unlessForHttp(call: NodeRequest, answer: SessionAnswer | undefined): SessionAnswer | undefined {
   if (answer === undefined && isSentOnce(call)) throw new Error('session closed before the response arrived');
-  return answer?.status === BY_HTTP || answer?.status === UNKNOWN ? undefined : answer;
+  return answer?.status === UNKNOWN ? { ...answer, status: BY_HTTP } : answer;
 }
 
 /** Converts a call to session format. Returns `undefined` if the call needs HTTP. */

@@ -107,7 +107,7 @@ async function send(
   const query = queryOf({ id, lease_id: leaseId, delay });
   const next = as === 'DONE' ? ending.next : undefined;
   const head = queueRequest(as, queue, next ? (url) => query + next.queryForDone(url) : query, signal);
-  const request = body === undefined ? head : { ...head, body, hasFallback };
+  const request = Object.assign(head, { body, hasFallback, isGuarded: next === undefined });
   try {
     const settled = await settle(nodes, request);
     next?.readDone(settled.answer);

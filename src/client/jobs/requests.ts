@@ -43,15 +43,16 @@ export function queryOf(parameters: Readonly<Record<string, string | number | un
   return query;
 }
 
+/** The method, the end of the path, and whether the call needs a lease. */
 const ROUTES = {
   ADD: ['POST', '/add'],
   TAKE: ['POST', '/take'],
-  RENEW: ['POST', '/renew'],
-  DONE: ['POST', '/done'],
-  RETRY: ['POST', '/retry'],
-  RELEASE: ['POST', '/release'],
+  RENEW: ['POST', '/renew', true],
+  DONE: ['POST', '/done', true],
+  RETRY: ['POST', '/retry', true],
+  RELEASE: ['POST', '/release', true],
   RESTORE: ['POST', '/restore'],
-  POSTPONE: ['POST', '/postpone'],
+  POSTPONE: ['POST', '/postpone', true],
   CANCEL: ['POST', '/cancel'],
   CLEAR: ['POST', '/clear'],
   TASK: ['GET', '/task'],
@@ -65,9 +66,9 @@ export function queueRequest(
   query: string | JobCall['query'],
   signal: AbortSignal | undefined,
 ): NodeRequest {
-  const [method, end] = ROUTES[name];
+  const [method, end, isGuarded] = ROUTES[name];
   const job = { operation: OPERATIONS[name], subject: queue, query: typeof query === 'string' ? () => query : query };
-  return { method, path: `/v1/queues/${queue}${end}`, job, signal };
+  return { method, path: `/v1/queues/${queue}${end}`, job, signal, isGuarded };
 }
 
 export interface Settled {

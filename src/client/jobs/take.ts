@@ -30,6 +30,7 @@ interface TakenJson extends TaskJson {
 
 interface TakeJson {
   readonly task: TakenJson | null;
+  /** Without a task, this means that a task came after the take's deadline. The take must ask again at once. */
   readonly more?: boolean;
 }
 
@@ -150,7 +151,7 @@ export class Take {
       if (task !== null) {
         const taken = await this.#accept(task, lease);
         if (taken !== undefined) return taken;
-      } else {
+      } else if (!this.#hasMore) {
         if (this.#leftMs === 0) return undefined;
         await pause(Math.min(this.#leftMs, AGAIN_MS - lease.age()), this.#terms.signal);
       }

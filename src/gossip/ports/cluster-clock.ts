@@ -37,8 +37,8 @@ const SET_MS = 100;
  *
  * Cluster time can jump forward when nodes with different clocks meet. A jump affects neither the order of writes nor
  * TTLs. If a sender has missed the jump, the receiver rejects its data and returns the current time, and the sender
- * retries. Never keep a deadline in cluster time, because a jump would end it. Send a duration instead, and let each
- * node keep the deadline in its local time.
+ * retries. Keep a deadline in cluster time only if it may end early, because a jump would end it. Otherwise send a
+ * duration, and let each node keep the deadline in its local time.
  */
 export class ClusterClock implements Clock {
   readonly #clock: Clock;
@@ -99,6 +99,11 @@ export class ClusterClock implements Clock {
   /** Returns the milliseconds elapsed since the given cluster time, or 0 if that time is in the future. */
   sinceMs(clusterMs: number): number {
     return Math.max(0, this.clusterMs() - clusterMs);
+  }
+
+  /** Whether the deadline of an attempt has passed. Its sender may then have repeated the call and moved on. */
+  isPast(untilMs: number | undefined): boolean {
+    return untilMs !== undefined && this.clusterMs() > untilMs;
   }
 
   /** Converts cluster time to local time, capped at the present. The result is stable until cluster time jumps. */

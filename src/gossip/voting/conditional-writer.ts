@@ -45,7 +45,7 @@ export interface ConditionalOptions {
 }
 
 /** A change that depends on the key's current value. Its plan may run several times. A new key has no holder. */
-export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced'> {
+export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'untilMs'> {
   /** Set if the plan will probably keep the value. A read is then tried before a vote. */
   readonly isLikelyKept?: boolean;
 }
@@ -53,7 +53,7 @@ export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenc
 /** `blockedMs` is set if the voters wait for old claims. `isOneKey` means that they vote on other keys. */
 export type UpdateFailure =
   | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number; readonly isOneKey?: true }
-  | { readonly kind: 'unknown' | 'full' };
+  | { readonly kind: 'unknown' | 'full' | 'late' };
 
 type Decision = Extract<ProposalResult, { readonly kind: 'changed' | 'kept' }>;
 
@@ -111,7 +111,7 @@ export class ConditionalWriter {
       name: 'repram_conditional_writes_total',
       help: 'Conditional writes and deletes by clients, by outcome.',
       label: 'outcome',
-      values: ['written', 'deleted', 'absent', 'unmet', 'undecided', 'unknown', 'full', 'overloaded'],
+      values: ['written', 'deleted', 'absent', 'unmet', 'undecided', 'unknown', 'full', 'overloaded', 'late'],
     });
   }
 
@@ -125,14 +125,15 @@ export class ConditionalWriter {
     bytes: Uint8Array,
     ttlSeconds: NewValue['ttlSeconds'],
     condition: Condition,
+    untilMs?: number,
   ): Promise<ChangeOutcome> {
     const lifetime = ttlSeconds === KEEP_TTL ? ttlSeconds : Math.min(Math.max(1, ttlSeconds), this.#options.maxSeconds);
-    return this.make({ key, condition, value: { bytes, ttlSeconds: lifetime } });
+    return this.make({ key, condition, value: { bytes, ttlSeconds: lifetime }, untilMs });
   }
 
   /** Deletes the value if the condition holds. Never rejects. */
-  delete(key: string, condition: Condition = {}): Promise<ChangeOutcome> {
-    return this.make({ key, condition });
+  delete(key: string, condition: Condition = {}, untilMs?: number): Promise<ChangeOutcome> {
+    return this.make({ key, condition, untilMs });
   }
 
   /** Applies a write or delete if its condition holds. */
@@ -159,11 +160,14 @@ export class ConditionalWriter {
   }
 
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
-  async update(key: string, { plan, ttlSeconds, isUnfenced = false, isLikelyKept }: Update): Promise<UpdateOutcome> {
+  async update(
+    key: string,
+    { plan, ttlSeconds, isUnfenced = false, isLikelyKept, untilMs }: Update,
+  ): Promise<UpdateOutcome> {
     if (!this.#changer.areThere) return this.#noVoters();
     const verdict = await this.#vote(
       key,
-      { plan, ttlSeconds, holdSeconds: 0, isUnfenced, readsValue: true },
+      { plan, ttlSeconds, holdSeconds: 0, isUnfenced, readsValue: true, untilMs },
       isLikelyKept,
     );
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
@@ -231,7 +235,7 @@ export class ConditionalWriter {
     return outcome;
   }
 
-  async #decide({ key, condition, value }: ConditionalChange): Promise<ChangeOutcome> {
+  async #decide({ key, condition, value, untilMs }: ConditionalChange): Promise<ChangeOutcome> {
     if (!this.#changer.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
@@ -242,6 +246,7 @@ export class ConditionalWriter {
       plan: (present) => (isMet(present) ? (value ?? 'nothing') : 'keep'),
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
+      untilMs,
     };
     const verdict = await this.#vote(key, proposal, !seemsMet && held !== undefined);
     return this.#outcomeOf(key, verdict, value === undefined && isEmpty(condition));

@@ -34,6 +34,8 @@ export interface ConditionalChange {
   readonly key: string;
   readonly condition: Condition;
   readonly value?: NewValue | undefined;
+  /** The deadline, in cluster time. */
+  readonly untilMs?: number | undefined;
 }
 
 /** Metadata of the current value, returned when a condition fails. */
@@ -55,10 +57,11 @@ export interface PresentValue extends Pick<Entry, 'createdMs' | 'ttlSeconds' | '
  *   might.
  * - `full`: there is no room for the value. Nothing has changed.
  * - `overloaded`: too many writes are pending. Nothing has changed.
+ * - `late`: the deadline has passed. Nothing has changed.
  */
 export type ChangeOutcome =
   | { readonly kind: 'written'; readonly entry: Entry; readonly isNew: boolean }
   | { readonly kind: 'unmet'; readonly present?: PresentValue | undefined }
   | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number | undefined }
   | { readonly kind: 'deleted'; readonly entry: Entry }
-  | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' };
+  | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' | 'late' };

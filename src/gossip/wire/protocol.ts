@@ -40,6 +40,8 @@ const SINCE = {
   lines: 8,
   /** Leaves the voting to the roots, if its enclave has enough of them. */
   rootVoters: 9,
+  /** Makes no change after the deadline of a call, and knows the outcome `late`. */
+  deadlines: 9,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -75,8 +75,9 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   change: {
-    question: ({ key, condition, value }) => ({
+    question: ({ key, condition, value, untilMs }) => ({
       key,
+      until: untilMs,
       match: condition.ifMatch,
       other: condition.ifNoneMatch,
       data: value?.bytes,
@@ -86,6 +87,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       op: 'change',
       key: fields.key('key'),
       condition: { ifMatch: fields.parsed('match', readText), ifNoneMatch: fields.parsed('other', readText) },
+      ...present({ untilMs: fields.parsed('until', upTo(Number.MAX_SAFE_INTEGER)) }),
       ...(fields.has('ttl') && {
         value: { bytes: fields.value('data'), ttlSeconds: fields.certain('ttl', readTtl) ?? 0 },
       }),
@@ -224,7 +226,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
 };
 
 const MAX_TEXT_BYTES = 8192;
-const PLAIN_OUTCOMES = ['absent', 'unknown', 'full', 'overloaded'] as const;
+const PLAIN_OUTCOMES = ['absent', 'unknown', 'full', 'overloaded', 'late'] as const;
 
 function readText(value: unknown): string | undefined {
   return typeof value === 'string' && fitsUtf8(value, MAX_TEXT_BYTES) ? value : undefined;

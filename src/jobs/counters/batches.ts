@@ -1,10 +1,12 @@
-import { type CallOf, type Increment, type JobOutcome, MAX_CALLS, OVERLOADED } from '../calls.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import { type CallOf, type Increment, type JobOutcome, LATE, MAX_CALLS, OVERLOADED } from '../calls.js';
 
 /** Never rejects. After `onStuck`, the key's next batch no longer waits for this one. */
 type Run = (call: CallOf<'increment'>, onStuck: () => void) => Promise<JobOutcome>;
 
 interface Waiting {
   readonly steps: CallOf<'increment'>['steps'];
+  readonly untilMs: number | undefined;
   readonly resolve: (outcome: JobOutcome) => void;
 }
 
@@ -13,22 +15,24 @@ interface Waiting {
  * batches its clients' increments, and the coordinator batches those batches.
  */
 export class Batches {
+  readonly #clock: ClusterClock;
   readonly #run: Run;
   /** The next batch of each key that has a running batch. Holds at most `MAX_CALLS` increments in all. */
   readonly #next = new Map<string, Waiting[]>();
   #steps = 0;
 
-  constructor(run: Run) {
+  constructor(clock: ClusterClock, run: Run) {
+    this.#clock = clock;
     this.#run = run;
   }
 
-  add({ key, steps }: CallOf<'increment'>): Promise<JobOutcome> {
+  add({ key, steps, untilMs }: CallOf<'increment'>): Promise<JobOutcome> {
     if (this.#steps + steps.length > MAX_CALLS) return Promise.resolve(OVERLOADED);
     this.#steps += steps.length;
     return new Promise((resolve) => {
       const next = this.#next.get(key);
-      if (next === undefined) void this.#drain(key, [{ steps, resolve }]);
-      else next.push({ steps, resolve });
+      if (next === undefined) void this.#drain(key, [{ steps, untilMs, resolve }]);
+      else next.push({ steps, untilMs, resolve });
     });
   }
 
@@ -40,18 +44,47 @@ export class Batches {
     this.#next.delete(key);
   }
 
-  async #decide(key: string, batch: readonly Waiting[], goOn: () => void): Promise<void> {
-    const all: Increment[] = [];
-    for (const { steps } of batch) all.push(...steps);
-    const outcome = await this.#run({ kind: 'increment', key, steps: all }, goOn);
+  /** A batch has the earliest deadline of its calls. If it misses that one, it runs again with the others. */
+  async #decide(key: string, waiting: readonly Waiting[], goOn: () => void): Promise<void> {
+    let batch = this.#withoutLate(waiting, 0);
+    while (batch.length > 0) {
+      const call = merged(key, batch);
+      const outcome = await this.#run(call, goOn);
+      if (outcome.kind !== 'late' || call.untilMs === undefined) {
+        this.#answer(batch, outcome);
+        break;
+      }
+      batch = this.#withoutLate(batch, call.untilMs);
+    }
+    goOn();
+  }
+
+  #withoutLate(batch: readonly Waiting[], missedMs: number): readonly Waiting[] {
+    const pastMs = Math.max(missedMs, this.#clock.clusterMs() - 1);
+    const isLate = ({ untilMs }: Waiting): boolean => untilMs !== undefined && untilMs <= pastMs;
+    if (!batch.some(isLate)) return batch;
+    this.#answer(batch.filter(isLate), LATE);
+    return batch.filter((waiting) => !isLate(waiting));
+  }
+
+  #answer(batch: readonly Waiting[], outcome: JobOutcome): void {
     let end = 0;
     for (const { steps, resolve } of batch) {
       resolve(partOf(outcome, end, end + steps.length));
       end += steps.length;
     }
     this.#steps -= end;
-    goOn();
   }
+}
+
+function merged(key: string, batch: readonly Waiting[]): CallOf<'increment'> {
+  const steps: Increment[] = [];
+  let untilMs: number | undefined;
+  for (const waiting of batch) {
+    steps.push(...waiting.steps);
+    if (waiting.untilMs !== undefined) untilMs = Math.min(untilMs ?? waiting.untilMs, waiting.untilMs);
+  }
+  return { kind: 'increment', key, steps, untilMs };
 }
 
 function partOf(outcome: JobOutcome, start: number, end: number): JobOutcome {

@@ -80,11 +80,11 @@ export class Counters {
     return version !== undefined && version.origin !== this.#id && this.#ports.clock.sinceMs(version.ms) < SHARED_MS;
   }
 
-  async increment({ key, steps }: CallOf<'increment'>): Promise<JobOutcome> {
+  async increment({ key, steps, untilMs }: CallOf<'increment'>): Promise<JobOutcome> {
     const plan = (present: Entry | undefined): NewValue | 'keep' => planOf(present, steps);
     const likely = plan(this.#ports.store.get(key));
     const ttlSeconds = likely === 'keep' || likely.ttlSeconds === KEEP_TTL ? undefined : likely.ttlSeconds;
-    const update = { plan, ttlSeconds, isUnfenced: true, isLikelyKept: likely === 'keep' };
+    const update = { plan, ttlSeconds, isUnfenced: true, isLikelyKept: likely === 'keep', untilMs };
     const outcome = await this.#writer.update(key, update);
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
     // Any attempt may have won, so count from the value that the winner replaced.

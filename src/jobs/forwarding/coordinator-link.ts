@@ -59,6 +59,11 @@ export class CoordinatorLink {
     this.instance = instance;
   }
 
+  /** The time that a call gets to take effect. It ends soon after the coordinator would count as silent. */
+  get windowMs(): number {
+    return 3 * (REPLY_MS + this.#replyMs);
+  }
+
   /** Returns whether to send calls here. If not, it probes the coordinator now and then. */
   check(): boolean {
     if (this.#isAvoided && this.#parts.clock.monotonicMs() >= this.#probeMs) void this.#probe();

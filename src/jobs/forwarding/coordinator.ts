@@ -7,7 +7,7 @@ import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Store } from '../../gossip/ports/store.js';
 import { within } from '../../gossip/ports/timers.js';
 import type { HeldKey } from '../../gossip/wire/requests.js';
-import { featureFor, type JobCall, type JobOutcome } from '../calls.js';
+import { FINISH_VOTES, featureFor, type JobCall, type JobOutcome } from '../calls.js';
 import { Batches } from '../counters/batches.js';
 import { Counters } from '../counters/counters.js';
 import type { Queues } from '../queues/queues.js';
@@ -16,6 +16,8 @@ import type { TaskIndex } from '../queues/task-index.js';
 
 /** How long a new coordinator may look for tasks that it has missed, before it hands out those that it has. */
 const TAKEOVER_MS = 1000;
+/** How long `clear` may look for them. It fails after that. */
+const SURVEY_MS = 4000;
 /** A node that may lack tasks waits this long before it compares with the other voters again. */
 const RECHECK_MS = 2000;
 
@@ -30,6 +32,8 @@ const PARTIAL: JobOutcome = {
   kind: 'unsure',
   why: 'the node may lack tasks, because it is full or has a lower --max-ttl than other nodes',
 };
+
+const UNSURVEYED: JobOutcome = { kind: 'unsure', why: 'too few voters have reported their tasks' };
 
 /** A running voter that could coordinate. `member` is absent for this node. */
 export interface Candidate {
@@ -71,7 +75,7 @@ export class Coordinator {
     this.#index = index;
     const counters = new Counters(ports, gossip.conditional, self.id);
     this.counters = counters;
-    this.#increments = new Batches((call) => counters.increment(call));
+    this.#increments = new Batches(ports.clock, (call) => counters.increment(call));
     this.#queues = queues;
   }
 
@@ -98,12 +102,17 @@ export class Coordinator {
     if (call.kind === 'increment') return this.#increments.add(call);
     if (call.kind === 'add' && featureFor(call) && !this.#gossip.voterTable.allSupport('outcomes')) return MIXED;
     if (READS_INDEX.has(call.kind)) await this.#takeOver();
+    if (call.kind === 'clear' && !(await this.#survey())) return UNSURVEYED;
     if (NEEDS_ALL.has(call.kind) && !(await this.#hasAllTasks())) return PARTIAL;
     // Only a comparison finds out that the missing tasks are gone.
     if (this.#index.lacksTasks) void this.#hasAllTasks();
     const outcome = await this.#queues.run(call);
     if (outcome.kind !== 'empty' || !this.#index.isPartial) return outcome;
     return (await this.#hasAllTasks()) ? this.#queues.run(call) : PARTIAL;
+  }
+
+  finishVotes(): Promise<void> {
+    return this.#gossip.conditional.finishVotes(isReservedKey);
   }
 
   #objectionTo({ kind }: JobCall): string | undefined {
@@ -130,12 +139,34 @@ export class Coordinator {
 
   /** Every confirmed task is on a majority of the voters, so a silent one doesn't hold this up. */
   async #catchUp(): Promise<void> {
-    const votes = this.#gossip.conditional.finishVotes(isReservedKey);
+    const votes = this.finishVotes();
     let needed = majorityOf(this.#gossip.voterTable.list?.voters.length ?? 1);
     const copied = new Promise<unknown>((resolve) => {
       void this.#compare('copy-all', () => --needed === 0 && resolve(true)).then(resolve);
     });
     await within(this.#clock, Promise.all([votes, copied]), TAKEOVER_MS);
+  }
+
+  /**
+   * Gets every confirmed task from a majority, and returns whether that worked. A takeover isn't enough for that: a node
+   * can't tell that others have avoided it, and a voter may have a task only as a vote.
+   */
+  async #survey(): Promise<boolean> {
+    const { voterTable, replicaClient, repair } = this.#gossip;
+    const stop = new AbortController();
+    const copy = async ({ member, instance }: Candidate): Promise<boolean> => {
+      if (member === undefined) return this.finishVotes().then(() => true);
+      const { kind } = await replicaClient.ask<'job'>(member, { op: 'job', call: FINISH_VOTES }, SURVEY_MS);
+      return kind === 'ok' && repair.takeFrom(member, instance, stop.signal);
+    };
+    let needed = majorityOf(voterTable.list?.voters.length ?? 1);
+    const copied = new Promise<boolean>((resolve) => {
+      const copies = this.candidates.map(async (each) => (await copy(each)) && --needed === 0 && resolve(true));
+      void Promise.all(copies).then(() => resolve(false));
+    });
+    const isComplete = await within(this.#clock, copied, SURVEY_MS);
+    stop.abort();
+    return isComplete === true;
   }
 
   /** Whether this node has every task. A full node often does: it may be alone, or the others may be just as full. */

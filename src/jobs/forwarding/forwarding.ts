@@ -1,16 +1,19 @@
 import type { Gossip } from '../../gossip/gossip.js';
 import { type Member, supports } from '../../gossip/peers/member.js';
 import type { Self } from '../../gossip/peers/self.js';
+import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { backoffMs, within } from '../../gossip/ports/timers.js';
 import type { Uplink } from '../../gossip/ports/uplink.js';
-import { type CallOf, featureFor, type JobCall, type JobOutcome, UNKNOWN } from '../calls.js';
+import { type CallOf, featureFor, isTimed, type JobCall, type JobOutcome, OVERLOADED, UNKNOWN } from '../calls.js';
 import { nameOfTask } from '../queues/task.js';
 import { decodeOutcomes } from './call-batch.js';
 import type { Coordinator } from './coordinator.js';
 import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js';
 
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
+/** The time that a call gets to take effect through a parent. */
+const PARENT_WINDOW_MS = 1000;
 
 /** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */
 const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
@@ -20,6 +23,7 @@ const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
   'full',
   'overloaded',
   'outdated',
+  'late',
 ]);
 
 /** After these outcomes, nothing has changed and another coordinator may do better. */
@@ -36,19 +40,23 @@ const WITHOUT_REPLY = {
   unknown: UNKNOWN,
 } as const;
 
-type ForwardingPorts = Pick<Ports, 'clock' | 'rng'>;
+type ForwardingPorts = Pick<Ports, 'rng'> & { readonly clock: ClusterClock };
 
 /** One call on its way through the coordinators. */
 interface Journey {
   readonly call: JobCall;
   readonly onSilence: (() => void) | undefined;
   /** What a coordinator that has fallen silent may still answer. */
-  late: Promise<JobOutcome> | undefined;
+  abandoned: Promise<JobOutcome> | undefined;
+  /** The least time that the next attempt gets. It grows when an attempt misses its deadline. */
+  windowMs: number;
+  mayHaveRun: boolean;
 }
 
 /**
  * Brings a call to the coordinator, or to the parent if this node is attached. If that node declines, the next one is
- * asked. A call on a queue is also repeated after silence or an unknown outcome, but an increment never is.
+ * asked. A call on a queue is also repeated after silence or an unknown outcome, but an increment never is. Each attempt
+ * has a deadline, which must pass before the call is repeated.
  */
 export class Forwarding {
   readonly #ports: ForwardingPorts;
@@ -73,22 +81,50 @@ export class Forwarding {
   async send(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
     const { clock, rng } = this.#ports;
     const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
-    const journey: Journey = { call, onSilence, late: undefined };
-    let mayHaveRun = false;
+    const journey: Journey = { call, onSilence, abandoned: undefined, windowMs: 0, mayHaveRun: false };
     for (let attempt = 0; ; attempt++) {
-      const { uplink } = this.#gossip;
-      const outcome = await (uplink ? this.#askParent(uplink, call) : this.#askVoters(journey));
-      const mayRetry = outcome.kind === 'declined' || (outcome.kind === 'unknown' && call.kind !== 'increment');
-      if (!mayRetry || clock.monotonicMs() >= deadlineMs)
-        return mayHaveRun && UNCHANGED.has(outcome.kind) ? this.#lateOutcome(journey) : outcome;
-      mayHaveRun ||= outcome.kind === 'unknown' && call.kind !== 'get';
+      const outcome = await this.#attempt(journey);
+      const isPast = isTimed(call) && clock.isPast(call.untilMs);
+      if (!mayRepeat(call, outcome) || isPast || clock.monotonicMs() >= deadlineMs)
+        return this.#verdict(journey, outcome, isPast);
+      journey.mayHaveRun ||= outcome.kind === 'unknown' && call.kind !== 'get';
       await clock.sleep(backoffMs(rng, attempt, PAUSE));
     }
   }
 
+  #attempt(journey: Journey): Promise<JobOutcome> {
+    const { uplink } = this.#gossip;
+    if (uplink === undefined) return this.#askVoters(journey);
+    return this.#withDeadline(journey, PARENT_WINDOW_MS, (call) => this.#askParent(uplink, call));
+  }
+
+  /** @param isPast whether the caller's own deadline has passed, and not only that of an attempt */
+  #verdict(journey: Journey, outcome: JobOutcome, isPast: boolean): JobOutcome | Promise<JobOutcome> {
+    if (journey.mayHaveRun && UNCHANGED.has(outcome.kind)) return this.#abandonedOutcome(journey);
+    return outcome.kind === 'late' && !isPast ? OVERLOADED : outcome;
+  }
+
+  /** Makes one attempt on another node. If its outcome is unknown, this returns only after its deadline. */
+  async #withDeadline(
+    journey: Journey,
+    windowMs: number,
+    ask: (call: JobCall) => Promise<JobOutcome>,
+  ): Promise<JobOutcome> {
+    const [{ call }, { clock }] = [journey, this.#ports];
+    if (!isTimed(call) || call.kind === 'increment') return ask(call);
+    const startMs = clock.monotonicMs();
+    const ownMs = clock.clusterMs() + Math.ceil(Math.max(windowMs, journey.windowMs));
+    const untilMs = Math.min(ownMs, call.untilMs ?? ownMs);
+    const outcome = await ask({ ...call, untilMs });
+    if (outcome.kind === 'late') journey.windowMs = 2 * (clock.monotonicMs() - startMs);
+    // A timer can fire a millisecond early.
+    if (outcome.kind === 'unknown' && !clock.isPast(untilMs)) await clock.sleep(untilMs + 2 - clock.clusterMs());
+    return outcome;
+  }
+
   /** A coordinator that was only slow may have done what the next one found nothing to do for. */
-  async #lateOutcome({ late }: Journey): Promise<JobOutcome> {
-    const outcome = late && (await within(this.#ports.clock, late, REPLY_MS));
+  async #abandonedOutcome({ abandoned }: Journey): Promise<JobOutcome> {
+    const outcome = abandoned && (await within(this.#ports.clock, abandoned, REPLY_MS));
     return outcome?.kind === 'ok' ? outcome : UNKNOWN;
   }
 
@@ -122,11 +158,15 @@ export class Forwarding {
     if (!supports(member, call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs')) || !link.check())
       return undefined;
     if (call.kind === 'increment') return link.ask(call, onSilence).then(this.#kept);
+    return this.#withDeadline(journey, link.windowMs, (timed) => this.#askUntilSilent(member, link, timed, journey));
+  }
+
+  #askUntilSilent(member: Member, link: CoordinatorLink, call: JobCall, journey: Journey): Promise<JobOutcome> {
     // Release 0.3 doesn't say enough about a late task to give it back.
     if (call.kind === 'take' && !supports(member, 'jobBatches')) return link.ask(call).then(this.#kept);
     return new Promise((resolve) => {
       const asked: Promise<JobOutcome> = link.ask(call, () => {
-        journey.late = asked;
+        journey.abandoned = asked;
         if (call.kind === 'take') void asked.then((outcome) => this.#giveBack(call, outcome));
         resolve(UNKNOWN);
       });
@@ -154,6 +194,10 @@ export class Forwarding {
     if (outcome.entry !== undefined) this.#gossip.writer.keep(outcome.entry);
     return outcome;
   };
+}
+
+function mayRepeat(call: JobCall, { kind }: JobOutcome): boolean {
+  return kind === 'declined' || kind === 'late' || (kind === 'unknown' && call.kind !== 'increment');
 }
 
 function asLast(outcome: JobOutcome): JobOutcome {

@@ -66,7 +66,11 @@ export class Attempts {
       const queue = this.#index.queue(call.queue);
       const task = queue?.leases.get(call.leaseId) ?? queue?.reserve(call.leaseId);
       if (queue === undefined || task === undefined) return { kind: 'empty' };
-      const outcome = await this.#keys.change({ queue: call.queue, id: task.id }, step, 'fenced');
+      const outcome = await this.#keys.change(
+        { queue: call.queue, id: task.id, untilMs: call.untilMs },
+        step,
+        'fenced',
+      );
       if (queue.tasks.get(task.id) === task) this.#correct(call.queue, task, outcome);
       if (outcome.kind === 'changed') return { kind: 'leased', isNew, entry: outcome.entry };
       if (outcome.kind !== 'kept' && !('isOneKey' in outcome)) return outcome;

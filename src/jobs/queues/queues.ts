@@ -4,6 +4,7 @@ import type { Update, UpdateOutcome } from '../../gossip/voting/conditional-writ
 import {
   type CallOf,
   type JobOutcome,
+  LATE,
   type ListedTask,
   MAX_TASK_BYTES,
   type OutcomeOf,
@@ -89,16 +90,17 @@ export class Queues {
       ttlSeconds,
       isUnfenced: true,
       isLikelyKept,
+      untilMs: call.untilMs,
     });
     if (outcome.kind === 'kept')
       return { kind: 'added', isNew: id === requestId || remembers(outcome.present, requestId) };
     return outcome.kind === 'changed' ? { kind: 'added', isNew: true } : outcome;
   }
 
-  async #restore(name: TaskName): Promise<JobOutcome> {
+  async #restore(call: CallOf<'restore'>): Promise<JobOutcome> {
     const step: Step = (task, nowMs) =>
       stateOf(task, nowMs) === 'aside' ? { ...withoutLease(task), attempts: 0, dueMs: 0 } : 'keep';
-    return outcomeOf(await this.#keys.change(name, step));
+    return outcomeOf(await this.#keys.change(call, step));
   }
 
   /** @param call with `isAwaited`, the task leaves a receipt even if it has no result TTL */
@@ -130,8 +132,10 @@ export class Queues {
   }
 
   /** Cancels the tasks that were added before the first page's call. The cursor is that time. */
-  async #clear({ queue, cursor }: CallOf<'clear'>): Promise<JobOutcome> {
+  async #clear({ queue, cursor, untilMs }: CallOf<'clear'>): Promise<JobOutcome> {
     const start = cursor === undefined ? this.#clock.version('') : readingIn(cursor);
+    // The writes below need no deadline, because they spare every task that is added after `start`.
+    if (cursor === undefined && this.#clock.isPast(untilMs)) return LATE;
     const isOld = ({ order }: Pick<Task, 'order'>): boolean => compareReadings(order, start) < 0;
     const cancel = ({ id }: { readonly id: string }): Promise<UpdateOutcome> =>
       this.#keys.change({ queue, id }, (task, nowMs) => (isOld(task) ? cancelled(id, task, nowMs) : 'keep'));

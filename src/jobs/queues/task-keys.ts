@@ -43,7 +43,7 @@ export class TaskKeys {
   }
 
   /** @param kind `fenced` if the new version becomes a fencing number, `rare` if the step usually keeps the task */
-  async change(name: TaskName, step: Step, kind?: 'fenced' | 'rare'): Promise<UpdateOutcome> {
+  async change(name: TaskName & Pick<Update, 'untilMs'>, step: Step, kind?: 'fenced' | 'rare'): Promise<UpdateOutcome> {
     let ended: Task | undefined;
     const plan: Update['plan'] = (present) => {
       const [task, nowMs] = [decodeTask(present), this.#clock.nowMs()];
@@ -53,7 +53,7 @@ export class TaskKeys {
       if (next !== 'keep') ended = task;
       return next;
     };
-    const update = { plan, isUnfenced: kind !== 'fenced', isLikelyKept: kind === 'rare' };
+    const update = { plan, isUnfenced: kind !== 'fenced', isLikelyKept: kind === 'rare', untilMs: name.untilMs };
     const outcome = await this.writer.update(keyOfTask(name), update);
     if (outcome.kind === 'changed' && ended?.failure !== undefined)
       await this.writer.update(keyOfMessage(name, ended), { plan: () => 'nothing', isUnfenced: true });

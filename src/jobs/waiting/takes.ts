@@ -1,6 +1,6 @@
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
-import { ceilingMs } from '../../gossip/ports/timers.js';
-import { type CallOf, type JobOutcome, leaseOf } from '../calls.js';
+import { ceilingMs, within } from '../../gossip/ports/timers.js';
+import { type CallOf, type JobOutcome, LATE, leaseOf } from '../calls.js';
 import type { TaskIndex } from '../queues/task-index.js';
 import type { Lines, Spot, Supply } from './lines.js';
 import type { Waiting } from './outcomes.js';
@@ -8,11 +8,15 @@ import { QUEUE_LINE } from './places.js';
 
 /** The pause after the coordinator had no task although this node's index shows one. Any change ends the pause. */
 const PAUSE = { baseMs: 10, capMs: 1000 } as const;
+/** How long a worker keeps its turn while it repeats its take with a new deadline. */
+const TURN_MS = 500;
 
 export interface Taken {
   readonly outcome: JobOutcome;
   /** How long the take had waited when it asked for the task. The lease started no earlier. */
   readonly waitedMs: number;
+  /** Set if the take's turn came after its deadline. Its client must ask again, which shows that it still waits. */
+  readonly hasTurn?: true;
 }
 
 interface Worker {
@@ -40,9 +44,11 @@ export class Takes {
   readonly #index: TaskIndex;
   readonly #lines: Lines;
   readonly #send: (call: CallOf<'take'>) => Promise<JobOutcome>;
-  /** Both maps are bounded by the number of takes, which the callers limit. */
+  /** The maps are bounded by the number of takes, which the callers limit. */
   readonly #watched = new Map<string, Watched>();
   readonly #byLease = new Map<string, Waiting<Taken>>();
+  /** The takes that have their turn, by lease. Each callback gets the outcome of the repeated take. */
+  readonly #turns = new Map<string, (outcome: JobOutcome) => void>();
 
   constructor(
     clock: ClusterClock,
@@ -68,6 +74,7 @@ export class Takes {
     const [worker, startMs]: [Worker, number] = [{ mayWait: true, wake: undefined }, this.#clock.monotonicMs()];
     const run = async (): Promise<Taken> => {
       const outcome = await this.#send(call);
+      this.#turns.get(lease)?.(outcome);
       const waits = outcome.kind === 'empty' && worker.mayWait && mayWait();
       const taken = waits ? await this.#wait(call, worker, startMs) : { outcome, waitedMs: 0 };
       if (this.#byLease.get(lease) === take) this.#byLease.delete(lease);
@@ -93,6 +100,10 @@ export class Takes {
     const watched = this.#watched.get(call.queue) ?? { workers: 0, changes: 0, misses: 0, pausedMs: 0 };
     if (watched.workers++ === 0) this.#watched.set(call.queue, watched);
     const spot = this.#join(call, worker, watched);
+    const leave = (): void => {
+      spot.leave();
+      if (--watched.workers === 0) this.#watched.delete(call.queue);
+    };
     let taken: Taken = { outcome: { kind: 'empty' }, waitedMs: 0 };
     while (taken.outcome.kind === 'empty' && worker.mayWait) {
       spot.waitAgain();
@@ -101,13 +112,30 @@ export class Takes {
       });
       if (!worker.mayWait) break;
       const [{ changes }, waitedMs] = [watched, Math.floor(this.#clock.monotonicMs() - startMs)];
-      taken = { outcome: await this.#send(call), waitedMs };
-      if (taken.outcome.kind !== 'leased' && watched.changes === changes)
-        watched.pausedMs = this.#clock.nowMs() + ceilingMs(watched.misses++, PAUSE);
+      const outcome = this.#clock.isPast(call.untilMs) ? LATE : await this.#send(call);
+      if (outcome.kind === 'late') {
+        void this.#keepTurn(call, watched).then(leave);
+        return { outcome: { kind: 'empty' }, waitedMs, hasTurn: true };
+      }
+      taken = { outcome, waitedMs };
+      this.#pauseIfMissed(watched, changes, outcome);
     }
-    spot.leave();
-    if (--watched.workers === 0) this.#watched.delete(call.queue);
+    leave();
     return taken;
+  }
+
+  async #keepTurn(call: CallOf<'take'>, watched: Watched): Promise<void> {
+    const [lease, { changes }] = [leaseOf(call), watched];
+    const repeated = new Promise<JobOutcome>((resolve) => this.#turns.set(lease, resolve));
+    const outcome = await within(this.#clock, repeated, TURN_MS);
+    this.#turns.delete(lease);
+    if (outcome !== undefined) this.#pauseIfMissed(watched, changes, outcome);
+  }
+
+  /** @param changes the queue's count when the take asked */
+  #pauseIfMissed(watched: Watched, changes: number, { kind }: JobOutcome): void {
+    if (kind !== 'leased' && watched.changes === changes)
+      watched.pausedMs = this.#clock.nowMs() + ceilingMs(watched.misses++, PAUSE);
   }
 
   /** If this node may lack tasks, one worker keeps asking the coordinator. */

@@ -1,8 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
+import { LATE_STATUS } from '../../client/http-api.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { WriteOutcome } from '../../gossip/replication/writes/writer.js';
 import type { ChangeOutcome, Condition, PresentValue } from '../../gossip/wire/conditional-change.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
+import { LATE_TEXT } from './deadlines.js';
 
 /** The response to a write or a delete. */
 export interface ChangeAnswer {
@@ -24,6 +26,7 @@ const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
   pending: { status: 202, text: Buffer.from('Accepted (quorum pending)') },
   full: { status: 507, text: Buffer.from('Node storage capacity exceeded') },
   overloaded: { status: 503, text: Buffer.from('Too many writes are waiting for a quorum') },
+  late: { status: LATE_STATUS, text: Buffer.from(LATE_TEXT) },
 };
 
 export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAnswer {
@@ -46,6 +49,7 @@ export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAns
     case 'unknown':
       return { status: 504, text: Buffer.from(UNKNOWN) };
     case 'full':
+    case 'late':
     case 'overloaded':
       return WRITE_ANSWERS[outcome.kind];
   }

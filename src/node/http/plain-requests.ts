@@ -2,6 +2,7 @@ import { TTL_HEADER } from '../../client/http-api.js';
 import { ownedText } from '../../gossip/basics/text.js';
 import type { Condition } from '../../gossip/wire/conditional-change.js';
 import { conditionOf } from './conditions.js';
+import { DEADLINE_FIELD, type Deadline, parseDeadline } from './deadlines.js';
 import { isHostField } from './request-target.js';
 
 /**
@@ -24,7 +25,8 @@ export interface PlainFields {
   readonly ttl: string;
   /** Parsed from `If-Match` and `If-None-Match`. */
   readonly condition: Condition | undefined;
-  /** True if the request's condition is valid and all of its headers are in `USUAL`. */
+  readonly deadline: Deadline | undefined;
+  /** True if the request's condition and deadline are valid and all of its headers are in `USUAL`. */
   readonly isUsual: boolean;
 }
 
@@ -45,6 +47,7 @@ export const TTL_FIELD: string = TTL_HEADER.toLowerCase();
 const USUAL: ReadonlySet<string> = new Set([
   ...['accept', 'accept-encoding', 'accept-language', 'cache-control', 'connection', 'content-length', 'content-type'],
   ...['authorization', 'host', 'if-match', 'if-none-match', 'pragma', 'sec-fetch-mode', 'user-agent', TTL_FIELD],
+  DEADLINE_FIELD,
 ]);
 
 /** Headers that change the body's framing or the state of the connection. */
@@ -105,9 +108,16 @@ function readFields(text: string): PlainFields | undefined {
   if (!isHostField(fields.get('host') ?? '') || !/^(0|[1-9]\d{0,8})$/.test(length)) return undefined;
   if ((fields.get('connection') ?? 'keep-alive').toLowerCase() !== 'keep-alive') return undefined;
   const condition = conditionOf({ 'if-match': fields.get('if-match'), 'if-none-match': fields.get('if-none-match') });
-  const isUsual = condition.ok && [...fields.keys()].every((name) => USUAL.has(name));
+  const deadline = parseDeadline(fields.get(DEADLINE_FIELD));
+  const isUsual = condition.ok && deadline.ok && [...fields.keys()].every((name) => USUAL.has(name));
   const ttl = fields.get(TTL_FIELD) ?? '';
-  return { contentLength: Number(length), ttl, condition: condition.ok ? condition.value : undefined, isUsual };
+  return {
+    contentLength: Number(length),
+    ttl,
+    condition: condition.ok ? condition.value : undefined,
+    deadline: deadline.ok ? deadline.value : undefined,
+    isUsual,
+  };
 }
 
 /** Returns the headers by lowercase name, or `undefined` if any is malformed, duplicated or in `UNCLEAR`. */

@@ -1,5 +1,6 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import {
+  CLUSTER_TIME_HEADER,
   CREATED_AT_HEADER,
   CUT_OFF_HEADER,
   FENCE_HEADER,
@@ -94,6 +95,7 @@ const EXPOSED = [
   KEY_HEADER,
   NODE_HEADER,
   SIZE_HEADER,
+  CLUSTER_TIME_HEADER,
 ].join(', ');
 
 /** Request headers that cross-origin pages may always send. */

@@ -1,10 +1,12 @@
 import {
   CREATED_AT_HEADER,
+  DEADLINE_HEADER,
   FENCE_HEADER,
   ORIGINAL_TTL_HEADER,
   REMAINING_TTL_HEADER,
   SIZE_HEADER,
 } from '../../client/http-api.js';
+import { DEADLINE_FORM } from '../http/deadlines.js';
 import { type Json, refTo } from './json.js';
 import type { SchemaName } from './schemas.js';
 
@@ -115,3 +117,9 @@ export const REFUSALS = {
   ),
   Failed: text('Internal error. See the node’s log for details.'),
 };
+
+export const DEADLINE: Json = optional(
+  'header',
+  DEADLINE_HEADER,
+  `${DEADLINE_FORM}. Outside this span, the node returns 408. Wait for its end before you repeat an unanswered call.`,
+);

@@ -2,7 +2,7 @@ import { TTL_HEADER } from '../../client/http-api.js';
 import { MAX_ERROR_BYTES, MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { JOB_CALLS, type JobRoute } from '../routes/calls/job-calls.js';
 import { PARAMETERS, type ParameterName } from '../routes/calls/job-parameters.js';
-import { type ApiOperation, json, optional, type Paths, text, withHeaders } from './elements.js';
+import { type ApiOperation, DEADLINE, json, optional, type Paths, text, withHeaders } from './elements.js';
 import type { Json } from './json.js';
 
 const LOST = text('The lease has ended, the time limit has passed or the task was cancelled. Nothing was changed.');
@@ -126,20 +126,18 @@ function parameterOf(name: ParameterName, required: boolean): Json {
   return { name, ...place, required, description: `${about} Must be ${form}.`, schema };
 }
 
-function described(
-  { path, needs, takes, takesData, permission, ttl }: JobRoute,
-  operation: ApiOperation,
-): ApiOperation {
+function described({ path, needs, takes, isChange, permission, ttl }: JobRoute, operation: ApiOperation): ApiOperation {
   return {
     ...operation,
     parameters: [
       ...needs.map((name) => parameterOf(name, true)),
       ...takes.map((name) => parameterOf(name, false)),
       ...(ttl ? [optional('header', TTL_HEADER, `Alternative to the \`${ttl.name}\` parameter.`)] : []),
+      ...(isChange ? [DEADLINE] : []),
     ],
     responses: {
       400: text('A parameter is missing, unknown or invalid.'),
-      ...(takesData && { 408: text('The body arrived too slowly.') }),
+      ...(isChange && { 408: text('The call missed its deadline, or its body arrived too slowly.') }),
       // A turn involves no voters.
       ...(path !== JOB_CALLS.turn.path && {
         501: text('Another node must be upgraded for this call.'),

@@ -20,6 +20,7 @@ import { CONSISTENCIES, WAIT_FORM } from '../routes/data/data-routes.js';
 import {
   type ApiOperation,
   type ApiResponse,
+  DEADLINE,
   FLAG,
   inPath,
   json,
@@ -62,6 +63,8 @@ const CONDITIONS = [
     'Only proceed if the current value has this `ETag`, or one from a comma-separated list. `*` matches any value.',
   ),
   optional('header', 'If-None-Match', 'With `*`, only proceed if the key has no value.'),
+  DEADLINE,
+  optional('query', 'deadline', 'Alternative to the deadline header.'),
 ];
 
 const KNOWN = optional(
@@ -135,7 +138,7 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
       201: written('A majority of the replicas stored the value.'),
       202: text('This node stored the value, but a majority did not confirm it in time.', ...VALUE_HEADERS),
       ...CHANGE_ANSWERS,
-      408: text('The request body arrived too slowly.'),
+      408: text('The call missed its deadline, or its body arrived too slowly.'),
       413: text('The value is too large.'),
       507: text('The node’s storage is full.'),
     },
@@ -233,6 +236,7 @@ function keyOperations(config: NodeConfig): KeyOperations {
         ...CHANGE_ANSWERS,
         200: text('The value was deleted.'),
         404: text('There was nothing to delete.'),
+        408: text('The call missed its deadline.'),
       },
     },
   };

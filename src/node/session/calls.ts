@@ -1,4 +1,11 @@
-import { BY_HTTP, IF_ABSENT, MAX_BODY_BYTES, MAX_HELD_S, OPERATIONS } from '../../client/session-format.js';
+import {
+  BY_HTTP,
+  IF_ABSENT,
+  MAX_BODY_BYTES,
+  MAX_HELD_S,
+  OPERATIONS,
+  TIME_STATUS,
+} from '../../client/session-format.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
@@ -6,6 +13,7 @@ import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
 import { type Condition, IF_FIRST_IN_LINE, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
 import type { Core } from '../core.js';
 import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
+import { parseDeadline } from '../http/deadlines.js';
 import type { RequestAdmission } from '../http/request-admission.js';
 import { countMalformed } from '../http/request-target.js';
 import type { CallCounts } from '../routes/calls/call-counts.js';
@@ -70,6 +78,7 @@ export class SessionCalls {
   /** Catches errors, so that they fail the call instead of crashing the process. */
   make(session: Session, call: DecodedCall): void {
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
+    if (call.operation === OPERATIONS.DEADLINE) return this.#takeDeadline(session, call);
     this.#counters.repram_session_calls_total.inc();
     session.canFailOver ||= call.canFailOver;
     try {
@@ -113,6 +122,14 @@ export class SessionCalls {
     if (body.length > MAX_TOKEN_BYTES) return session.refuse('token too long');
     session.token = body.toString('latin1');
     session.rights = undefined;
+  }
+
+  /** An invalid deadline ends the session, because the calls behind it rely on it. */
+  #takeDeadline(session: Session, { id, operation, body }: DecodedCall): void {
+    const deadline = parseDeadline(body.toString('latin1'));
+    if (!deadline.ok) return session.refuse('invalid deadline: expected FROM-UNTIL');
+    session.deadline = deadline.value;
+    session.answer(operation, { id, status: TIME_STATUS });
   }
 
   /** Runs the checks in the same order as for HTTP data requests. */
@@ -177,7 +194,7 @@ export class SessionCalls {
     if (!ttl.ok) return session.answer(operation, this.#invalid(call, ttl.detail ?? 'Invalid ttl'));
     session.begin();
     const pending = { session, id, operation, key };
-    this.#parts.changes.start(declared, key, value, ttl.value, condition, pending, this.#endChange);
+    this.#parts.changes.start(declared, key, value, ttl.value, condition, session.deadline, pending, this.#endChange);
   }
 
   readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {
@@ -203,6 +220,7 @@ export class SessionCalls {
         scope: this.#rightsOf(session).holder.scope,
         query,
         data,
+        deadline: session.deadline,
         address: session.address,
         onGone,
       });

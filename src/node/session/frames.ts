@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
-import { ANSWER, CALL, CUT_OFF_BIT, MODES } from '../../client/session-format.js';
+import { LATE_STATUS } from '../../client/http-api.js';
+import { ANSWER, CALL, CUT_OFF_BIT, MODES, TIME_STATUS } from '../../client/session-format.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { PresentValue } from '../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
@@ -81,6 +82,7 @@ export interface CallAnswer {
 /** The clock used for the timestamps and remaining TTLs in responses. */
 export interface EncodingClock {
   nowMs(): number;
+  clusterMs(): number;
   wallAt(ms: number): number;
 }
 
@@ -106,7 +108,7 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
     frame.writeUInt16LE(isCutOff ? status | CUT_OFF_BIT : status, at + ANSWER.status);
     frame.writeUInt16LE(tag.length, at + ANSWER.tagBytes);
     frame.writeUInt32LE(bodyBytes, at + ANSWER.bodyBytes);
-    writeFacts(frame, at, answer, nowMs, setMs);
+    writeFacts(frame, at, answer, nowMs, setMs, clock);
     at += ANSWER.headBytes;
     if (tag !== '') at += frame.write(tag, at, 'latin1');
     if (body !== undefined) frame.set(body, at);
@@ -119,14 +121,16 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
 function writeFacts(
   frame: Buffer,
   at: number,
-  { entry, present, retryAfter = 0 }: CallAnswer,
+  { status, entry, present, retryAfter = 0 }: CallAnswer,
   nowMs: number,
   setMs: number,
+  clock: EncodingClock,
 ): void {
   const told = entry ?? present;
   if (told === undefined) {
     frame.fill(0, at + ANSWER.ttl, at + ANSWER.headBytes);
     frame.writeUInt32LE(retryAfter, at + ANSWER.ttl);
+    if (status === TIME_STATUS || status === LATE_STATUS) frame.writeDoubleLE(clock.clusterMs(), at + ANSWER.created);
     return;
   }
   frame.writeUInt32LE(told.ttlSeconds, at + ANSWER.ttl);

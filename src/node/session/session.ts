@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import type { AccessRefusal } from '../http/admin-access.js';
 import type { TokenHolder } from '../http/client-tokens.js';
+import type { Deadline } from '../http/deadlines.js';
 import { awakeMs } from '../runtime/real-time.js';
 import { type CallAnswer, CallReader, type DecodedCall, type EncodingClock, encodeAnswers } from './frames.js';
 
@@ -47,6 +48,8 @@ export class Session {
   readonly address: string;
   /** The latest token that the client sent. */
   token: string | undefined;
+  /** The latest deadline that the client sent. */
+  deadline: Deadline | undefined;
   /** What the token allows. Looked up lazily. */
   rights: Rights | undefined;
   /** Whether the client has said that it has other nodes. Earlier clients wouldn't understand `CUT_OFF_BIT`. */

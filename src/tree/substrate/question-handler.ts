@@ -65,6 +65,8 @@ export class QuestionHandler {
     }
     const request = this.#requestIn(child, ask);
     if (request === undefined) return this.#reply(child, ask.id, REFUSED);
+    // A repeated call must get a later version than its earlier attempts, whose deadlines are on the child's clock.
+    if (request.op === 'change' || request.op === 'job') this.#clock.follow({ ms: request.clusterMs ?? 0, logical: 0 });
     if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request, ask.body.byteLength);
     else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
     else if (request.op === 'read') void this.#read(child, ask.id, request.key);

@@ -12,7 +12,7 @@ import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/
 import { type Feature, hasFeature } from '../../gossip/wire/protocol.js';
 import { type Remark, remarkIn } from '../../gossip/wire/remarks.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
-import type { QuestionOf } from '../../gossip/wire/requests.js';
+import type { QuestionOf, ReplicaAnswer } from '../../gossip/wire/requests.js';
 import type { Candidate, Frame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
@@ -242,7 +242,7 @@ export class Transient implements Uplink, AttachmentListener {
       const hint = change.value?.ttlSeconds === KEEP_TTL ? "; earlier releases don't support ttl=keep" : '';
       return { kind: 'undecided', why: `this node's parent refused to forward the conditional write${hint}` };
     }
-    return decodeReplicaAnswer(answer.body, 'change', this.#ports.clock)?.outcome ?? { kind: 'unknown' };
+    return this.#decode(answer.body, 'change')?.outcome ?? { kind: 'unknown' };
   }
 
   async job(question: QuestionOf<'job'>, needs?: Feature): Promise<UplinkJob> {
@@ -251,10 +251,21 @@ export class Transient implements Uplink, AttachmentListener {
     if (!this.#isAskable(parent.info)) return 'unsupported';
     if (needs !== undefined && !hasFeature(this.#parentProtocol, needs)) return 'outdated';
     const { id: from, enclave } = this.#self;
-    const request = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
+    // An earlier release would pass the deadline on, and then not understand its coordinator's answer.
+    const call = hasFeature(this.#parentProtocol, 'deadlines')
+      ? question.call
+      : { ...question.call, untilMs: undefined };
+    const request = encodeReplicaRequest({ ...question, call, from, enclave, ...this.#ports.clock.sent() });
     const { status, body } = await parent.ask('read', request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
     if (status === 'overloaded') return status;
-    return status === 'refused' ? 'unsupported' : (decodeReplicaAnswer(body, 'job', this.#ports.clock) ?? 'unknown');
+    return status === 'refused' ? 'unsupported' : (this.#decode(body, 'job') ?? 'unknown');
+  }
+
+  /** Also follows the parent's clock. A node that is behind would set deadlines that have already passed. */
+  #decode<Op extends 'change' | 'job'>(body: Uint8Array, op: Op): ReplicaAnswer<Op> | undefined {
+    const answer = decodeReplicaAnswer(body, op, this.#ports.clock);
+    this.#ports.clock.follow({ ms: answer?.clusterMs ?? 0, logical: 0 });
+    return answer;
   }
 
   #readResult(key: string, { status, body }: ParentAnswer): UplinkRead {

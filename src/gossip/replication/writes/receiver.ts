@@ -59,11 +59,20 @@ export class Applier {
   }
 
   /**
-   * Stores a client's write under a new version. `origin` is this node's id. Returns `undefined` if the store is full.
+   * Stores a client's write under a new version. `origin` is this node's id. Returns `undefined` if the store is full,
+   * and `late` after the cluster time `untilMs`.
    */
-  create(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number): Entry | undefined {
+  create(
+    origin: string,
+    key: string,
+    bytes: Uint8Array,
+    ttlSeconds: number,
+    untilMs?: number,
+  ): Entry | 'late' | undefined {
     const ttl = Math.min(ttlSeconds, this.#ttl.maxSeconds);
     const version = this.#clock.version(origin, this.#store.lastVersion(key));
+    // Checked after the version is chosen, because the process can freeze between any two lines.
+    if (this.#clock.isPast(untilMs)) return 'late';
     const createdMs = this.#clock.nowMs();
     const entry = { key, bytes, createdMs, ttlSeconds: ttl, expiresAtMs: createdMs + ttl * 1000, version };
     return this.#store.put(entry, true) === 'full' ? undefined : entry;

@@ -45,8 +45,9 @@ export interface WriterOptions {
  * - `pending`: this node has the value, but a quorum wasn't reached in time or is impossible.
  * - `full`: the store has no room. Nothing was written.
  * - `overloaded`: too many writes, or too many bytes, are pending. Nothing was written.
+ * - `late`: the deadline passed before the write got a version that stands. The client should send it again.
  */
-export type WriteOutcome = 'quorum' | 'pending' | 'full' | 'overloaded';
+export type WriteOutcome = 'quorum' | 'pending' | 'full' | 'overloaded' | 'late';
 
 /** @param entry the stored entry, or `undefined` if nothing was written */
 export type OnWritten = (outcome: WriteOutcome, entry: Entry | undefined) => void;
@@ -59,6 +60,7 @@ interface Value {
   readonly key: string;
   readonly bytes: Uint8Array;
   readonly ttlSeconds: number;
+  readonly untilMs: number | undefined;
 }
 
 /**
@@ -119,7 +121,7 @@ export class Writer {
       name: 'repram_writes_total',
       help: 'Client writes, by outcome.',
       label: 'outcome',
-      values: ['quorum', 'pending', 'full', 'overloaded'],
+      values: ['quorum', 'pending', 'full', 'overloaded', 'late'],
     });
     this.#counters = counters(ports.metrics, {
       repram_writes_rewritten_total:
@@ -175,8 +177,9 @@ export class Writer {
    * `ttlSeconds` is cut to this node's maximum. The caller applies any minimum.
    *
    * @param onDone called once, possibly synchronously
+   * @param untilMs the write gets no version after this cluster time
    */
-  begin(key: string, bytes: Uint8Array, ttlSeconds: number, onDone: OnWritten): void {
+  begin(key: string, bytes: Uint8Array, ttlSeconds: number, onDone: OnWritten, untilMs?: number): void {
     const totalBytes = textBytes(key) + bytes.byteLength;
     const hasRoom = this.#values.take(totalBytes, bytes.byteLength);
     let takenBytes = hasRoom ? totalBytes : 0;
@@ -193,7 +196,7 @@ export class Writer {
     };
     if (!hasRoom) return done('overloaded', undefined);
     try {
-      this.#begin({ key, bytes, ttlSeconds }, done);
+      this.#begin({ key, bytes, ttlSeconds, untilMs }, done);
     } catch (error) {
       // A failed allocation must not use up the budget for good.
       this.#values.release(takenBytes);
@@ -243,13 +246,19 @@ export class Writer {
     const standing = this.#repeatIfLost(value, entry, remark, deadlineMs);
     this.#held++;
     const confirmed = await within(this.#clock, standing, deadlineMs - this.#clock.nowMs());
-    done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
+    if (confirmed === 'late') done('late', undefined);
+    else done(confirmed === undefined ? 'pending' : 'quorum', confirmed ?? entry);
     await standing;
     this.#held--;
   }
 
   /** Repeats the write if it was lost. Returns the entry that took effect, or `undefined` if the outcome is unknown. */
-  async #repeatIfLost(value: Value, entry: Entry, remark: Remark, deadlineMs: number): Promise<Entry | undefined> {
+  async #repeatIfLost(
+    value: Value,
+    entry: Entry,
+    remark: Remark,
+    deadlineMs: number,
+  ): Promise<Entry | 'late' | undefined> {
     const fate = await fateOf(this.#clock, entry, remark, (key) => this.#decisions.lineage(key));
     if (fate === 'stands') return entry;
     if (fate === 'unknown' || this.#clock.nowMs() >= deadlineMs || this.#uplink?.hasCapacity === false)
@@ -257,15 +266,17 @@ export class Writer {
     this.#counters.repram_writes_rewritten_total.inc();
     return new Promise((resolve) => {
       this.#write(value, (outcome, next, nextRemark) => {
-        if (outcome !== 'quorum' || next === undefined) resolve(undefined);
+        if (outcome === 'late') resolve(outcome);
+        else if (outcome !== 'quorum' || next === undefined) resolve(undefined);
         else resolve(nextRemark === undefined ? next : this.#repeatIfLost(value, next, nextRemark, deadlineMs));
       });
     });
   }
 
-  #write({ key, bytes, ttlSeconds }: Value, done: OnAttempt): void {
+  #write({ key, bytes, ttlSeconds, untilMs }: Value, done: OnAttempt): void {
     const { self, composer } = this.#peers;
-    const entry = this.#applier.create(self.id, key, bytes, ttlSeconds);
+    const entry = this.#applier.create(self.id, key, bytes, ttlSeconds, untilMs);
+    if (entry === 'late') return done(entry, undefined);
     if (entry === undefined) return done('full', undefined);
     // Copy the bytes, because the uplink keeps the write until a quorum is known to have it.
     const data = this.#uplink === undefined ? bytes : new Uint8Array(bytes);

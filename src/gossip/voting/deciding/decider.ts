@@ -34,6 +34,8 @@ import type { VoterLink } from './voter-links.js';
 
 /** Backoff between attempts, since other proposers may be competing for the key. */
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
+/** An attempt that took longer has met a stall, so its duration says nothing about a rival's. */
+const MAX_RIVAL_MS = 500;
 
 /**
  * The backoff grows by a millisecond for this many bytes of the value. Each attempt encodes the value again for every
@@ -68,6 +70,8 @@ export interface Proposal {
   readonly isConcluding?: true;
   /** Whether to give up when the list changes. */
   readonly endsWithList?: true;
+  /** After this cluster time, the proposal asks for no new value. It still settles those that it has asked for. */
+  readonly untilMs?: number | undefined;
 }
 
 /** A proposal that completes or aborts all earlier proposals, so that none of them can be decided later. */
@@ -90,6 +94,7 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `undecided`: no majority was reachable. Nothing has changed.
  * - `unknown`: the voters were asked to accept the change, but it isn't known whether a majority did.
  * - `full`: the voters have no room. Nothing has changed.
+ * - `late`: the deadline has passed. Nothing has changed.
  * - `unsaved`: too few voters can write to their data directories. Nothing has changed.
  * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
  * - `lost`: no voter has the value's bytes, but it may be held for `waitMs` longer. Nothing has changed.
@@ -106,7 +111,7 @@ export type ProposalResult =
   | Extract<PollOutcome, { readonly kind: 'waiting' }>
   | { readonly kind: 'lost'; readonly waitMs: number }
   | { readonly kind: 'too-long'; readonly seconds: number }
-  | { readonly kind: 'undecided' | 'unknown' | 'full' | 'unsaved' };
+  | { readonly kind: 'undecided' | 'unknown' | 'full' | 'late' | 'unsaved' };
 
 /** The step that decided a value, and the voters that have that value. */
 export interface WonVote {
@@ -151,24 +156,31 @@ export class Decider {
    * @param isLikelyKept whether to start with `keepWithoutVote`, because the proposal has probably lost a race
    */
   async decide(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
+    const { clock } = this.#ports;
+    if (clock.isPast(proposal.untilMs)) return { kind: 'late' };
     const attempt = new ProposalState(this.#ports, this.#self, this.#polls, key, proposal);
-    const deadlineMs = this.#ports.clock.monotonicMs() + this.#timeoutMs;
+    const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
     const { list } = this.#polls;
     let shortcut = isLikelyKept ? this.keepWithoutVote(key, proposal) : attempt.offer();
     for (let attempts = 0; !proposal.endsWithList || this.#polls.list === list; attempts++) {
+      const startMs = clock.monotonicMs();
       const verdict = (shortcut && (await shortcut)) ?? (await attempt.run());
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
-      if (this.#ports.clock.monotonicMs() >= deadlineMs) break;
-      if (verdict !== 'at-once') await this.#pause(attempt, attempts, verdict === 'refused');
+      const nowMs = clock.monotonicMs();
+      if (nowMs >= deadlineMs) break;
+      if (verdict !== 'at-once') await this.#pause(attempt, attempts, verdict === 'refused', nowMs - startMs);
       shortcut = verdict === 'refused' ? this.#afterLoss(key, proposal, attempt) : undefined;
     }
     return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
   }
 
-  #pause({ valueBytes, isOpen }: ProposalState, attempts: number, isRefused: boolean): Promise<void> {
+  /** @param tookMs the duration of the attempt. If it was refused, its rival needs about as long to finish */
+  #pause({ valueBytes, isOpen }: ProposalState, attempts: number, isRefused: boolean, tookMs: number): Promise<void> {
+    const { rng, clock } = this.#ports;
     // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
-    const pauseMs = backoffMs(this.#ports.rng, isRefused && isOpen ? 0 : attempts, PAUSE);
-    return this.#ports.clock.sleep(pauseMs + Math.floor(valueBytes / PAUSE_BYTES_PER_MS));
+    const pauseMs = backoffMs(rng, isRefused && isOpen ? 0 : attempts, PAUSE);
+    const rivalMs = isRefused ? Math.min(tookMs, MAX_RIVAL_MS) * (0.5 + 1.5 * rng.next()) : 0;
+    return clock.sleep(Math.max(pauseMs, rivalMs) + Math.floor(valueBytes / PAUSE_BYTES_PER_MS));
   }
 
   /** Tries to end a proposal that was refused, without competing for the key again. */
@@ -245,7 +257,8 @@ class ProposalState {
   /** How many versions a new value records. Voters take offers only while nobody competes, so an offer needs few. */
   #history = MIN_FORMER;
   #needsValue = false;
-  #isFull = false;
+  /** Set once the proposal may ask for no further value. */
+  #obstacle: 'full' | 'late' | undefined;
   /** The value that expired during an earlier attempt. */
   #expired: Version | undefined;
 
@@ -288,6 +301,8 @@ class ProposalState {
     const { key, decided, keepsExpiry } = this.#acceptStep(ballot, newest, plan);
     const replacesValue = present !== undefined;
     const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue } as const;
+    // Checked after the ballot is chosen, because the process can freeze between any two lines.
+    if (clock.isPast(this.#proposal.untilMs)) return undefined;
     if (isShareable(ballot) || this.#isTooLong(step) || (step.decided.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES)
       return undefined;
     return this.#polls.offer(step)?.then((outcome) => {
@@ -352,9 +367,11 @@ class ProposalState {
     }
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal, nowMs);
     if (present === 'no-bytes') return this.#askForValue();
-    const plan = this.#isFull ? 'keep' : this.#proposal.plan(present, newest !== undefined);
+    const plan = this.#obstacle ? 'keep' : this.#proposal.plan(present, newest !== undefined);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, state, present);
-    return this.#change(ballot, newest, present, plan);
+    if (!this.#ports.clock.isPast(this.#proposal.untilMs)) return this.#change(ballot, newest, present, plan);
+    this.#obstacle = 'late';
+    return this.#keep(ballot, state, present);
   }
 
   /**
@@ -420,8 +437,8 @@ class ProposalState {
     const isCertain = isOverwritten || (isAgreed && !hasEnded);
     const gone = hasEnded && !isOverwritten && !isConcluding ? this.#deletion(ballot, decided) : undefined;
     const version = gone?.version ?? newest?.version;
-    const verdict: ProposalResult = this.#isFull
-      ? { kind: 'full' }
+    const verdict: ProposalResult = this.#obstacle
+      ? { kind: this.#obstacle }
       : { kind: 'kept', present, version, lineage: lineageOf(decided) };
     if (isCertain && !this.isOpen && !needsVote(this.#proposal)) return verdict;
     if (gone === undefined) return (await this.#finish(ballot, this.#restated(ballot, state))) ?? verdict;
@@ -483,7 +500,7 @@ class ProposalState {
     this.#asked.push({ decided, former: present });
     const votes = await this.#accept(ballot, decided, keepsExpiry);
     if (votes.kind === 'majority') return this.#win(step, present, votes.holders);
-    this.#isFull = votes.kind === 'full';
+    if (votes.kind === 'full') this.#obstacle = 'full';
     return votes.kind;
   }
 

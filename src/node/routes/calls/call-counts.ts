@@ -19,6 +19,7 @@ const OUTCOMES = {
   invalid: [400],
   denied: [401, 403],
   limited: [429],
+  late: [408],
   abandoned: [NO_RESPONSE],
   full: [507],
   unavailable: [501, 503],

@@ -1,9 +1,11 @@
+import { LATE_STATUS } from '../../../client/http-api.js';
 import type { Entry } from '../../../gossip/basics/entry.js';
 import type { Failure, JobOutcome, ListedTask, OutcomeOf, QueueStats } from '../../../jobs/calls.js';
 import { MAX_TASK_BYTES } from '../../../jobs/calls.js';
 import { decodeTask, nameOfTask, type Task } from '../../../jobs/queues/task.js';
 import type { QueueStatsJson, SetAsideTaskJson, TakenTaskJson, TaskStatusJson } from '../../api-client/job-answers.js';
 import { retryAfterOf } from '../../http/conditions.js';
+import { LATE_TEXT } from '../../http/deadlines.js';
 import { valueJson } from './inline-values.js';
 
 /** The answer to a call on a counter or a queue, for HTTP and sessions alike. */
@@ -54,6 +56,8 @@ export function failure(
       return { ...refusal(503, `Nothing was changed: ${outcome.why}`), retryAfter: retryAfterOf(outcome) };
     case 'overloaded':
       return refusal(503, 'Nothing was changed: too many calls are waiting for the voters');
+    case 'late':
+      return refusal(LATE_STATUS, LATE_TEXT);
     case 'full':
       return refusal(507, 'Node storage capacity exceeded');
     default:

@@ -43,6 +43,8 @@ export interface JobContext {
   readonly ttlRange: TtlRange;
   /** What the node grants under the call's `ttl` rule, or 0 if it has none. */
   readonly ttlSeconds: number;
+  /** The end of the request's deadline. */
+  readonly untilMs: number | undefined;
   run(call: JobCall): Promise<JobOutcome>;
   take(call: CallOf<'take'>, waitMs: number): Promise<Taken>;
   /** Whether this node knows of a waiting task. */
@@ -62,6 +64,8 @@ export interface JobRoute extends Signature {
   readonly permission: Permission;
   /** What the token's scope is checked against: the call's subject, or else its `prefix`. */
   readonly names: 'key' | 'queue' | 'queue-prefix';
+  /** Whether the call changes data, and so obeys a deadline. The default is true for POST. */
+  readonly isChange?: boolean;
   readonly takesData?: true;
   readonly ttl?: TtlRule;
   run(args: Partial<Arguments>, context: JobContext): Promise<JobAnswer>;
@@ -70,7 +74,7 @@ export interface JobRoute extends Signature {
 function route<const Needs extends Signature['needs'], Takes extends ParameterName = never>(
   method: JobRoute['method'],
   path: string,
-  call: Pick<JobRoute, 'code' | 'takesData' | 'ttl'> & {
+  call: Pick<JobRoute, 'code' | 'isChange' | 'takesData' | 'ttl'> & {
     readonly names: JobRoute['names'] & (Needs extends readonly [] ? 'queue-prefix' : Needs[0]);
     readonly needs: Needs;
     readonly takes?: readonly Takes[];
@@ -82,7 +86,16 @@ function route<const Needs extends Signature['needs'], Takes extends ParameterNa
 ): JobRoute {
   const permission = method === 'GET' ? 'read' : 'write';
   const takes = [...(call.takes ?? []), ...(call.ttl ? [call.ttl.name] : [])];
-  return { kind: 'job', method, path, permission, ...call, takes, run: call.run as JobRoute['run'] };
+  return {
+    kind: 'job',
+    method,
+    path,
+    permission,
+    isChange: method === 'POST',
+    ...call,
+    takes,
+    run: call.run as JobRoute['run'],
+  };
 }
 
 const QUEUE = `${QUEUE_PREFIX}{queue}`;
@@ -138,8 +151,8 @@ export const JOB_CALLS = {
     needs: ['key'],
     takes: ['by', 'limit'],
     ttl: TTL_RULES.counter,
-    async run({ key, by = 1, limit }, { run, ttlSeconds }) {
-      const outcome = await run({ kind: 'increment', key, steps: [{ by, limit, ttlSeconds }] });
+    async run({ key, by = 1, limit }, { run, ttlSeconds, untilMs }) {
+      const outcome = await run({ kind: 'increment', key, steps: [{ by, limit, ttlSeconds }], untilMs });
       if (outcome.kind === 'not-a-number') return refusal(422, NOT_A_NUMBER);
       if (outcome.kind !== 'counted' || outcome.counts[0] === undefined) return failure(outcome, UNKNOWN_COUNT);
       const { value, refusal: why } = outcome.counts[0];
@@ -155,6 +168,7 @@ export const JOB_CALLS = {
   }),
   turn: route('POST', TURN_PATH, {
     code: OPERATIONS.TURN,
+    isChange: false,
     names: 'key',
     needs: ['key'],
     takes: ['wait', 'waited', 'request_id'],
@@ -170,7 +184,7 @@ export const JOB_CALLS = {
     takes: ['delay', 'id', 'max_attempts', 'request_id', 'result_ttl', 'time_limit'],
     ttl: TTL_RULES.task,
     takesData: true,
-    async run(args, { run, data, ttlSeconds, ttlRange }) {
+    async run(args, { run, data, ttlSeconds, ttlRange, untilMs }) {
       if (data === undefined) return refusal(413, TOO_LARGE);
       const { queue, delay: delayMs = 0, max_attempts: maxAttempts = DEFAULT_ATTEMPTS } = args;
       const { request_id: requestId = randomUUID(), id = requestId } = args;
@@ -193,6 +207,7 @@ export const JOB_CALLS = {
         maxAttempts,
         resultSeconds,
         limitSeconds,
+        untilMs,
       });
       if (outcome.kind !== 'added')
         return failure(outcome, `Outcome unknown: repeat the call with request_id=${requestId}`);
@@ -206,11 +221,12 @@ export const JOB_CALLS = {
     needs: ['queue'],
     takes: ['wait', 'lease_id'],
     ttl: TTL_RULES.lease,
-    async run({ queue, wait = 0, lease_id: leaseId = randomUUID() }, { take, hasTasks, ttlSeconds }) {
-      const { outcome, waitedMs } = await take({ kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds }, wait);
+    async run({ queue, wait = 0, lease_id: leaseId = randomUUID() }, { take, hasTasks, ttlSeconds, untilMs }) {
+      const call = { kind: 'take', queue, leaseId, leaseSeconds: ttlSeconds, untilMs } as const;
+      const { outcome, waitedMs, hasTurn } = await take(call, wait);
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, waitedMs);
       if (task === undefined) return failure(outcome, `Outcome unknown: repeat the call with lease_id=${leaseId}`);
-      return success({ task, more: task === null ? undefined : hasTasks(queue) });
+      return success({ task, more: task === null ? hasTurn : hasTasks(queue) });
     },
   }),
   renew: route('POST', `${QUEUE}/renew`, {
@@ -236,7 +252,7 @@ export const JOB_CALLS = {
       const finishing = finish({ kind: 'done', queue, id, leaseId }, context);
       if (next === undefined) return (await finishing) ?? success({ done: true });
       const { outcome } = await context.take(
-        { kind: 'take', queue, leaseId: next, leaseSeconds: context.ttlSeconds },
+        { kind: 'take', queue, leaseId: next, leaseSeconds: context.ttlSeconds, untilMs: context.untilMs },
         0,
       );
       const task = outcome.kind === 'empty' ? null : taskJson(outcome.entry, 0);
@@ -277,8 +293,8 @@ export const JOB_CALLS = {
     code: OPERATIONS.RESTORE,
     names: 'queue',
     needs: ['queue', 'id'],
-    async run({ queue, id }, { run }) {
-      const outcome = await run({ kind: 'restore', queue, id });
+    async run({ queue, id }, { run, untilMs }) {
+      const outcome = await run({ kind: 'restore', queue, id, untilMs });
       if (outcome.kind === 'unmet') return refusal(409, NOT_ASIDE);
       return outcome.kind === 'ok' ? success({ restored: true }) : failure(outcome);
     },
@@ -299,8 +315,8 @@ export const JOB_CALLS = {
     names: 'queue',
     needs: ['queue', 'id'],
     takes: ['request_id'],
-    async run({ queue, id, request_id: requestId = randomUUID() }, { run }) {
-      const outcome = await run({ kind: 'cancel', queue, id, requestId });
+    async run({ queue, id, request_id: requestId = randomUUID() }, { run, untilMs }) {
+      const outcome = await run({ kind: 'cancel', queue, id, requestId, untilMs });
       if (outcome.kind === 'ok' || outcome.kind === 'unmet') return success({ cancelled: outcome.kind === 'ok' });
       return failure(outcome, `Outcome unknown: repeat the call with request_id=${requestId}`);
     },
@@ -310,9 +326,9 @@ export const JOB_CALLS = {
     names: 'queue',
     needs: ['queue'],
     takes: ['cursor'],
-    async run({ queue, cursor }, { run }) {
+    async run({ queue, cursor }, { run, untilMs }) {
       if (cursor !== undefined && !isCursor(cursor)) return BAD_CURSOR;
-      const outcome = await run({ kind: 'clear', queue, cursor });
+      const outcome = await run({ kind: 'clear', queue, cursor, untilMs });
       if (outcome.kind !== 'cleared') return failure(outcome);
       return success({ cleared: outcome.count, next_cursor: outcome.cursor });
     },

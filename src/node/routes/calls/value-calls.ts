@@ -15,7 +15,7 @@ import type { ChangeAnswer } from '../../http/conditions.js';
 /** Seconds, or `KEEP_TTL`. */
 export type Ttl = NewValue['ttlSeconds'];
 
-export type CallCore = Pick<Core, 'store' | 'gossip' | 'jobs'>;
+export type CallCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs'>;
 
 const OTHERS_WAIT: ChangeAnswer = { status: 412, text: Buffer.from('Precondition failed: other claims are waiting') };
 
@@ -64,6 +64,7 @@ export interface ChangeCall extends Call {
     ttl: Ttl,
     condition: Condition | undefined,
     onWritten: OnWritten,
+    untilMs: number | undefined,
   ): Promise<ChangeOutcome | ChangeAnswer> | undefined;
 }
 
@@ -115,11 +116,11 @@ export const VALUE_CALLS = {
     statuses: [200, 201, 202, 400, 408, 412, 413, 501, 504, 507],
     takesValue: true,
     takesTtl: true,
-    run: ({ gossip, jobs }, key, value, ttl, condition, onWritten) => {
+    run: ({ gossip, jobs }, key, value, ttl, condition, onWritten, untilMs) => {
       if (condition === IF_FIRST_IN_LINE && jobs.turns.mustWait(key, value)) return Promise.resolve(OTHERS_WAIT);
       if (condition !== undefined || ttl === KEEP_TTL)
-        return gossip.conditional.write(key, value, ttl, condition ?? {});
-      gossip.writer.begin(key, value, ttl, onWritten);
+        return gossip.conditional.write(key, value, ttl, condition ?? {}, untilMs);
+      gossip.writer.begin(key, value, ttl, onWritten, untilMs);
       return undefined;
     },
   },
@@ -129,11 +130,11 @@ export const VALUE_CALLS = {
     method: 'DELETE',
     codes: [OPERATIONS.DELETE],
     permission: 'write',
-    statuses: [200, 400, 404, 412, 501, 504],
+    statuses: [200, 400, 404, 408, 412, 501, 504],
     takesValue: false,
     takesTtl: false,
-    run: async ({ gossip, jobs }, key, _value, _ttl, condition) => {
-      const outcome = await gossip.conditional.delete(key, condition);
+    run: async ({ gossip, jobs }, key, _value, _ttl, condition, _onWritten, untilMs) => {
+      const outcome = await gossip.conditional.delete(key, condition, untilMs);
       if (outcome.kind === 'deleted') jobs.turns.released(outcome.entry);
       return outcome;
     },

@@ -3,6 +3,7 @@ import type { WriteOutcome } from '../../../gossip/replication/writes/writer.js'
 import type { ChangeOutcome, Condition } from '../../../gossip/wire/conditional-change.js';
 import { answerToChange, type ChangeAnswer } from '../../http/conditions.js';
 import type { InFlight } from '../../http/connections.js';
+import { type Deadline, isMissed } from '../../http/deadlines.js';
 import type { CallCore, ChangeCall, Ttl } from './value-calls.js';
 
 /** The value of a change that takes none. */
@@ -31,6 +32,7 @@ export class ValueChanges {
     value: Uint8Array,
     ttl: Ttl,
     condition: Condition | undefined,
+    deadline: Deadline | undefined,
     caller: Caller,
     onAnswer: (answer: ChangeAnswer, written: Entry | undefined, caller: Caller) => void,
   ): void {
@@ -44,8 +46,11 @@ export class ValueChanges {
       onAnswer(answer, answer.status < 300 ? (stored ?? answer.decided) : undefined, caller);
     };
     this.#writes.begin();
+    if (isMissed(deadline, this.#core.clock)) return end('late');
     try {
-      void call.run(this.#core, key, value, ttl, condition, end)?.then(end, (error: unknown) => end(failure(error)));
+      void call
+        .run(this.#core, key, value, ttl, condition, end, deadline?.untilMs)
+        ?.then(end, (error: unknown) => end(failure(error)));
     } catch (error) {
       end(failure(error));
     }

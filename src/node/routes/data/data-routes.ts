@@ -26,6 +26,7 @@ import type { AnswerWriter, UnreadAnswers } from '../../http/answers.js';
 import type { BodyFault, BodyReader } from '../../http/bodies.js';
 import { type ChangeAnswer, conditionOf, isMatched, refusalOfChange, unmetText } from '../../http/conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from '../../http/connections.js';
+import { DEADLINE_FIELD, type Deadline, parseDeadline, timeHeader } from '../../http/deadlines.js';
 import type { OnAnswer, PlainHandler } from '../../http/fast-lane.js';
 import { type PlainRequest, TTL_FIELD } from '../../http/plain-requests.js';
 import {
@@ -132,8 +133,13 @@ export class DataRoutes {
   }
 
   /** Builds the response to a change. */
-  replyTo({ status, text, decided, present, retryAfter = 1 }: ChangeAnswer, written: Entry | undefined): HttpReply {
+  replyTo(
+    { status, text, decided, present, retryAfter = 1 }: ChangeAnswer,
+    written: Entry | undefined,
+    deadline: Deadline | undefined,
+  ): HttpReply {
     const headers = [...TEXT];
+    if (deadline !== undefined) headers.push(...timeHeader(this.#core.clock));
     if (written !== undefined) headers.push(...this.#headersOf(written, entityTag(written)));
     if (decided !== undefined) headers.push(FENCE_HEADER, String(decided.version.ms));
     if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
@@ -168,7 +174,7 @@ export class DataRoutes {
     const ttl = ttlIn(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
     if (!ttl.ok) return this.#refuse(req, res, ttl.detail ?? 'Invalid ttl');
     return this.writes.during(() =>
-      this.#change(req, res, call, key, ttl.value, inLine(condition.value, target.query)),
+      this.#change(req, res, call, key, ttl.value, inLine(condition.value, target.query), target.query),
     );
   }
 
@@ -281,7 +287,10 @@ export class DataRoutes {
     key: string,
     ttl: Ttl,
     condition: Condition | undefined,
+    query: string,
   ): Promise<void> {
+    const deadline = parseDeadline(req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0]);
+    if (!deadline.ok) return this.#refuse(req, res, deadline.detail ?? 'Invalid deadline');
     let value = NO_VALUE;
     if (call.takesValue) {
       const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
@@ -291,8 +300,8 @@ export class DataRoutes {
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start(call, key, value, ttl, condition, undefined, (answer, written) =>
-        answer.status === 500 ? reject(answer.error) : resolve(this.replyTo(answer, written)),
+      this.changes.start(call, key, value, ttl, condition, deadline.value, undefined, (answer, written) =>
+        answer.status === 500 ? reject(answer.error) : resolve(this.replyTo(answer, written, deadline.value)),
       );
     });
     // A write may have waited for its quorum until the node found that it is cut off.
@@ -430,13 +439,14 @@ export class PlainRoutes implements PlainHandler {
     const { access, admission, data } = this.#parts;
     const { fields, token } = request;
     const ttl = ttlIn(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
-    if (!ttl.ok || !admission.admitsPlain(socket)) return false;
+    if (!ttl.ok || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
     access.follow(socket, token, socket);
-    data.changes.start(call, key, body, ttl.value, inLine(fields.condition, query), undefined, (answer, written) => {
+    const condition = inLine(fields.condition, query);
+    data.changes.start(call, key, body, ttl.value, condition, fields.deadline, undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
       this.#parts.counts.count(call, answer.status);
-      onAnswer(this.#marked(data.replyTo(answer, written)));
+      onAnswer(this.#marked(data.replyTo(answer, written, fields.deadline)));
     });
     return true;
   }

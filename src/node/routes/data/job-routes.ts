@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../../gossip/basics/reserved-keys.js';
 import type { Metrics } from '../../../gossip/ports/ports.js';
-import { type CallOf, type JobCall, type JobOutcome, MAX_TASK_BYTES } from '../../../jobs/calls.js';
+import { type CallOf, type JobCall, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../../jobs/calls.js';
 import type { TaskName } from '../../../jobs/queues/task.js';
 import type { Waiting } from '../../../jobs/waiting/outcomes.js';
 import type { Taken } from '../../../jobs/waiting/takes.js';
@@ -10,12 +10,13 @@ import type { Scope } from '../../config/scope.js';
 import type { Core } from '../../core.js';
 import type { BodyReader } from '../../http/bodies.js';
 import { onceClosed, onceHalfClosed } from '../../http/connections.js';
+import { DEADLINE_FIELD, type Deadline, isMissed, parseDeadline, timeHeader } from '../../http/deadlines.js';
 import { TTL_FIELD } from '../../http/plain-requests.js';
 import { markCutOff, reply, replyMethodNotAllowed, replyText } from '../../http/replies.js';
 import { clientAddress } from '../../http/request-admission.js';
 import { countMalformed, type RequestTarget } from '../../http/request-target.js';
 import { accept, type Parsed } from '../../text.js';
-import { type JobAnswer, refusal } from '../calls/job-answers.js';
+import { failure, type JobAnswer, refusal } from '../calls/job-answers.js';
 import { JOB_BY_PATH, type JobRoute, jobAt } from '../calls/job-calls.js';
 import { type Arguments, parseArguments } from '../calls/job-parameters.js';
 import { readTtl } from '../calls/ttls.js';
@@ -28,6 +29,7 @@ export interface JobRequest {
   readonly scope: Scope;
   readonly query: string;
   readonly ttlHeader?: string;
+  readonly deadline?: Deadline | undefined;
   /** `undefined` if the body was too large to read. */
   readonly data: Uint8Array | undefined;
   /** The client's address. */
@@ -43,7 +45,7 @@ interface TurnRequest {
   readonly waitedMs: number;
 }
 
-type JobCore = Pick<Core, 'jobs' | 'serving' | 'tree' | 'ttl'>;
+type JobCore = Pick<Core, 'clock' | 'jobs' | 'serving' | 'tree' | 'ttl'>;
 type JobConfig = Pick<NodeConfig, 'trustProxy'>;
 
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
@@ -78,6 +80,8 @@ export class JobRoutes {
     if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(req, res, [...methods, 'OPTIONS'].join(', '));
     const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
     if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
+    const deadline = parseDeadline(req.headers[DEADLINE_FIELD]);
+    if (!deadline.ok) return replyText(req, res, 400, deadline.detail ?? 'Invalid deadline');
     const address = clientAddress(req, this.#config.trustProxy);
     const onGone = (end: () => void): void => {
       onceHalfClosed(res, end);
@@ -88,11 +92,13 @@ export class JobRoutes {
       scope,
       query,
       ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
+      deadline: deadline.value,
       data: sent.ok ? sent.bytes : undefined,
       address,
       onGone,
     });
     const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
+    if (deadline.value !== undefined) headers.push(...timeHeader(this.#core.clock));
     markCutOff(res, this.#core.tree.isCutOff);
     if (isJson) reply(req, res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
     else replyText(req, res, status, body, headers);
@@ -113,6 +119,7 @@ export class JobRoutes {
       this.#malformed.inc();
       return refusal(400, ttl.detail ?? 'Invalid ttl');
     }
+    if (call.isChange && isMissed(request.deadline, this.#core.clock)) return failure(LATE);
     const take = (taking: CallOf<'take'>, waitMs: number): Promise<Taken> => this.#take(taking, waitMs, request);
     const waitForEnd = (name: TaskName, waitMs: number): Promise<JobOutcome> => this.#waitForEnd(name, waitMs, request);
     this.#data.writes.begin();
@@ -122,6 +129,7 @@ export class JobRoutes {
         scope,
         ttlSeconds: ttl.value,
         ttlRange: this.#core.ttl,
+        untilMs: request.deadline?.untilMs,
         run: this.#run,
         take,
         waitForEnd,

@@ -11,6 +11,7 @@ import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
 import type { Core } from '../../core.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../../envelope/paths.js';
+import { timeHeader } from '../../http/deadlines.js';
 import {
   isRead,
   type RawHeaders,
@@ -98,7 +99,11 @@ export function controlRoutes(
         replyText(req, res, report.ready ? 200 : 503, isVerbose(query) ? report.text : report.summary);
       },
     ],
-    [HEALTH_PATH, json(health)],
+    [
+      HEALTH_PATH,
+      (req, res) =>
+        reply(req, res, 200, Buffer.from(JSON.stringify(health())), [...JSON_TYPE, ...timeHeader(core.clock)]),
+    ],
     [
       STATUS_PATH,
       async (req, res, target, scope) => {

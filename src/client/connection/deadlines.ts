@@ -1,0 +1,87 @@
+import { MAX_BODY_BYTES } from '../session-format.js';
+import { pause } from '../time.js';
+
+/** The usual time that an attempt gets. It is over when the client leaves a silent node. */
+const WINDOW_MS = 900;
+/** Attempts that start within this time share a deadline, so a session rarely has to send one. */
+const STEP_MS = 50;
+/** How far our estimate of the cluster time may be ahead before a node refuses the attempt. */
+const TOLERANCE_MS = 1000;
+/** An unanswered attempt that lies further in the future had a wrong clock, and isn't waited for. */
+const MAX_AHEAD_MS = 10_000;
+/** The assumed speed of large uploads. A long deadline delays a failover, but a short one repeats the upload. */
+const BYTES_PER_MS = { withFailover: 250, alone: 25 } as const;
+
+/** The span of cluster time in which one attempt may take effect. */
+export interface Deadline {
+  readonly fromMs: number;
+  readonly untilMs: number;
+  /** The value of `DEADLINE_HEADER`. */
+  readonly text: string;
+  /** When the span ends, on the `performance.now()` clock. */
+  readonly endMs: number;
+}
+
+/**
+ * Gives each attempt of a change its deadline. After an unanswered attempt, later spans start behind its span, so it
+ * can't overtake them. A wrong estimate of the time only costs a refusal. See "Repeated calls" in voting.md.
+ */
+export class Deadlines {
+  readonly #bytesPerMs: number;
+  /** The cluster time minus `performance.now()`. The wall clock stands in until a node has told its time. */
+  #offsetMs: number | undefined;
+  /** The cluster time just after the last unanswered attempt. */
+  #floorMs = 0;
+  #windowMs = WINDOW_MS;
+  #last: Deadline | undefined;
+
+  constructor(canFailOver: boolean) {
+    this.#bytesPerMs = canFailOver ? BYTES_PER_MS.withFailover : BYTES_PER_MS.alone;
+  }
+
+  heard(clusterMs: number): void {
+    this.#offsetMs = clusterMs - performance.now();
+  }
+
+  /** @param limitMs the attempt's timeout */
+  next(bytes: number, limitMs: number): Deadline {
+    const nowMs = this.#estimate();
+    const stepMs = nowMs - (nowMs % STEP_MS);
+    const uploadMs = Math.max(0, bytes - MAX_BODY_BYTES) / this.#bytesPerMs;
+    const fromMs = Math.max(this.#floorMs, stepMs - TOLERANCE_MS);
+    const untilMs = Math.floor(Math.min(stepMs + this.#windowMs + uploadMs, nowMs + limitMs));
+    if (this.#last?.fromMs !== fromMs || this.#last.untilMs !== untilMs)
+      this.#last = { fromMs, untilMs, text: `${fromMs}-${untilMs}`, endMs: performance.now() + untilMs - nowMs };
+    return this.#last;
+  }
+
+  /** Waits until an unanswered attempt can no longer take effect. */
+  async waitOut({ untilMs, endMs }: Deadline, signal: AbortSignal | undefined): Promise<void> {
+    await pause(endMs - performance.now(), signal);
+    this.#floorMs = Math.max(this.#floorMs, untilMs + 1);
+  }
+
+  met(tookMs: number): void {
+    this.#windowMs = Math.min(this.#windowMs, windowFor(tookMs));
+  }
+
+  /** Gives the next attempts enough time for a slow line or a busy node. Returns the pause before the next. */
+  missed(tookMs: number): number {
+    this.#windowMs = windowFor(tookMs);
+    const nowMs = this.#estimate();
+    return Math.max(0, this.#floorMs - nowMs);
+  }
+
+  #estimate(): number {
+    const nowMs = Math.max(
+      0,
+      this.#offsetMs === undefined ? Date.now() : Math.floor(performance.now() + this.#offsetMs),
+    );
+    if (this.#floorMs > nowMs + MAX_AHEAD_MS) this.#floorMs = 0;
+    return nowMs;
+  }
+}
+
+function windowFor(tookMs: number): number {
+  return Math.max(WINDOW_MS, Math.ceil((2 * tookMs) / STEP_MS) * STEP_MS);
+}

@@ -1,0 +1,34 @@
+import { CLUSTER_TIME_HEADER, DEADLINE_HEADER } from '../../client/http-api.js';
+import { type ClusterClock, LATEST_MS } from '../../gossip/ports/cluster-clock.js';
+import { accept, type Parsed, quoted, refuse } from '../text.js';
+
+/** The span of cluster time in which one attempt of a call may take effect. See "Repeated calls" in voting.md. */
+export interface Deadline {
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+/** `DEADLINE_HEADER` as it appears in parsed headers. */
+export const DEADLINE_FIELD: string = DEADLINE_HEADER.toLowerCase();
+
+export const DEADLINE_FORM: string = `FROM-UNTIL, two times in milliseconds on the clock of ${CLUSTER_TIME_HEADER}`;
+export const LATE_TEXT = 'The call missed its deadline: send it again with a new one';
+
+const SPAN = /^(\d{1,15})-(\d{1,15})$/;
+
+export function parseDeadline(text: string | readonly string[] | undefined): Parsed<Deadline | undefined> {
+  if (text === undefined) return accept(undefined);
+  const [, from, until] = SPAN.exec(String(text)) ?? [];
+  if (from === undefined) return refuse(`Invalid deadline ${quoted(String(text))}: expected ${DEADLINE_FORM}`);
+  return accept({ fromMs: Math.min(Number(from), LATEST_MS), untilMs: Number(until) });
+}
+
+export function isMissed(deadline: Deadline | undefined, clock: ClusterClock): boolean {
+  if (deadline === undefined) return false;
+  const nowMs = clock.clusterMs();
+  return nowMs < deadline.fromMs || nowMs > deadline.untilMs;
+}
+
+export function timeHeader(clock: ClusterClock): readonly [name: string, value: string] {
+  return [CLUSTER_TIME_HEADER, String(clock.clusterMs())];
+}
