@@ -1,5 +1,5 @@
 import { canShareWork } from './connection/platform.js';
-import { BadUsage } from './errors.js';
+import { BadUsage, withCode } from './errors.js';
 import { onAbort } from './time.js';
 
 /** Some browsers and test runners lack these symbols. esbuild and Babel then compile `using` to the same fallbacks. */
@@ -7,7 +7,7 @@ export const DISPOSE: typeof Symbol.dispose = Symbol.dispose ?? Symbol.for('Symb
 export const ASYNC_DISPOSE: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose');
 
 export function clientClosed(): BadUsage {
-  return new BadUsage('the client is closed; call connect() to create a new one');
+  return withCode(new BadUsage('the client is closed; call connect() to create a new one'), 'client_closed');
 }
 
 /** The work that `close()` must end. */

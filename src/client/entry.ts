@@ -13,6 +13,8 @@ import type { Bytes, Entry } from './types.js';
 /** A node's response, received over HTTP or a session. */
 export interface ClientAnswer {
   readonly status: number;
+  /** The error code, if the node sent one. */
+  readonly code?: string | undefined;
   /** Whether the node said that it can't reach a majority of its cluster. */
   readonly isCutOff: boolean;
   /** Metadata of the value. */

@@ -1,6 +1,8 @@
+import { codeOfRefusal, upgradeHint } from './earlier-nodes.js';
+import { codeOfStatus, ERROR_CODES, type ErrorCode } from './error-codes.js';
 import {
+  ERROR_HEADER,
   FAILURES,
-  LATE_STATUS,
   NODE_HEADER,
   PROXY_HINT,
   refusalText,
@@ -13,36 +15,44 @@ import { secondsText, TimeUp } from './time.js';
 /** Base class of all errors that this client throws. */
 export class ClientError extends Error {
   override readonly name: string = 'ClientError';
+  /** Names the cause. Unlike the message, it is stable. See `ERROR_CODES`. */
+  readonly code: ErrorCode = 'internal_error';
 }
 
 /** An argument is invalid, so no request was sent, or the client is closed. */
 export class BadUsage extends ClientError {
   override readonly name = 'BadUsage';
+  override readonly code: ErrorCode = 'bad_usage';
 }
 
 /** The value cannot be decrypted, or decoded as text or JSON. */
 export class NotReadable extends ClientError {
   override readonly name: string = 'NotReadable';
+  override readonly code: ErrorCode = 'not_readable';
 }
 
 /** The value is encrypted, and this client has no secret. */
 export class SecretNeeded extends NotReadable {
   override readonly name = 'SecretNeeded';
+  override readonly code: ErrorCode = 'secret_needed';
 }
 
 /** The value was encrypted with a secret that this client doesn't have. */
 export class WrongSecret extends NotReadable {
   override readonly name = 'WrongSecret';
+  override readonly code: ErrorCode = 'wrong_secret';
 }
 
 /** This client has a secret, but the value isn't encrypted. */
 export class NotEncrypted extends NotReadable {
   override readonly name = 'NotEncrypted';
+  override readonly code: ErrorCode = 'not_encrypted';
 }
 
 /** The encrypted value was changed, or was written under another key. */
 export class Damaged extends NotReadable {
   override readonly name = 'Damaged';
+  override readonly code: ErrorCode = 'damaged';
 }
 
 export function secretNeeded(key: string): SecretNeeded {
@@ -52,6 +62,7 @@ export function secretNeeded(key: string): SecretNeeded {
 /** No REPRAM node responded in time. The message gives the reason for each URL. */
 export class NotReachable extends ClientError {
   override readonly name = 'NotReachable';
+  override readonly code: ErrorCode = 'not_reachable';
 }
 
 /**
@@ -60,23 +71,27 @@ export class NotReachable extends ClientError {
  */
 export class OutcomeUnknown extends ClientError {
   override readonly name = 'OutcomeUnknown';
+  override readonly code: ErrorCode = 'outcome_unknown';
 }
 
 /** The abort reason of `Claim.signal` and `Task.signal`. The claim was lost, and another client may hold it. */
 export class ClaimLost extends ClientError {
   override readonly name = 'ClaimLost';
+  override readonly code: ErrorCode = 'lease_lost';
 }
 
 /** A node, or a proxy in front of it, rejected the request. The message includes the response text. */
 export class Refused extends ClientError {
   override readonly name: string = 'Refused';
+  override readonly code: ErrorCode;
   /** HTTP status code. */
   readonly status: number;
   /** False if the response came from a proxy or another server. In that case a different URL may still work. */
   readonly isFromNode: boolean = true;
 
-  constructor(message: string, status: number) {
+  constructor(message: string, status: number, code: ErrorCode = codeOfStatus(status)) {
     super(message);
+    this.code = code;
     this.status = status;
   }
 }
@@ -97,8 +112,8 @@ export class Busy extends Refused {
   /** How long to wait before retrying, in milliseconds. `Infinity` if the node did not say. */
   readonly retryAfterMs: number;
 
-  constructor(message: string, status: number, retryAfterMs: number) {
-    super(message, status);
+  constructor(message: string, status: number, retryAfterMs: number, code?: ErrorCode) {
+    super(message, status, code);
     this.retryAfterMs = retryAfterMs;
   }
 }
@@ -119,12 +134,17 @@ for (const [name, Class] of Object.entries({
   });
 }
 
+/** Gives an error a more specific code than its class has. */
+export function withCode<Kind extends ClientError>(error: Kind, code: ErrorCode): Kind {
+  return Object.assign(error, { code });
+}
+
 /** Builds the error for a call whose nodes stay busy for longer than its timeout. */
-export function stillBusy({ message, status, retryAfterMs, isFromNode }: Busy, timeoutMs: number): Busy {
+export function stillBusy({ message, status, retryAfterMs, isFromNode, code }: Busy, timeoutMs: number): Busy {
   const words = Number.isFinite(retryAfterMs)
     ? `${message}; cannot retry within the ${secondsText(timeoutMs)} timeout`
     : message;
-  return Object.assign(new Busy(words, status, retryAfterMs), { isFromNode });
+  return Object.assign(new Busy(words, status, retryAfterMs, code), { isFromNode });
 }
 
 export function isFromNode({ headers }: { readonly headers: Pick<Headers, 'has'> }): boolean {
@@ -139,79 +159,94 @@ export function refusal(
 ): ClientError {
   const { status, headers, redirected } = response;
   const againMs = retryAfterMs(status, headers.get('retry-after'));
-  if (isFromNode(response)) return refusalOf(url, status, body, againMs);
+  if (isFromNode(response)) return refusalOf(url, status, headers.get(ERROR_HEADER), body, againMs);
   const place = redirected ? `${url} (redirected to ${response.url.replace(/[?#].*/s, '')})` : url;
   const who = `${place} is not a REPRAM node: it`;
   if (status < 400) return new NotReachable(refusalText(who, status, NOTHING));
   const message = refusalText(who, status, body) + (pathHelp(url, status) || PROXY_HINT);
-  return Object.assign(refusedWith(message, status, againMs), { isFromNode: false });
+  const code = status < 500 ? 'not_a_node' : 'proxy_failed';
+  return Object.assign(refusedWith(message, status, code, againMs), { isFromNode: false });
 }
 
 /** Builds the error for a key that can't reach this node intact. Another URL may still work. */
 export function unsendableKey(url: string): Refused {
-  return Object.assign(new Refused(unsendableKeyText(url), 400), { isFromNode: false });
+  return Object.assign(new Refused(unsendableKeyText(url), 400, 'unsendable_key'), { isFromNode: false });
 }
 
-/** A node doesn't know the calls on counters and queues. Its status makes the client try the other nodes. */
+/** A node doesn't know the calls on counters and queues. */
 export class TooOld extends Refused {
   /** @param isRecent whether 0.3.0 lacks the call too */
   constructor(url: string, isRecent: boolean) {
     const text = isRecent
       ? "doesn't know this call; upgrade the node"
       : 'has no counters or queues; upgrade the node to 0.3.0 or later';
-    super(`${url} ${text}${pathHelp(url, 404)}`, 501);
+    super(`${url} ${text}${pathHelp(url, 404)}`, 501, 'unknown_call');
   }
 }
 
-/** How 0.3.0 rejects the later options of queues. */
-const OPTION_UNKNOWN = /returned 400: (Unknown parameter .(result_ttl|time_limit)|This call takes no body)/;
-const OPTION_HINT = " (this node's release has no results, errors or time limits for tasks; upgrade it)";
-
-/** How earlier releases reject an exact TTL. */
-const EXACT_UNKNOWN = /returned 400: Invalid \w+ "exact:\d+"/;
-const EXACT_HINT = " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)";
+export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
+  return error instanceof ClientError && codes.includes(error.code);
+}
 
 /** Whether the node's release lacks the call or an option. It changed nothing, and another node may be upgraded. */
 export function needsUpgrade(error: Error): boolean {
-  return (
-    error instanceof TooOld ||
-    (error instanceof Refused && [EXACT_HINT, OPTION_HINT].some((hint) => error.message.endsWith(hint)))
-  );
+  return hasCode(error, 'unknown_call', 'unknown_option');
 }
 
 /** Whether the node, its parent or another member is too old for the call. */
 export function isOutdated(error: unknown): boolean {
-  return error instanceof Refused && (error.status === 501 || needsUpgrade(error));
+  return hasCode(error, 'unknown_call', 'unknown_option', 'cluster_outdated');
 }
 
 /** Whether a node set the task aside because it couldn't keep the result. That answer is final. */
 export function wasSetAside(error: unknown): boolean {
-  return error instanceof Refused && error.isFromNode && error.message.includes('The task was set aside');
+  return hasCode(error, 'result_too_large', 'result_not_stored');
 }
 
 /** Whether a node refused an attempt because of its deadline. */
 export function isLate(outcome: unknown): boolean {
-  return outcome instanceof Refused && outcome.isFromNode && outcome.status === LATE_STATUS;
+  return hasCode(outcome, 'deadline_passed');
 }
 
 const NOTHING = new Uint8Array(0);
 
-/** @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one */
-export function refusalOf(who: string, status: number, body: Uint8Array, againMs: number): Refused {
-  const help = status === 401 || status === 403 ? ' (set REPRAM_CLIENT_TOKEN to a valid token)' : pathHelp(who, status);
-  const text = refusalText(who, status, body);
-  if (status === 403 && text.includes("token's scope")) return new Refused(text, status);
-  if (status === 403 && body.byteLength === 0)
-    return new Refused(`${text} (set REPRAM_CLIENT_TOKEN to a valid token that may use this key)`, status);
-  if (OPTION_UNKNOWN.test(text)) return new Refused(text + OPTION_HINT, status);
-  return refusedWith(text + (EXACT_UNKNOWN.test(text) ? EXACT_HINT : help), status, againMs);
+/** Converts an unexpected answer in a session to an error. */
+export function sessionRefusal(
+  url: string,
+  answer: {
+    readonly status: number;
+    readonly code?: string | undefined;
+    readonly body: Uint8Array;
+    readonly ttl: number;
+  },
+): Refused {
+  return refusalOf(url, answer.status, answer.code, answer.body, 1000 * answer.ttl || Number.POSITIVE_INFINITY);
 }
 
-function refusedWith(message: string, status: number, againMs: number): Refused {
-  if (status === 413) return new TooLarge(message, status);
-  if (status === 507) return new Full(message, status);
-  if (status !== 429 && status !== 503) return new Refused(message, status);
-  return new Busy(message, status, againMs);
+/** @param againMs delay before a retry, in milliseconds; `Infinity` if the node did not send one */
+function refusalOf(
+  who: string,
+  status: number,
+  sentCode: string | null | undefined,
+  body: Uint8Array,
+  againMs: number,
+): Refused {
+  const code = codeOfRefusal(status, sentCode, body);
+  const help = code === 'unknown_option' ? upgradeHint(body) : tokenHelp(status, code, body) || pathHelp(who, status);
+  return refusedWith(refusalText(who, status, body) + help, status, code, againMs);
+}
+
+function refusedWith(message: string, status: number, code: ErrorCode, againMs: number): Refused {
+  if (status === 413) return new TooLarge(message, status, code);
+  if (status === 507) return new Full(message, status, code);
+  if (status !== 429 && status !== 503) return new Refused(message, status, code);
+  return new Busy(message, status, againMs, code);
+}
+
+function tokenHelp(status: number, code: ErrorCode, body: Uint8Array): string {
+  if (status === 403 && body.byteLength === 0)
+    return ' (set REPRAM_CLIENT_TOKEN to a valid token that may use this key)';
+  return code === 'token_required' || code === 'forbidden' ? ' (set REPRAM_CLIENT_TOKEN to a valid token)' : '';
 }
 
 function pathHelp(who: string, status: number): string {
@@ -243,17 +278,15 @@ function reasonOf(error: unknown): string {
 
 /** Whether the call is worth retrying, either on another node or later. */
 export function isPassing(error: unknown): boolean {
-  if (!(error instanceof Refused)) return error instanceof NotReachable || error instanceof OutcomeUnknown;
-  if (wasSetAside(error)) return false;
-  return !error.isFromNode || error.status >= 500 || [405, 408, 429].includes(error.status);
+  return error instanceof ClientError && ERROR_CODES[error.code].repeat !== 'no';
 }
 
 /** How often to ask again during a block, because it can end early. */
 export const BLOCK_POLL_MS = 1000;
 
-/** Whether the voters wait for old claims to expire. Only the text tells this from other answers with 503. */
+/** Whether the voters wait for old claims to expire. */
 export function isBlock(error: unknown): error is Busy {
-  return error instanceof Busy && error.isFromNode && error.message.includes(' blocked for ');
+  return error instanceof Busy && error.code === 'blocked';
 }
 
 /** Whether the error is a block that lasts until `endMs`, on the `performance.now()` clock. */
@@ -266,9 +299,6 @@ export function canWaitOut(error: unknown, endMs: number): boolean {
   return isBlock(error) && !blocksUntil(error, endMs);
 }
 
-/** Statuses that guarantee the node changed nothing, so it is safe to try another node. */
-const UNCHANGED: readonly number[] = [501, 503, 507];
-
 /** Error codes that mean the request was never sent. */
 const UNSENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ERR_PROXY_TUNNEL|ConnectionRefused)$/;
 
@@ -277,7 +307,8 @@ const UNSENT_IN_DENO = 'client error (Connect)';
 
 /** Whether the node may have applied the request despite this error. Accepts errors from a node or from `fetch`. */
 export function mayHaveHappened(error: unknown): boolean {
-  if (error instanceof Refused) return error.status >= 500 && !(error.isFromNode && UNCHANGED.includes(error.status));
+  if (error instanceof Refused) return ERROR_CODES[error.code].happened === 'maybe';
+  // A single attempt ends with any other `ClientError` only if no node received it.
   if (error instanceof ClientError) return false;
   const { code, cause } = error as { code?: string; cause?: { code?: string } };
   return !UNSENT.test(cause?.code ?? code ?? '') && !reasonOf(error).includes(UNSENT_IN_DENO);

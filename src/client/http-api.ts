@@ -21,6 +21,9 @@ export const DEADLINE_HEADER = 'X-REPRAM-Deadline';
 /** The cluster time in milliseconds. Nodes send it in answer to a deadline and to a health check. */
 export const CLUSTER_TIME_HEADER = 'X-REPRAM-Time';
 
+/** Names the cause of a refusal with one of `ERROR_CODES`. */
+export const ERROR_HEADER = 'X-REPRAM-Error';
+
 /** The status for a change that has missed its deadline. */
 export const LATE_STATUS = 408;
 

@@ -19,7 +19,11 @@ export function jsonIn<T extends object>({ status, bytes }: ClientAnswer, field:
     const json = JSON.parse(decoder.decode(bytes)) as T;
     if (field in json) return json;
   } catch {}
-  throw new Refused(`the server is not a REPRAM node: its response is not JSON with the field '${field}'`, status);
+  throw new Refused(
+    `the server is not a REPRAM node: its response is not JSON with the field '${field}'`,
+    status,
+    'bad_response',
+  );
 }
 
 /** Returns `undefined` if the node left the value out. */

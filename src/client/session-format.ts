@@ -127,6 +127,14 @@ export const ANSWER = {
 } as const;
 
 /**
+ * Whether an answer's ETag field holds its error code. Released clients read that field after a 404 or 412, so these
+ * carry no code. They always mean `no_value` and `condition_failed`.
+ */
+export function hasCodeInTag(status: number): boolean {
+  return status >= 400 && status !== 404 && status !== 412;
+}
+
+/**
  * Tells the client to use HTTP for this call, because the value is too large for a session or this node has been
  * replaced.
  */

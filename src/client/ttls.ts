@@ -55,7 +55,7 @@ export function secondsIn(ttl: AskedTtl): number | undefined {
 export function checkExact(key: string, asked: AskedTtl, given: number): void {
   if (!isExact(asked) || secondsIn(asked) === given) return;
   const message = `the node stored ${JSON.stringify(key)} for ${given} s instead of exactly ${secondsIn(asked)} s`;
-  throw new Refused(`${message}; upgrade the nodes, and give them the same --max-ttl`, 400);
+  throw new Refused(`${message}; upgrade the nodes, and give them the same --max-ttl`, 400, 'option_ignored');
 }
 
 /** The subject of each kind of warning. */

@@ -2,6 +2,7 @@ import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { RequestBody } from '../arguments.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
+import { cannotKeepExpiry } from '../earlier-nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { OutcomeUnknown, Refused } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
@@ -15,8 +16,6 @@ export const AGAIN_MS = 200;
 /** Matches a single ETag, but not a list or `*`. */
 const ONE_TAG = /^"[^"]*"$/;
 
-/** How earlier releases reject `ttl=keep`. This release never does, because the client sends it with `If-Match`. */
-const KEEP_UNKNOWN = 'returned 400: Invalid ttl';
 const KEEP_HINT = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'";
 
 export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRenewal'> {
@@ -53,8 +52,8 @@ export async function change(nodes: Nodes, given: ChangeCall): Promise<ClientAns
   try {
     return await nodes.ask(call);
   } catch (error) {
-    if (ttl === KEEP_TTL && error instanceof Refused && error.message.includes(KEEP_UNKNOWN))
-      throw new Refused(`${error.message} (${KEEP_HINT})`, error.status);
+    if (ttl === KEEP_TTL && error instanceof Refused && cannotKeepExpiry(error))
+      throw new Refused(`${error.message} (${KEEP_HINT})`, error.status, 'unknown_option');
     if (!(error instanceof OutcomeUnknown && call.isGuarded)) throw error;
     const there = {
       method: 'HEAD',
@@ -101,7 +100,11 @@ export function decided(key: string, asked: AskedTtl, answer: ClientAnswer): Dec
   if (status === 412) return undefined;
   // Nodes that predate conditional writes ignore the condition and always write.
   if (facts.fence === undefined) {
-    throw new Refused(`the node does not support conditional writes and wrote '${key}' unconditionally`, status);
+    throw new Refused(
+      `the node does not support conditional writes and wrote '${key}' unconditionally`,
+      status,
+      'option_ignored',
+    );
   }
   const seconds = secondsIn(asked) ?? 0;
   const { ttl = seconds, expiresIn, version, fence } = facts;

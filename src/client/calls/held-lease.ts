@@ -1,6 +1,7 @@
 import { ASYNC_DISPOSE, type Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
-import { ClaimLost } from '../errors.js';
+import type { ErrorCode } from '../error-codes.js';
+import { ClaimLost, withCode } from '../errors.js';
 import { laterOn, within } from '../time.js';
 import type { Claim, Decided } from '../types.js';
 import { keepAliveWhileAwaited } from './awaited-signal.js';
@@ -139,9 +140,9 @@ export class HeldLease implements Claim {
   }
 
   /** For a holder that learns of the loss itself, even after `stopRenewing`. */
-  abort(why: string): void {
+  abort(why: string, code: ErrorCode = 'lease_lost'): void {
     this.stopRenewing();
-    this.#loss ??= new ClaimLost(`lost ${this.#leased.texts.subject}: ${why}`);
+    this.#loss ??= withCode(new ClaimLost(`lost ${this.#leased.texts.subject}: ${why}`), code);
     this.#lost?.abort(this.#loss);
   }
 

@@ -2,7 +2,7 @@ import { dataPath, isSendable } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { eventIn, streamEvents, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
-import { Busy, ClientError, isPassing, Refused, refusalOf, stillBusy, unreachable } from '../errors.js';
+import { Busy, ClientError, isPassing, Refused, sessionRefusal, stillBusy, unreachable } from '../errors.js';
 import { onAbort, pause, TimeUp } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
@@ -378,8 +378,8 @@ async function* changesBySession(
       throw unreachable(url, error);
     });
     if (answer === undefined) return !isFirst;
-    const { status, body, ttl } = answer;
-    if (status !== 200) throw refusalOf(url, status, body, 1000 * ttl || Number.POSITIVE_INFINITY);
+    const { status, body } = answer;
+    if (status !== 200) throw sessionRefusal(url, answer);
     if (answer.isCutOff) yield CUT_OFF;
     for (const event of new TextDecoder()
       .decode(body)

@@ -123,6 +123,6 @@ export class WriteOrder {
 
   timedOut(verb: string, key: string, why: string): Busy {
     const message = `did not ${verb} '${key}' within the ${secondsText(this.#timeoutMs)} timeout: ${why}`;
-    return new Busy(message, CONFLICT, Number.POSITIVE_INFINITY);
+    return new Busy(message, CONFLICT, Number.POSITIVE_INFINITY, 'timed_out');
   }
 }

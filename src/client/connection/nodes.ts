@@ -13,7 +13,7 @@ import {
   needsUpgrade,
   OutcomeUnknown,
   refusal,
-  refusalOf,
+  sessionRefusal,
   stillBusy,
   TooOld,
   unreachable,
@@ -23,6 +23,7 @@ import {
   CLUSTER_TIME_HEADER,
   CUT_OFF_HEADER,
   DEADLINE_HEADER,
+  ERROR_HEADER,
   HEALTH_PATH,
   parseNodeUrl,
   READY_PATH,
@@ -454,9 +455,7 @@ export class Nodes {
     if (answer?.status === BY_HTTP) attempt.open = undefined;
     if (answer === undefined || answer.status === BY_HTTP) return undefined;
     this.#pulse.heard(url);
-    return isExpected(call, answer.status)
-      ? answerOf(call, answer)
-      : refusalOf(url, answer.status, answer.body, 1000 * answer.ttl || Number.POSITIVE_INFINITY);
+    return isExpected(call, answer.status) ? answerOf(call, answer) : sessionRefusal(url, answer);
   }
 
   async #askByHttp(attempt: Attempt): Promise<ClientAnswer | Error> {
@@ -565,7 +564,8 @@ function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAn
   const size = call.method === 'HEAD' ? facts.size : body.length;
   const isUnknownPath = status === 404 && call.method !== 'DELETE' && size > 0;
   if (!isFromNode(response) || !isExpected(call, status) || isUnknownPath) return refusal(url, response, body);
-  return { status, isCutOff: response.headers.has(CUT_OFF_HEADER), facts, bytes: body };
+  const code = status < 400 ? undefined : (response.headers.get(ERROR_HEADER) ?? undefined);
+  return { status, code, isCutOff: response.headers.has(CUT_OFF_HEADER), facts, bytes: body };
 }
 
 /** The nodes to try next, each with its earliest start on the `performance.now()` clock. */

@@ -1,5 +1,5 @@
 import type { RequestBody } from '../arguments.js';
-import { ANSWER, CALL, CUT_OFF_BIT, MODES } from '../session-format.js';
+import { ANSWER, CALL, CUT_OFF_BIT, hasCodeInTag, MODES } from '../session-format.js';
 
 export interface SessionCall {
   /** One of `OPERATIONS`. */
@@ -78,6 +78,8 @@ function modeOf({ isQuorum, isInLine, canFailOver }: SessionCall): number {
 /** A decoded answer. The metadata fields are 0 or empty if there is no value. */
 export interface SessionAnswer {
   readonly status: number;
+  /** The error code, if the node sent one. */
+  readonly code?: string | undefined;
   readonly isCutOff: boolean;
   /** The TTL in seconds. In an error, the retry delay. */
   readonly ttl: number;
@@ -103,6 +105,8 @@ export function readAnswers(message: ArrayBuffer, take: (id: number, answer: Ses
     const end = bodyAt + view.getUint32(at + ANSWER.bodyBytes, true);
     if (end > message.byteLength) return false;
     const status = view.getUint16(at + ANSWER.status, true);
+    const tag = bodyAt === tagAt ? '' : decoder.decode(bytes.subarray(tagAt, bodyAt));
+    const isCode = tag !== '' && hasCodeInTag(status & ~CUT_OFF_BIT);
     take(view.getUint32(at + ANSWER.id, true), {
       status: status & ~CUT_OFF_BIT,
       isCutOff: status >= CUT_OFF_BIT,
@@ -110,7 +114,8 @@ export function readAnswers(message: ArrayBuffer, take: (id: number, answer: Ses
       remaining: view.getUint32(at + ANSWER.remaining, true),
       size: view.getUint32(at + ANSWER.size, true),
       createdMs: view.getFloat64(at + ANSWER.created, true),
-      tag: bodyAt === tagAt ? '' : decoder.decode(bytes.subarray(tagAt, bodyAt)),
+      tag: isCode ? '' : tag,
+      code: isCode ? tag : undefined,
       body: bytes.slice(bodyAt, end),
     });
     at = end;

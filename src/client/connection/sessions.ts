@@ -512,8 +512,14 @@ function shortBody(body: RequestBody): SessionCall['body'] | undefined {
 /** Converts a session answer to the form that HTTP calls return. */
 export function answerOf(
   { value }: NodeRequest,
-  { status, isCutOff, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,
+  { status, code, isCutOff, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,
 ): ClientAnswer {
   const fence = value?.condition === undefined ? undefined : whole(new TextDecoder().decode(body));
-  return { status, isCutOff, facts: { size, ttl, expiresIn: remaining, createdMs, version: tag, fence }, bytes: body };
+  return {
+    status,
+    code,
+    isCutOff,
+    facts: { size, ttl, expiresIn: remaining, createdMs, version: tag, fence },
+    bytes: body,
+  };
 }

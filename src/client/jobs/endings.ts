@@ -1,5 +1,6 @@
 import { MAX_WIRE_TTL_S } from '../../gossip/basics/limits.js';
 import type { RequestBody } from '../arguments.js';
+import { codeOfRefusal } from '../earlier-nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { isOutdated, Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
@@ -40,10 +41,10 @@ export function renewalIn(answer: ClientAnswer): number | Loss {
   return answer.status === 200 ? jsonIn<{ readonly lease: number }>(answer, 'lease').lease : lossIn(answer);
 }
 
-function lossIn({ bytes }: ClientAnswer): Loss {
-  const text = new TextDecoder().decode(bytes);
-  if (text.includes('the task was cancelled')) return 'cancelled';
-  return text.includes('its time limit') ? 'time_limit' : 'lost';
+function lossIn(answer: ClientAnswer): Loss {
+  const code = codeOfRefusal(answer.status, answer.code, answer.bytes);
+  if (code === 'task_cancelled') return 'cancelled';
+  return code === 'time_limit_passed' ? 'time_limit' : 'lost';
 }
 
 export function finishIn({ as }: Pick<Ending, 'as'>, { answer, doubt }: Settled): Finish {

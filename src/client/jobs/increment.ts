@@ -74,5 +74,5 @@ async function sendInTurn(nodes: Nodes, slots: Slots, request: NodeRequest): Pro
 
 function notSent({ job }: NodeRequest): Busy {
   const message = `did not increment '${job?.subject}': this client's earlier increments did not succeed in time`;
-  return new Busy(message, 408, Number.POSITIVE_INFINITY);
+  return new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
 }

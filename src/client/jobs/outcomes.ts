@@ -65,5 +65,9 @@ function hasEnded(task: TaskStatus): task is EndedTask {
 
 function unknownTask({ queue, id }: Question): Refused {
   const advice = 'an outcome is kept only for the resultTtl that the task was added with';
-  return new Refused(`the queue '${queue}' has no task '${id}' and no outcome for it; ${advice}`, 404);
+  return new Refused(
+    `the queue '${queue}' has no task '${id}' and no outcome for it; ${advice}`,
+    404,
+    'task_not_found',
+  );
 }

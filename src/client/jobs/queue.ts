@@ -2,6 +2,7 @@ import { checkOptions, delayText, queueName, taskId, waitingMs, wholeNumber } fr
 import { listing } from '../calls/keys.js';
 import { clientClosed } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
+import { isDelayBeyondDefault } from '../earlier-nodes.js';
 import { Busy } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { type AskedTtl, askedTtl, optionalLifetime, secondsIn, wantsExact } from '../ttls.js';
@@ -34,8 +35,6 @@ import { Work } from './work.js';
 const MAX_ATTEMPTS = 1000;
 
 const DEFAULT_TTL_S = 3600;
-/** How 0.3.0 rejects a long delay. Later releases add the delay to the default TTL themselves. */
-const DELAY_BEYOND_DEFAULT = `must be shorter than the task's TTL of ${DEFAULT_TTL_S} seconds`;
 
 /** How many adds a client sends to a queue at once. A larger burst can time out on slow nodes, and repeats add load. */
 export const MAX_ADDS = 64;
@@ -111,7 +110,7 @@ export class TaskQueue implements Queue {
       await encode(cipher, this.name, parameters.id ?? parameters.request_id, 'task', value),
     );
     const { answer } = await this.#sendInTurn({ body, ...request }).catch((error: unknown) => {
-      if (parameters.ttl !== undefined || !String(error).endsWith(DELAY_BEYOND_DEFAULT)) throw error;
+      if (parameters.ttl !== undefined || !isDelayBeyondDefault(error)) throw error;
       const ttl = Math.ceil(waitingMs('delay', options.delay) / 1000) + DEFAULT_TTL_S;
       return this.#sendInTurn({
         ...queueRequest('ADD', this.name, queryOf({ ...parameters, ttl }), options.signal),
@@ -133,7 +132,7 @@ export class TaskQueue implements Queue {
     try {
       if (performance.now() - Math.max(startMs, line.movedMs) >= nodes.timeoutMs) {
         const message = `did not add a task to '${this.name}': this client's earlier adds did not succeed in time`;
-        throw new Busy(message, 408, Number.POSITIVE_INFINITY);
+        throw new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
       }
       const settled = await settle(nodes, request);
       line.movedMs = performance.now();

@@ -196,7 +196,7 @@ export class Take {
       return { content, fence, maxAttempts, resultTtl, timeLimit, leaseId: this.#leaseId, seconds, lease, hasMore };
     if (++this.#late < MAX_LATE) return undefined;
     const message = `the ${seconds} s lease on a task of '${queue}' ran out before the task arrived; use a longer lease`;
-    throw new Busy(message, 408, Number.POSITIVE_INFINITY);
+    throw new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
   }
 
   /** Puts back any task that this take got. Never rejects. */

@@ -146,13 +146,13 @@ export class HeldTask implements Task {
   }
 
   #lose(loss: Exclude<Loss, 'lost'>): void {
-    if (loss === 'cancelled') return this.#held.abort('the task was cancelled');
+    if (loss === 'cancelled') return this.#held.abort('the task was cancelled', 'task_cancelled');
     if (this.#overrun !== undefined) return;
     const delay = delayText('delay', this.#atLimit?.delay);
     // If the report fails, the lease runs out a second later.
     const report = this.#held.isLost ? undefined : this.#send({ as: 'RETRY', delay });
     this.#overrun = Promise.allSettled([report]).then(() => this.#atLimit?.notify());
-    this.#held.abort(`the attempt passed its time limit of ${this.timeLimit} s`);
+    this.#held.abort(`the attempt passed its time limit of ${this.timeLimit} s`, 'time_limit_passed');
   }
 
   /** The lease id never changes, so a task needs no versions. */
