@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { LATE_STATUS } from '../../client/http-api.js';
+import { saysBlocked } from '../../client/earlier-nodes.js';
+import { type RefusalCode, statusOfCode } from '../../client/error-codes.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { WriteOutcome } from '../../gossip/replication/writes/writer.js';
 import type { ChangeOutcome, Condition, PresentValue } from '../../gossip/wire/conditional-change.js';
@@ -9,6 +10,7 @@ import { LATE_TEXT } from './deadlines.js';
 /** The response to a write or a delete. */
 export interface ChangeAnswer {
   readonly status: number;
+  readonly code?: RefusalCode;
   readonly text: Uint8Array;
   /** The entry that a conditional write stored. Its fencing number is the timestamp in its version. */
   readonly decided?: Entry | undefined;
@@ -20,13 +22,17 @@ export interface ChangeAnswer {
   readonly error?: unknown;
 }
 
+export function refusedChange(code: RefusalCode, text: string): ChangeAnswer {
+  return { status: statusOfCode(code), code, text: Buffer.from(text) };
+}
+
 /** The texts for 201, 202 and 507 are part of wire v1 and must not change. */
 const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
   quorum: { status: 201, text: Buffer.from('OK') },
   pending: { status: 202, text: Buffer.from('Accepted (quorum pending)') },
-  full: { status: 507, text: Buffer.from('Node storage capacity exceeded') },
-  overloaded: { status: 503, text: Buffer.from('Too many writes are waiting for a quorum') },
-  late: { status: LATE_STATUS, text: Buffer.from(LATE_TEXT) },
+  full: refusedChange('storage_full', 'Node storage capacity exceeded'),
+  overloaded: refusedChange('unavailable', 'Too many writes are waiting for a quorum'),
+  late: refusedChange('deadline_passed', LATE_TEXT),
 };
 
 export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAnswer {
@@ -37,22 +43,25 @@ export function answerToChange(outcome: WriteOutcome | ChangeOutcome): ChangeAns
     case 'deleted':
       return { status: 200, text: Buffer.from('Deleted') };
     case 'absent':
-      return { status: 404, text: Buffer.from('Nothing to delete') };
+      return refusedChange('no_value', 'Nothing to delete');
     case 'unmet':
-      return { status: 412, text: Buffer.from(unmetText(outcome.present)), present: outcome.present };
+      return { ...refusedChange('condition_failed', unmetText(outcome.present)), present: outcome.present };
     case 'undecided':
       return {
-        status: 503,
-        text: Buffer.from(`Nothing was changed: ${outcome.why}`),
+        ...refusedChange(undecidedCode(outcome), `Nothing was changed: ${outcome.why}`),
         retryAfter: retryAfterOf(outcome),
       };
     case 'unknown':
-      return { status: 504, text: Buffer.from(UNKNOWN) };
+      return refusedChange('outcome_unknown', UNKNOWN);
     case 'full':
     case 'late':
     case 'overloaded':
       return WRITE_ANSWERS[outcome.kind];
   }
+}
+
+export function undecidedCode(outcome: { readonly why: string; readonly blockedMs?: number | undefined }): RefusalCode {
+  return outcome.blockedMs !== undefined || saysBlocked(outcome.why) ? 'blocked' : 'unavailable';
 }
 
 /** Returns the seconds until a block ends. Any other cause may pass at any moment. */
@@ -112,7 +121,7 @@ export function conditionOf({
 }
 
 interface HttpRefusal {
-  readonly status: number;
+  readonly code: RefusalCode;
   readonly text: string;
 }
 
@@ -125,11 +134,11 @@ interface HttpRefusal {
  */
 export function refusalOfChange(headers: IncomingHttpHeaders): HttpRefusal | undefined {
   if (headers['content-range'] !== undefined) {
-    return { status: 400, text: 'Content-Range is not supported: write the whole value' };
+    return { code: 'invalid_request', text: 'Content-Range is not supported: write the whole value' };
   }
   if (headers['if-unmodified-since'] === undefined || headers['if-match'] !== undefined) return undefined;
   return {
-    status: 501,
+    code: 'unsupported_header',
     text: 'If-Unmodified-Since is not supported: use If-Match with an ETag',
   };
 }

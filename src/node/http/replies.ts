@@ -1,8 +1,10 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
+import { codeOfStatus, type ErrorCode, type RefusalCode, statusOfCode } from '../../client/error-codes.js';
 import {
   CLUSTER_TIME_HEADER,
   CREATED_AT_HEADER,
   CUT_OFF_HEADER,
+  ERROR_HEADER,
   FENCE_HEADER,
   KEY_HEADER,
   NODE_HEADER,
@@ -96,6 +98,7 @@ const EXPOSED = [
   NODE_HEADER,
   SIZE_HEADER,
   CLUSTER_TIME_HEADER,
+  ERROR_HEADER,
 ].join(', ');
 
 /** Request headers that cross-origin pages may always send. */
@@ -124,6 +127,15 @@ export function preflightHeaders(origin: string | undefined, methods: string, as
   ];
 }
 
+export function codeHeader(code: ErrorCode): RawHeaders {
+  return [ERROR_HEADER, code];
+}
+
+/** Gives a refusal the default code of its status, unless it has a code already. */
+export function withDefaultCode(status: number, headers: RawHeaders): RawHeaders {
+  return status < 400 || headers.includes(ERROR_HEADER) ? headers : [...headers, ...codeHeader(codeOfStatus(status))];
+}
+
 export function pairsOf(headers: RawHeaders): [name: string, value: string][] {
   const pairs: [string, string][] = [];
   for (let i = 0; i + 1 < headers.length; i += 2) pairs.push([headers[i] as string, headers[i + 1] as string]);
@@ -141,7 +153,7 @@ export function linesOf(headers: RawHeaders): string {
 export function rawResponse(status: number, text: string, more: RawHeaders = []): string {
   const lines = linesOf([
     ...BASE_HEADERS,
-    ...more,
+    ...withDefaultCode(status, more),
     'Content-Type',
     'text/plain; charset=utf-8',
     'Content-Length',
@@ -200,9 +212,17 @@ export function replyText(
   headers: RawHeaders = [],
 ): void {
   if ((status === 429 || status >= 500) && req.method === 'GET' && req.headers.accept === EVENT_STREAM_TYPE) {
-    return reply(req, res, 200, formatRefusal(`${status} ${text}`, retryMs(headers)), [...STREAM_HEADERS, ...headers]);
+    return reply(req, res, 200, formatRefusal(`${status} ${text}`, retryMs(headers)), [
+      ...STREAM_HEADERS,
+      ...withDefaultCode(status, headers),
+    ]);
   }
   reply(req, res, status, Buffer.from(text), [...TEXT, ...headers]);
+}
+
+/** Like `replyText`, for a code that isn't the default of its status. */
+export function replyRefusal(req: IncomingMessage, res: ServerResponse, code: RefusalCode, text: string): void {
+  replyText(req, res, statusOfCode(code), text, codeHeader(code));
 }
 
 const JSON_HEADERS: RawHeaders = ['Content-Type', 'application/json'];
@@ -231,7 +251,7 @@ export function reply(
   headers: RawHeaders,
 ): void {
   if (res.headersSent || res.destroyed) return;
-  const all = [...BASE_HEADERS, ...headers, ...corsHeaders(req.headers.origin)];
+  const all = [...BASE_HEADERS, ...withDefaultCode(status, headers), ...corsHeaders(req.headers.origin)];
   all.push('Content-Length', String(body.byteLength));
   res.writeHead(status, all);
   if (req.method === 'HEAD') res.end();

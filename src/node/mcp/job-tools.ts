@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { z } from 'zod';
 import { delayText } from '../../client/arguments.js';
 import { readableBytes } from '../../client/entry.js';
-import { Refused } from '../../client/errors.js';
+import { hasCode } from '../../client/errors.js';
 import { DEFAULT_TTL_SECONDS, MAX_WAIT_SECONDS } from '../../client/http-api.js';
 import type { Queue, QueueStats, TaskContent } from '../../client/index.js';
 import type { Finish } from '../../client/jobs/endings.js';
@@ -177,7 +177,7 @@ function endingOf(state: Finish): ToolAnswer {
 
 /** Waiting for an unknown task throws, but the tools answer `null` for anything that is missing. */
 function ignoreUnknownTask(error: unknown): undefined {
-  if (!(error instanceof Refused && error.status === 404)) throw error;
+  if (!hasCode(error, 'task_not_found')) throw error;
 }
 
 const getTask = tool(

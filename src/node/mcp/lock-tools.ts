@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { NotReadable } from '../../client/errors.js';
+import { ClientError, NotReadable, withCode } from '../../client/errors.js';
 import type { Decided, Entry } from '../../client/index.js';
 import {
   DEFAULT_LEASE_S,
@@ -62,7 +62,10 @@ async function changeOwn<T>(
     const changed = own && (await change(own));
     if (own === undefined || changed) return changed;
   }
-  throw new Error('other calls with this lock_id keep changing the lock: call the tool again');
+  throw withCode(
+    new ClientError('other calls with this lock_id keep changing the lock: call the tool again'),
+    'timed_out',
+  );
 }
 
 function renew(lock: Lock, terms: Terms, context: ToolContext): Promise<Decided | undefined> {

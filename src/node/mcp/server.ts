@@ -7,8 +7,10 @@ import {
 } from '@modelcontextprotocol/server';
 import { z } from 'zod';
 import type { Client } from '../../client/client.js';
+import type { ErrorCode } from '../../client/error-codes.js';
 import { BadUsage, ClientError } from '../../client/errors.js';
 import type { Repram } from '../../client/index.js';
+import { RepramError } from '../../gossip/basics/error.js';
 import { describeScope, type Prefixes } from '../config/scope.js';
 import { reasonOf } from '../text.js';
 import { VERSION } from '../version.js';
@@ -109,7 +111,8 @@ export function createMcpServer(access: NotesAccess): Server {
       return resultOf(await tool.run(params.arguments ?? {}, context));
     } catch (error) {
       reportRejection(access, error, refusal, mcpReq.signal);
-      return { ...resultOf({ error: faultOf(error).slice(0, MAX_ERROR_CHARACTERS) }), isError: true };
+      const code = codeOf(access, error, refusal);
+      return { ...resultOf({ error: faultOf(error).slice(0, MAX_ERROR_CHARACTERS), code }), isError: true };
     } finally {
       clearInterval(telling);
       stopping?.removeEventListener('abort', endRead);
@@ -151,6 +154,13 @@ function reportRejection(
 ): void {
   if ([cancelled, stopping, abandoned].some((signal) => signal?.aborted)) return;
   if (error instanceof BadUsage || !(error instanceof ClientError)) onRejected?.(refusal === undefined ? 400 : 403);
+}
+
+function codeOf({ stopping, abandoned }: NotesAccess, error: unknown, refusal: string | undefined): ErrorCode {
+  if (error instanceof ClientError) return error.code;
+  // A `RepramError` means that the server's own node didn't start.
+  if (error instanceof RepramError || error === stopping?.reason || error === abandoned?.reason) return 'unavailable';
+  return refusal === undefined ? 'bad_usage' : 'forbidden';
 }
 
 function faultOf(error: unknown): string {

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { Refused } from '../../client/errors.js';
+import { Refused, SecretNeeded } from '../../client/errors.js';
 import { DEFAULT_TTL_SECONDS, isEncrypted, MAX_WAIT_SECONDS, SECRET_VARIABLE } from '../../client/http-api.js';
 import type { Decided, Entry } from '../../client/index.js';
 import { versionOf } from './arguments.js';
@@ -29,7 +29,7 @@ async function newKey(keyPrefix: ToolContext['keyPrefix']): Promise<string> {
 
 function readingOf(entry: Entry, from = 0): ToolAnswer {
   if (isEncrypted(entry.bytes())) {
-    throw new Error(
+    throw new SecretNeeded(
       `the value of '${entry.key}' is encrypted; only repram-node mcp with ${SECRET_VARIABLE} can read it`,
     );
   }

@@ -1,11 +1,19 @@
-import { NODE_HEADER } from '../../client/http-api.js';
+import { ERROR_HEADER, NODE_HEADER } from '../../client/http-api.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { CLUSTER_PREFIX } from '../envelope/paths.js';
 import { openPathsOf } from '../routes/calls/client-access.js';
 import { isSharedPath, MEANT, PROBES } from '../routes/calls/paths.js';
 import { VERSION } from '../version.js';
 import { CLUSTER_PATHS } from './cluster.js';
-import { type Answers, HEADERS, type PathItem, REFUSALS, type RefusalName } from './elements.js';
+import {
+  type Answers,
+  type ApiResponse,
+  HEADERS,
+  type PathItem,
+  REFUSALS,
+  type RefusalName,
+  withHeaders,
+} from './elements.js';
 import { JOB_PATHS } from './jobs.js';
 import { type Json, refTo } from './json.js';
 import { schemas } from './schemas.js';
@@ -61,13 +69,22 @@ function wayTo(path: string, openPaths: ReadonlySet<string>): Way {
   return { security: [{ clientToken: [] }, {}], refusals: { ...moved, ...TOKEN_REFUSALS, ...refusals } };
 }
 
+function withCodes(answers: Answers): Answers {
+  const { headers } = withHeaders([ERROR_HEADER]);
+  const described = Object.entries(answers).map(([status, answer]) => {
+    if (Number(status) < 400 || '$ref' in answer) return [status, answer];
+    return [status, { ...answer, headers: { ...(answer as ApiResponse).headers, ...headers } }];
+  });
+  return Object.fromEntries(described);
+}
+
 function withWay(item: PathItem, tag: keyof typeof TAGS, { security, refusals }: Way): Json {
   const common: Answers = Object.fromEntries(
     Object.entries({ ...refusals, 500: 'Failed' }).map(([status, name]) => [status, refTo('responses', name)]),
   );
   const described = Object.entries(item).map(([name, part]) => {
     if (typeof part === 'string') return [name, part];
-    return [name, { tags: [tag], ...part, security, responses: { ...common, ...part.responses } }];
+    return [name, { tags: [tag], ...part, security, responses: { ...common, ...withCodes(part.responses) } }];
   });
   return Object.fromEntries(described);
 }

@@ -1,6 +1,8 @@
+import { ERROR_CODES } from '../../client/error-codes.js';
 import {
   CREATED_AT_HEADER,
   DEADLINE_HEADER,
+  ERROR_HEADER,
   FENCE_HEADER,
   ORIGINAL_TTL_HEADER,
   REMAINING_TTL_HEADER,
@@ -90,6 +92,19 @@ const seconds = { type: 'integer', minimum: 0 };
 
 type HeaderName = keyof typeof HEADERS;
 
+const CODE_ROWS = Object.entries(ERROR_CODES)
+  .filter(([, { status }]) => status !== undefined)
+  .map(([code, { status, happened, repeat }]) => `| \`${code}\` | ${status} | ${happened} | ${repeat} |`);
+
+/** The codes aren't an `enum`, because generated clients would then reject the codes of later releases. */
+const ABOUT_CODES: string = [
+  'The stable code of the refusal. Treat an unknown code like the first code with the same status.',
+  '',
+  '| Code | Status | Happened | Repeat |',
+  '| --- | --- | --- | --- |',
+  ...CODE_ROWS,
+].join('\n');
+
 /** Response headers shared between operations. */
 export const HEADERS = {
   ETag: { description: 'Quoted tag that identifies the write. It is the same on every node.', schema: TEXT },
@@ -98,6 +113,7 @@ export const HEADERS = {
   [REMAINING_TTL_HEADER]: { description: 'Seconds until the value expires.', schema: seconds },
   [FENCE_HEADER]: { description: 'Increases with each conditional write to the key.', schema: seconds },
   [SIZE_HEADER]: { description: 'The size of the value in bytes, even if a proxy compresses.', schema: seconds },
+  [ERROR_HEADER]: { description: ABOUT_CODES, schema: TEXT },
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: seconds },
   Location: { description: 'The URL to request next.', schema: { ...TEXT, format: 'uri-reference' } },
   'WWW-Authenticate': { description: 'The required authentication scheme.', schema: { ...TEXT, const: 'Bearer' } },
@@ -107,15 +123,19 @@ export type RefusalName = keyof typeof REFUSALS;
 
 /** Error responses shared by many routes. */
 export const REFUSALS = {
-  Unauthorized: text('The node requires a token, and none was sent.', 'WWW-Authenticate'),
-  Forbidden: text('The token is invalid or does not allow this operation or name.'),
-  TooManyRequests: text('Too many requests from this address.', 'Retry-After'),
-  Unavailable: text('The node is busy, shutting down or removed. Retry, or use another node.', 'Retry-After'),
+  Unauthorized: text('The node requires a token, and none was sent.', 'WWW-Authenticate', ERROR_HEADER),
+  Forbidden: text('The token is invalid or does not allow this operation or name.', ERROR_HEADER),
+  TooManyRequests: text('Too many requests from this address.', 'Retry-After', ERROR_HEADER),
+  Unavailable: text(
+    'The node is busy, shutting down or removed. Retry, or use another node.',
+    'Retry-After',
+    ERROR_HEADER,
+  ),
   Moved: text(
     'Another node has replaced this one. Repeat the request there with the same method and body.',
     'Location',
   ),
-  Failed: text('Internal error. See the node’s log for details.'),
+  Failed: text('Internal error. See the node’s log for details.', ERROR_HEADER),
 };
 
 export const DEADLINE: Json = optional(

@@ -23,6 +23,7 @@ import {
   redirect,
   replyRemoved,
   replyText,
+  withDefaultCode,
 } from '../http/replies.js';
 import { type Allowance, type PeerCertificates, RequestAdmission } from '../http/request-admission.js';
 import { countMalformed, parseTarget, type RequestTarget, requestFault } from '../http/request-target.js';
@@ -340,7 +341,7 @@ export class Router {
     const { origin, 'access-control-request-headers': asked } = req.headers;
     const isClosed = target?.path.startsWith(CLUSTER_PREFIX) || (target && meantBy(req, target).path) === MCP_PATH;
     const headers = isClosed ? [] : preflightHeaders(origin, CORS_METHODS, asked);
-    res.writeHead(status, [...BASE_HEADERS, ...headers, 'Content-Length', '0']);
+    res.writeHead(status, [...BASE_HEADERS, ...withDefaultCode(status, headers), 'Content-Length', '0']);
     res.end();
   }
 }

@@ -161,7 +161,7 @@ export class SessionCalls {
     const refusal = rights[declared.permission];
     if (refusal !== undefined) return refuse(call, refusal.status, refusal.text);
     const outside = rights.holder.scope.refusalOf(declared, name);
-    return outside === undefined ? undefined : refuse(call, 403, outside);
+    return outside === undefined ? undefined : outOfScope(call, outside);
   }
 
   #rightsOf(session: Session): Rights {
@@ -226,8 +226,8 @@ export class SessionCalls {
       });
       // The token may have been revoked or narrowed while a take waited.
       const refusal = end && this.#denialOf(session, call, declared, subject);
-      const { status, retryAfter } = answer;
-      session.end(call.operation, refusal ?? { id, status, body: Buffer.from(answer.body), retryAfter });
+      const { status, code, retryAfter } = answer;
+      session.end(call.operation, refusal ?? { id, status, code, body: Buffer.from(answer.body), retryAfter });
     } catch (error) {
       session.end(call.operation, this.#failed(call, error));
     }
@@ -262,7 +262,7 @@ export class SessionCalls {
       const events = await this.#parts.watch.poll({ prefixes, canFailOver: session.canFailOver }, position, ms, onGone);
       // The token may have lost some of the prefixes by now.
       const outside = this.#rightsOf(session).holder.scope.refusalOfKeys(prefixes);
-      if (outside !== undefined) return refuse(call, 403, outside);
+      if (outside !== undefined) return outOfScope(call, outside);
       return events === undefined
         ? refuse(call, 503, 'Too many subscribers to key changes', 10)
         : { id, status: 200, body: events };
@@ -344,10 +344,10 @@ function changeIn({ body, isInLine }: DecodedCall, { takesValue }: ChangeCall): 
 
 function changeAnswer(
   id: number,
-  { status, text, decided, present, retryAfter = 1 }: ChangeAnswer,
+  { status, code, text, decided, present, retryAfter = 1 }: ChangeAnswer,
   entry: Entry | undefined,
 ): CallAnswer {
-  if (status >= 300) return { ...refuse({ id }, status, text, status === 503 ? retryAfter : 0), present };
+  if (status >= 300) return { ...refuse({ id }, status, text, status === 503 ? retryAfter : 0), code, present };
   return decided === undefined
     ? { id, status, entry }
     : { id, status, entry, body: Buffer.from(String(decided.version.ms)) };
@@ -365,6 +365,10 @@ function readAnswer(call: DecodedCall, { sendsValue }: ReadCall, entry: Entry | 
   if (!sendsValue) return { id, status: 200, entry };
   const { bytes } = entry;
   return bytes.byteLength > MAX_BODY_BYTES ? { id, status: BY_HTTP } : { id, status: 200, entry, body: bytes };
+}
+
+function outOfScope(call: DecodedCall, text: string): CallAnswer {
+  return { ...refuse(call, 403, text), code: 'out_of_scope' };
 }
 
 function unavailable(call: DecodedCall, { text, retryAfter }: Unavailable): CallAnswer {

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
+import { codeOfStatus, type RefusalCode } from '../../client/error-codes.js';
 import { LATE_STATUS } from '../../client/http-api.js';
-import { ANSWER, CALL, CUT_OFF_BIT, MODES, TIME_STATUS } from '../../client/session-format.js';
+import { ANSWER, CALL, CUT_OFF_BIT, hasCodeInTag, MODES, TIME_STATUS } from '../../client/session-format.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { PresentValue } from '../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
@@ -69,6 +70,8 @@ function keyIn(message: Buffer, start: number, end: number): string | undefined 
 export interface CallAnswer {
   readonly id: number;
   readonly status: number;
+  /** Without it, a refusal gets the default code of its status. */
+  readonly code?: RefusalCode | undefined;
   /** The value that was read or written. */
   readonly entry?: Entry | undefined;
   /** The current value, if a condition failed. */
@@ -92,8 +95,9 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
   const setMs = clock.wallAt(nowMs) - nowMs;
   const tags: string[] = [];
   let bytes = 0;
-  for (const { entry, present, body } of answers) {
-    const tag = entry === undefined ? (present?.tag ?? '') : entityTag(entry);
+  for (const answer of answers) {
+    const { entry, body } = answer;
+    const tag = entry === undefined ? tagOrCode(answer) : entityTag(entry);
     tags.push(tag);
     bytes += ANSWER.headBytes + tag.length + (body === undefined ? 0 : body.byteLength);
   }
@@ -115,6 +119,10 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
     at += bodyBytes;
   }
   return frame.subarray(start);
+}
+
+function tagOrCode({ status, code, present }: CallAnswer): string {
+  return hasCodeInTag(status) ? (code ?? codeOfStatus(status)) : (present?.tag ?? '');
 }
 
 /** @param setMs offset of the wall clock from the node's clock */

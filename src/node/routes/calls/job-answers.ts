@@ -1,16 +1,17 @@
-import { LATE_STATUS } from '../../../client/http-api.js';
+import { type RefusalCode, statusOfCode } from '../../../client/error-codes.js';
 import type { Entry } from '../../../gossip/basics/entry.js';
 import type { Failure, JobOutcome, ListedTask, OutcomeOf, QueueStats } from '../../../jobs/calls.js';
 import { MAX_TASK_BYTES } from '../../../jobs/calls.js';
 import { decodeTask, nameOfTask, type Task } from '../../../jobs/queues/task.js';
 import type { QueueStatsJson, SetAsideTaskJson, TakenTaskJson, TaskStatusJson } from '../../api-client/job-answers.js';
-import { retryAfterOf } from '../../http/conditions.js';
+import { retryAfterOf, undecidedCode } from '../../http/conditions.js';
 import { LATE_TEXT } from '../../http/deadlines.js';
 import { valueJson } from './inline-values.js';
 
 /** The answer to a call on a counter or a queue, for HTTP and sessions alike. */
 export interface JobAnswer {
   readonly status: number;
+  readonly code?: RefusalCode;
   readonly body: string;
   readonly isJson: boolean;
   /** In seconds. */
@@ -21,15 +22,16 @@ export function success(json: object, status = 200): JobAnswer {
   return { status, body: JSON.stringify(json), isJson: true };
 }
 
-export function refusal(status: number, text: string): JobAnswer {
-  return { status, body: text, isJson: false, ...(status === 503 && { retryAfter: 1 }) };
+export function refusal(code: RefusalCode, text: string): JobAnswer {
+  const status = statusOfCode(code);
+  return { status, code, body: text, isJson: false, ...(status === 503 && { retryAfter: 1 }) };
 }
 
-/** Clients recognize the words "the task was cancelled" and "its time limit". */
+/** Released clients recognize the words "the task was cancelled" and "its time limit". */
 const LOST = {
-  ended: 'the lease has ended, so another worker may get the task',
-  cancelled: 'the task was cancelled',
-  time_limit: 'the attempt has passed its time limit',
+  ended: refusal('lease_lost', 'Nothing was changed: the lease has ended, so another worker may get the task'),
+  cancelled: refusal('task_cancelled', 'Nothing was changed: the task was cancelled'),
+  time_limit: refusal('time_limit_passed', 'Nothing was changed: the attempt has passed its time limit'),
 } as const;
 
 export const FAILURE_TEXTS: Readonly<Record<Exclude<Failure, 'error'>, string>> = {
@@ -47,21 +49,24 @@ export function failure(
 ): JobAnswer {
   switch (outcome.kind) {
     case 'unmet':
-      return refusal(409, `Nothing was changed: ${LOST[outcome.why ?? 'ended']}`);
+      return LOST[outcome.why ?? 'ended'];
     case 'outdated':
-      return refusal(501, `Nothing was changed: ${outcome.why}; upgrade all nodes`);
+      return refusal('cluster_outdated', `Nothing was changed: ${outcome.why}; upgrade all nodes`);
     case 'declined':
-      return refusal(503, `Nothing was changed: ${outcome.why}`);
+      return refusal('unavailable', `Nothing was changed: ${outcome.why}`);
     case 'undecided':
-      return { ...refusal(503, `Nothing was changed: ${outcome.why}`), retryAfter: retryAfterOf(outcome) };
+      return {
+        ...refusal(undecidedCode(outcome), `Nothing was changed: ${outcome.why}`),
+        retryAfter: retryAfterOf(outcome),
+      };
     case 'overloaded':
-      return refusal(503, 'Nothing was changed: too many calls are waiting for the voters');
+      return refusal('unavailable', 'Nothing was changed: too many calls are waiting for the voters');
     case 'late':
-      return refusal(LATE_STATUS, LATE_TEXT);
+      return refusal('deadline_passed', LATE_TEXT);
     case 'full':
-      return refusal(507, 'Node storage capacity exceeded');
+      return refusal('storage_full', 'Node storage capacity exceeded');
     default:
-      return refusal(504, unknownText);
+      return refusal('outcome_unknown', unknownText);
   }
 }
 

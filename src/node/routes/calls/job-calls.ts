@@ -105,7 +105,7 @@ const BEYOND_RANGE = `Nothing was changed: a counter must stay within ±${Number
 const UNKNOWN_COUNT = 'Outcome unknown: the call may have counted. If you repeat it, it may count twice';
 const NOT_ASIDE = 'Nothing was changed: no task with this id is set aside';
 const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
-const BAD_CURSOR = refusal(400, `Invalid cursor: expected ${CURSOR_FORM}`);
+const BAD_CURSOR = refusal('invalid_request', `Invalid cursor: expected ${CURSOR_FORM}`);
 const LONG_ERROR = Buffer.from(`the error message was longer than ${MAX_TASK_BYTES} bytes`);
 
 /** Cuts an error message, but not within a character. */
@@ -123,7 +123,7 @@ async function finish(call: CallOf<'done'>, { run, data }: JobContext): Promise<
   const ended = await run({ ...call, failure: why });
   if (ended.kind !== 'ok') return failure(ended);
   if (ended.state === 'done') return undefined;
-  return refusal(outcome ? 507 : 413, `The task was set aside: ${FAILURE_TEXTS[why]}`);
+  return refusal(outcome ? 'result_not_stored' : 'result_too_large', `The task was set aside: ${FAILURE_TEXTS[why]}`);
 }
 
 /** Fills one page from each prefix in turn. */
@@ -153,17 +153,19 @@ export const JOB_CALLS = {
     ttl: TTL_RULES.counter,
     async run({ key, by = 1, limit }, { run, ttlSeconds, untilMs }) {
       const outcome = await run({ kind: 'increment', key, steps: [{ by, limit, ttlSeconds }], untilMs });
-      if (outcome.kind === 'not-a-number') return refusal(422, NOT_A_NUMBER);
+      if (outcome.kind === 'not-a-number') return refusal('not_a_number', NOT_A_NUMBER);
       if (outcome.kind !== 'counted' || outcome.counts[0] === undefined) return failure(outcome, UNKNOWN_COUNT);
       const { value, refusal: why } = outcome.counts[0];
-      if (why === REFUSALS.range) return refusal(422, BEYOND_RANGE);
+      if (why === REFUSALS.range) return refusal('out_of_range', BEYOND_RANGE);
       const json = {
         value,
         counted: why === undefined,
         expires_in: Math.max(1, Math.ceil(outcome.leftMs / 1000)),
         ttl: ttlSeconds,
       };
-      return json.counted ? success(json) : { ...success(json, 409), retryAfter: json.expires_in };
+      return json.counted
+        ? success(json)
+        : { ...success(json, 409), code: 'limit_reached', retryAfter: json.expires_in };
     },
   }),
   turn: route('POST', TURN_PATH, {
@@ -185,16 +187,19 @@ export const JOB_CALLS = {
     ttl: TTL_RULES.task,
     takesData: true,
     async run(args, { run, data, ttlSeconds, ttlRange, untilMs }) {
-      if (data === undefined) return refusal(413, TOO_LARGE);
+      if (data === undefined) return refusal('too_large', TOO_LARGE);
       const { queue, delay: delayMs = 0, max_attempts: maxAttempts = DEFAULT_ATTEMPTS } = args;
       const { request_id: requestId = randomUUID(), id = requestId } = args;
       const advice = ttlSeconds === ttlRange.maxSeconds ? ", which is the node's --max-ttl" : '';
       if (delayMs >= ttlSeconds * 1000)
-        return refusal(400, `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds${advice}`);
+        return refusal(
+          'invalid_request',
+          `Invalid delay: must be shorter than the task's TTL of ${ttlSeconds} seconds${advice}`,
+        );
       const result = readTtl(TTL_RULES.result, ttlRange, args.result_ttl ?? '', '');
-      if (!result.ok) return refusal(400, result.detail ?? 'Invalid result_ttl');
+      if (!result.ok) return refusal('invalid_request', result.detail ?? 'Invalid result_ttl');
       const limit = readTtl(TTL_RULES.attempt, ttlRange, args.time_limit ?? '', '');
-      if (!limit.ok) return refusal(400, limit.detail ?? 'Invalid time_limit');
+      if (!limit.ok) return refusal('invalid_request', limit.detail ?? 'Invalid time_limit');
       const [resultSeconds, limitSeconds] = [result.value || undefined, limit.value || undefined];
       const outcome = await run({
         kind: 'add',
@@ -248,7 +253,7 @@ export const JOB_CALLS = {
     takes: ['next'],
     ttl: TTL_RULES.lease,
     async run({ queue, id, lease_id: leaseId, next }, context) {
-      if (next === leaseId) return refusal(400, 'Invalid next: must be a new lease id');
+      if (next === leaseId) return refusal('invalid_request', 'Invalid next: must be a new lease id');
       const finishing = finish({ kind: 'done', queue, id, leaseId }, context);
       if (next === undefined) return (await finishing) ?? success({ done: true });
       const { outcome } = await context.take(
@@ -295,7 +300,7 @@ export const JOB_CALLS = {
     needs: ['queue', 'id'],
     async run({ queue, id }, { run, untilMs }) {
       const outcome = await run({ kind: 'restore', queue, id, untilMs });
-      if (outcome.kind === 'unmet') return refusal(409, NOT_ASIDE);
+      if (outcome.kind === 'unmet') return refusal('not_set_aside', NOT_ASIDE);
       return outcome.kind === 'ok' ? success({ restored: true }) : failure(outcome);
     },
   }),

@@ -10,14 +10,14 @@ import {
 import type { Names } from '../../config/scope.js';
 import type { Core } from '../../core.js';
 import type { Permission } from '../../http/client-tokens.js';
-import type { ChangeAnswer } from '../../http/conditions.js';
+import { type ChangeAnswer, refusedChange } from '../../http/conditions.js';
 
 /** Seconds, or `KEEP_TTL`. */
 export type Ttl = NewValue['ttlSeconds'];
 
 export type CallCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs'>;
 
-const OTHERS_WAIT: ChangeAnswer = { status: 412, text: Buffer.from('Precondition failed: other claims are waiting') };
+const OTHERS_WAIT: ChangeAnswer = refusedChange('condition_failed', 'Precondition failed: other claims are waiting');
 
 interface Call {
   /** The HTTP method on `/v1/data/{key}`. */

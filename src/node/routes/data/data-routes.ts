@@ -32,6 +32,7 @@ import { type PlainRequest, TTL_FIELD } from '../../http/plain-requests.js';
 import {
   BASE_HEADERS,
   CUT_OFF,
+  codeHeader,
   corsHeaders,
   type HttpReply,
   logFailure,
@@ -40,6 +41,7 @@ import {
   redirect,
   reply,
   replyMethodNotAllowed,
+  replyRefusal,
   replyRemoved,
   replyText,
 } from '../../http/replies.js';
@@ -84,7 +86,7 @@ const VALUE_TYPE = 'application/octet-stream';
 /** Tells clients that a 400 or 404 is about the key in `?key=`. Earlier releases send those for the empty path. */
 const KEY_IN_QUERY = [KEY_HEADER, 'query'] as const;
 
-const ABSENT: HttpReply = { status: 404, headers: [], body: EMPTY };
+const ABSENT: HttpReply = { status: 404, headers: codeHeader('no_value'), body: EMPTY };
 
 type DataCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs' | 'serving' | 'tree' | 'ttl'>;
 
@@ -134,7 +136,7 @@ export class DataRoutes {
 
   /** Builds the response to a change. */
   replyTo(
-    { status, text, decided, present, retryAfter = 1 }: ChangeAnswer,
+    { status, code, text, decided, present, retryAfter = 1 }: ChangeAnswer,
     written: Entry | undefined,
     deadline: Deadline | undefined,
   ): HttpReply {
@@ -143,6 +145,7 @@ export class DataRoutes {
     if (written !== undefined) headers.push(...this.#headersOf(written, entityTag(written)));
     if (decided !== undefined) headers.push(FENCE_HEADER, String(decided.version.ms));
     if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
+    if (code !== undefined) headers.push(...codeHeader(code));
     if (status === 503) headers.push('Retry-After', String(retryAfter));
     return { status, headers, body: text };
   }
@@ -162,13 +165,13 @@ export class DataRoutes {
     const call = CALL_BY_METHOD.get(req.method ?? '');
     if (call === undefined) return replyMethodNotAllowed(req, res, ALLOW);
     const outside = scope.refusalOf(call, key);
-    if (outside !== undefined) return replyText(req, res, 403, outside);
+    if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     if (call.kind === 'read') {
       if (target.query !== '') return this.#readWithQuery(req, res, key, target);
       return this.#answer(req, res, this.#core.store.get(key));
     }
     const refusal = refusalOfChange(req.headers);
-    if (refusal !== undefined) return replyText(req, res, refusal.status, refusal.text);
+    if (refusal !== undefined) return replyRefusal(req, res, refusal.code, refusal.text);
     const condition = conditionOf(req.headers);
     if (!condition.ok) return this.#refuse(req, res, condition.detail ?? 'Invalid condition');
     const ttl = ttlIn(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
@@ -261,7 +264,7 @@ export class DataRoutes {
 
   #answer(req: IncomingMessage, res: ServerResponse, entry: Entry | undefined, isStored = true): void {
     if (res.headersSent || res.destroyed) return;
-    if (entry === undefined) return reply(req, res, 404, EMPTY, []);
+    if (entry === undefined) return reply(req, res, 404, EMPTY, ABSENT.headers);
     const tag = entityTag(entry);
     const facts = this.#headersOf(entry, tag);
     const matched = isMatched(req.headers['if-match'], tag);
@@ -407,7 +410,11 @@ export class PlainRoutes implements PlainHandler {
   failed(request: PlainRequest, error: unknown): HttpReply {
     logFailure(this.#parts.log, request, error);
     this.#parts.counts.count(CALL_BY_METHOD.get(request.method), 500);
-    return { status: 500, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: Buffer.from('Internal error') };
+    return {
+      status: 500,
+      headers: ['Content-Type', 'text/plain; charset=utf-8', ...codeHeader('internal_error')],
+      body: Buffer.from('Internal error'),
+    };
   }
 
   unread(socket: Socket): void {

@@ -12,7 +12,7 @@ import type { BodyReader } from '../../http/bodies.js';
 import { onceClosed, onceHalfClosed } from '../../http/connections.js';
 import { DEADLINE_FIELD, type Deadline, isMissed, parseDeadline, timeHeader } from '../../http/deadlines.js';
 import { TTL_FIELD } from '../../http/plain-requests.js';
-import { markCutOff, reply, replyMethodNotAllowed, replyText } from '../../http/replies.js';
+import { codeHeader, markCutOff, reply, replyMethodNotAllowed, replyText } from '../../http/replies.js';
 import { clientAddress } from '../../http/request-admission.js';
 import { countMalformed, type RequestTarget } from '../../http/request-target.js';
 import { accept, type Parsed } from '../../text.js';
@@ -87,7 +87,7 @@ export class JobRoutes {
       onceHalfClosed(res, end);
       onceClosed(res, end);
     };
-    const { status, body, isJson, retryAfter } = await this.answer(call, {
+    const { status, code, body, isJson, retryAfter } = await this.answer(call, {
       subject,
       scope,
       query,
@@ -98,6 +98,7 @@ export class JobRoutes {
       onGone,
     });
     const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
+    if (code !== undefined) headers.push(...codeHeader(code));
     if (deadline.value !== undefined) headers.push(...timeHeader(this.#core.clock));
     markCutOff(res, this.#core.tree.isCutOff);
     if (isJson) reply(req, res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
@@ -110,14 +111,14 @@ export class JobRoutes {
     const args = parseArguments(call, subject, query);
     if (!args.ok || (data?.byteLength !== 0 && !call.takesData)) {
       this.#malformed.inc();
-      return refusal(400, args.ok ? NO_BODY : (args.detail ?? 'Invalid query'));
+      return refusal('invalid_request', args.ok ? NO_BODY : (args.detail ?? 'Invalid query'));
     }
     const outside = scope.refusalOf(call, nameIn(call, args.value));
-    if (outside !== undefined) return refusal(403, outside);
+    if (outside !== undefined) return refusal('out_of_scope', outside);
     const ttl = this.#ttlOf(call, args.value, ttlHeader);
     if (!ttl.ok) {
       this.#malformed.inc();
-      return refusal(400, ttl.detail ?? 'Invalid ttl');
+      return refusal('invalid_request', ttl.detail ?? 'Invalid ttl');
     }
     if (call.isChange && isMissed(request.deadline, this.#core.clock)) return failure(LATE);
     const take = (taking: CallOf<'take'>, waitMs: number): Promise<Taken> => this.#take(taking, waitMs, request);

@@ -4,7 +4,14 @@ import type { KeyQuery, Store } from '../../../gossip/ports/store.js';
 import type { Scope } from '../../config/scope.js';
 import type { Core } from '../../core.js';
 import type { AnswerWriter } from '../../http/answers.js';
-import { BASE_HEADERS, corsHeaders, type RawHeaders, replyMethodNotAllowed, replyText } from '../../http/replies.js';
+import {
+  BASE_HEADERS,
+  corsHeaders,
+  type RawHeaders,
+  replyMethodNotAllowed,
+  replyRefusal,
+  replyText,
+} from '../../http/replies.js';
 import { countMalformed, flagIn, parameterIn, type RequestTarget } from '../../http/request-target.js';
 import { factsOf } from '../../store/entry-facts.js';
 import type { EntryFacts } from '../../store/key-json.js';
@@ -48,7 +55,7 @@ export class KeyRoutes {
     }
     const { prefix = '' } = wanted.value;
     const outside = scope.refusalOf(this, prefix);
-    if (outside !== undefined) return replyText(req, res, 403, outside);
+    if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     const maxBytes = values.value;
     const itemOf =
       details.value || maxBytes !== undefined ? (key: string) => this.#detailsOf(key, maxBytes) : undefined;

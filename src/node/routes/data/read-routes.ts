@@ -11,6 +11,7 @@ import {
   corsHeaders,
   RETRY,
   replyMethodNotAllowed,
+  replyRefusal,
   replyRemoved,
   replyText,
 } from '../../http/replies.js';
@@ -63,7 +64,7 @@ export class ReadRoutes {
     if (!keys.ok) return this.#refuse(req, res, keys.detail);
     for (const key of keys.value) {
       const outside = scope.refusalOf(this, key);
-      if (outside !== undefined) return replyText(req, res, 403, outside);
+      if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     }
     this.#answer(req, res, keys.value, maxBytes.value);
   }

@@ -14,6 +14,7 @@ import {
   isRead,
   READ_METHODS,
   replyMethodNotAllowed,
+  replyRefusal,
   replyText,
 } from '../../http/replies.js';
 import { countMalformed, flagIn, type RequestTarget } from '../../http/request-target.js';
@@ -120,7 +121,7 @@ export class WatchRoutes {
     const values = valuesIn(query);
     if (!values.ok) return this.#refuse(req, res, values.detail ?? 'Invalid values');
     const outside = scope.refusalOf(this, prefix);
-    if (outside !== undefined) return replyText(req, res, 403, outside);
+    if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     const prefixes = scope.within(this.names, prefix);
     const reader = { prefixes, canFailOver: failover.value, since: 0, maxValueBytes: values.value };
     this.#streams.serve(req, res, reader, () => {

@@ -9,7 +9,7 @@ import {
   READ_METHODS,
   replyJson,
   replyMethodNotAllowed,
-  replyText,
+  replyRefusal,
 } from '../../http/replies.js';
 import type { RequestTarget } from '../../http/request-target.js';
 import { Backlogs } from '../../status/backlogs.js';
@@ -60,7 +60,7 @@ export class PageRoutes {
     this.#overview ??= new ClusterOverview(this.#parts, this.#startedMs);
     const name = new URLSearchParams(query).get('queue');
     const outside = name && scope.refusalOf({ names: 'queue' }, name);
-    if (outside) return replyText(req, res, 403, outside);
+    if (outside) return replyRefusal(req, res, 'out_of_scope', outside);
     const queue = name ? queueDetails(this.#parts.core.jobs, this.#backlogs, name) : undefined;
     replyJson(req, res, 200, { ...this.#overview.current(scope), queue });
   }
