@@ -1,4 +1,5 @@
-import { BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused } from '../client/errors.js';
+import { codeOfStatus, type ErrorCode, isErrorCode } from '../client/error-codes.js';
+import { BadUsage, ClientError, isLate, NotReadable, OutcomeUnknown, Refused } from '../client/errors.js';
 import { callsOf, RepramError, type RepramErrorCode } from '../gossip/basics/error.js';
 import { platformCode } from '../node/runtime/platform-code.js';
 import { inSource } from '../node/runtime/stack.js';
@@ -46,6 +47,9 @@ const EXIT_BY_ERROR: Readonly<Record<RepramErrorCode, number>> = {
   REQUEST_FAILED: EXIT.failure,
   NOT_FOUND: EXIT.failure,
 };
+
+/** A node rejected an admin request. The message is ready to print, and `cause` is the request's error. */
+export class AdminRefusal extends Error {}
 
 /** Maps an error to an exit code, so that scripts can tell a missing key from an unreachable node. */
 function exitCodeOf(error: unknown): number {
@@ -136,9 +140,24 @@ export function reportError(io: CliIo, thrown: unknown): number {
     void say(io, printable(thrown.message));
     return EXIT.notReadable;
   }
+  if (thrown instanceof AdminRefusal) {
+    void say(io, thrown.message);
+    return EXIT.refused;
+  }
   const error = translated(thrown);
   // Errors from the client library already include this hint.
   const needsHelp = isForbidden(error) && error === thrown;
   void say(io, messageOf(error) + (needsHelp ? ' (set the token in REPRAM_CLIENT_TOKEN)' : ''));
-  return exitCodeOf(error);
+  return isLate(thrown) ? EXIT.noAnswer : exitCodeOf(error);
+}
+
+/** Returns the error code of a failed request, or `undefined` for any other error. */
+export function requestCodeOf(error: unknown): ErrorCode | undefined {
+  if (error instanceof AdminRefusal) return requestCodeOf(error.cause);
+  if (error instanceof ClientError) return error.code;
+  if (!(error instanceof RepramError)) return undefined;
+  const [{ code }, status] = [error.meta, statusOf(error)];
+  if (isErrorCode(code)) return code;
+  if (error.code !== 'REQUEST_FAILED') return undefined;
+  return status === undefined ? 'not_reachable' : codeOfStatus(status);
 }

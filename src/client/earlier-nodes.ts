@@ -10,6 +10,8 @@ const TEXTS: readonly (readonly [status: number, text: RegExp, code: ErrorCode])
   [400, /^(Unknown parameter .(result_ttl|time_limit)|This call takes no body)/, 'unknown_option'],
   [400, EXACT_UNKNOWN, 'unknown_option'],
   [403, /token's scope/, 'out_of_scope'],
+  // No earlier node sends this, but a proxy may drop the code.
+  [408, /missed its deadline/, 'deadline_passed'],
   [409, /the task was cancelled/, 'task_cancelled'],
   [409, /its time limit/, 'time_limit_passed'],
   [409, /the lease has ended/, 'lease_lost'],

@@ -120,7 +120,10 @@ test.concurrent("a node's own /mcp never uses the secret", async ({ onTestFinish
   const agent = await agentOver(new StreamableHTTPClientTransport(new URL(`${url}/mcp`)));
   onTestFinished(() => agent.client.close());
   await connect(url, { secret }).put('team', 'private');
-  expect(await agent.call('retrieve', { key: 'team' })).toEqual({ error: expect.stringContaining('is encrypted') });
+  expect(await agent.call('retrieve', { key: 'team' })).toEqual({
+    error: expect.stringContaining('is encrypted'),
+    code: 'secret_needed',
+  });
 });
 
 test.concurrent('an MCP server with an embedded node encrypts, and its store tool says so', async ({

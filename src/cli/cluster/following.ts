@@ -70,7 +70,9 @@ export async function follow(
   const present = async (client: ApiClient): Promise<ClusterOperation> => {
     const known = await client.operation(first.id);
     if (known !== undefined) return known;
-    throw new RepramError('REQUEST_FAILED', `operation ${quoted(first.id)} not found at ${client.url}`);
+    throw new RepramError('REQUEST_FAILED', `operation ${quoted(first.id)} not found at ${client.url}`, {
+      meta: { code: 'not_found' },
+    });
   };
   let operation = first;
   try {

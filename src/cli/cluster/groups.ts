@@ -19,6 +19,7 @@ function chosenOf(client: ApiClient, groups: readonly ClusterGroup[], name: stri
   throw new RepramError(
     'NOT_FOUND',
     `no ${wanted} found at ${client.url}${known === '' ? '' : `; known groups: ${known}`}`,
+    { meta: { code: 'not_found' } },
   );
 }
 

@@ -125,6 +125,7 @@ async function removeDead(io: CliIo, clients: NodeClients, flags: RemoveFlags): 
     throw new RepramError(
       'REQUEST_FAILED',
       `${client.url} is an attached node and knows only itself; ask another node`,
+      { meta: { code: 'conflict' } },
     );
   }
   const dead = nodes.filter(isDead).sort(inOrder);
@@ -143,7 +144,7 @@ async function removeDead(io: CliIo, clients: NodeClients, flags: RemoveFlags): 
   const { signal } = endOnSignal(io);
   for (const { id } of dead) {
     if (signal.aborted) return Number(signal.reason);
-    code = Math.max(code, await unlessRefused(io, () => removeIfDead(io, clients, id, flags, signal), FORCE_HINT));
+    code = Math.max(code, await unlessRefused(() => removeIfDead(io, clients, id, flags, signal), FORCE_HINT));
   }
   return code;
 }

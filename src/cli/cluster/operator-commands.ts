@@ -155,7 +155,7 @@ function addJoining(program: Command, io: CliIo, run: CommandRunner): void {
 
 /** Adds the commands for inspecting and administering a cluster. */
 export function addOperators(program: Command, io: CliIo, finish: (code: number) => void): void {
-  const run: CommandRunner = async (command, ifConflict) => finish(await unlessRefused(io, command, ifConflict));
+  const run: CommandRunner = async (command, ifConflict) => finish(await unlessRefused(command, ifConflict));
   for (const add of [addNodes, addOperations, addGroups, addMigrations, addJoining]) add(program, io, run);
   const drain = program.command('drain').description('Stop a node gracefully');
   addChangeOptions(drain, ONE_NODE).action((flags: ChangeFlags) =>

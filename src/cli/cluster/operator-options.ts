@@ -7,7 +7,7 @@ import { variableOf } from '../../node/config/value-types.js';
 import { printable, readTextFile } from '../../node/text.js';
 import { askInTurn, clientsOf, type NodeClients, reach } from '../api-clients.js';
 import { addClientOptions, type ClientFlags } from '../client-options.js';
-import { EXIT, messageOf, statusOf } from '../errors.js';
+import { AdminRefusal, EXIT, messageOf, statusOf } from '../errors.js';
 import { type CliIo, say } from '../io.js';
 
 export function addOperatorOptions(command: Command, summary?: string): Command {
@@ -55,7 +55,7 @@ export async function tell(io: CliIo, { json }: ClientFlags, answer: object, tex
  */
 export function found<T>({ url }: ApiClient, name: string, known: T | undefined): T {
   if (known !== undefined) return known;
-  throw new RepramError('NOT_FOUND', `${name} not found at ${url}`);
+  throw new RepramError('NOT_FOUND', `${name} not found at ${url}`, { meta: { code: 'not_found' } });
 }
 
 export const FORCE_HINT = ' (on the command line: --force)';
@@ -71,18 +71,17 @@ const REFUSALS: ReadonlyMap<number | undefined, string> = new Map([
 ]);
 
 /**
- * Runs a command. If the node rejects the request, prints the error and returns `EXIT.refused`.
+ * Runs a command. If the node rejects the request, throws an `AdminRefusal`.
  *
  * @param ifConflict a hint appended to the error if the node responds with 409
  */
-export async function unlessRefused(io: CliIo, command: () => Promise<number>, ifConflict = ''): Promise<number> {
+export async function unlessRefused(command: () => Promise<number>, ifConflict = ''): Promise<number> {
   try {
     return await command();
   } catch (error) {
     const help = statusOf(error) === 409 ? ifConflict : REFUSALS.get(statusOf(error));
     if (help === undefined) throw error;
-    await say(io, messageOf(error) + help);
-    return EXIT.refused;
+    throw new AdminRefusal(messageOf(error) + help, { cause: error });
   }
 }
 

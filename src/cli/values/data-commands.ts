@@ -61,7 +61,9 @@ export async function runGet(io: CliIo, key: string, flags: GetFlags): Promise<n
   const client = await clusterClient(io, flags, { secret });
   const entry = await client.getEntry(key, { quorum: flags.consistency === 'quorum' });
   if (entry === undefined)
-    throw new RepramError('NOT_FOUND', `key ${quoted(key)} not found at ${client.url}; it may have expired`);
+    throw new RepramError('NOT_FOUND', `key ${quoted(key)} not found at ${client.url}; it may have expired`, {
+      meta: { code: 'no_value' },
+    });
   if (entry.encrypted && !secret) throw secretNeeded(key);
   await show(io, entry, flags);
   return EXIT.ok;
@@ -181,7 +183,9 @@ async function putIf(io: CliIo, key: string, value: string | undefined, flags: P
 
 function unmet(key: string, etag: string | undefined): RepramError {
   const why = etag === undefined ? 'already exists' : `has no value with ETag ${etag}`;
-  return new RepramError('NOT_FOUND', `key ${quoted(key)} ${why}; nothing was changed`);
+  return new RepramError('NOT_FOUND', `key ${quoted(key)} ${why}; nothing was changed`, {
+    meta: { code: 'condition_failed' },
+  });
 }
 
 export interface RmFlags extends ClientFlags {
@@ -193,7 +197,9 @@ export async function runRm(io: CliIo, key: string, { ifMatch: etag, ...flags }:
   const client = await clusterClient(io, flags);
   const isDeleted = await client.delete(key, etag === undefined ? {} : { etag });
   if (!isDeleted)
-    throw etag === undefined ? new RepramError('NOT_FOUND', `key ${quoted(key)} not found`) : unmet(key, etag);
+    throw etag === undefined
+      ? new RepramError('NOT_FOUND', `key ${quoted(key)} not found`, { meta: { code: 'no_value' } })
+      : unmet(key, etag);
   await io.stdout.write(flags.json ? `${JSON.stringify({ key, outcome: 'deleted' })}\n` : 'deleted\n');
   return EXIT.ok;
 }

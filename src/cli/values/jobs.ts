@@ -120,7 +120,10 @@ export async function runSetAside(io: CliIo, name: string, flags: ClientFlags): 
 /** `queue restore`: puts a task back with fresh attempts. */
 export async function runRestore(io: CliIo, name: string, id: string, flags: ClientFlags): Promise<number> {
   const restored = await (await clusterClient(io, flags)).queue(name).restore(id);
-  if (!restored) throw new RepramError('NOT_FOUND', `no task ${quoted(id)} is set aside in ${quoted(name)}`);
+  if (!restored)
+    throw new RepramError('NOT_FOUND', `no task ${quoted(id)} is set aside in ${quoted(name)}`, {
+      meta: { code: 'not_set_aside' },
+    });
   await print(io, flags, { id, restored }, 'restored\n');
   return EXIT.ok;
 }
@@ -147,7 +150,9 @@ export async function runGetTask(io: CliIo, name: string, id: string, flags: Cli
 
 function noTask(name: string, id: string): RepramError {
   const hint = 'a task that has ended is kept only for its --result-ttl';
-  return new RepramError('NOT_FOUND', `no task ${quoted(id)} in ${quoted(name)}; ${hint}`);
+  return new RepramError('NOT_FOUND', `no task ${quoted(id)} in ${quoted(name)}; ${hint}`, {
+    meta: { code: 'task_not_found' },
+  });
 }
 
 export interface WaitFlags extends ClientFlags {
@@ -178,7 +183,10 @@ export async function runWaitForTask(io: CliIo, name: string, id: string, flags:
 /** `queue cancel`: fails if there is nothing to cancel. */
 export async function runCancel(io: CliIo, name: string, id: string, flags: ClientFlags): Promise<number> {
   const cancelled = await (await clusterClient(io, flags)).queue(name).cancel(id);
-  if (!cancelled) throw new RepramError('NOT_FOUND', `no task ${quoted(id)} in ${quoted(name)}; it may have ended`);
+  if (!cancelled)
+    throw new RepramError('NOT_FOUND', `no task ${quoted(id)} in ${quoted(name)}; it may have ended`, {
+      meta: { code: 'task_not_found' },
+    });
   await print(io, flags, { id, cancelled }, 'cancelled\n');
   return EXIT.ok;
 }

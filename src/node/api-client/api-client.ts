@@ -352,8 +352,8 @@ export class ApiClient {
       const stream = await openStream({ ...place, ...shown, silenceMs: MAX_SILENCE_MS, signal, timeoutMs });
       return stream.status === 200 ? stream : { ...stream, body: await readBody(stream.body, MAX_JSON_BYTES) };
     };
-    const { status, body } = await this.#ask(path, (place, ms) => followRedirects(place, ms, open), signal);
-    if (body instanceof Uint8Array) throw refused(this.url, { status, body });
+    const { body, ...head } = await this.#ask(path, (place, ms) => followRedirects(place, ms, open), signal);
+    if (body instanceof Uint8Array) throw refused(this.url, { ...head, body });
     return body;
   }
 
@@ -395,7 +395,9 @@ export class ApiClient {
         hasHeader: (reply, name) => headerText(reply, name) !== undefined,
       });
       if (answer !== undefined) return answer;
-      throw new RepramError('REQUEST_FAILED', unsendableKeyText(this.url), { meta: { url: this.url } });
+      throw new RepramError('REQUEST_FAILED', unsendableKeyText(this.url), {
+        meta: { url: this.url, code: 'unsendable_key' },
+      });
     });
   }
 

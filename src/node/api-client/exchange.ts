@@ -1,5 +1,7 @@
+import { codeOfRefusal } from '../../client/earlier-nodes.js';
 import {
   DATA_PREFIX,
+  ERROR_HEADER,
   FAILURES,
   MAX_MOVES,
   mayMove,
@@ -83,14 +85,16 @@ export function reasonOf(error: unknown, timeoutMs: number): string {
 }
 
 /** Builds the error for a response with an unexpected status. */
-export function refused(url: string, { status, body }: Pick<HttpAnswer, 'status' | 'body'>): RepramError {
-  return new RepramError('REQUEST_FAILED', printable(refusalText(url, status, body)), { meta: { url, status } });
+export function refused(url: string, answer: Head & Pick<HttpAnswer, 'body'>): RepramError {
+  const { status, body } = answer;
+  const code = codeOfRefusal(status, headerText(answer, ERROR_HEADER), body);
+  return new RepramError('REQUEST_FAILED', printable(refusalText(url, status, body)), { meta: { url, status, code } });
 }
 
 /** Builds the error for a response that no REPRAM node would send. */
 export function notANode(url: string, path: string): RepramError {
   return new RepramError('REQUEST_FAILED', `${url} is not a REPRAM node: unexpected response to ${path}`, {
-    meta: { url },
+    meta: { url, code: 'bad_response' },
   });
 }
 
@@ -103,7 +107,8 @@ export function expectNode(url: string, answer: Head & { readonly body: unknown 
   const { status, body } = answer;
   const who = `${url} is not a REPRAM node: it`;
   const words = refusalText(who, status, status >= 400 && body instanceof Uint8Array ? body : new Uint8Array(0));
-  const meta = status === 429 || status >= 500 ? { url, status } : { url };
+  const code = status < 500 ? 'not_a_node' : 'proxy_failed';
+  const meta = status === 429 || status >= 500 ? { url, status, code } : { url, code };
   throw new RepramError('REQUEST_FAILED', printable(words) + (status >= 400 ? PROXY_HINT : ''), { meta });
 }
 

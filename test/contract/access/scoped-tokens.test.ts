@@ -198,7 +198,7 @@ describe('every call', () => {
       const call = (value: string) =>
         tool('team', name, { ...Object.fromEntries(rest), [field]: field === 'keys' ? [value] : value });
       expect(await call(`ours:${name}`)).not.toContain('"isError":true');
-      expect(await call('rivalteam')).toMatch(/^(?=.*"isError":true)(?=.*ours:)/s);
+      expect(await call('rivalteam')).toMatch(/^(?=.*"isError":true)(?=.*ours:)(?=.*out_of_scope)/s);
     }
   });
 

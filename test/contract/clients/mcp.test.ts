@@ -159,7 +159,7 @@ test('a read-only client token can only read, and a request without a token is r
   expect(await call(node, READ, reader)).toMatchObject({ content: [{ text: expect.stringContaining('"data"') }] });
   expect(await call(node, STORE, reader)).toMatchObject({
     isError: true,
-    content: [{ text: expect.stringContaining('is read-only') }],
+    content: [{ text: expect.stringMatching(/is read-only.*"code": "forbidden"/s) }],
   });
   await rm(directory, { recursive: true });
 });
@@ -179,7 +179,10 @@ test.each([
   await expect.poll(metrics, { timeout: 5000 }).toMatch(new RegExp(`^repram_${metric} [1-9]`, 'm'));
   await node.stop();
   expect(endings).toEqual(['drained']);
-  expect(await result).toMatchObject({ isError: true, content: [{ text: expect.stringContaining('shutting down') }] });
+  expect(await result).toMatchObject({
+    isError: true,
+    content: [{ text: expect.stringMatching(/shutting down.*"code": "unavailable"/s) }],
+  });
   await client.close();
 });
 

@@ -159,7 +159,7 @@ describe('the tools', () => {
     ['repram_delete', { key: 'a', force: true }, 'unknown argument force; valid arguments: key, only_if_version'],
   ])('explain what is wrong with %s %j', async (name, args, error) => {
     const ask = await agentOf({});
-    expect(await ask(name, args)).toEqual({ isError: true, error });
+    expect(await ask(name, args)).toEqual({ isError: true, error, code: 'bad_usage' });
   });
 
   test('have a short list, without schema keywords that some models reject', async () => {

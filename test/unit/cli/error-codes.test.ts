@@ -1,0 +1,18 @@
+import { expect, test } from 'vitest';
+import { answer, run } from './harness.js';
+
+test.each([
+  [['get', 'k'], 404, 'no_value', 1],
+  [['get', 'k'], 403, 'out_of_scope', 4],
+  [['put', 'k', 'v'], 408, 'deadline_passed', 5],
+  [['nodes'], 403, 'forbidden', 4],
+  [['status'], 403, 'out_of_scope', 4],
+])('%j reports %i %s only with --json, and exits with %i', async (words, status, code, exitCode) => {
+  const world = { answer: () => answer(status, '', { 'x-repram-error': code }) };
+  const { stderr } = await run(world, ...words);
+  expect(await run(world, ...words, '--json')).toMatchObject({
+    code: exitCode,
+    stdout: '',
+    stderr: `${stderr}{"code":"${code}"}\n`,
+  });
+});
