@@ -20,6 +20,9 @@ const CLAIM_TTL = '15s';
 /** Maximum time an aborted `claim()` call waits to release a claim it has just acquired, in milliseconds. */
 const LEAVING_MS = 1000;
 
+/** Even a short claim gets this long to settle an unknown outcome, which takes a second to report. */
+const MIN_SETTLING_MS = 5000;
+
 export const OTHERS_WAIT = 'others-wait';
 
 /** The calls that claims are built from. */
@@ -132,7 +135,7 @@ function unlessAborted(
 
 /** Acquires the claim. If another client holds it, returns that holder instead. */
 async function take(claimant: Claimant, isInLine: boolean): Promise<Turn<Acquired>> {
-  const endMs = performance.now() + claimant.ttl * 1000;
+  const endMs = performance.now() + Math.max(claimant.ttl * 1000, MIN_SETTLING_MS);
   let own: Entry | undefined;
   for (let isMarked = isInLine; ; isMarked = false) {
     const outcome = await write(claimant, own, isMarked);
@@ -142,8 +145,10 @@ async function take(claimant: Claimant, isInLine: boolean): Promise<Turn<Acquire
     // The write may have succeeded after all. Its response may have been lost, or a browser or proxy may have sent the
     // request twice and shown us the rejection of the duplicate.
     const there = await claimant.repram.readHolder(claimant.key);
+    // If the key is free, somebody else had it only if a create was rejected. Our own value may simply have expired.
+    const wasTaken = outcome === undefined && own === undefined;
     own = ownOf(claimant, there);
-    if (own === undefined && (there !== undefined || outcome === undefined)) return heldBy(there);
+    if (own === undefined && (there !== undefined || wasTaken)) return heldBy(there);
     if (outcome !== undefined) await pause(AGAIN_MS, undefined);
   }
 }

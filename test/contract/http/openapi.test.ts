@@ -131,6 +131,16 @@ describe('responses match the description for', () => {
     await api.call(lonely.port, 'putValue', 202);
   });
 
+  test('every change that has missed its deadline', async () => {
+    for (const { operationId, parameters = [] } of api.calls) {
+      if (!parameters.some(({ name }) => name === 'X-REPRAM-Deadline')) continue;
+      const needed = parameters.filter(({ required }) => required).map(({ name }) => [name, 'x'.repeat(16)]);
+      const given = { ...Object.fromEntries(needed), 'X-REPRAM-Deadline': '0-1' };
+      const { headers } = await api.call(node.port, operationId, 408, { with: given });
+      expect(headers['x-repram-error']).toBe('deadline_passed');
+    }
+  });
+
   test('a body that stalls or exceeds the memory budget', async () => {
     for (const [reason, status] of [
       ['slow', 408],

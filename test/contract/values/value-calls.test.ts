@@ -192,6 +192,7 @@ test('the fast lane serves the permitted reads and writes of these tests itself'
 test('each session code and each method belongs to exactly one call', () => {
   const codes = [
     OPERATIONS.TOKEN,
+    OPERATIONS.DEADLINE,
     ...CALLS.flatMap((call) => call.codes),
     ...Object.values(JOB_CALLS).map(({ code }) => code),
   ];

@@ -84,9 +84,11 @@ test.each([
   );
   const stop = new AbortController();
   let runs = 0;
-  await connect('http://a')
+  const working = connect('http://a')
     .queue('jobs')
     .work(() => ++runs === 2 && stop.abort(), { signal: stop.signal, onError() {} });
+  await vi.advanceTimersByTimeAsync(1000);
+  await working;
   expect(calls('next=')).toHaveLength(1);
   expect(
     calls(`lease_id=${sent('next=', 'next')}`).flatMap(({ path }) => /take|release/.exec(path)?.[0] ?? []),

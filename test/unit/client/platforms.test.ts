@@ -92,7 +92,9 @@ describe('on Deno', () => {
 
   test('a conditional write is not repeated if the connection broke', async () => {
     failing(new TypeError('error sending request for url (http://a/): client error (SendRequest): connection closed'));
-    await expect(connect(['a', 'b']).create('k', 'v')).rejects.toBeInstanceOf(OutcomeUnknown);
+    const failed = expect(connect(['a', 'b']).create('k', 'v')).rejects.toBeInstanceOf(OutcomeUnknown);
+    await vi.advanceTimersByTimeAsync(1000);
+    await failed;
   });
 });
 

@@ -117,7 +117,7 @@ describe('a name', () => {
 /** These tests must never open a connection. A broken guard hits this mock instead of a real host. */
 vi.mock('ws', () => ({ WebSocket: vi.fn(), WebSocketServer: vi.fn() }));
 
-test.each(['169.254.169.254', 'fe80::1', 'xn--a'])('rejects a parent at %s without dialling it', async (host) => {
+test.each(['169.254.169.254', 'fe80::1', 'invalid.1'])('rejects a parent at %s without dialling it', async (host) => {
   const links = new WsLinks({ log: new RecordingLog(), metrics: new ReadableMetrics() });
   const outcome = await new WsDialer(links).dial({ host, port: 80 }, 1000, new AbortController().signal);
   expect(outcome).toEqual({ kind: 'refused' });
