@@ -135,7 +135,13 @@ function translated(error: unknown): unknown {
 }
 
 /** Prints an error and returns its exit code. Doesn't wait for the output to be flushed. */
-export function reportError(io: CliIo, thrown: unknown): number {
+export function reportError(io: CliIo, thrown: unknown, isJson = false): number {
+  const [exitCode, code] = [reportText(io, thrown), requestCodeOf(thrown)];
+  if (isJson && code !== undefined) void io.stderr.write(`${JSON.stringify({ code })}\n`);
+  return exitCode;
+}
+
+function reportText(io: CliIo, thrown: unknown): number {
   if (thrown instanceof NotReadable) {
     void say(io, printable(thrown.message));
     return EXIT.notReadable;
@@ -152,7 +158,7 @@ export function reportError(io: CliIo, thrown: unknown): number {
 }
 
 /** Returns the error code of a failed request, or `undefined` for any other error. */
-export function requestCodeOf(error: unknown): ErrorCode | undefined {
+function requestCodeOf(error: unknown): ErrorCode | undefined {
   if (error instanceof AdminRefusal) return requestCodeOf(error.cause);
   if (error instanceof ClientError) return error.code;
   if (!(error instanceof RepramError)) return undefined;

@@ -2,7 +2,7 @@ import { Command, CommanderError } from 'commander';
 import { withoutSecrets } from '../client/http-api.js';
 import { RepramError } from '../gossip/basics/error.js';
 import { VERSION } from '../node/version.js';
-import { EXIT, reportError, requestCodeOf } from './errors.js';
+import { EXIT, reportError } from './errors.js';
 import { commandNamed, nodeOptionsOf } from './help/help.js';
 import { HELP_LAYOUT } from './help/help-layout.js';
 import type { CliIo, Finish } from './io.js';
@@ -100,9 +100,7 @@ export async function runCli(args: readonly string[], io: CliIo): Promise<number
     if (io.stdout.failure !== undefined) throw io.stdout.failure;
     return code;
   } catch (error) {
-    const [exitCode, code] = [reportError(io, error), requestCodeOf(error)];
-    if (code !== undefined && wantsJson(args)) void io.stderr.write(`${JSON.stringify({ code })}\n`);
-    return exitCode;
+    return reportError(io, error, wantsJson(args));
   }
 }
 

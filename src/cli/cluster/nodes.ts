@@ -4,7 +4,7 @@ import { counted, printable, quoted } from '../../node/text.js';
 import { isMissing } from '../../operations/assessment.js';
 import { askAny, type NodeClients } from '../api-clients.js';
 import { type ClientFlags, MAX_TIMEOUT_MS, print } from '../client-options.js';
-import { EXIT, isTransient, statusOf } from '../errors.js';
+import { AdminRefusal, EXIT, isTransient, reportError, statusOf } from '../errors.js';
 import { type CliIo, endOnSignal, say } from '../io.js';
 import { type ChangeFlags, type FollowOptions, follow, followDrain, hasExited, report } from './following.js';
 import {
@@ -144,7 +144,13 @@ async function removeDead(io: CliIo, clients: NodeClients, flags: RemoveFlags): 
   const { signal } = endOnSignal(io);
   for (const { id } of dead) {
     if (signal.aborted) return Number(signal.reason);
-    code = Math.max(code, await unlessRefused(() => removeIfDead(io, clients, id, flags, signal), FORCE_HINT));
+    const exitCode = await unlessRefused(() => removeIfDead(io, clients, id, flags, signal), FORCE_HINT).catch(
+      (error: unknown) => {
+        if (!(error instanceof AdminRefusal)) throw error;
+        return reportError(io, error, flags.json);
+      },
+    );
+    code = Math.max(code, exitCode);
   }
   return code;
 }

@@ -32,7 +32,7 @@ describe('mcp on stdin and stdout', () => {
     expect(answers.find(({ id }) => id === 2).error).toMatchObject({ code: -32602 });
     expect(answers.find(({ id }) => id === 3).result).toMatchObject({
       isError: true,
-      content: [{ text: expect.stringMatching(/^{\n {2}"error": "data: .*"\n}$/) }],
+      content: [{ text: expect.stringMatching(/^{\n {2}"error": "data: .*",\n {2}"code": "bad_usage"\n}$/) }],
     });
     expect(answers.find(({ id }) => id === 4).result.isError).toBe(true);
   });
