@@ -14,7 +14,6 @@ const BYTES_PER_MS = { withFailover: 250, alone: 25 } as const;
 
 /** The span of cluster time in which one attempt may take effect. */
 export interface Deadline {
-  readonly fromMs: number;
   readonly untilMs: number;
   /** The value of `DEADLINE_HEADER`. */
   readonly text: string;
@@ -33,7 +32,7 @@ export class Deadlines {
   /** The cluster time just after the last unanswered attempt. */
   #floorMs = 0;
   #windowMs = WINDOW_MS;
-  #last: Deadline | undefined;
+  #last = { fromMs: 0, untilMs: 0, text: '0-0' };
 
   constructor(canFailOver: boolean) {
     this.#bytesPerMs = canFailOver ? BYTES_PER_MS.withFailover : BYTES_PER_MS.alone;
@@ -45,14 +44,15 @@ export class Deadlines {
 
   /** @param limitMs the attempt's timeout */
   next(bytes: number, limitMs: number): Deadline {
-    const nowMs = this.#estimate();
-    const stepMs = nowMs - (nowMs % STEP_MS);
+    const localMs = performance.now();
+    const nowMs = this.#estimate(localMs);
+    const stepMs = stepOf(nowMs);
     const uploadMs = Math.max(0, bytes - MAX_BODY_BYTES) / this.#bytesPerMs;
     const fromMs = Math.max(this.#floorMs, stepMs - TOLERANCE_MS);
     const untilMs = Math.floor(Math.min(stepMs + this.#windowMs + uploadMs, nowMs + limitMs));
-    if (this.#last?.fromMs !== fromMs || this.#last.untilMs !== untilMs)
-      this.#last = { fromMs, untilMs, text: `${fromMs}-${untilMs}`, endMs: performance.now() + untilMs - nowMs };
-    return this.#last;
+    if (this.#last.fromMs !== fromMs || this.#last.untilMs !== untilMs)
+      this.#last = { fromMs, untilMs, text: `${fromMs}-${untilMs}` };
+    return { untilMs, text: this.#last.text, endMs: localMs + untilMs - nowMs };
   }
 
   /** Waits until an unanswered attempt can no longer take effect. */
@@ -68,18 +68,20 @@ export class Deadlines {
   /** Gives the next attempts enough time for a slow line or a busy node. Returns the pause before the next. */
   missed(tookMs: number): number {
     this.#windowMs = windowFor(tookMs);
-    const nowMs = this.#estimate();
+    const nowMs = this.#estimate(performance.now());
     return Math.max(0, this.#floorMs - nowMs);
   }
 
-  #estimate(): number {
-    const nowMs = Math.max(
-      0,
-      this.#offsetMs === undefined ? Date.now() : Math.floor(performance.now() + this.#offsetMs),
-    );
+  #estimate(localMs: number): number {
+    this.#offsetMs ??= stepOf(Math.max(0, Date.now())) - localMs;
+    const nowMs = Math.round(localMs + this.#offsetMs);
     if (this.#floorMs > nowMs + MAX_AHEAD_MS) this.#floorMs = 0;
     return nowMs;
   }
+}
+
+function stepOf(ms: number): number {
+  return ms - (ms % STEP_MS);
 }
 
 function windowFor(tookMs: number): number {

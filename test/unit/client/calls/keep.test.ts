@@ -93,8 +93,8 @@ test('keep falls back to plain writes while there is no majority, and says so', 
 test('keep repeats a conditional write whose outcome is unknown, instead of raising the TTL', async () => {
   useNode(({ ms }) => (ms === 2000 ? new Response('No answer from the leader', { status: 504 }) : undefined));
   const { presence, onWarning } = await start(6);
-  await vi.advanceTimersByTimeAsync(3000);
-  expect(writes().slice(2)).toEqual(['replace 2000', 'replace 2200']);
+  await vi.advanceTimersByTimeAsync(3500);
+  expect(writes().slice(2)).toEqual(['replace 2000', 'replace 3100']);
   expect([presence.ttl, onWarning.mock.calls]).toEqual([6, []]);
 });
 
