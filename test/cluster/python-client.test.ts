@@ -67,6 +67,11 @@ test.concurrent('the Python client waits in line for claims and tasks', async ({
   await runPythonTests('test_lines.Lines', cluster.nodes);
 });
 
+test.concurrent('no attempt of a Python call takes effect after the call has returned', async ({ skip }) => {
+  skip(!hasPython, NO_PYTHON);
+  await runPythonTests('test_deadlines.Deadlines', cluster.nodes);
+});
+
 test.concurrent('the Python client encrypts values', async ({ skip }) => {
   skip(!pythonSucceeds('import cryptography'), "Python's cryptography package is not installed");
   await runPythonTests('test_encryption.Encryption', cluster.nodes);

@@ -216,11 +216,12 @@ class Calls:
         value.
         """
         end = now() + self.nodes.timeout
+        version = call.headers.get("If-Match", "")
+        call.is_guarded = re.fullmatch('"[^"]*"', version) is not None
         try:
             return await self.nodes.ask(call)
         except OutcomeUnknown:
-            version = call.headers.get("If-Match", "")
-            if re.fullmatch('"[^"]*"', version) is None:
+            if not call.is_guarded:
                 raise
             try:
                 answer = await self._again(replace(call, limits=call.limits.before(end)), version)

@@ -105,6 +105,11 @@ def is_passing(error: BaseException) -> bool:
     return isinstance(error, (NotReachable, OutcomeUnknown))
 
 
+def is_late(error: BaseException) -> bool:
+    """Whether a node refused an attempt because of its deadline."""
+    return isinstance(error, Refused) and error.is_from_node and error.status == 408
+
+
 def is_block(error: BaseException) -> bool:
     """Whether the voters wait for old claims to expire. Only the text tells this from other answers with 503."""
     return isinstance(error, Busy) and error.is_from_node and " blocked for " in error.words

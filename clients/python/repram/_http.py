@@ -8,9 +8,10 @@ import socket
 import sys
 from functools import lru_cache
 from math import inf
-from typing import Dict, Mapping
+from typing import Dict, Mapping, Optional
 
 from ._clock import now
+from ._deadlines import Deadline
 from ._request import Answer, Attempt, Call
 from ._wires import Wire
 
@@ -54,11 +55,13 @@ class Connection:
         self._is_chunked = False
         self._has_chunk = False
 
-    async def request(self, call: Call, attempt: Attempt) -> Answer:
+    async def request(self, call: Call, attempt: Attempt, deadline: Optional[Deadline] = None) -> Answer:
         """Returns the response as soon as its headers arrive."""
         head = f"{call.method} {self.start}{call.path} HTTP/1.1\r\n{self.lines}"
         for name, value in call.headers.items():
             head += f"{name}: {value}\r\n"
+        if deadline is not None:
+            head += f"X-REPRAM-Deadline: {deadline.from_ms}-{deadline.until_ms}\r\n"
         if call.body is not None:
             head += f"Content-Length: {len(call.body)}\r\n"
         try:

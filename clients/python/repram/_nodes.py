@@ -14,16 +14,19 @@ from typing import Callable, Dict, Iterable, List, Optional, Set, Tuple
 
 from ._arguments import DATA, base_url
 from ._clock import now
+from ._deadlines import Deadlines
 from ._errors import (
     BadUsage,
     Busy,
     ClientError,
+    Ended,
     NotReachable,
     OutcomeUnknown,
     Outdated,
     Refused,
     TimeUp,
     can_wait_out,
+    is_late,
     is_passing,
     may_have_happened,
 )
@@ -44,6 +47,9 @@ LAST_HANGS = 10
 
 # Seconds between attempts during a block, which can end early.
 _BLOCK_POLL = 1
+
+# A change moves on to the next node after missing this many deadlines.
+_MAX_MISSES = 8
 
 # Maximum number of redirects to follow. A node's replacement may itself have been replaced.
 _MAX_MOVES = 3
@@ -105,7 +111,9 @@ class Nodes:
         if not self.urls:
             raise BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'")
         self.timeout = timeout
-        self.connections = Connections(ca_file, token)
+        self.can_fail_over = len(self.urls) > 1
+        self._deadlines = Deadlines(self.can_fail_over)
+        self.connections = Connections(ca_file, token, self._deadlines)
         # When each node last responded. Has at most one entry per configured node.
         self._heard: Dict[str, float] = {}
         # When the running health check of each node times out.
@@ -114,7 +122,6 @@ class Nodes:
         self._suspected_until: Dict[str, float] = {}
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
         self._path_only: Set[Tuple[str, str]] = set()
-        self.can_fail_over = len(self.urls) > 1
         # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
         self.failover_query = "&failover=true" if self.can_fail_over else ""
         # The latest search for a node that isn't cut off, and when a search last found none.
@@ -203,7 +210,7 @@ class Nodes:
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
         """
         Tries each node in turn. A node that sends `Retry-After` is retried after that delay if the timeout allows.
-        Repeating a plain PUT is harmless, since it writes the same value again.
+        A plain PUT or a call on a queue is repeated once the deadline of its last attempt has passed.
         """
         preferred = self.urls[0]
         faults: Dict[str, ClientError] = {}
@@ -278,20 +285,49 @@ class Nodes:
             health = call.health_check()
             await self._request(url, health, Attempt(health, min(end, call.clock.now() + patience) - call.waits))
         if not call.changes:
-            return await self._request(url, call, Attempt(call, end, patience, is_well))
+            send = self._send_change if call.has_deadline else self._request
+            return await send(url, call, Attempt(call, end, patience, is_well))
         if self._heard.get(url, -inf) < now() - SURE:
             health = call.health_check()
             answer = await self._request(url, health, Attempt(health, min(end, call.clock.now() + patience)))
             if answer.is_cut_off and await self.better_than(url, call.limits) is not None:
                 raise NotReachable(f"{url} is cut off from its cluster")
         try:
-            return await self._request(url, call, Attempt(call, end, patience, is_well))
+            return await self._send_change(url, call, Attempt(call, end, patience, is_well))
         except ClientError as error:
             if not may_have_happened(error):
                 raise
             self._suspect(url, call.sent_at)
             what = {"PUT": "written", "POST": "incremented", "DELETE": "deleted"}[call.method]
             raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
+
+    async def _send_change(self, url: str, call: Call, attempt: Attempt) -> Answer:
+        """Sends a change again if it misses its deadline. If its outcome is unknown, this raises after the deadline."""
+        misses = 0
+        while True:
+            sent = now()
+            try:
+                answer = await self._request(url, call, attempt)
+            except ClientError as error:
+                # `Ended` counts too, because `take` and `keep` set their own limits and then try again.
+                if may_have_happened(error) or isinstance(error, Ended):
+                    await self._abandon(url, attempt)
+                attempt.open = None
+                misses += 1
+                if not is_late(error) or misses == _MAX_MISSES:
+                    raise
+                await attempt.pause(min(self._deadlines.missed(now() - sent), attempt.timeout()))
+                if attempt.timeout() <= 0 or (call.limits.stop.is_set() and not call.limits.grace):
+                    raise
+            else:
+                self._deadlines.met(now() - sent)
+                return answer
+
+    async def _abandon(self, url: str, attempt: Attempt) -> None:
+        # Other calls shouldn't meet the same fault while this one waits.
+        if attempt.open is not None and now() + POLL < attempt.open.end and not attempt.call.limits.stop.is_set():
+            self.avoid(url)
+        await self.connections.wait_out(attempt)
 
     async def _is_well(self, url: str, attempt: Attempt, since: float) -> bool:
         """

@@ -10,6 +10,7 @@ from typing import Dict, Hashable, List, Mapping, Optional, Tuple
 
 from ._arguments import text_of
 from ._clock import now
+from ._deadlines import Deadlines
 from ._dial import dial
 from ._errors import BadUsage, Ended, TimeUp
 from ._failures import unreachable
@@ -34,6 +35,9 @@ _CHANGE_OVERDUE = 10
 # An upload gets extra time at this rate, in bytes per second.
 _SLOW_UPLOAD = 50_000
 
+# Nodes reject a deadline with more than 15 digits.
+_LATEST_MS = 10**15
+
 
 def _connection_end(call: Call, attempt: Attempt) -> float:
     """Returns when to give up on a reused connection. A repeatable call keeps half of its time for a new connection."""
@@ -45,7 +49,8 @@ def _connection_end(call: Call, attempt: Attempt) -> float:
 class Connections:
     """A pool of keep-alive connections to the nodes."""
 
-    def __init__(self, ca_file: Optional[str], token: Optional[str]):
+    def __init__(self, ca_file: Optional[str], token: Optional[str], deadlines: Deadlines):
+        self._deadlines = deadlines
         self._lines = f"Authorization: Bearer {text_of(token)}\r\n" if token else ""
         self._ca_file = ca_file
         self._context = None if ca_file is None else self._load_cas()
@@ -70,7 +75,7 @@ class Connections:
             began = now()
             attempt.connection_end = _connection_end(call, attempt)
             try:
-                return idle, await _request(idle, call, attempt)
+                return idle, await self._request(idle, call, attempt)
             except OSError as error:
                 self._drop_idle(call.limits.io, url, began)
                 call.is_in_doubt = True
@@ -83,6 +88,8 @@ class Connections:
                 raise
             finally:
                 attempt.connection_end = inf
+            if not await self.wait_out(attempt):
+                call.limits.check()
         try:
             connection = await dial(url, self._tls, self._lines, attempt)
         except OSError as error:
@@ -90,9 +97,32 @@ class Connections:
         except ValueError as error:
             raise unreachable(url, OSError(f"invalid host name ({error})"), False) from error
         try:
-            return connection, await _request(connection, call, attempt)
+            return connection, await self._request(connection, call, attempt)
         except OSError as error:
             raise unreachable(url, error, True) from error
+
+    async def _request(self, connection: Connection, call: Call, attempt: Attempt) -> Answer:
+        call.sent_to, call.sent_at = connection.url, now()
+        try:
+            deadline = self._deadlines.next(len(call.body or b""), attempt.timeout()) if call.has_deadline else None
+            attempt.open = None if attempt.call.is_guarded else deadline
+            answer = await connection.request(call, attempt, deadline)
+        except BaseException:
+            connection.wire.close()
+            raise
+        if 0 < (cluster_ms := answer.whole("x-repram-time")) < _LATEST_MS:
+            self._deadlines.heard(cluster_ms)
+        return answer
+
+    async def wait_out(self, attempt: Attempt) -> bool:
+        """Waits until an unanswered request can no longer take effect. Returns `False` if the caller cancels first."""
+        if attempt.open is not None:
+            await attempt.pause(attempt.open.end - now())
+            if attempt.call.limits.stop.is_set() and now() < attempt.open.end:
+                return False
+            self._deadlines.waited_out(attempt.open)
+            attempt.open = None
+        return True
 
     def _drop_idle(self, io: Io, url: str, since: float) -> None:
         """Closes the connections that haven't responded since another one failed. They probably failed with it."""
@@ -133,15 +163,6 @@ class Connections:
         else:
             connection.idle_since = now()
             idle.append(connection)
-
-
-async def _request(connection: Connection, call: Call, attempt: Attempt) -> Answer:
-    call.sent_to, call.sent_at = connection.url, now()
-    try:
-        return await connection.request(call, attempt)
-    except BaseException:
-        connection.wire.close()
-        raise
 
 
 def _end_all(idle: Mapping[Tuple[Hashable, str], List[Connection]]) -> None:

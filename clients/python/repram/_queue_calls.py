@@ -111,7 +111,10 @@ class QueueCalls:
             or (verb != "add" and body != b"")
             or any(map(parameters.get, ("result_ttl", "time_limit", "set_aside")))
         )
-        return Call("POST", path, limits, body=body, feature="queues", needs_outcomes=needs_outcomes)
+        guarded = verb in ("renew", "done", "retry", "release", "postpone")
+        return Call(
+            "POST", path, limits, body=body, feature="queues", needs_outcomes=needs_outcomes, is_guarded=guarded
+        )
 
     async def _get(self, path: str) -> Any:
         call = Call("GET", f"/v1/queues/{self.name}{path}", self.calls.open, feature="queues")
@@ -226,6 +229,9 @@ class QueueCalls:
             has_reached_node, failing_since = True, inf
             if accepts(response["task"]):
                 return response
+            # A task came after the take's deadline. The node keeps our turn only for a moment.
+            if response.get("more"):
+                continue
             # Don't spin if a node ends every wait early.
             await limits.pause(min(began + AGAIN, end) - now())
             if now() >= end:

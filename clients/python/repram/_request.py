@@ -9,6 +9,7 @@ from typing import Awaitable, Callable, Mapping, Optional
 
 from ._cipher import MARKER
 from ._clock import CallClock
+from ._deadlines import Deadline
 from ._errors import TimeUp
 from ._io import Limits
 from ._results import Entry
@@ -83,6 +84,12 @@ class Call:
     """Where and when the request was last sent."""
     is_in_doubt: bool = False
     """Whether an attempt that failed may still have been applied."""
+    is_guarded: bool = False
+    """The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed."""
+
+    @property
+    def has_deadline(self) -> bool:
+        return self.method in ("PUT", "DELETE") or (self.method == "POST" and self.feature != "")
 
     def health_check(self) -> Call:
         return Call("GET", "/v1/health", self.limits, clock=self.clock)
@@ -128,9 +135,25 @@ class Attempt:
         # When to give up on the connection, but not on the node.
         self.connection_end = inf
         self.needs_new_connection = False
+        # The deadline of a request that was sent, and may still take effect.
+        self.open: Optional[Deadline] = None
         self._start = call.clock.now()
         self._seconds = end - self._start
         self._is_well = is_well
+
+    def timeout(self) -> float:
+        """Returns how much longer the client will wait for a response. Unlike `left`, it never raises."""
+        clock, limits = self.call.clock, self.call.limits
+        until = max(limits.until - clock.stalled, self._start + limits.grace)
+        return min(self.end, self.connection_end, until) - clock.now()
+
+    async def pause(self, seconds: float) -> None:
+        """Returns early if the caller cancels the call."""
+        clock, limits = self.call.clock, self.call.limits
+        if seconds > 0:
+            began = clock.now()
+            await limits.io.wait(limits.stop, seconds)
+            clock.waited(began, seconds)
 
     def left(self) -> float:
         moment, limits = self.call.clock.now(), self.call.limits

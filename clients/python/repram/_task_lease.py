@@ -128,7 +128,7 @@ class TaskLease(Lease):
     async def _start_with(self, done: Call) -> Optional[Answer]:
         """Sends another task's `done` together with this take. Returns `None` if `done` must be repeated alone."""
         query = with_query("", next=self._lease_id, lease=self._calls.ttl_text(self._asked))
-        call = replace(done, path=f"{done.path}&{query[1:]}")
+        call = replace(done, path=f"{done.path}&{query[1:]}", is_guarded=False)
         try:
             answer = await self._calls.nodes.ask(call)
         except ClientError:

@@ -1,0 +1,79 @@
+"""Keeps an abandoned attempt from undoing later calls. See "Repeated calls" in docs/voting.md."""
+
+from __future__ import annotations
+
+import time
+from typing import NamedTuple, Optional, Set
+
+from ._clock import now
+
+# The usual time that an attempt gets, in seconds. It is over when the client leaves a silent node.
+_WINDOW = 0.9
+
+# How far our estimate of the cluster time may be ahead before a node refuses the attempt.
+_TOLERANCE_MS = 1000
+
+# An unanswered attempt that lies further in the future had a wrong clock, and isn't waited for.
+_MAX_AHEAD_MS = 10_000
+
+# The assumed speeds of large uploads, in bytes per second. A long deadline delays a failover, but a short one repeats
+# the upload.
+_SPEED_WITH_FAILOVER = 250_000
+_SPEED_ALONE = 25_000
+_SMALL_BYTES = 64 * 1024
+
+
+class Deadline(NamedTuple):
+    """The span of cluster time in which one attempt may take effect."""
+
+    from_ms: int
+    until_ms: int
+    end: float
+    """When the span ends, on the clock of `now`."""
+
+
+class Deadlines:
+    """
+    Gives each attempt of a change its deadline. After an unanswered attempt, later spans start behind its span, so it
+    can't overtake them. A wrong estimate of the time only costs a refusal.
+
+    Threads share this without a lock, because a fork or a signal handler could leave a lock taken forever.
+    """
+
+    def __init__(self, can_fail_over: bool):
+        self._speed = _SPEED_WITH_FAILOVER if can_fail_over else _SPEED_ALONE
+        # The cluster time minus `now()`, in seconds. The wall clock stands in until a node has told its time.
+        self._offset: Optional[float] = None
+        # The cluster times just after unanswered attempts. Each new attempt drops all but the latest. With a single
+        # number, one thread could overwrite another thread's later time.
+        self._floors: Set[int] = set()
+        self._window = _WINDOW
+
+    def heard(self, cluster_ms: int) -> None:
+        self._offset = cluster_ms / 1000 - now()
+
+    def next(self, size: int, timeout: float) -> Deadline:
+        now_ms = self._estimate()
+        seconds = min(self._window + max(0, size - _SMALL_BYTES) / self._speed, max(0, timeout))
+        return Deadline(max(self._floor(now_ms), now_ms - _TOLERANCE_MS), now_ms + int(seconds * 1000), now() + seconds)
+
+    def waited_out(self, deadline: Deadline) -> None:
+        self._floors.add(deadline.until_ms + 1)
+
+    def met(self, took: float) -> None:
+        self._window = min(self._window, max(_WINDOW, 2 * took))
+
+    def missed(self, took: float) -> float:
+        """Gives the next attempts enough time for a slow line or a busy node. Returns the pause before the next."""
+        self._window = max(_WINDOW, 2 * took)
+        now_ms = self._estimate()
+        return max(0, self._floor(now_ms) - now_ms) / 1000
+
+    def _estimate(self) -> int:
+        return max(0, int(1000 * (time.time() if self._offset is None else now() + self._offset)))
+
+    def _floor(self, now_ms: int) -> int:
+        floors = self._floors.copy()
+        latest = max((floor for floor in floors if floor <= now_ms + _MAX_AHEAD_MS), default=0)
+        self._floors.difference_update(floors - {latest})
+        return latest

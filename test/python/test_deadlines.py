@@ -1,0 +1,173 @@
+"""Tests that no attempt of a call takes effect after the call has returned."""
+
+import asyncio
+import inspect
+import itertools
+import json
+import re
+import secrets
+import select
+import socket
+import threading
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from types import SimpleNamespace
+from unittest import mock
+
+import repram
+from repram import connect, connect_async
+from support import URLS, Silent, served, stand_in
+
+NODE = ("127.0.0.1", int(URLS[0].split(":")[2]))
+PROXY_TIMEOUT = b"HTTP/1.1 504 Gateway Timeout\r\nContent-Length: 0\r\n\r\n"
+
+
+class Relay:
+    """Forwards to the first node. After `hold`, it keeps the next change until `deliver`."""
+
+    def __init__(self):
+        self.spans = []
+        self.has_held = threading.Event()
+        self.delay = 0
+        self._holds = False
+
+    def hold(self, reply=b""):
+        """The client gets `reply`, and then the connection closes. `None` keeps it open and silent."""
+        self._holds, self._reply = True, reply
+
+    def deliver(self):
+        """Returns the node's status."""
+        with socket.create_connection(NODE) as node:
+            node.sendall(self._held)
+            return int(node.recv(65536).split()[1])
+
+    def carry(self, client, node):
+        while data := (source := select.select([client, node], [], [])[0][0]).recv(65536):
+            if span := re.search(rb"X-REPRAM-Deadline: (\d+)-(\d+)", data):
+                self.spans.append((int(span[1]), int(span[2])))
+                time.sleep(self.delay)
+            if self._holds and data.startswith((b"PUT", b"POST", b"DELETE")):
+                self._holds, self._held = False, data
+                self.has_held.set()
+                return client.recv(1) if self._reply is None else client.sendall(self._reply)
+            (node if source is client else client).sendall(data)
+
+
+@contextmanager
+def relayed():
+    relay = Relay()
+
+    class Handler(Silent):
+        def handle(self):
+            with suppress(OSError), socket.create_connection(NODE) as node:
+                relay.carry(self.connection, node)
+
+    with served(Handler) as url:
+        yield url, relay
+
+
+async def result(returned):
+    return await returned if inspect.isawaitable(returned) else returned
+
+
+def clock_off_by(seconds):
+    return mock.patch("repram._deadlines.time", SimpleNamespace(time=lambda: time.time() + seconds))
+
+
+class Deadlines(unittest.TestCase):
+    def setUp(self):
+        # On a busy machine, a client could otherwise leave the relay before it has sent the change.
+        patient = mock.patch("repram._nodes._HANGS", 10)
+        patient.start()
+        self.addCleanup(patient.stop)
+
+    def with_both_clients(self, case, replies=(b"", PROXY_TIMEOUT), others=URLS[:1]):
+        async def run(make, reply):
+            with relayed() as (url, relay):
+                client = make([url, *others])
+                try:
+                    await case(client, secrets.token_hex(8), relay, reply)
+                finally:
+                    await result(client.close())
+
+        with ThreadPoolExecutor() as threads:
+            list(
+                threads.map(lambda pair: asyncio.run(run(*pair)), itertools.product((connect, connect_async), replies))
+            )
+
+    async def late_put(self, client, key, relay, reply):
+        relay.hold(reply)
+        for value in ("old", "newer", "newest"):
+            await result(client.put(key, value))
+        self.assertEqual((relay.deliver(), await result(client.get(key, quorum=True))), (408, "newest"))
+
+    def test_a_late_put_loses_after_a_failover_whatever_the_clock(self):
+        for seconds in (0, -3600, 0.7, 3, 3600):
+            with self.subTest(seconds), clock_off_by(seconds):
+                self.with_both_clients(self.late_put)
+
+    def test_a_late_put_loses_after_a_retry_on_a_new_connection(self):
+        async def case(client, key, relay, reply):
+            await result(client.get(key))
+            await self.late_put(client, key, relay, reply)
+
+        self.with_both_clients(case, (b"", None), others=[])
+
+    def test_a_late_create_does_not_take_a_released_lock(self):
+        async def case(client, key, relay, reply):
+            relay.hold(reply)
+            with self.assertRaises(repram.OutcomeUnknown):
+                await result(client.create(key, "first"))
+            await result(client.delete(key, etag=await result(client.create(key, "second"))))
+            self.assertEqual((relay.deliver(), await result(client.get(key, quorum=True))), (408, None))
+
+        self.with_both_clients(case)
+
+    def test_a_late_cancel_spares_a_new_task(self):
+        async def case(client, name, relay, reply):
+            jobs = client.queue(name)
+            relay.hold(reply)
+            await result(jobs.cancel("a"))
+            await result(jobs.add("new", id="a"))
+            self.assertEqual((relay.deliver(), (await result(jobs.get("a"))).state), (408, "waiting"))
+
+        self.with_both_clients(case)
+
+    def test_a_slow_line_gets_longer_deadlines(self):
+        with relayed() as (url, relay), connect(url) as client:
+            relay.delay = 1
+            self.assertEqual(client.increment(secrets.token_hex(8)).value, 1)
+        self.assertGreater(len(relay.spans), 1)
+
+    @mock.patch("repram._deadlines._WINDOW", 600)
+    def test_closing_ends_the_wait_and_other_threads_do_not_share_it(self):
+        with relayed() as (url, relay), ThreadPoolExecutor() as threads, connect(url, timeout=600) as client:
+            relay.hold()
+            waiting = threads.submit(client.put, "deadlines/waits", 1)
+            relay.has_held.wait()
+            client.put("deadlines/passes", 1)
+            self.assertFalse(waiting.done())
+        self.assertIsInstance(waiting.exception(), repram.ClientError)
+        self.assertEqual(len(relay.spans), 2)
+
+    def test_a_call_that_names_a_version_does_not_wait(self):
+        with relayed() as (url, relay), connect(url) as client:
+            first = client.create(secrets.token_hex(8), 1)
+            relay.hold()
+            with mock.patch("repram._deadlines.Deadlines.waited_out", side_effect=AssertionError):
+                self.assertTrue(client.replace(first.key, 2, etag=first))
+            self.assertIn(relay.deliver(), (408, 412))
+
+    def test_leaves_a_node_that_refuses_every_deadline(self):
+        asked = []
+        with served(stand_in(lambda *_: asked.append(1) or (408, {}, ""))) as url, connect([url, URLS[0]]) as client:
+            client.put("deadlines/refused", 1)
+        self.assertEqual(len(asked), 8)
+
+    @mock.patch("repram._queue_calls.AGAIN", 600)
+    def test_take_asks_again_if_a_task_came_after_its_deadline(self):
+        answers = [{"task": None}, {"task": None, "more": True}]
+        with served(stand_in(lambda *_: (200, {}, json.dumps(answers.pop())))) as url, connect(url) as client:
+            self.assertEqual((client.queue("late").take(wait=0), answers), (None, []))
