@@ -386,6 +386,7 @@ Drills, with their options and defaults
       dead holder's claim lifetime.
   history [--nodes ${DEFAULTS.history.nodes}] [--seconds ${DEFAULTS.history.seconds}] [--seed ${DEFAULTS.history.seed}]
       Clients send conditional writes, plain writes and quorum reads to 3, 5 or 7 nodes with data directories.
+      Some send single HTTP requests. Others use the JavaScript or Python client, with the URLs of all nodes.
       Single nodes are killed, restarted, paused or cut off, and groups of nodes restart during partitions. With
       --seconds 180 or more, the run starts with one node away for 105 s. With 300 or more, restarted nodes then
       stay cut off for 75 s. --seed N repeats the faults and the clients' choices, but not their timing.

@@ -74,6 +74,11 @@ export class Recorder {
     return [...new Set(changes.map(({ key }) => key))];
   }
 
+  /** Records a call that the caller has sent itself. */
+  add(operation: RegisterOperation): void {
+    this.#operations.push(operation);
+  }
+
   /** Does a quorum read. Only 200 and 404 reveal the key's state, so other responses aren't recorded. */
   async read(node: DrillNode, key: string): Promise<void> {
     const invokedMs = this.nowMs;

@@ -38,6 +38,28 @@ export function judge(operations: readonly RegisterOperation[], seconds: number,
   ];
 }
 
+/** Judges the programs' keys separately, so that their many short histories don't loosen the targets of `judge`. */
+export function judgePrograms(
+  operations: readonly RegisterOperation[],
+  languages: readonly string[],
+  print: Progress,
+): readonly Figure[] {
+  const faults = checkRegisters(operations, { earlyMs: EARLY_MS });
+  const wrong = faults.filter(({ kind }) => kind !== 'given up');
+  const judged = operations.filter((each) => !faults.some(({ key, kind }) => kind === 'given up' && key === each.key));
+  const changesBy = (language: string): number =>
+    judged.filter((each) => each.kind === 'change' && each.outcome === 'done' && each.node.startsWith(language)).length;
+  printFirst(wrong, print);
+  return [
+    ...languages.map((language) =>
+      figureOf(`programs: successful changes from ${language}`, '', [changesBy(language)]),
+    ),
+    figureOf('programs: languages with none', '', [languages.filter((each) => changesBy(each) === 0).length], NONE),
+    figureOf('programs: keys the checker gave up on', '', [faults.length - wrong.length]),
+    figureOf('programs: wrong answers', '', [wrong.length], NONE),
+  ];
+}
+
 /** Prints a few faults from each family of keys, so that a frequent bug doesn't hide a rare one. */
 function printFirst(wrong: readonly RegisterFault[], print: Progress): void {
   const familyOf = ({ key }: RegisterFault): string => key.slice(0, key.indexOf('/'));
