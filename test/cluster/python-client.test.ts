@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stop());
 
-// `test/contract/clients/python-client.test.ts` runs the classes Values and Claims.
+// `test/contract/clients/python-client.test.ts` runs the classes Values, Claims and Codes.
 test.concurrent('the Python client updates values, renews claims, and copes with forks and proxies', async ({
   skip,
 }) => {

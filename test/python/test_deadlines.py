@@ -161,8 +161,8 @@ class Deadlines(unittest.TestCase):
             self.assertIn(relay.deliver(), (408, 412))
 
     def test_leaves_a_node_that_refuses_every_deadline(self):
-        asked = []
-        with served(stand_in(lambda *_: asked.append(1) or (408, {}, ""))) as url, connect([url, URLS[0]]) as client:
+        asked, late = [], (408, {"X-REPRAM-Error": "deadline_passed"}, "")
+        with served(stand_in(lambda *_: asked.append(1) or late)) as url, connect([url, URLS[0]]) as client:
             client.put("deadlines/refused", 1)
         self.assertEqual(len(asked), 8)
 

@@ -19,6 +19,7 @@ from ._arguments import Duration
 from ._async_client import AsyncRepram, connect_async
 from ._claims import AsyncClaim, Claim
 from ._client import Repram, connect
+from ._error_codes import ERROR_CODES as ERROR_CODES
 from ._errors import (
     BadUsage,
     Busy,

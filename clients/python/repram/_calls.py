@@ -21,7 +21,8 @@ from typing import (
 from ._arguments import KEEP, AskedTtl, path_of, utf8
 from ._cipher import Cipher
 from ._clock import now
-from ._errors import BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused, timed_out
+from ._earlier_nodes import cannot_keep_expiry
+from ._errors import BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused, timed_out, with_code
 from ._io import Limits
 from ._lines import Line, Turn
 from ._nodes import Nodes
@@ -187,15 +188,19 @@ class Calls:
         try:
             answer = await self._change(Call("PUT", path, limits or self.open, condition, stored, changes=key))
         except Refused as error:
-            if ttl == KEEP and error.status == 400 and error.words.startswith("Invalid ttl"):
+            if ttl == KEEP and cannot_keep_expiry(error.status, error.words):
                 hint = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'"
                 error.args = (f"{error} ({hint})",)
+                error.code = "unknown_option"
             raise
         if answer.status == 412:
             return None
         if "x-fencing-number" not in answer.headers:
-            raise Refused(
-                f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
+            raise with_code(
+                Refused(
+                    f"the node does not support conditional writes and wrote {key!r} unconditionally", answer.status
+                ),
+                "option_ignored",
             )
         asked = ttl if isinstance(ttl, int) else None
         given, fence = answer.whole("x-original-ttl", asked or 0), answer.whole("x-fencing-number")
@@ -249,7 +254,10 @@ class Calls:
         if how and self.exact_ttl:
             # Older nodes ignore a TTL that they can't parse, and a parent up to 0.3.0 doesn't announce its maximum.
             advice = "upgrade the nodes, and give them the same --max-ttl"
-            raise Refused(f"the node stored {key!r} for {given} s instead of exactly {asked} s; {advice}", 400)
+            raise with_code(
+                Refused(f"the node stored {key!r} for {given} s instead of exactly {asked} s; {advice}", 400),
+                "option_ignored",
+            )
         if warns:
             self.ttl_warnings.check("value", key, asked, given)
         return how

@@ -3,39 +3,59 @@
 from __future__ import annotations
 
 from math import inf
-from typing import Any, Tuple
+from typing import Any, Tuple, TypeVar
+
+from ._earlier_nodes import code_of_refusal
+from ._error_codes import ERROR_CODES
 
 
 class ClientError(Exception):
     """Base class of all errors that this client raises."""
 
+    code: str = "internal_error"
+    """Names the cause. Unlike the message, it is stable. See `ERROR_CODES`."""
+
 
 class BadUsage(ClientError, ValueError):
     """An argument is invalid. No request was sent."""
+
+    code = "bad_usage"
 
 
 class NotReadable(ClientError, ValueError):
     """The value cannot be decrypted, or decoded as text or JSON."""
 
+    code = "not_readable"
+
 
 class SecretNeeded(NotReadable):
     """The value is encrypted, and this client has no secret."""
+
+    code = "secret_needed"
 
 
 class WrongSecret(NotReadable):
     """The value was encrypted with a secret that this client doesn't have."""
 
+    code = "wrong_secret"
+
 
 class NotEncrypted(NotReadable):
     """This client has a secret, but the value is not encrypted. Anyone could have written it."""
+
+    code = "not_encrypted"
 
 
 class Damaged(NotReadable):
     """The encrypted value was changed, or copied from another key."""
 
+    code = "damaged"
+
 
 class NotReachable(ClientError):
     """No REPRAM node responded in time. The message gives the reason for each URL."""
+
+    code = "not_reachable"
 
     _may_have_happened = False
 
@@ -46,13 +66,19 @@ class OutcomeUnknown(ClientError):
     conditional write or a delete, read the key with `quorum=True` to find out.
     """
 
+    code = "outcome_unknown"
+
 
 class ClaimLost(ClientError):
     """A claim or a task's lease was lost, and another client may hold it."""
 
+    code = "lease_lost"
+
 
 class NoSuchTask(ClientError, LookupError):
     """The task to wait for doesn't exist, or its outcome isn't kept."""
+
+    code = "task_not_found"
 
 
 class Refused(ClientError):
@@ -60,6 +86,10 @@ class Refused(ClientError):
 
     def __init__(self, message: str, status: int, words: str = "", is_from_node: bool = True, retry_after: float = inf):
         super().__init__(message)
+        if is_from_node:
+            self.code = code_of_refusal(status, None, words)
+        else:
+            self.code = "not_a_node" if status < 500 else "proxy_failed"
         self.status = status
         """HTTP status code."""
         self.words = words
@@ -97,22 +127,26 @@ class TimeUp(OSError):
 class Ended(ClientError):
     """The caller cancelled the call, or the caller's deadline passed."""
 
+    code = "client_closed"
+
+
+_E = TypeVar("_E", bound=ClientError)
+
+
+def with_code(error: _E, code: str) -> _E:
+    """Gives an error a more specific code than its class has."""
+    error.code = code
+    return error
+
 
 def is_passing(error: BaseException) -> bool:
-    """Whether the call is worth retrying, on another node or later."""
-    if isinstance(error, Refused):
-        return not error.is_from_node or error.status >= 500 or error.status in (405, 408, 429)
-    return isinstance(error, (NotReachable, OutcomeUnknown))
-
-
-def is_late(error: BaseException) -> bool:
-    """Whether a node refused an attempt because of its deadline."""
-    return isinstance(error, Refused) and error.is_from_node and error.status == 408
+    """Whether the call is worth retrying, on another node or later. Only `Nodes.ask` looks for an upgraded node."""
+    return isinstance(error, ClientError) and ERROR_CODES[error.code].repeat != "no" and error.code != "unknown_call"
 
 
 def is_block(error: BaseException) -> bool:
-    """Whether the voters wait for old claims to expire. Only the text tells this from other answers with 503."""
-    return isinstance(error, Busy) and error.is_from_node and " blocked for " in error.words
+    """Whether the voters wait for old claims to expire."""
+    return isinstance(error, Busy) and error.code == "blocked"
 
 
 def blocks_for(error: BaseException, seconds: float) -> bool:
@@ -128,9 +162,9 @@ def can_wait_out(error: BaseException, seconds: float) -> bool:
 def may_have_happened(error: ClientError) -> bool:
     """Whether the node may have applied the request despite this error."""
     if isinstance(error, Refused):
-        return error.status >= 500 and not (error.is_from_node and error.status in (501, 503, 507))
+        return ERROR_CODES[error.code].happened == "maybe"
     return isinstance(error, NotReachable) and error._may_have_happened
 
 
 def timed_out(verb: str, key: str, timeout: float, why: str) -> Busy:
-    return Busy(f"did not {verb} {key!r} within the {timeout:g} s timeout: {why}", 409)
+    return with_code(Busy(f"did not {verb} {key!r} within the {timeout:g} s timeout: {why}", 409), "timed_out")

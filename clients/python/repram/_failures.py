@@ -6,7 +6,8 @@ import ssl
 import urllib.parse
 from math import inf
 
-from ._errors import Busy, ClientError, Full, NotReachable, Outdated, Refused, TooLarge
+from ._earlier_nodes import lacks_exact_ttls
+from ._errors import Busy, ClientError, Full, NotReachable, Outdated, Refused, TooLarge, with_code
 from ._proxies import proxy_for
 from ._request import Answer
 
@@ -41,30 +42,29 @@ def unreachable(url: str, error: BaseException, is_sent: bool) -> NotReachable:
 
 def lacks_outcomes(answer: Answer) -> bool:
     """Whether the node, or another member, is too old for a call on a queue."""
-    is_unknown = answer.status == 400 and (b"Unknown parameter" in answer.body or b"takes no body" in answer.body)
-    return answer.is_from_node and (is_unknown or answer.status in (404, 501))
+    return answer.code in ("unknown_option", "not_found", "cluster_outdated") and not lacks_exact_ttls(answer.words)
 
 
 def refusal(url: str, answer: Answer) -> ClientError:
     """Converts an unexpected response to an error."""
-    status, is_from_node = answer.status, answer.is_from_node
+    status, code, is_from_node = answer.status, answer.code, answer.is_from_node
     route = url if is_from_node else _route_to(url)
     if route != url:
         who = f"the request to {route}"
     else:
         who = url if is_from_node else f"{url} is not a REPRAM node: it"
-    words = answer.body[:600].decode(errors="replace").strip()
+    words = answer.words
     if words.startswith("<") or (status < 400 and not is_from_node):
         words = ""
     message = f"{who} returned {status}" + (f": {words}" if words else "")
     if status < 400 and not is_from_node:
         return NotReachable(message)
-    if status in (401, 403) and is_from_node and "token's scope" not in words:
+    if code in ("token_required", "forbidden") or (code == "out_of_scope" and not words):
         scope = " that may use this key" if status == 403 and not words else ""
         message += f" (set REPRAM_CLIENT_TOKEN to a valid token{scope})"
-    elif status == 400 and words.startswith("Invalid ") and ' "exact:' in words:
+    elif code == "unknown_option" and lacks_exact_ttls(words):
         message += " (this node's release has no exact TTLs; upgrade it, or use its --min-ttl and --max-ttl instead)"
-        return Outdated(message, status, words, is_from_node)
+        return with_code(Outdated(message, status, words), code)
     elif status == 407 and route != url:
         message += LOGIN_HELP
     elif status < 500 and not is_from_node:
@@ -72,4 +72,5 @@ def refusal(url: str, answer: Answer) -> ClientError:
     kinds = {413: TooLarge, 429: Busy, 503: Busy, 507: Full}
     # Rate limits pass quickly, so default to 1 s. Older nodes don't send `Retry-After`.
     retry_after = float(answer.whole("retry-after", 1 if status == 429 else -1))
-    return kinds.get(status, Refused)(message, status, words, is_from_node, inf if retry_after < 0 else retry_after)
+    error = kinds.get(status, Refused)(message, status, words, is_from_node, inf if retry_after < 0 else retry_after)
+    return with_code(error, code or error.code)

@@ -26,9 +26,9 @@ from ._errors import (
     Refused,
     TimeUp,
     can_wait_out,
-    is_late,
     is_passing,
     may_have_happened,
+    with_code,
 )
 from ._failures import lacks_outcomes, refusal, unreachable
 from ._http import Connection
@@ -253,7 +253,9 @@ class Nodes:
         # An upgrade is needed only if no other node may take the call later.
         outdated = [fault for fault in faults.values() if isinstance(fault, Outdated)]
         if outdated and len(outdated) == len(faults):
-            raise Refused("; ".join(map(str, outdated)), outdated[0].status, outdated[0].words)
+            raise with_code(
+                Refused("; ".join(map(str, outdated)), outdated[0].status, outdated[0].words), outdated[0].code
+            )
         # Prefer a node's response to a connection error.
         said = [fault for fault in faults.values() if not isinstance(fault, (NotReachable, Outdated))]
         if not said:
@@ -314,7 +316,7 @@ class Nodes:
                     await self._abandon(url, attempt)
                 attempt.open = None
                 misses += 1
-                if not is_late(error) or misses == _MAX_MISSES:
+                if error.code != "deadline_passed" or misses == _MAX_MISSES:
                     raise
                 await attempt.pause(min(self._deadlines.missed(now() - sent), attempt.timeout()))
                 if attempt.timeout() <= 0 or (call.limits.stop.is_set() and not call.limits.grace):
@@ -362,9 +364,11 @@ class Nodes:
         if call.needs_outcomes and lacks_outcomes(answer):
             call.met_outdated = True
             why = f" ({refusal(url, answer)})" if answer.status != 404 else ""
-            raise Outdated(f"{url} does not support this call or option: upgrade all nodes{why}", answer.status)
+            message = f"{url} does not support this call or option: upgrade all nodes{why}"
+            raise with_code(Outdated(message, answer.status), "unknown_call" if answer.status == 404 else answer.code)
         if call.feature and answer.is_from_node and answer.status == 404:
-            raise Outdated(f"{url} does not support {call.feature}: upgrade it to repram-node 0.3.0 or later", 404)
+            message = f"{url} does not support {call.feature}: upgrade it to repram-node 0.3.0 or later"
+            raise with_code(Outdated(message, 404), "unknown_call")
         raise refusal(url, answer)
 
     async def _exchange_key(self, url: str, call: Call, attempt: Attempt) -> Answer:
@@ -401,12 +405,11 @@ class Nodes:
         if not (answer.is_from_node or rejection.is_from_node):
             raise refusal(url, rejection)
         if not (answer.is_from_node and probe.is_expected(answer)):
-            raise Refused(
+            message = (
                 f"{url} cannot take this key: a proxy or the node would rewrite it in the URL path. Upgrade the node, "
-                "or make the proxy pass paths and queries unchanged",
-                400,
-                is_from_node=False,
+                "or make the proxy pass paths and queries unchanged"
             )
+            raise with_code(Refused(message, 400, is_from_node=False), "unsendable_key")
 
     async def _exchange(self, url: str, call: Call, attempt: Attempt) -> Answer:
         connection, answer = await self.open(url, call, attempt)

@@ -43,7 +43,7 @@ def _attempts(max_attempts: Optional[int]) -> Optional[int]:
 
 def _may_pass(error: ClientError) -> bool:
     """An upgrade takes too long to wait for."""
-    return is_passing(error) and getattr(error, "status", 0) != 501
+    return is_passing(error) and error.code != "cluster_outdated"
 
 
 def _counts(stats: Any) -> Tuple[int, int, int, int, Optional[int]]:

@@ -10,6 +10,7 @@ from typing import Awaitable, Callable, Mapping, Optional
 from ._cipher import MARKER
 from ._clock import CallClock
 from ._deadlines import Deadline
+from ._earlier_nodes import code_of_refusal
 from ._errors import TimeUp
 from ._io import Limits
 from ._results import Entry
@@ -48,6 +49,17 @@ class Answer:
     def is_cut_off(self) -> bool:
         """Whether the node said that it can't reach a majority of its cluster. It may be missing writes."""
         return "x-repram-cut-off" in self.headers
+
+    @property
+    def words(self) -> str:
+        return self.body[:600].decode(errors="replace").strip()
+
+    @property
+    def code(self) -> str:
+        """The error code, if this is a node's refusal."""
+        if self.status < 400 or not self.is_from_node:
+            return ""
+        return code_of_refusal(self.status, self.headers.get("x-repram-error"), self.words)
 
     def entry(self, key: str) -> Entry:
         created = self.headers.get("x-created-at", "")
@@ -106,7 +118,7 @@ class Call:
         if self.method == "PUT":
             return answer.status in ((200, 201, 412) if self.changes else (201, 202))
         if self.method == "POST":
-            if self.feature and answer.body.startswith(b"The task was set aside"):
+            if self.feature and answer.code in ("result_too_large", "result_not_stored"):
                 return True
             return answer.status in ((200, 201, 409) if self.feature else (200,))
         if self.method == "DELETE":

@@ -11,7 +11,7 @@ from typing import Any, Callable, Optional, TypeVar
 
 from ._arguments import Duration, end_after, lifetime, milliseconds
 from ._clock import now
-from ._errors import ClientError, NotReachable, OutcomeUnknown
+from ._errors import ClientError, NotReachable, OutcomeUnknown, with_code
 from ._failures import refusal
 from ._io import Asyncio, Limits, in_thread, run_blocking
 from ._lease import Lease
@@ -35,12 +35,15 @@ OVER_LIMIT = "the attempt passed its time limit"
 _CANCELLED = "the task was cancelled"
 _ENDED = "the nodes have ended it"
 _GIVEN_BACK = "the client gave the task back"
+_LOSSES = {"time_limit_passed": OVER_LIMIT, "task_cancelled": _CANCELLED}
 
 
 def _why_lost(answer: Answer) -> str:
-    if b"its time limit" in answer.body:
-        return OVER_LIMIT
-    return _CANCELLED if _CANCELLED.encode() in answer.body else _ENDED
+    return _LOSSES.get(answer.code, _ENDED)
+
+
+def code_of_loss(why: str) -> str:
+    return next((code for code, text in _LOSSES.items() if text == why), "lease_lost")
 
 
 class TaskLease(Lease):
@@ -165,7 +168,9 @@ class TaskLease(Lease):
             item = self._receive(response, call)
             if now() < self._end:
                 return item
-        raise NotReachable(f"the lease of {self.ttl} s ran out before the task arrived; use a longer lease")
+        raise with_code(
+            NotReachable(f"the lease of {self.ttl} s ran out before the task arrived; use a longer lease"), "timed_out"
+        )
 
     async def _release(self, limits: Limits) -> None:
         """Starts with the node that got the take, because only that node can stop it from waiting."""

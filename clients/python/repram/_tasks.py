@@ -8,13 +8,13 @@ from contextlib import suppress
 from typing import Any, Awaitable, Mapping, Optional
 
 from ._arguments import Duration, seconds_of
-from ._errors import ClaimLost, ClientError
+from ._errors import ClaimLost, ClientError, with_code
 from ._io import Asyncio, in_thread, run_blocking
 from ._outcomes import Failure, error_body, error_in, result_body
 from ._process import is_shutdown
 from ._queue_calls import QueueCalls
 from ._results import json_of, text_of
-from ._task_lease import TaskLease
+from ._task_lease import TaskLease, code_of_loss
 from ._values import bytes_in
 
 
@@ -79,7 +79,7 @@ class TakenTask(_Content):
         """Raises `ClaimLost` if the lease was lost."""
         if self._lease.lost.is_set():
             why = "a forked child doesn't hold it" if self._lease.is_inherited else self._lease.why_lost
-            raise ClaimLost(f"lost the lease on {self._subject}: {why}")
+            raise with_code(ClaimLost(f"lost the lease on {self._subject}: {why}"), code_of_loss(why))
 
     async def _done(self, result: object) -> bool:
         try:

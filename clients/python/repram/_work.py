@@ -17,7 +17,7 @@ from typing import Any, Callable, List, Optional, Protocol, Set, Type
 
 from ._arguments import Duration, lifetime, seconds_of, whole_number
 from ._clock import now
-from ._errors import BadUsage, ClaimLost, ClientError, Ended, is_block, is_passing
+from ._errors import BadUsage, ClaimLost, ClientError, Ended, is_block, is_passing, with_code
 from ._io import POLL, Asyncio, in_thread, is_done_within, run_blocking
 from ._lines import Line
 from ._process import is_shutdown, running_tasks, worker_id
@@ -282,7 +282,7 @@ class Work:
         running = in_thread(lambda: run_blocking(self._call(task)))
         while not wait([running], min(end - now(), PAUSE)).done:
             if now() >= end:
-                raise ClaimLost(OVER_LIMIT)
+                raise with_code(ClaimLost(OVER_LIMIT), "time_limit_passed")
         return running.result()
 
     async def _call(self, task: TakenTask) -> object:
@@ -319,7 +319,7 @@ class Work:
             while not await is_done_within(running, end - now()):
                 if now() >= end:
                     running.cancel()
-                    raise ClaimLost(OVER_LIMIT)
+                    raise with_code(ClaimLost(OVER_LIMIT), "time_limit_passed")
         except asyncio.CancelledError:
             running.cancel()
             await is_done_within(running, end - now())
