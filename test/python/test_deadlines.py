@@ -160,6 +160,12 @@ class Deadlines(unittest.TestCase):
                 self.assertTrue(client.replace(first.key, 2, etag=first))
             self.assertIn(relay.deliver(), (408, 412))
 
+    @mock.patch("repram._claims._MIN_SETTLING", 600)
+    def test_a_short_claim_outlasts_the_wait_for_a_deadline(self):
+        with relayed() as (url, relay), mock.patch("repram._deadlines._WINDOW", 2.1), connect(url) as client:
+            relay.hold()
+            self.assertIsNotNone(client.claim(secrets.token_hex(8), 2, wait=0))
+
     def test_leaves_a_node_that_refuses_every_deadline(self):
         asked, late = [], (408, {"X-REPRAM-Error": "deadline_passed"}, "")
         with served(stand_in(lambda *_: asked.append(1) or late)) as url, connect([url, URLS[0]]) as client:

@@ -37,6 +37,9 @@ _FAILOVER_WAIT = 5
 _MAX_FAILURES = 3
 _NO_LINE = (400, 403, 404, 405)
 
+# Even a short claim gets this many seconds to settle an unknown outcome, which takes a second to report.
+_MIN_SETTLING = 5
+
 # Without a line, all waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random
 # time of up to `_SPREAD` seconds and tries only if no new holder has appeared. The range doubles with each attempt, up
 # to `_MAX_SPREAD`.
@@ -281,7 +284,7 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bo
 
 
 async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
-    end = now() + ttl
+    end = now() + max(ttl, _MIN_SETTLING)
     condition = {"If-None-Match": "*"}
     while True:
         fault: Optional[OutcomeUnknown] = None
@@ -307,7 +310,9 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
         # request twice and shown us the rejection of the duplicate.
         there = await calls.read_stored(lease.key, True)
         is_own = there is not None and calls.is_own_claim(there, lease.text)
-        if not is_own and (there is not None or fault is None):
+        # If the key is free, somebody else had it only if a create was rejected. Our own value may simply have expired.
+        may_retry = fault is not None or ("If-Match" in condition and now() < end)
+        if not is_own and (there is not None or not may_retry):
             return there
         condition = {"If-Match": there.version} if there is not None else {"If-None-Match": "*"}
         if fault is not None:
