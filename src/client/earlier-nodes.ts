@@ -1,6 +1,6 @@
 import { codeOfStatus, type ErrorCode, isErrorCode } from './error-codes.js';
 
-// Nodes up to 0.3.0 send no error codes. Only this file may match the text of a node's refusal.
+// Nodes up to 0.4.0 send no error codes. Only this file may match the text of a node's refusal.
 
 const EXACT_UNKNOWN = /^Invalid \w+ "exact:\d+"/;
 const BLOCKED = / blocked for /;

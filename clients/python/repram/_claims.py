@@ -310,11 +310,12 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
         # request twice and shown us the rejection of the duplicate.
         there = await calls.read_stored(lease.key, True)
         is_own = there is not None and calls.is_own_claim(there, lease.text)
-        # If the key is free, somebody else had it only if a create was rejected. Our own value may simply have expired.
-        may_retry = fault is not None or ("If-Match" in condition and now() < end)
-        if not is_own and (there is not None or not may_retry):
+        # If we tried to replace our own value and the key is free, that value has simply expired.
+        has_expired = "If-Match" in condition and there is None and now() < end
+        # After an unknown outcome, only a write with a later deadline proves that the first is over.
+        if fault is None and not is_own and not has_expired:
             return there
-        condition = {"If-Match": there.version} if there is not None else {"If-None-Match": "*"}
+        condition = {"If-Match": there.version} if there is not None and is_own else {"If-None-Match": "*"}
         if fault is not None:
             await calls.open.pause(AGAIN)
 

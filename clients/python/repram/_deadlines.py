@@ -20,7 +20,7 @@ _MAX_AHEAD_MS = 10_000
 # the upload.
 _SPEED_WITH_FAILOVER = 250_000
 _SPEED_ALONE = 25_000
-_SMALL_BYTES = 64 * 1024
+_SMALL_BYTES = 16 * 1024
 
 
 class Deadline(NamedTuple):
@@ -34,7 +34,7 @@ class Deadline(NamedTuple):
 
 class Deadlines:
     """
-    Gives each attempt of a change its deadline. After an unanswered attempt, later spans start behind its span, so it
+    Gives each attempt of a change its deadline. After an unanswered attempt, later spans start after its span, so it
     can't overtake them. A wrong estimate of the time only costs a refusal.
 
     Threads share this without a lock, because a fork or a signal handler could leave a lock taken forever.
@@ -42,7 +42,7 @@ class Deadlines:
 
     def __init__(self, can_fail_over: bool):
         self._speed = _SPEED_WITH_FAILOVER if can_fail_over else _SPEED_ALONE
-        # The cluster time minus `now()`, in seconds. The wall clock stands in until a node has told its time.
+        # The cluster time minus `now()`, in seconds. The wall clock stands in until a node has reported its time.
         self._offset: Optional[float] = None
         # The cluster times just after unanswered attempts. Each new attempt drops all but the latest. With a single
         # number, one thread could overwrite another thread's later time.

@@ -318,8 +318,10 @@ class Nodes:
                 misses += 1
                 if error.code != "deadline_passed" or misses == _MAX_MISSES:
                     raise
-                await attempt.pause(min(self._deadlines.missed(now() - sent), attempt.timeout()))
-                if attempt.timeout() <= 0 or (call.limits.stop.is_set() and not call.limits.grace):
+                took = now() - sent
+                await attempt.pause(min(self._deadlines.missed(took), attempt.timeout()))
+                # A timeout would turn this clear refusal into an unknown outcome.
+                if attempt.timeout() <= min(took, _HANGS / 2) or (call.limits.stop.is_set() and not call.limits.grace):
                     raise
             else:
                 self._deadlines.met(now() - sent)

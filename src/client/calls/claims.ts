@@ -145,11 +145,12 @@ async function take(claimant: Claimant, isInLine: boolean): Promise<Turn<Acquire
     // The write may have succeeded after all. Its response may have been lost, or a browser or proxy may have sent the
     // request twice and shown us the rejection of the duplicate.
     const there = await claimant.repram.readHolder(claimant.key);
-    // If the key is free, somebody else had it only if a create was rejected. Our own value may simply have expired.
-    const wasTaken = outcome === undefined && own === undefined;
+    // If we tried to replace our own value and the key is free, that value has simply expired.
+    const hasExpired = own !== undefined && there === undefined && performance.now() < endMs;
     own = ownOf(claimant, there);
-    if (own === undefined && (there !== undefined || wasTaken)) return heldBy(there);
+    // After an unknown outcome, only a write with a later deadline proves that the first is over.
     if (outcome !== undefined) await pause(AGAIN_MS, undefined);
+    else if (own === undefined && !hasExpired) return heldBy(there);
   }
 }
 

@@ -1,4 +1,3 @@
-import { MAX_BODY_BYTES } from '../session-format.js';
 import { pause } from '../time.js';
 
 /** The usual time that an attempt gets. It is over when the client leaves a silent node. */
@@ -9,6 +8,8 @@ const STEP_MS = 50;
 const TOLERANCE_MS = 1000;
 /** An unanswered attempt that lies further in the future had a wrong clock, and isn't waited for. */
 const MAX_AHEAD_MS = 10_000;
+/** A body of this size needs no extra time. */
+const SMALL_BYTES = 16 * 1024;
 /** The assumed speed of large uploads. A long deadline delays a failover, but a short one repeats the upload. */
 const BYTES_PER_MS = { withFailover: 250, alone: 25 } as const;
 
@@ -22,12 +23,12 @@ export interface Deadline {
 }
 
 /**
- * Gives each attempt of a change its deadline. After an unanswered attempt, later spans start behind its span, so it
+ * Gives each attempt of a change its deadline. After an unanswered attempt, later spans start after its span, so it
  * can't overtake them. A wrong estimate of the time only costs a refusal. See "Repeated calls" in voting.md.
  */
 export class Deadlines {
   readonly #bytesPerMs: number;
-  /** The cluster time minus `performance.now()`. The wall clock stands in until a node has told its time. */
+  /** The cluster time minus `performance.now()`. The wall clock stands in until a node has reported its time. */
   #offsetMs: number | undefined;
   /** The cluster time just after the last unanswered attempt. */
   #floorMs = 0;
@@ -47,7 +48,7 @@ export class Deadlines {
     const localMs = performance.now();
     const nowMs = this.#estimate(localMs);
     const stepMs = stepOf(nowMs);
-    const uploadMs = Math.max(0, bytes - MAX_BODY_BYTES) / this.#bytesPerMs;
+    const uploadMs = Math.max(0, bytes - SMALL_BYTES) / this.#bytesPerMs;
     const fromMs = Math.max(this.#floorMs, stepMs - TOLERANCE_MS);
     const untilMs = Math.floor(Math.min(stepMs + this.#windowMs + uploadMs, nowMs + limitMs));
     if (this.#last.fromMs !== fromMs || this.#last.untilMs !== untilMs)

@@ -120,7 +120,7 @@ export class Nodes {
     },
   });
   readonly #deadlines: Deadlines;
-  /** The nodes that have told their time, and so allow `DEADLINE_HEADER`. */
+  /** The nodes that have reported their time, and so allow `DEADLINE_HEADER`. */
   readonly #timed = new Set<string>();
   readonly #keyPaths = new KeyPaths();
   readonly #sockets = new Slots(MAX_REQUESTS);
@@ -369,9 +369,11 @@ export class Nodes {
       }
       await this.#abandon(attempt, outcome);
       if (!isLate(outcome) || misses === MAX_MISSES) return outcome;
-      const pauseMs = this.#deadlines.missed(performance.now() - sentMs);
+      const tookMs = performance.now() - sentMs;
+      const pauseMs = this.#deadlines.missed(tookMs);
       await pause(Math.min(pauseMs, leftOf(attempt)), attempt.call.signal);
-      if (leftOf(attempt) <= 1) return outcome;
+      // A timeout would turn this clear refusal into an unknown outcome.
+      if (leftOf(attempt) <= 1 + Math.min(tookMs, HANGS_MS / 2)) return outcome;
     }
   }
 

@@ -44,23 +44,23 @@ export class Batches {
     this.#next.delete(key);
   }
 
-  /** A batch has the earliest deadline of its calls. If it misses that one, it runs again with the others. */
+  /** A batch has the earliest deadline of its calls. If it misses that, it runs again with those that have time for it. */
   async #decide(key: string, waiting: readonly Waiting[], goOn: () => void): Promise<void> {
-    let batch = this.#withoutLate(waiting, 0);
+    let batch = this.#withoutLate(waiting, this.#clock.clusterMs() - 1);
     while (batch.length > 0) {
-      const call = merged(key, batch);
+      const [call, startMs] = [merged(key, batch), this.#clock.monotonicMs()];
       const outcome = await this.#run(call, goOn);
       if (outcome.kind !== 'late' || call.untilMs === undefined) {
         this.#answer(batch, outcome);
         break;
       }
-      batch = this.#withoutLate(batch, call.untilMs);
+      const neededMs = 2 * (this.#clock.monotonicMs() - startMs);
+      batch = this.#withoutLate(batch, Math.max(call.untilMs, this.#clock.clusterMs() + neededMs));
     }
     goOn();
   }
 
-  #withoutLate(batch: readonly Waiting[], missedMs: number): readonly Waiting[] {
-    const pastMs = Math.max(missedMs, this.#clock.clusterMs() - 1);
+  #withoutLate(batch: readonly Waiting[], pastMs: number): readonly Waiting[] {
     const isLate = ({ untilMs }: Waiting): boolean => untilMs !== undefined && untilMs <= pastMs;
     if (!batch.some(isLate)) return batch;
     this.#answer(batch.filter(isLate), LATE);

@@ -7,7 +7,7 @@ import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Store } from '../../gossip/ports/store.js';
 import { within } from '../../gossip/ports/timers.js';
 import type { HeldKey } from '../../gossip/wire/requests.js';
-import { FINISH_VOTES, featureFor, type JobCall, type JobOutcome } from '../calls.js';
+import { type CallOf, FINISH_VOTES, featureFor, type JobCall, type JobOutcome, type QueueCall } from '../calls.js';
 import { Batches } from '../counters/batches.js';
 import { Counters } from '../counters/counters.js';
 import type { Queues } from '../queues/queues.js';
@@ -59,6 +59,8 @@ export class Coordinator {
   /** The running comparison, which all calls share. */
   #check: Promise<boolean> | undefined;
   #nextCheckMs = 0;
+  /** The cursor of the last `clear` here. Its later pages need no further survey. */
+  #surveyedCursor: string | undefined;
   /** The monotonic time of the last call that read the index. */
   #readMs = 0;
 
@@ -101,12 +103,17 @@ export class Coordinator {
     }
     if (call.kind === 'increment') return this.#increments.add(call);
     if (call.kind === 'add' && featureFor(call) && !this.#gossip.voterTable.allSupport('outcomes')) return MIXED;
+    return await this.#runOnQueue(call);
+  }
+
+  async #runOnQueue(call: QueueCall): Promise<JobOutcome> {
     if (READS_INDEX.has(call.kind)) await this.#takeOver();
-    if (call.kind === 'clear' && !(await this.#survey())) return UNSURVEYED;
+    if (call.kind === 'clear' && !(await this.#survey(call))) return UNSURVEYED;
     if (NEEDS_ALL.has(call.kind) && !(await this.#hasAllTasks())) return PARTIAL;
     // Only a comparison finds out that the missing tasks are gone.
     if (this.#index.lacksTasks) void this.#hasAllTasks();
     const outcome = await this.#queues.run(call);
+    if (outcome.kind === 'cleared') this.#surveyedCursor = outcome.cursor;
     if (outcome.kind !== 'empty' || !this.#index.isPartial) return outcome;
     return (await this.#hasAllTasks()) ? this.#queues.run(call) : PARTIAL;
   }
@@ -151,8 +158,10 @@ export class Coordinator {
    * Gets every confirmed task from a majority, and returns whether that worked. A takeover isn't enough for that: a node
    * can't tell that others have avoided it, and a voter may have a task only as a vote.
    */
-  async #survey(): Promise<boolean> {
+  async #survey({ cursor }: CallOf<'clear'>): Promise<boolean> {
     const { voterTable, replicaClient, repair } = this.#gossip;
+    // Releases without queues can't take part.
+    if ((cursor !== undefined && cursor === this.#surveyedCursor) || !voterTable.allSupport('jobs')) return true;
     const stop = new AbortController();
     const copy = async ({ member, instance }: Candidate): Promise<boolean> => {
       if (member === undefined) return this.finishVotes().then(() => true);

@@ -12,8 +12,8 @@ import type { Coordinator } from './coordinator.js';
 import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js';
 
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
-/** The time that a call gets to take effect through a parent. */
-const PARENT_WINDOW_MS = 1000;
+/** The time that an attempt gets if it needs more than one vote nearby. */
+const LONG_WINDOW_MS = 1000;
 
 /** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */
 const UNCHANGED: ReadonlySet<JobOutcome['kind']> = new Set([
@@ -81,7 +81,9 @@ export class Forwarding {
   async send(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
     const { clock, rng } = this.#ports;
     const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
-    const journey: Journey = { call, onSilence, abandoned: undefined, windowMs: 0, mayHaveRun: false };
+    // `clear` compares the voters' data first.
+    const windowMs = call.kind === 'clear' ? LONG_WINDOW_MS : 0;
+    const journey: Journey = { call, onSilence, abandoned: undefined, windowMs, mayHaveRun: false };
     for (let attempt = 0; ; attempt++) {
       const outcome = await this.#attempt(journey);
       const isPast = isTimed(call) && clock.isPast(call.untilMs);
@@ -95,7 +97,7 @@ export class Forwarding {
   #attempt(journey: Journey): Promise<JobOutcome> {
     const { uplink } = this.#gossip;
     if (uplink === undefined) return this.#askVoters(journey);
-    return this.#withDeadline(journey, PARENT_WINDOW_MS, (call) => this.#askParent(uplink, call));
+    return this.#withDeadline(journey, LONG_WINDOW_MS, (call) => this.#askParent(uplink, call));
   }
 
   /** @param isPast whether the caller's own deadline has passed, and not only that of an attempt */
