@@ -73,6 +73,8 @@ const OF_KIND: ReadonlyMap<string, Topic> = new Map([
   ['error', 'members'],
   ['put', 'client'],
   ['get', 'client'],
+  ['call', 'client'],
+  ['request', 'client'],
   ['store', 'client'],
 ]);
 

@@ -33,6 +33,7 @@ import { JOBS } from './jobs.js';
 import { OPERATIONS } from './operations.js';
 import type { Mutation } from './patch.js';
 import { both, getter, method, type Plant } from './patch.js';
+import { PROGRAMS } from './programs.js';
 import { VOTERS } from './voters.js';
 
 const HOUR_MS = 3_600_000;
@@ -424,6 +425,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...WRITES,
   ...VOTERS,
   ...JOBS,
+  ...PROGRAMS,
   ...MEMBERS,
   ...TRAFFIC,
   ...TREE,

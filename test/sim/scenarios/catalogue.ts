@@ -14,6 +14,8 @@ import { moves } from './moves.js';
 import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
 import { OPEN_TRAPS, openNetwork, openNetworkDay } from './open-network/open-network.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
+import { programs } from './programs/programs.js';
+import { PROGRAM_TRAPS } from './programs/traps.js';
 import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } from './refills.js';
 import { removedForADay } from './removals.js';
 import { rootLists } from './root-lists.js';
@@ -58,6 +60,7 @@ const TRAPS: readonly Scenario[] = [
   treeEarly,
   treeLateCount,
   ...OPEN_TRAPS,
+  ...PROGRAM_TRAPS,
 ];
 
 /** Scripted scenarios that are fast enough to run on every change. */
@@ -109,7 +112,7 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines);
+  .concat(lostMachines, programs);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [

@@ -184,6 +184,7 @@ const OUTCOMES: Readonly<Record<ChangeOutcome['kind'], RegisterChange['outcome']
   undecided: 'undone',
   full: 'undone',
   overloaded: 'undone',
+  late: 'undone',
   unknown: 'unknown',
 };
 

@@ -138,7 +138,13 @@ export interface NodeOptions {
   readonly reached?: Reached;
 }
 
-const STATUS: Readonly<Record<WriteOutcome, PutStatus>> = { quorum: 201, pending: 202, full: 507, overloaded: 503 };
+const STATUS: Readonly<Record<WriteOutcome, PutStatus>> = {
+  quorum: 201,
+  pending: 202,
+  full: 507,
+  overloaded: 503,
+  late: 503,
+};
 
 /** There is no server to close, because the simulated machine drops connections when the process exits. */
 const NO_SERVER = { close: (): Promise<void> => Promise.resolve(), destroy: (): void => undefined };

@@ -17,7 +17,7 @@ const LEASES_SECONDS = [3, 3, 3, 3, 3, 15];
 type Fault = (cluster: SimCluster, victim: Seat, rng: Rng) => Promise<void>;
 
 /** Waits until every voter runs and has learned, so that another node may fail. */
-function recovered({ world, members }: SimCluster): Promise<number> {
+export function recovered({ world, members }: SimCluster): Promise<number> {
   const isWhole = (): boolean =>
     members.every(({ isReady, hasLearned, core }) => {
       const { voters = [] } = core.gossip.voters.list ?? {};

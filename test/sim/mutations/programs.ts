@@ -1,0 +1,57 @@
+// Deliberate bugs that let a call act after it has returned, or miss what an earlier call did.
+import type { CallOf } from '../../../src/jobs/calls.js';
+import { Coordinator } from '../../../src/jobs/forwarding/coordinator.js';
+import { Queues } from '../../../src/jobs/queues/queues.js';
+import { ValueChanges } from '../../../src/node/routes/calls/value-changes.js';
+import { MODELS } from '../scenarios/programs/subject.js';
+import { both, type Mutation, method } from './patch.js';
+
+const ignoreDeadlines = method(
+  ValueChanges,
+  'start',
+  (_, start, call, key, value, ttl, condition, _deadline, ...rest) =>
+    start(call, key, value, ttl, condition, undefined, ...rest),
+);
+
+/** The survey is private. So a `clear` passes the coordinator as `stats`, which has all its other checks. */
+const skipSurvey = both(
+  method(Coordinator, 'run', (_, run, call) =>
+    run(call.kind === 'clear' ? ({ kind: 'stats', queue: call.queue, clear: call } as CallOf<'stats'>) : call),
+  ),
+  method(Queues, 'run', (_, run, call) => run('clear' in call ? (call.clear as CallOf<'clear'>) : call)),
+);
+
+export const PROGRAMS: readonly Mutation[] = [
+  {
+    name: 'a-thawed-node-undoes-a-logout',
+    caughtBy: MODELS.sessions,
+    scenario: 'thaw-after-logout',
+    plant: ignoreDeadlines,
+  },
+  {
+    name: 'a-thawed-node-takes-a-released-lock',
+    caughtBy: MODELS.claims,
+    scenario: 'thaw-after-release',
+    plant: ignoreDeadlines,
+  },
+  {
+    name: 'a-late-request-undoes-a-later-write',
+    caughtBy: MODELS.values,
+    scenario: 'late-put',
+    plant: ignoreDeadlines,
+  },
+  {
+    name: 'a-stalled-coordinator-runs-abandoned-calls',
+    caughtBy: MODELS.tasks,
+    scenario: 'reused-task-id',
+    plant: method(Coordinator, 'run', (_, run, call) =>
+      run(call.kind === 'add' || call.kind === 'cancel' ? { ...call, untilMs: undefined } : call),
+    ),
+  },
+  {
+    name: 'clear-misses-a-confirmed-task',
+    caughtBy: MODELS.tasks,
+    scenario: 'clear-after-missed-add',
+    plant: skipSurvey,
+  },
+];

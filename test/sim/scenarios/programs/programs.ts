@@ -1,0 +1,108 @@
+import type { Rng } from '../../../../src/gossip/ports/ports.js';
+import type { World } from '../../world/world.js';
+import { reached, running, type Seat, SimCluster } from '../cluster.js';
+import { recovered } from '../jobs/jobs.js';
+import { between, chance, pick, wholeBetween } from '../random.js';
+import type { Scenario } from '../scenario.js';
+import { lock } from './claims.js';
+import { counter, rateLimit } from './counters.js';
+import { FAULTS } from './faults.js';
+import { Program } from './program.js';
+import { session } from './sessions.js';
+import type { Subject } from './subject.js';
+import { queue } from './tasks.js';
+import { conditionalValue, keyvValue, plainValue } from './values.js';
+
+type Kind = (key: string) => Subject;
+
+const KINDS: readonly Kind[] = [
+  plainValue,
+  conditionalValue,
+  keyvValue,
+  lock,
+  counter,
+  rateLimit,
+  session,
+  queue,
+  queue,
+];
+
+const FAULTS_MS = 8000;
+/** Long enough for every late request to arrive. */
+const QUIET_MS = 7000;
+const CALLS_END_MS = 120_000;
+
+async function startCluster(world: World, rng: Rng): Promise<SimCluster> {
+  const cluster = await running(new SimCluster(world, { haveDisks: true }), chance(rng, 0.65) ? 3 : 5);
+  if (chance(rng, 0.4)) cluster.addTransients(1);
+  await cluster.startAll();
+  await recovered(cluster);
+  world.network.setBase({ delay: { kind: 'uniform', minMs: 0.2, maxMs: pick(rng, [2, 10, 30]) ?? 2 } });
+  return cluster;
+}
+
+/** Makes calls in short bursts, each on one subject. */
+async function use(program: Program, subjects: readonly Subject[], isOver: () => boolean): Promise<void> {
+  const { rng } = program;
+  const reconnects = pick(rng, [0, 0.1, 0.7]) ?? 0;
+  while (!isOver()) {
+    const { read, changes } = pick(rng, subjects) as Subject;
+    if (chance(rng, reconnects)) program.client = program.connect();
+    for (let left = wholeBetween(rng, 2, 8); left > 0; left--) {
+      await (chance(rng, 0.35) ? read : pick(rng, changes))?.(program);
+      await program.pause(60);
+    }
+    await program.pause(500);
+  }
+}
+
+export async function finish(world: World, work: Promise<unknown>): Promise<void> {
+  let isOver = false;
+  void work.then(() => {
+    isOver = true;
+  });
+  await reached(world, 'every call ends', () => isOver, CALLS_END_MS);
+}
+
+async function play(world: World): Promise<void> {
+  // The oracle knows only the writes of its own clients. Here, the model checks what programs see instead.
+  world.resetObservers();
+  const rng = world.fork('programs');
+  const cluster = await startCluster(world, rng);
+  const subjects = Array.from({ length: wholeBetween(rng, 1, 4) }, (_, index) => {
+    const kind = pick(rng, KINDS) as Kind;
+    return kind(`${kind.name}${index}`);
+  });
+  const [first, ...others] = ['p1', 'p2', 'p3'].map((name) => new Program(cluster, name)) as [Program, ...Program[]];
+  const programs = [first, ...others];
+  const onError = (error: Error): void => world.violated('calls throw only passing errors', String(error.stack));
+  let isOver = false;
+  // The first program makes two calls at a time.
+  const work = Promise.all([first, ...programs].map((each) => use(each, subjects, () => isOver))).catch(onError);
+  for (const endMs = world.elapsedMs + FAULTS_MS; world.elapsedMs < endMs; ) {
+    await pick(rng, FAULTS)?.({ cluster, programs, victim: pick(rng, cluster.seats) as Seat, rng });
+    await world.run(between(rng, 0, 1000));
+  }
+  isOver = true;
+  await finish(world, work);
+  await conclude(cluster, first, subjects);
+}
+
+/** Waits for late requests, reads everything once more, and checks the histories. */
+export async function conclude(cluster: SimCluster, reader: Program, subjects: readonly Subject[]): Promise<void> {
+  const { world } = cluster;
+  await world.run(QUIET_MS);
+  await recovered(cluster);
+  const failures = world.counts.get('calls that threw');
+  await finish(world, Promise.all(subjects.map(({ read }) => read(reader))));
+  if (world.counts.get('calls that threw') !== failures) world.violated('calls work after the faults', 'a read threw');
+  for (const { histories, invariant } of subjects) for (const history of histories) history.check(world, invariant);
+  await world.run(0);
+}
+
+export const programs: Scenario = {
+  name: 'programs',
+  summary: 'the JavaScript client and its stores on bad links and failing nodes, checked against a sequential model',
+  isUnrestricted: true,
+  play,
+};
