@@ -2,16 +2,16 @@
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import { Tickets } from '../../../src/jobs/forwarding/tickets.js';
 import { Queues } from '../../../src/jobs/queues/queues.js';
-import { COUNTS_ONCE } from '../scenarios/jobs/counting.js';
 import { ONE_OUTCOME } from '../scenarios/jobs/endings.js';
 import { ONE_LEASE } from '../scenarios/jobs/working.js';
+import { MODELS } from '../scenarios/programs/subject.js';
 import { type Mutation, method } from './patch.js';
 
 export const JOBS: readonly Mutation[] = [
   {
     name: 'a-repeated-request-counts-again',
-    caughtBy: COUNTS_ONCE,
-    scenario: 'jobs',
+    caughtBy: MODELS.counters,
+    scenario: 'duplicated-increments',
     plant: method(Tickets, 'once', (_self, _once, _from, _ticket, run) => run()),
   },
   {

@@ -1,7 +1,7 @@
 import type { SimNode } from '../../world/node.js';
 import type { Callers } from './callers.js';
 
-export const COUNTS_ONCE = 'each increment counts at most once, and within its limit';
+const COUNTS_ONCE = 'each increment counts at most once, and within its limit';
 
 function newSeries(): { readonly numbers: Set<number>; highest: number } {
   return { numbers: new Set(), highest: 0 };

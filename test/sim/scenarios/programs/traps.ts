@@ -3,6 +3,7 @@ import { running, type Seat, SimCluster } from '../cluster.js';
 import { recovered } from '../jobs/jobs.js';
 import type { Scenario } from '../scenario.js';
 import { lock } from './claims.js';
+import { counter } from './counters.js';
 import { Program } from './program.js';
 import { conclude, finish } from './programs.js';
 import { session } from './sessions.js';
@@ -77,6 +78,15 @@ export const PROGRAM_TRAPS: readonly Scenario[] = [
       await program.client.claim('key', { wait: 0, ttl: TTL_S, value: 'late' });
       await held.release();
     });
+  }),
+  trap('duplicated-increments', 'forwarded increments arrive twice', counter, async (stage, { changes }) => {
+    const { world, program, others, run } = stage;
+    world.network.setBase({ duplication: 1 });
+    // A node forwards an increment only if others write the counter too.
+    for (const seat of [...others, ...others, ...others]) {
+      program.client = program.connect([seat]);
+      await run(...changes);
+    }
   }),
   trap('late-put', 'a request arrives after its repeat and the next write', plainValue, (stage, { put }) => {
     delayRequests(stage, 4000);
