@@ -64,7 +64,9 @@ const TABLE = {
 export type ErrorCode = keyof typeof TABLE;
 
 /** The codes that nodes send. */
-export type RefusalCode = { [Code in ErrorCode]: 'status' extends keyof (typeof TABLE)[Code] ? Code : never }[ErrorCode];
+export type RefusalCode = {
+  [Code in ErrorCode]: 'status' extends keyof (typeof TABLE)[Code] ? Code : never;
+}[ErrorCode];
 
 /** Says for each code whether the call may have happened, and whether to repeat it. */
 export const ERROR_CODES: Readonly<Record<ErrorCode, ErrorRule>> = TABLE;
