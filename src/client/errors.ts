@@ -3,7 +3,7 @@ import { codeOfStatus, ERROR_CODES, type ErrorCode } from './error-codes.js';
 import {
   ERROR_HEADER,
   FAILURES,
-  NODE_HEADER,
+  isFromNode,
   PROXY_HINT,
   refusalText,
   retryAfterMs,
@@ -145,10 +145,6 @@ export function stillBusy({ message, status, retryAfterMs, isFromNode, code }: B
     ? `${message}; cannot retry within the ${secondsText(timeoutMs)} timeout`
     : message;
   return Object.assign(new Busy(words, status, retryAfterMs, code), { isFromNode });
-}
-
-export function isFromNode({ headers }: { readonly headers: Pick<Headers, 'has'> }): boolean {
-  return headers.has(NODE_HEADER);
 }
 
 /** Converts an unexpected response to an error. */

@@ -6,6 +6,10 @@
  */
 export const NODE_HEADER = 'X-REPRAM-Node';
 
+export function isFromNode({ headers }: { readonly headers: Pick<Headers, 'has'> }): boolean {
+  return headers.has(NODE_HEADER);
+}
+
 /**
  * A node sends this header while it can't reach a majority of its cluster. It still answers, but it may be missing
  * writes.

@@ -1,6 +1,6 @@
-import { isFromNode } from '../client/errors.js';
 import {
   isEncrypted,
+  isFromNode,
   ORIGINAL_TTL_HEADER,
   originalTag,
   parseLifetime,

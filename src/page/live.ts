@@ -1,7 +1,7 @@
 import { streamEvents } from '../client/connection/stream.js';
 import { isNodeEventKind, type NodeEvent } from '../node/events/node-event.js';
 import type { Overview } from '../node/status/overview-json.js';
-import { callNode, urlOf } from './call.js';
+import { callNode } from './call.js';
 
 /** The polling interval, and the shorter delay used after an event. */
 const PERIOD_MS = 2000;
@@ -95,7 +95,12 @@ export class Live {
     const path = `v1/events?since=${this.#lastEvent}`;
     const open = (signal: AbortSignal) => callNode(path, { signal });
     try {
-      for await (const event of streamEvents<NodeEvent>(urlOf(path), open, connection.signal, ANSWER_MS)) {
+      for await (const event of streamEvents<NodeEvent>(
+        open,
+        connection.signal,
+        ANSWER_MS,
+        () => new Error('rejected'),
+      )) {
         if (!isNodeEventKind(event.kind)) continue;
         this.#lastEvent = event.id;
         this.#listener.onEvent(event);

@@ -1,5 +1,4 @@
-import { isFromNode } from '../client/errors.js';
-import { isEncrypted } from '../client/http-api.js';
+import { isEncrypted, isFromNode } from '../client/http-api.js';
 import type { QueueStatsJson } from '../node/api-client/job-answers.js';
 import type { OverviewQueue, OverviewTask } from '../node/status/overview-json.js';
 import { callNode } from './call.js';

@@ -1,13 +1,14 @@
 import { fc, test } from '@fast-check/vitest';
 import { describe, expect } from 'vitest';
 import { readAnswers, type SessionAnswer, type SessionCall } from '../../src/client/connection/session-frames.js';
+import { hasCodeInTag } from '../../src/client/session-format.js';
 import type { Entry } from '../../src/gossip/basics/entry.js';
 import { type CallAnswer, CallReader, type DecodedCall, encodeAnswers } from '../../src/node/session/frames.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';
 import { encodeCalls } from '../contract/support/session-calls.js';
 
 const u32 = fc.nat(2 ** 32 - 1);
-const clock = { nowMs: () => 0, wallAt: (ms: number) => ms };
+const clock = { nowMs: () => 0, clusterMs: () => 0, wallAt: (ms: number) => ms };
 
 function callsIn(message: Uint8Array): readonly DecodedCall[] {
   const reader = new CallReader(Buffer.from(message));
@@ -110,7 +111,11 @@ describe('session answers', () => {
     expect(read.isWhole).toBe(true);
     expect(read.answers.map(([id, answer]) => [id, { ...answer, body: hex(answer.body) }])).toMatchObject(
       given.map(({ id, status, entry, body }) => {
-        const facts = entry && { ttl: entry.ttlSeconds, createdMs: entry.createdMs, tag: entityTag(entry) };
+        const facts = entry && {
+          ttl: entry.ttlSeconds,
+          createdMs: entry.createdMs,
+          [hasCodeInTag(status) ? 'code' : 'tag']: entityTag(entry),
+        };
         return [id, { status, body: hex(body), ...facts }];
       }),
     );

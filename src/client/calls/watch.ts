@@ -2,7 +2,7 @@ import { dataPath, isSendable } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
 import { eventIn, streamEvents, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
-import { Busy, ClientError, isPassing, Refused, sessionRefusal, stillBusy, unreachable } from '../errors.js';
+import { Busy, ClientError, isPassing, Refused, refusal, sessionRefusal, stillBusy, unreachable } from '../errors.js';
 import { onAbort, pause, TimeUp } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
@@ -362,7 +362,12 @@ async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerat
   const path = `/v1/watch?${new URLSearchParams({ prefix })}${query.withValues ? '&values=true' : ''}${nodes.failoverQuery}`;
   const headers: Record<string, string> = since === undefined ? {} : { 'last-event-id': String(since) };
   const open = (limited: AbortSignal) => nodes.fetch(url, path, { headers, signal: limited });
-  yield* streamEvents<WatchEvent>(url, open, signal, nodes.openingMs);
+  try {
+    yield* streamEvents<WatchEvent>(open, signal, nodes.openingMs, (response, body) => refusal(url, response, body));
+  } catch (error) {
+    signal?.throwIfAborted();
+    throw error instanceof ClientError ? error : unreachable(url, error);
+  }
 }
 
 /** Long-polls for changes over a session. Returns false if no session was available for the first poll. */

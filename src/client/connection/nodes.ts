@@ -4,7 +4,6 @@ import {
   BLOCK_POLL_MS,
   Busy,
   canWaitOut,
-  isFromNode,
   isInterruption,
   isLate,
   isPassing,
@@ -25,6 +24,7 @@ import {
   DEADLINE_HEADER,
   ERROR_HEADER,
   HEALTH_PATH,
+  isFromNode,
   parseNodeUrl,
   READY_PATH,
 } from '../http-api.js';

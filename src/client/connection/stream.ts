@@ -1,5 +1,4 @@
-import { ClientError, isFromNode, refusal, unreachable } from '../errors.js';
-import { dataIn, eventsIn } from '../http-api.js';
+import { dataIn, eventsIn, isFromNode } from '../http-api.js';
 import type { InlineValue } from '../json-answers.js';
 import { onAbort, within } from '../time.js';
 
@@ -35,12 +34,14 @@ export function eventIn<T>(block: string): readonly T[] {
 /**
  * Yields the server-sent events from the connection that `open` makes. Returns when the node closes the stream. Throws
  * if the request is rejected, or if the connection fails or stays idle for too long.
+ *
+ * @param errorOf converts a rejection. It is passed in, so that the status page needn't bundle the client's errors
  */
 export async function* streamEvents<T>(
-  url: string,
   open: (signal: AbortSignal) => Promise<Response>,
   signal: AbortSignal | undefined,
   timeoutMs: number,
+  errorOf: (response: Response, body: Uint8Array) => Error,
 ): AsyncGenerator<T, void, undefined> {
   const connection = new AbortController();
   const limited = <T>(ms: number, task: () => Promise<T>) =>
@@ -54,14 +55,11 @@ export async function* streamEvents<T>(
     const response = await limited(timeoutMs, () => open(connection.signal));
     if (response.status !== 200 || response.body === null || !isFromNode(response)) {
       const words = await limited(timeoutMs, () => response.arrayBuffer());
-      throw refusal(url, response, new Uint8Array(words));
+      throw errorOf(response, new Uint8Array(words));
     }
     const reader = response.body.getReader();
     const chunks = chunksOf(() => limited(MAX_SILENCE_MS, () => reader.read()));
     for await (const event of eventsIn(chunks)) yield* eventIn<T>(event);
-  } catch (error) {
-    signal?.throwIfAborted();
-    throw error instanceof ClientError ? error : unreachable(url, error);
   } finally {
     forget();
     // Also closes the connection if the consumer breaks out of its loop.
