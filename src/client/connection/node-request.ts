@@ -67,6 +67,9 @@ export function isOnQueue({ job }: NodeRequest): boolean {
 }
 
 export function pathOf({ path, job }: NodeRequest, url: string): string {
-  const query = job?.query(url);
+  return withQuery(path, job?.query(url));
+}
+
+export function withQuery(path: string, query: string | undefined): string {
   return query ? `${path}${path.includes('?') ? '&' : '?'}${query}` : path;
 }

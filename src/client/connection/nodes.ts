@@ -36,7 +36,7 @@ import type { WebSocketClass } from '../types.js';
 import { type Deadline, Deadlines } from './deadlines.js';
 import { type Exchange, type ExchangeRequest, exchangeOver, type Fetch, fetchOf, type HttpReply } from './exchange.js';
 import { MajoritySearch } from './majority.js';
-import { isChange, isOnQueue, isSentOnce, type NodeRequest, pathOf } from './node-request.js';
+import { isChange, isOnQueue, isSentOnce, type NodeRequest, pathOf, withQuery } from './node-request.js';
 import { canShareWork, hasCors, mustUseFetch } from './platform.js';
 import { Pulse } from './pulse.js';
 import { resendIfDropped } from './resend.js';
@@ -497,7 +497,7 @@ export class Nodes {
       return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
     // Older nodes would make a browser reject the header.
     if (call.job === undefined && hasCors() && !this.#timed.has(url))
-      return { path: `${path}${path.includes('?') ? '&' : '?'}deadline=${deadline}`, headers };
+      return { path: withQuery(path, `deadline=${deadline}`), headers };
     return { path, headers: { ...headers, [DEADLINE_HEADER]: deadline } };
   }
 

@@ -100,7 +100,7 @@ export class Forwarding {
     return this.#withDeadline(journey, LONG_WINDOW_MS, (call) => this.#askParent(uplink, call));
   }
 
-  /** @param isPast whether the caller's own deadline has passed, and not only that of an attempt */
+  /** @param isPast whether the caller's own deadline has passed. An attempt's deadline may end earlier */
   #verdict(journey: Journey, outcome: JobOutcome, isPast: boolean): JobOutcome | Promise<JobOutcome> {
     if (journey.mayHaveRun && UNCHANGED.has(outcome.kind)) return this.#abandonedOutcome(journey);
     return outcome.kind === 'late' && !isPast ? OVERLOADED : outcome;

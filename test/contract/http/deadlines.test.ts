@@ -47,7 +47,7 @@ test('in a session, a deadline applies to the later changes, but not to reads', 
   expect(answers.get(1).createdMs).toBeGreaterThanOrEqual(nowMs);
 });
 
-test('a take that waits beyond its deadline is told of a task, but gets no lease', async () => {
+test('a take that waits beyond its deadline returns `more` instead of leasing a task', async () => {
   const untilMs = (await clusterMs()) + 3000;
   const headers = [`X-REPRAM-Deadline: 0-${untilMs}`];
   const taking = ask(node.port, 'POST', '/v1/queues/q/take?wait=60s', { headers, body: '' });
