@@ -445,13 +445,10 @@ export class Client implements Repram {
   async wait(key: string, options: WaitOptions = {}): Promise<Entry | undefined> {
     this.#checkCall('wait', options, ['for', 'after', 'signal']);
     const { after } = options;
-    const wait = {
-      key,
-      path: dataPath(key),
-      after: typeof after === 'object' ? after.version : after,
-      forMs: waitingMs('for', options.for),
-    };
-    const answer = await this.#waits.run(options.signal, (signal) => waitFor(this.#nodes, { ...wait, signal }));
+    dataPath(key);
+    const wait = { key, after: typeof after === 'object' ? after.version : after };
+    const forMs = waitingMs('for', options.for);
+    const answer = await this.#waits.run(options.signal, (signal) => waitFor(this.#nodes, { ...wait, signal }, forMs));
     return this.#entryOf(key, answer);
   }
 

@@ -135,6 +135,14 @@ export async function within<T>(
   }
 }
 
+/** Waits for work that others may share, and leaves it running if `signal` aborts. */
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    work.finally(onAbort(signal, () => reject(signal?.reason))).then(resolve, reject);
+  });
+}
+
 /** Resolves after `ms`. Rejects with the abort reason as soon as `signal` aborts. */
 export async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
   signal?.throwIfAborted();

@@ -1,4 +1,5 @@
 import { streamEvents } from '../client/connection/stream.js';
+import { within } from '../client/time.js';
 import { isNodeEventKind, type NodeEvent } from '../node/events/node-event.js';
 import type { Overview } from '../node/status/overview-json.js';
 import { callNode } from './call.js';
@@ -98,7 +99,7 @@ export class Live {
       for await (const event of streamEvents<NodeEvent>(
         open,
         connection.signal,
-        ANSWER_MS,
+        (waitsMs, step) => within(waitsMs + ANSWER_MS, connection.signal, step),
         () => new Error('rejected'),
       )) {
         if (!isNodeEventKind(event.kind)) continue;

@@ -3,7 +3,6 @@ import type { Nodes } from '../connection/nodes.js';
 import { queryOf, randomId } from '../jobs/requests.js';
 import { jsonIn } from '../json-answers.js';
 import { OPERATIONS } from '../session-format.js';
-import { within } from '../time.js';
 
 /** How long a node has to answer, beyond the wait. A claim can do without the line, so this is short. */
 const ANSWER_MS = 500;
@@ -24,12 +23,9 @@ export class Place {
     this.#sinceMs = sinceMs;
   }
 
-  /** Returns true once the key looks free and we are first, or false at `endMs`. */
-  async waitForTurn(endMs: number, signal: AbortSignal | undefined): Promise<boolean> {
-    const waitsMs = Math.max(1, endMs - performance.now());
-    const answer = await within(waitsMs + ANSWER_MS, signal, (limited) =>
-      this.#nodes.ask({ ...this.#request(endMs), waitsMs, signal: limited }),
-    );
+  /** Returns true once the key looks free and we are first, or false at `untilMs`. */
+  async waitForTurn(untilMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const answer = await this.#nodes.ask({ ...this.#request(1), untilMs, signal });
     const { turn } = jsonIn<{ readonly turn: boolean }>(answer, 'turn');
     if (!turn) this.#url = undefined;
     return turn;
@@ -41,11 +37,12 @@ export class Place {
     this.#url = undefined;
   }
 
-  #request(endMs: number): NodeRequest {
-    const query = (url: string): string => {
+  /** @param leastMs a wait of 0 leaves the line */
+  #request(leastMs: number): NodeRequest {
+    const query = (url: string, waitMs: number): string => {
       this.#url = url;
-      const nowMs = performance.now();
-      return queryOf({ wait: duration(endMs - nowMs), waited: duration(nowMs - this.#sinceMs), request_id: this.#id });
+      const waited = duration(performance.now() - this.#sinceMs);
+      return queryOf({ wait: duration(Math.max(leastMs, waitMs)), waited, request_id: this.#id });
     };
     return {
       method: 'POST',

@@ -1,20 +1,16 @@
-import { dataPath } from '../arguments.js';
 import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
-import type { ClientAnswer } from '../entry.js';
-import { blocksUntil, canWaitOut, isPassing } from '../errors.js';
-import { onAbort, pause, TimeUp, within } from '../time.js';
+import { pause, unlessAborted, within } from '../time.js';
 import type { KeyInfo } from '../types.js';
+import { AGAIN, canSurvive, type WaitLimit, waitUntil } from '../waiting.js';
 import { Place } from './place.js';
+import { pollValue } from './wait.js';
 
 /** If the nodes' line is missing or fails, a waiter watches the key for this long before it tries the line again. */
 const WATCHING_MS = 10_000;
 
 /** The line counts as failed after this many polls in a row that woke us in vain. A full node may lack the claim. */
 const MAX_MISSES = 4;
-
-/** How long a waiter that knows of no holder polls for its turn. */
-const FIRST_POLL_MS = 5000;
 
 /**
  * Waiters that watch the key learn at the same moment that it is free. To avoid a stampede, each waits a random time of
@@ -26,12 +22,6 @@ const MAX_SPREAD_MS = 80;
 
 /** If a holder dies, waiters spread their attempts randomly over this period after its claim expires. */
 const GONE_MS = 700;
-
-/** Long-poll duration in seconds. Proxies may close connections that stay idle for longer. */
-const WAIT_S = 20;
-
-/** Minimum interval between polls that find no change. Also the average backoff after a failure. */
-const ROUND_MS = 1000;
 
 /** The version of a claim's value, and its expiry time on the monotonic clock. */
 interface ClaimVersion {
@@ -53,12 +43,9 @@ export interface Turn<T> {
   readonly holder?: ClaimVersion | undefined;
 }
 
-export interface WaitLimit {
+interface Patience extends WaitLimit {
   /** How long the caller has waited in earlier calls. */
   readonly waitedMs?: number;
-  /** Deadline on the monotonic clock. */
-  readonly endMs: number;
-  readonly signal: AbortSignal | undefined;
 }
 
 /** @param isInLine makes the attempt fail while other claims wait for the key */
@@ -86,7 +73,7 @@ export class Turns {
   }
 
   /** Calls `attempt` until it acquires the claim. Returns `undefined` if the deadline passes first. */
-  async take<T>(key: string, attempt: Attempt<T>, patience: WaitLimit): Promise<T | undefined> {
+  async take<T>(key: string, attempt: Attempt<T>, patience: Patience): Promise<T | undefined> {
     if (patience.endMs <= performance.now()) return (await attempt(false)).taken;
     // A caller that returns may be ahead of the local callers, so the node must place it.
     if (patience.waitedMs)
@@ -112,12 +99,7 @@ export class Turns {
 
 /** Waits for `before`. Throws `TimeUp` if the deadline passes first. */
 function ended(before: Promise<void>, { endMs, signal }: WaitLimit): Promise<void> {
-  return within(Math.max(0, endMs - performance.now()), signal, (limited) => {
-    return new Promise((resolve, reject) => {
-      onAbort(limited, () => reject(limited.reason));
-      void before.then(resolve);
-    });
-  });
+  return within(Math.max(0, endMs - performance.now()), signal, (limited) => unlessAborted(before, limited));
 }
 
 /** One call that waits for a claim. It stands in the nodes' line, and watches the key instead if that fails. */
@@ -125,17 +107,18 @@ class Waiter<T> {
   readonly #nodes: Nodes;
   readonly #key: string;
   readonly #attempt: Attempt<T>;
-  readonly #patience: WaitLimit;
+  readonly #patience: Patience;
   readonly #callers: Callers;
   readonly #sinceMs = performance.now();
   #turn: Turn<T> = {};
+  #isAccepted = false;
   #misses = 0;
   #watchesUntilMs = Number.NEGATIVE_INFINITY;
   #spreadMs = SPREAD_MS;
   /** When to try next while watching. Errors don't postpone it, or a proxy that rejects long polls would block us. */
   #tryMs = 0;
 
-  constructor(nodes: Nodes, key: string, attempt: Attempt<T>, patience: WaitLimit, callers: Callers) {
+  constructor(nodes: Nodes, key: string, attempt: Attempt<T>, patience: Patience, callers: Callers) {
     this.#nodes = nodes;
     this.#key = key;
     this.#attempt = attempt;
@@ -143,11 +126,16 @@ class Waiter<T> {
     this.#callers = callers;
   }
 
+  get #isOver(): boolean {
+    return performance.now() >= this.#patience.endMs;
+  }
+
   async lead(): Promise<T | undefined> {
     const first = this.#tryFirst();
     this.#callers.isAnswered = first.catch(() => false);
-    await first;
-    return this.#turn.taken ?? this.#wait();
+    const isAnswered = await first;
+    if (this.#turn.taken !== undefined || (isAnswered && this.#isOver)) return this.#turn.taken;
+    return this.#wait();
   }
 
   /** Doesn't pass the earlier callers, unless their requests fail. */
@@ -156,7 +144,7 @@ class Waiter<T> {
     if (this.#turn.taken !== undefined) return this.#turn.taken;
     try {
       await ended(before, this.#patience);
-      if (performance.now() < this.#patience.endMs) return this.#wait();
+      if (!this.#isOver) return this.#wait();
     } catch (error) {
       if (this.#patience.signal?.aborted) throw error;
     }
@@ -164,13 +152,13 @@ class Waiter<T> {
     return (await this.#attempt(true)).taken;
   }
 
-  /** Fails fast if no node is reachable. Returns false during a block that the caller can wait out. */
+  /** Returns false after an error that the caller can wait out. */
   async #tryFirst(): Promise<boolean> {
     try {
       await this.#try(true);
       return true;
     } catch (error) {
-      if (canWaitOut(error, this.#patience.endMs)) return false;
+      if (canSurvive(this.#nodes, this.#patience, error)) return false;
       throw error;
     }
   }
@@ -183,45 +171,36 @@ class Waiter<T> {
   #learn(turn: Turn<T>): void {
     this.#turn = turn;
     this.#tryMs = timeToTry(turn.holder, this.#spreadMs);
-    this.#callers.isAnswered = true;
+    this.#callers.isAnswered = this.#isAccepted = true;
   }
 
   async #wait(): Promise<T | undefined> {
     const place = new Place(this.#nodes, this.#key, this.#sinceMs - (this.#patience.waitedMs ?? 0));
     try {
-      await this.#keepTrying(place);
-      return this.#turn.taken;
+      const wait = { ...this.#patience, isAccepted: this.#isAccepted };
+      return await waitUntil<T>(this.#nodes, wait, (untilMs) => this.#poll(place, untilMs));
     } finally {
       if (this.#turn.taken === undefined) await place.leave();
     }
   }
 
-  /** Retries after temporary errors. If the deadline passes right after an error, throws that error. */
-  async #keepTrying(place: Place): Promise<void> {
-    const { endMs, signal } = this.#patience;
-    let fault: unknown;
-    while (this.#turn.taken === undefined && performance.now() < endMs) {
-      fault = undefined;
-      try {
-        await (performance.now() < this.#watchesUntilMs ? this.#watch() : this.#standInLine(place));
-      } catch (error) {
-        if (signal?.aborted || !isPassing(error) || blocksUntil(error, endMs)) throw error;
-        fault = error;
-        this.#callers.isAnswered = false;
-        await pause(Math.min(2 * Math.random() * ROUND_MS, endMs - performance.now()), signal);
-      }
+  async #poll(place: Place, untilMs: number | undefined): Promise<T | typeof AGAIN | undefined> {
+    try {
+      if (untilMs === undefined) await this.#try(true);
+      else if (performance.now() >= this.#watchesUntilMs) await this.#standInLine(place, untilMs);
+      else if (!(await this.#watch(untilMs))) return undefined;
+    } catch (error) {
+      this.#callers.isAnswered = false;
+      throw error;
     }
-    if (fault !== undefined) throw fault;
+    return this.#turn.taken ?? (this.#isOver ? undefined : AGAIN);
   }
 
-  async #standInLine(place: Place): Promise<void> {
+  async #standInLine(place: Place, untilMs: number): Promise<void> {
     const [{ endMs, signal }, startMs] = [this.#patience, performance.now()];
-    // The poll ends soon after the holder's claim could expire, because a frozen node would never tell us.
-    const dueMs = this.#turn.holder ? Math.max(this.#tryMs, startMs) + ROUND_MS : startMs + FIRST_POLL_MS;
-    const untilMs = Math.min(dueMs, startMs + 1000 * WAIT_S, endMs);
     const hasTurn = await place.waitForTurn(untilMs, signal).catch(() => undefined);
     signal?.throwIfAborted();
-    if (hasTurn === undefined) return this.#startWatching();
+    if (hasTurn === undefined && !this.#isOver) return this.#startWatching();
     await this.#try(!hasTurn);
     if (this.#turn.taken !== undefined) return;
     this.#misses = hasTurn || performance.now() < untilMs ? this.#misses + 1 : 0;
@@ -234,54 +213,23 @@ class Waiter<T> {
     this.#watchesUntilMs = performance.now() + WATCHING_MS;
   }
 
-  /** Waits for news of the key, or tries to acquire the claim if it appears to be free. */
-  async #watch(): Promise<void> {
-    const { endMs, signal } = this.#patience;
-    const news = await listen(this.#nodes, this.#key, this.#turn.holder?.version, Math.min(this.#tryMs, endMs), signal);
-    if (news !== undefined) return this.#learn(news);
-    if (performance.now() >= endMs) return;
+  /** Waits for news of the key, or tries to acquire the claim if it appears to be free. Returns false if neither. */
+  async #watch(untilMs: number): Promise<boolean> {
+    const wait = { key: this.#key, after: this.#turn.holder?.version, signal: this.#patience.signal };
+    if (performance.now() < this.#tryMs) {
+      const answer = await pollValue(this.#nodes, wait, Math.min(this.#tryMs, untilMs));
+      if (answer?.status === 200 || (answer?.status === 404 && wait.after !== undefined)) {
+        this.#learn({ holder: answer.status === 200 ? knownOf(answer.facts) : undefined });
+        return true;
+      }
+      if (answer?.status === 304 && performance.now() < this.#tryMs) return false;
+    }
     this.#spreadMs = Math.min(2 * this.#spreadMs, MAX_SPREAD_MS);
     await this.#try(false);
+    return true;
   }
 }
 
 function timeToTry(holder: ClaimVersion | undefined, spreadMs: number): number {
   return holder === undefined ? performance.now() + Math.random() * spreadMs : holder.endMs + Math.random() * GONE_MS;
-}
-
-/** Waits for the claim to be renewed, taken or released. Returns `undefined` if nothing changes before `endMs`. */
-async function listen(
-  nodes: Nodes,
-  key: string,
-  known: string | undefined,
-  endMs: number,
-  signal: AbortSignal | undefined,
-): Promise<{ readonly holder: ClaimVersion | undefined } | undefined> {
-  const ms = endMs - performance.now();
-  if (ms <= 0) return undefined;
-  try {
-    return await within(ms, signal, async (limited) => {
-      for (;;) {
-        const startMs = performance.now();
-        const { status, facts } = await ask(nodes, key, known, limited);
-        if (status === 200) return { holder: knownOf(facts) };
-        if (status === 404 && known !== undefined) return { holder: undefined };
-        await pause(startMs + ROUND_MS - performance.now(), limited);
-      }
-    });
-  } catch (error) {
-    if (error instanceof TimeUp) return undefined;
-    throw error;
-  }
-}
-
-function ask(nodes: Nodes, key: string, known: string | undefined, signal: AbortSignal): Promise<ClientAnswer> {
-  return nodes.ask({
-    method: 'GET',
-    path: `${dataPath(key)}?wait=${WAIT_S}s${nodes.failoverQuery}`,
-    headers: known === undefined ? {} : { 'if-none-match': known },
-    value: { key, known, waitS: WAIT_S },
-    signal,
-    waitsMs: 1000 * WAIT_S,
-  });
 }

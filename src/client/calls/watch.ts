@@ -1,8 +1,8 @@
 import { dataPath, isSendable } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
-import { eventIn, streamEvents, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
-import { Busy, ClientError, isPassing, Refused, refusal, sessionRefusal, stillBusy, unreachable } from '../errors.js';
+import { eventIn, type ValueMetadata, type WatchEvent } from '../connection/stream.js';
+import { Busy, ClientError, isPassing, Refused, sessionRefusal, stillBusy, unreachable } from '../errors.js';
 import { onAbort, pause, TimeUp } from '../time.js';
 import type { Change, KeyInfo } from '../types.js';
 import { askInfo, infoOf, listKeys } from './keys.js';
@@ -359,11 +359,10 @@ async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerat
   const hasSession = !query.withValues && (yield* changesBySession(nodes, url, query));
   if (hasSession) return;
   const { prefix, since, signal } = query;
-  const path = `/v1/watch?${new URLSearchParams({ prefix })}${query.withValues ? '&values=true' : ''}${nodes.failoverQuery}`;
+  const path = `/v1/watch?${new URLSearchParams({ prefix })}${query.withValues ? '&values=true' : ''}`;
   const headers: Record<string, string> = since === undefined ? {} : { 'last-event-id': String(since) };
-  const open = (limited: AbortSignal) => nodes.fetch(url, path, { headers, signal: limited });
   try {
-    yield* streamEvents<WatchEvent>(open, signal, nodes.openingMs, (response, body) => refusal(url, response, body));
+    yield* nodes.linkTo(url).stream<WatchEvent>(path, headers, signal);
   } catch (error) {
     signal?.throwIfAborted();
     throw error instanceof ClientError ? error : unreachable(url, error);
@@ -378,10 +377,13 @@ async function* changesBySession(
 ): AsyncGenerator<WatchEvent, boolean, undefined> {
   let last = since;
   for (let isFirst = true; ; isFirst = false) {
-    const answer = await nodes.askChanges(url, `${last ?? ''}\n${prefix}`, signal).catch((error) => {
-      signal?.throwIfAborted();
-      throw unreachable(url, error);
-    });
+    const answer = await nodes
+      .linkTo(url)
+      .askChanges(`${last ?? ''}\n${prefix}`, signal)
+      .catch((error) => {
+        signal?.throwIfAborted();
+        throw unreachable(url, error);
+      });
     if (answer === undefined) return !isFirst;
     const { status, body } = answer;
     if (status !== 200) throw sessionRefusal(url, answer);

@@ -1,4 +1,4 @@
-import { onAbort } from '../time.js';
+import { unlessAborted } from '../time.js';
 import { canShareWork } from './platform.js';
 
 /** After a search that found no node, the next one starts no sooner than this, in milliseconds. */
@@ -32,10 +32,7 @@ export class MajoritySearch {
     if (this.#running === undefined || !canShareWork()) this.#running = this.#search(urls);
     const running = this.#running;
     if (agoMs < DOUBT_MS) return undefined;
-    return new Promise((resolve, reject) => {
-      const forget = onAbort(signal, () => reject(signal?.reason));
-      void running.finally(forget).then(resolve);
-    });
+    return unlessAborted(running, signal);
   }
 
   /** Reports that the node that was found didn't serve the call. This counts as a search that found nothing. */

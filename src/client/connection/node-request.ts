@@ -2,11 +2,25 @@ import type { RequestBody } from '../arguments.js';
 import { OPERATIONS } from '../session-format.js';
 import type { AskedTtl } from '../ttls.js';
 
+/** Long-poll duration. Proxies may close connections that stay idle for longer. */
+export const POLL_MS = 20_000;
+
+/** Statuses that are returned to the caller instead of being treated as errors. */
+const EXPECTED = {
+  GET: [200, 304, 404],
+  HEAD: [200, 304, 404],
+  PUT: [201, 202],
+  POST: [200],
+  DELETE: [200, 404, 412],
+} as const;
+const EXPECTED_OF_JOB: readonly number[] = [200, 201, 409];
+const EXPECTED_OF_CHANGE: readonly number[] = [200, 201, 412];
+
 export interface NodeRequest {
   /** The caller can do without an exact TTL or a task's error, so the call doesn't look for an upgraded node. */
   readonly hasFallback?: boolean | undefined;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
-  /** Includes the query string, except the part in `job`. */
+  /** Includes the query string, except a wait and the part in `job`. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: RequestBody | undefined;
@@ -16,8 +30,8 @@ export interface NodeRequest {
   readonly signal?: AbortSignal | undefined;
   /** Overrides the client's timeout. */
   readonly timeoutMs?: number | undefined;
-  /** How long the node may hold a long poll. This time doesn't count toward the timeout. */
-  readonly waitsMs?: number;
+  /** Makes the call a long poll until this time on the monotonic clock. The wait doesn't count toward the timeout. */
+  readonly untilMs?: number | undefined;
   /** Skips the health check before a conditional write. A lease can handle an unknown outcome, but has little time. */
   readonly isRenewal?: boolean | undefined;
   /** The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed. */
@@ -30,8 +44,6 @@ interface ValueCall {
   readonly isQuorum?: boolean;
   /** The version the caller already has. */
   readonly known?: string | undefined;
-  /** How long to wait for a new version, in seconds. */
-  readonly waitS?: number;
   /**
    * The condition of a conditional write or a delete, in session format. These calls must not be applied twice, so they
    * fail over to another node only if the first attempt certainly had no effect.
@@ -48,7 +60,7 @@ export interface JobCall {
   /** The key, or the queue's name. */
   readonly subject: string;
   /** Called just before each request is sent, because a take's wait and lease depend on that moment. */
-  query(url: string): string;
+  query(url: string, waitMs: number): string;
 }
 
 /** Whether the call ends with `OutcomeUnknown` once it may have been applied. Only its caller may repeat it. */
@@ -66,8 +78,28 @@ export function isOnQueue({ job }: NodeRequest): boolean {
   return job !== undefined && job.operation !== OPERATIONS.INCREMENT;
 }
 
-export function pathOf({ path, job }: NodeRequest, url: string): string {
-  return withQuery(path, job?.query(url));
+/** How long the node may hold a request that is sent now. Nodes wait for a value only for whole seconds. */
+export function waitMsOf({ untilMs, job }: NodeRequest): number {
+  if (untilMs === undefined) return 0;
+  const ms = Math.max(0, Math.min(Math.ceil(untilMs - performance.now()), POLL_MS));
+  return job === undefined ? 1000 * Math.ceil(ms / 1000) : ms;
+}
+
+export function pathOf(call: NodeRequest, url: string, canFailOver: boolean): string {
+  const [{ path, job }, waitMs] = [call, waitMsOf(call)];
+  if (job !== undefined) return withQuery(path, job.query(url, waitMs));
+  return waitMs === 0 ? path : withFailover(withQuery(path, `wait=${waitMs / 1000}s`), canFailOver);
+}
+
+/** Asks the node to end a wait or a watch early if it is cut off. */
+export function withFailover(path: string, canFailOver: boolean): string {
+  return canFailOver ? withQuery(path, 'failover=true') : path;
+}
+
+export function isExpected({ method, value, job }: NodeRequest, status: number): boolean {
+  if (job !== undefined) return EXPECTED_OF_JOB.includes(status);
+  const isChange = method === 'PUT' && value?.condition !== undefined;
+  return (isChange ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
 }
 
 export function withQuery(path: string, query: string | undefined): string {

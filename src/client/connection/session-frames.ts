@@ -11,7 +11,7 @@ export interface SessionCall {
   readonly canFailOver?: boolean;
   /** In seconds. 0 uses the node's default. */
   readonly ttl?: number;
-  /** Marks a take that may wait. `WAIT` and `WATCH` always may. */
+  /** Marks a long poll. */
   readonly isHeld?: boolean;
   readonly body?: RequestBody;
 }

@@ -1,9 +1,12 @@
 import { dataIn, eventsIn, isFromNode } from '../http-api.js';
 import type { InlineValue } from '../json-answers.js';
-import { onAbort, within } from '../time.js';
+import { onAbort } from '../time.js';
 
-/** Nodes send a heartbeat every 15 s. A stream that is idle for this long is considered dead. */
-const MAX_SILENCE_MS = 45_000;
+/** Nodes send a heartbeat every 15 s. One is overdue after this time. */
+const HEARTBEAT_DUE_MS = 40_000;
+
+/** Runs a step that the node may hold for `waitsMs`. Aborts its signal if the step takes too long. */
+export type Limit = <T>(waitsMs: number, step: (signal: AbortSignal) => Promise<T>) => Promise<T>;
 
 /** An event from `GET /v1/watch`, in wire format. */
 export interface WatchEvent extends ValueMetadata {
@@ -40,25 +43,25 @@ export function eventIn<T>(block: string): readonly T[] {
 export async function* streamEvents<T>(
   open: (signal: AbortSignal) => Promise<Response>,
   signal: AbortSignal | undefined,
-  timeoutMs: number,
+  limit: Limit,
   errorOf: (response: Response, body: Uint8Array) => Error,
 ): AsyncGenerator<T, void, undefined> {
   const connection = new AbortController();
-  const limited = <T>(ms: number, task: () => Promise<T>) =>
-    within(ms, signal, (time) => {
+  const limited = <T>(waitsMs: number, task: () => Promise<T>) =>
+    limit(waitsMs, (time) => {
       time.addEventListener('abort', () => connection.abort(time.reason));
       return task();
     });
   // The signal may also abort between two reads, while the consumer is busy or gone.
   const forget = onAbort(signal, () => connection.abort(signal?.reason));
   try {
-    const response = await limited(timeoutMs, () => open(connection.signal));
+    const response = await limited(0, () => open(connection.signal));
     if (response.status !== 200 || response.body === null || !isFromNode(response)) {
-      const words = await limited(timeoutMs, () => response.arrayBuffer());
+      const words = await limited(0, () => response.arrayBuffer());
       throw errorOf(response, new Uint8Array(words));
     }
     const reader = response.body.getReader();
-    const chunks = chunksOf(() => limited(MAX_SILENCE_MS, () => reader.read()));
+    const chunks = chunksOf(() => limited(HEARTBEAT_DUE_MS, () => reader.read()));
     for await (const event of eventsIn(chunks)) yield* eventIn<T>(event);
   } finally {
     forget();

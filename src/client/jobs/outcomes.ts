@@ -1,10 +1,10 @@
-import { AGAIN_MS } from '../calls/conditional.js';
-import { BLOCK_POLL_MS, canWaitOut, Refused } from '../errors.js';
+import type { ClientAnswer } from '../entry.js';
+import { Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
-import { pause } from '../time.js';
 import type { EndedTask, TaskStatus } from '../types.js';
+import { waitUntil } from '../waiting.js';
 import { type ErrorJson, errorOf, resultOf } from './content.js';
-import { POLL_MS, type QueueContext, queryOf, queueRequest } from './requests.js';
+import { type QueueContext, queryOf, queueRequest } from './requests.js';
 
 interface StatusJson extends ErrorJson {
   readonly state: Exclude<TaskStatus['state'], 'setAside'> | 'set_aside';
@@ -19,16 +19,16 @@ interface Question {
   readonly signal: AbortSignal | undefined;
 }
 
-/** @param endMs the node may wait for the task's end until this time, but only for one long poll */
-export async function statusOf(
-  { nodes, cipher }: QueueContext,
-  { queue, id, signal }: Question,
-  endMs?: number,
+export async function statusOf(context: QueueContext, question: Question): Promise<TaskStatus | undefined> {
+  const { queue, id, signal } = question;
+  return statusIn(context, question, await context.nodes.ask(queueRequest('TASK', queue, queryOf({ id }), signal)));
+}
+
+async function statusIn(
+  { cipher }: QueueContext,
+  { queue, id }: Question,
+  answer: ClientAnswer,
 ): Promise<TaskStatus | undefined> {
-  const pollMs = (): number => Math.max(1, Math.min(Math.ceil((endMs ?? 0) - performance.now()), POLL_MS));
-  const query = (): string => queryOf({ id, wait: endMs === undefined ? undefined : `${pollMs()}ms` });
-  const request = queueRequest('TASK', queue, query, signal);
-  const answer = await nodes.ask(endMs === undefined ? request : { ...request, waitsMs: pollMs() });
   const { task } = jsonIn<{ readonly task: StatusJson | null }>(answer, 'task');
   if (task === null) return undefined;
   const [{ state, attempts }, error] = [task, await errorOf(cipher, queue, task)];
@@ -38,25 +38,15 @@ export async function statusOf(
 }
 
 /** @param waitMs may be `Infinity` */
-export async function waitForEnd(
-  context: QueueContext,
-  question: Question,
-  waitMs: number,
-): Promise<EndedTask | undefined> {
-  const endMs = performance.now() + waitMs;
-  for (;;) {
-    const askedMs = performance.now();
-    try {
-      const task = await statusOf(context, question, endMs);
-      if (task === undefined) throw unknownTask(question);
-      if (hasEnded(task)) return task;
-      if (performance.now() >= endMs) return undefined;
-      await pause(Math.min(endMs, askedMs + AGAIN_MS) - performance.now(), question.signal);
-    } catch (error) {
-      if (!canWaitOut(error, endMs)) throw error;
-      await pause(BLOCK_POLL_MS, question.signal);
-    }
-  }
+export function waitForEnd(context: QueueContext, question: Question, waitMs: number): Promise<EndedTask | undefined> {
+  const [{ nodes }, { queue, id, signal }] = [context, question];
+  // Only a call that waits is told about a task that has just ended without an outcome.
+  const request = queueRequest('TASK', queue, (_, ms) => queryOf({ id, wait: `${Math.max(1, ms)}ms` }), signal);
+  return waitUntil<EndedTask>(nodes, { endMs: performance.now() + waitMs, signal }, async (untilMs) => {
+    const task = await statusIn(context, question, await nodes.ask({ ...request, untilMs }));
+    if (task === undefined) throw unknownTask(question);
+    return hasEnded(task) ? task : undefined;
+  });
 }
 
 function hasEnded(task: TaskStatus): task is EndedTask {

@@ -11,9 +11,6 @@ import type { Slots } from '../slots.js';
 import { pause } from '../time.js';
 import type { TtlWarnings } from '../ttls.js';
 
-/** Long-poll duration. Proxies may close connections that stay idle for longer. */
-export const POLL_MS = 20_000;
-
 /** What queues need from their client. */
 export interface QueueContext {
   readonly nodes: Nodes;

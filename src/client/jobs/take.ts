@@ -1,14 +1,14 @@
-import { AGAIN_MS } from '../calls/conditional.js';
 import { Lease } from '../calls/lease.js';
 import type { ClientAnswer } from '../entry.js';
-import { BLOCK_POLL_MS, Busy, canWaitOut, OutcomeUnknown } from '../errors.js';
+import { Busy, OutcomeUnknown } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { randomHex } from '../secrets.js';
-import { pause, within } from '../time.js';
+import { within } from '../time.js';
 import type { AskedTtl } from '../ttls.js';
 import type { TaskContent } from '../types.js';
+import { AGAIN, waitUntil } from '../waiting.js';
 import { contentOf, type TaskJson } from './content.js';
-import { POLL_MS, type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
+import { type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
 
 /** How many of a client's takes wait on the node, for each queue. The others wait in the client, which costs nothing. */
 export const MAX_POLLS = 32;
@@ -57,7 +57,7 @@ export interface TakeTerms {
   readonly waitMs: number;
   readonly lease: AskedTtl;
   readonly signal: AbortSignal;
-  /** `work` names its process in the lease id. It also reports a block instead of waiting it out. */
+  /** `work` names its process in the lease id. It also reports errors instead of waiting them out. */
   readonly isForWork?: boolean;
 }
 
@@ -81,6 +81,8 @@ export class Take {
   /** Starts with the latest request. */
   #lease: Lease | undefined;
   #late = 0;
+  /** Whether a request may have leased a task without telling us. */
+  #isInDoubt = false;
   #hasMore: boolean | undefined;
   /** Whether a `done` has asked for this take's task, and what it got if that is known. */
   #isInDone = false;
@@ -114,21 +116,20 @@ export class Take {
   }
 
   async run(): Promise<Taken | undefined> {
-    const [{ polls }, { queue, waitMs, signal }] = [this.#context, this.#terms];
+    const [{ nodes, polls }, { queue, waitMs, signal }] = [this.#context, this.#terms];
     const hasSlot = waitMs > 0 && (polls.take(queue) !== undefined || (await this.#waitForSlot()));
     try {
-      return await this.#poll();
+      const wait = { endMs: this.#endMs, signal, throwsAll: this.#terms.isForWork };
+      const taken = await waitUntil<Taken | Busy>(nodes, wait, (untilMs) => this.#poll(untilMs));
+      if (taken instanceof Busy) throw taken;
+      return taken;
     } catch (error) {
       // Release before rejecting, because the program may exit as soon as the call rejects.
-      if (signal.aborted || error instanceof OutcomeUnknown || this.#late > 0 || this.#isInDone) await this.release();
+      if (signal.aborted || this.#isInDoubt || this.#late > 0 || this.#isInDone) await this.release();
       throw error;
     } finally {
       if (hasSlot) polls.release(queue);
     }
-  }
-
-  get #leftMs(): number {
-    return Math.max(0, Math.ceil(this.#endMs - performance.now()));
   }
 
   /** Returns false if the wait is over first. The take then asks once, because only a node knows that nothing came. */
@@ -143,47 +144,32 @@ export class Take {
     }
   }
 
-  async #poll(): Promise<Taken | undefined> {
-    for (;;) {
-      const task = this.#brought === undefined ? await this.#askAfterBlock() : this.#brought;
-      const lease = this.#lease as Lease;
-      this.#brought = undefined;
-      if (task !== null) {
-        const taken = await this.#accept(task, lease);
-        if (taken !== undefined) return taken;
-      } else if (!this.#hasMore) {
-        if (this.#leftMs === 0) return undefined;
-        await pause(Math.min(this.#leftMs, AGAIN_MS - lease.age()), this.#terms.signal);
-      }
-    }
+  /** Returns an error that more waiting won't cure. */
+  async #poll(untilMs: number | undefined): Promise<Taken | Busy | typeof AGAIN | undefined> {
+    const task = this.#brought === undefined ? await this.#ask(untilMs) : this.#brought;
+    this.#brought = undefined;
+    if (task !== null) return this.#accept(task, this.#lease as Lease);
+    return this.#hasMore ? AGAIN : undefined;
   }
 
-  async #askAfterBlock(): Promise<TakenJson | null> {
-    for (;;) {
-      try {
-        return await this.#ask();
-      } catch (error) {
-        if (this.#terms.isForWork || !canWaitOut(error, this.#endMs)) throw error;
-      }
-      await pause(BLOCK_POLL_MS, this.#terms.signal);
-    }
-  }
-
-  async #ask(): Promise<TakenJson | null> {
+  async #ask(untilMs: number | undefined): Promise<TakenJson | null> {
     const { queue, lease, signal } = this.#terms;
-    const query = (url: string): string => {
+    const query = (url: string, waitMs: number): string => {
       this.#sendingTo(url);
-      return queryOf({ wait: `${Math.min(this.#leftMs, POLL_MS)}ms`, lease, lease_id: this.#leaseId });
+      return queryOf({ wait: `${waitMs}ms`, lease, lease_id: this.#leaseId });
     };
-    const [request, waitsMs] = [queueRequest('TAKE', queue, query, signal), Math.min(this.#leftMs, POLL_MS)];
-    const { answer } = await settle(this.#context.nodes, waitsMs > 0 ? { ...request, waitsMs } : request);
+    const request = { ...queueRequest('TAKE', queue, query, signal), untilMs };
+    const { answer } = await settle(this.#context.nodes, request).catch((error: unknown) => {
+      this.#isInDoubt ||= error instanceof OutcomeUnknown;
+      throw error;
+    });
     const { task, more } = jsonIn<TakeJson>(answer, 'task');
     this.#hasMore = more;
     return task;
   }
 
-  /** Returns `undefined` if the lease has already run out. Asking again then renews it, or gets another task. */
-  async #accept(task: TakenJson, lease: Lease): Promise<Taken | undefined> {
+  /** If the lease has already run out, asking again renews it, or gets another task. */
+  async #accept(task: TakenJson, lease: Lease): Promise<Taken | Busy | typeof AGAIN> {
     const [{ queue, signal }, { fence, lease: seconds }, hasMore] = [this.#terms, task, this.#hasMore];
     const content = await contentOf(this.#context.cipher, queue, task);
     signal.throwIfAborted();
@@ -194,9 +180,9 @@ export class Take {
     lease.startLater(task.waited_ms);
     if (lease.age() < seconds * 1000)
       return { content, fence, maxAttempts, resultTtl, timeLimit, leaseId: this.#leaseId, seconds, lease, hasMore };
-    if (++this.#late < MAX_LATE) return undefined;
+    if (++this.#late < MAX_LATE) return AGAIN;
     const message = `the ${seconds} s lease on a task of '${queue}' ran out before the task arrived; use a longer lease`;
-    throw new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
+    return new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
   }
 
   /** Puts back any task that this take got. Never rejects. */

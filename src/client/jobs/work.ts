@@ -3,6 +3,7 @@ import { BadUsage, ClaimLost, isBlock, isPassing, TooOld } from '../errors.js';
 import { keepAlive, onAbort, pause } from '../time.js';
 import { type AskedTtl, secondsIn } from '../ttls.js';
 import type { Duration, Task, WorkOptions } from '../types.js';
+import { ROUND_MS } from '../waiting.js';
 import { messageOf } from './content.js';
 import type { QueueContext } from './requests.js';
 import { Take } from './take.js';
@@ -11,8 +12,6 @@ import { HeldTask } from './task.js';
 const MAX_CONCURRENCY = 10_000;
 const MAX_RETRY_DELAY_S = 60;
 
-/** The pause after a take has failed on every node. */
-const REST_MS = 1000;
 /** A block can last for hours, so it is reported only this often. */
 const BLOCK_REPORT_MS = 30_000;
 
@@ -136,11 +135,11 @@ export class Work {
     this.#hasMore = false;
     if (!isPassing(error) || error instanceof TooOld) throw error;
     const kind = isBlock(error) ? 'block' : 'other';
-    if (performance.now() - this.#reportedMs[kind] >= (kind === 'block' ? BLOCK_REPORT_MS : REST_MS)) {
+    if (performance.now() - this.#reportedMs[kind] >= (kind === 'block' ? BLOCK_REPORT_MS : ROUND_MS)) {
       this.#reportedMs[kind] = performance.now();
       await this.#onError(error);
     }
-    await pause(REST_MS, signal).catch(() => undefined);
+    await pause(ROUND_MS, signal).catch(() => undefined);
   }
 
   /** Returns the slot's next task if finishing this one brought it. */

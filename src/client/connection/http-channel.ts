@@ -1,0 +1,227 @@
+import { type ClientAnswer, factsIn, whole } from '../entry.js';
+import { refusal, TooOld, unsendableKey } from '../errors.js';
+import {
+  CLUSTER_TIME_HEADER,
+  CUT_OFF_HEADER,
+  DEADLINE_HEADER,
+  ERROR_HEADER,
+  HEALTH_PATH,
+  isFromNode,
+  READY_PATH,
+} from '../http-api.js';
+import { KeyPaths } from '../key-paths.js';
+import { MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
+import { noAnswerWithin, onAbort, within } from '../time.js';
+import type { Attempt } from './attempt.js';
+import type { Deadlines } from './deadlines.js';
+import type { Exchange, ExchangeRequest, Fetch, HttpReply, ReplyHead } from './exchange.js';
+import { DROPPED_MS, LEAVE_MS, type Liveness, type Reach, STALE_MS } from './liveness.js';
+import { isExpected, isSentOnce, type NodeRequest, pathOf, waitMsOf, withFailover, withQuery } from './node-request.js';
+import { hasCors } from './platform.js';
+import { type Limit, streamEvents } from './stream.js';
+
+/** Maximum number of requests to one node at once. As many long polls may be open beside them. Each needs a socket. */
+export const MAX_REQUESTS = 64;
+
+/** A write on a connection in use is resent only after this time, because the node may be waiting for its quorum. */
+const QUORUM_MS = 6000;
+
+/** A proxy that compresses drops Content-Length, and only that header gives the size on earlier releases. */
+const UNCOMPRESSED = { 'accept-encoding': 'identity' } as const;
+
+/** The calls on queues that 0.3.0 lacks. */
+const RECENT_JOBS: readonly number[] = [
+  OPERATIONS.POSTPONE,
+  OPERATIONS.TASK,
+  OPERATIONS.CANCEL,
+  OPERATIONS.CLEAR,
+  OPERATIONS.QUEUES,
+];
+
+export interface HttpParts {
+  readonly exchange: Exchange;
+  /** Only streams need it. */
+  readonly fetch: Fetch;
+  readonly deadlines: Deadlines;
+  readonly timeoutMs: number;
+  readonly canFailOver: boolean;
+}
+
+/** The HTTP requests to one node. */
+export class HttpChannel {
+  readonly #url: string;
+  readonly #parts: HttpParts;
+  readonly #liveness: Liveness;
+  readonly #keyPaths = new KeyPaths();
+  /** Whether the node has reported its time, and so allows `DEADLINE_HEADER`. */
+  #isTimed = false;
+  /** An estimate, because `fetch` hides its connections. */
+  #idleConnections = 0;
+  #calls = 0;
+
+  constructor(url: string, parts: HttpParts, liveness: Liveness) {
+    this.#url = url;
+    this.#parts = parts;
+    this.#liveness = liveness;
+  }
+
+  get isCalling(): boolean {
+    return this.#calls > 0;
+  }
+
+  /** Rejects if the caller aborts, the time is up, the connection fails or the node is silent. */
+  async ask(attempt: Attempt): Promise<ClientAnswer | Error> {
+    const { call, ms, startMs } = attempt;
+    this.#calls++;
+    try {
+      return await within(ms, call.signal, (signal, giveUp) => this.#askWatched(attempt, signal, giveUp), startMs);
+    } finally {
+      this.#calls--;
+    }
+  }
+
+  /**
+   * Sends the request once more if its connection was dropped. Two reads race, since the first may only be slow. A
+   * write is aborted, and its repeat waits for its deadline.
+   */
+  #askWatched(
+    attempt: Attempt,
+    signal: AbortSignal,
+    onSilence: (reason: Error) => void,
+  ): Promise<ClientAnswer | Error> {
+    const [{ call, stays }, liveness] = [attempt, this.#liveness];
+    const isWrite = call.method === 'PUT';
+    // A first request has no old connection to suspect. A large upload may only be slow, and would start over.
+    const mayResend = liveness.responses > 0 && !isSentOnce(call) && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
+    const droppedMs = isWrite && liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
+    return new Promise((resolve) => {
+      const running = new Set<AbortController>();
+      const abortAll = (): void => {
+        for (const request of running) request.abort(signal.reason);
+        running.clear();
+      };
+      const finish = (outcome: Promise<ClientAnswer | Error>): void => {
+        endWatch();
+        forget();
+        abortAll();
+        resolve(outcome);
+      };
+      const start = (): void => {
+        const request = new AbortController();
+        running.add(request);
+        const outcome = this.#send(attempt, request.signal);
+        const settled = () => running.delete(request) && finish(outcome);
+        outcome.then(settled, settled);
+      };
+      const onDropped = (): void => {
+        if (!mayResend) return;
+        if (isWrite) abortAll();
+        start();
+      };
+      const forget = onAbort(signal, () => finish(Promise.reject(signal.reason)));
+      const endWatch = liveness.watch({ waitsMs: waitMsOf(call), stays, droppedMs, onSilence, onDropped });
+      start();
+    });
+  }
+
+  async #send(attempt: Attempt, signal: AbortSignal): Promise<ClientAnswer | Error> {
+    const { method, body } = attempt.call;
+    if (attempt.mayStillApply) await attempt.waitOut(signal);
+    const { path, headers } = this.#headOf(attempt);
+    const reply = await this.#keyPaths.send<HttpReply>(this.#url, path, {
+      send: (sent) => this.#read(sent, { method, headers, body, signal }),
+      get: (sent) => this.#read(sent, { method: 'GET', signal }),
+      hasHeader: (answer, name) => answer.headers.has(name),
+    });
+    return reply === undefined ? unsendableKey(this.#url) : answerIn(this.#url, attempt.call, reply);
+  }
+
+  #headOf(attempt: Attempt): { readonly path: string; readonly headers: Readonly<Record<string, string>> } {
+    const { call } = attempt;
+    const [path, { headers = {} }, deadline] = [
+      pathOf(call, this.#url, this.#parts.canFailOver),
+      call,
+      attempt.stamp(),
+    ];
+    if (deadline === undefined)
+      return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
+    // Older nodes would make a browser reject the header.
+    if (call.job === undefined && hasCors() && !this.#isTimed)
+      return { path: withQuery(path, `deadline=${deadline}`), headers };
+    return { path, headers: { ...headers, [DEADLINE_HEADER]: deadline } };
+  }
+
+  async #read(path: string, request: ExchangeRequest): Promise<HttpReply> {
+    this.#idleConnections = Math.max(0, this.#idleConnections - 1);
+    const reply = await this.#parts.exchange(this.#url, path, request);
+    this.#idleConnections = Math.min(MAX_REQUESTS, this.#idleConnections + 1);
+    this.#hear(reply);
+    return reply;
+  }
+
+  /** Returns false for a proxy's report that it can't reach the node. */
+  #hear(reply: ReplyHead): boolean {
+    if (reply.status >= 500 && !isFromNode(reply)) return false;
+    this.#liveness.heard();
+    const clusterMs = whole(reply.headers.get(CLUSTER_TIME_HEADER) ?? '');
+    if (clusterMs !== undefined) this.#parts.deadlines.heard(clusterMs);
+    this.#isTimed ||= clusterMs !== undefined;
+    return true;
+  }
+
+  /**
+   * Rejects unless the node responds. `fetch` can't be told to use a new connection, so this sends a health check for
+   * each idle one, and one more. A check that gets no response closes its connection.
+   */
+  checkHealth(reach: Reach, signal: AbortSignal): Promise<void> {
+    const idle = { one: 0, known: this.#idleConnections, all: MAX_REQUESTS }[reach];
+    // Start counting anew, or a node with slow writes would get a burst of checks for each of them.
+    if (idle > 0) this.#idleConnections = 0;
+    const check = async (): Promise<void> => {
+      if (!this.#hear(await this.#get(HEALTH_PATH, STALE_MS, signal))) throw new Error('only a proxy responded');
+    };
+    return Promise.any(Array.from({ length: 1 + idle }, check));
+  }
+
+  /** Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet. */
+  async isWithMajority(): Promise<boolean> {
+    const reply = await this.#get(READY_PATH, Math.min(this.#parts.timeoutMs, DROPPED_MS), undefined);
+    return reply.status === 200 && isFromNode(reply) && !reply.headers.has(CUT_OFF_HEADER);
+  }
+
+  #get(path: string, ms: number, signal: AbortSignal | undefined): Promise<HttpReply> {
+    return within(ms, signal, (limited) => this.#parts.exchange(this.#url, path, { method: 'GET', signal: limited }));
+  }
+
+  /** See `streamEvents`. */
+  stream<T>(
+    path: string,
+    headers: Record<string, string>,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<T, void, undefined> {
+    const { fetch, timeoutMs, canFailOver } = this.#parts;
+    const open = (limited: AbortSignal) =>
+      fetch(this.#url, withFailover(path, canFailOver), { headers, signal: limited });
+    const limit: Limit = (waitsMs, step) =>
+      within(waitsMs + timeoutMs, signal, async (limited, onSilence) => {
+        const onDropped = (): void => onSilence(noAnswerWithin(waitsMs + DROPPED_MS));
+        const result = await step(limited).finally(this.#liveness.watch({ waitsMs, onSilence, onDropped }));
+        if (waitsMs > 0) this.#liveness.heard();
+        return result;
+      });
+    return streamEvents<T>(open, signal, limit, (response, body) => refusal(this.#url, response, body));
+  }
+}
+
+function answerIn(url: string, call: NodeRequest, response: HttpReply): ClientAnswer | Error {
+  const { status, body } = response;
+  if (call.job !== undefined && status === 404 && isFromNode(response))
+    return new TooOld(url, RECENT_JOBS.includes(call.job.operation));
+  const facts = factsIn(response.headers);
+  // A 404 with a body means that the path is unknown, not that the key is missing. DELETE is the exception.
+  const size = call.method === 'HEAD' ? facts.size : body.length;
+  const isUnknownPath = status === 404 && call.method !== 'DELETE' && size > 0;
+  if (!isFromNode(response) || !isExpected(call, status) || isUnknownPath) return refusal(url, response, body);
+  const code = status < 400 ? undefined : (response.headers.get(ERROR_HEADER) ?? undefined);
+  return { status, code, isCutOff: response.headers.has(CUT_OFF_HEADER), facts, bytes: body };
+}

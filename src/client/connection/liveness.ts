@@ -1,0 +1,259 @@
+import { later, secondsText, TimeUp } from '../time.js';
+import { canShareWork } from './platform.js';
+
+/** While only long polls are open, a quiet node is pinged after this time. With one node, there is no hurry. */
+const PING_MS = { withFailover: 500, alone: 5000 } as const;
+
+/** These count from when a response became due: check the node's health, leave it for another, fail its calls. */
+export const CHECK_MS = 500;
+export const LEAVE_MS = 1000;
+const FAIL_MS = 10_000;
+
+/** The interval between health checks doubles up to this time. */
+const RECHECK_MS = 2000;
+
+/** A connection counts as dropped if a response is this late although the node responds on other connections. */
+export const DROPPED_MS = 2000;
+
+/** After this long without a response, the node or the connection may be gone. */
+export const STALE_MS = 5000;
+
+export const TICK_MS = 100;
+
+/** The reason that calls end on a silent node. */
+export class Unresponsive extends TimeUp {
+  /** False if no other node can take the call. */
+  readonly hasOther: boolean;
+
+  constructor(hasOther: boolean) {
+    super(`the node has been unresponsive for ${secondsText(hasOther ? LEAVE_MS : FAIL_MS)}`);
+    this.hasOther = hasOther;
+  }
+}
+
+/** A request, a session or a stream that expects something from the node. */
+export interface OpenCall {
+  /** How long the node may hold it before a response is due. */
+  readonly waitsMs?: number;
+  /** The other nodes have failed this call, so it doesn't leave for them. */
+  readonly stays?: boolean;
+  /** Replaces `DROPPED_MS`. */
+  readonly droppedMs?: number;
+  onSilence(reason: Unresponsive): void;
+  /** Called at most once. A NAT or load balancer can drop a connection without telling either end. */
+  onDropped?(): void;
+}
+
+/** How many of the idle connections a health check tests, because they may all have been dropped. */
+export type Reach = 'one' | 'known' | 'all';
+
+export interface Failover {
+  /** Checks the other nodes. Resolves with a function that moves new calls to the first that responds. */
+  findOther(reach: Reach, signal: AbortSignal): Promise<(() => void) | undefined>;
+}
+
+/**
+ * Knows whether one node responds. A slow call alone proves nothing, since a write may be waiting for its quorum. So
+ * any response counts for all open calls, and a quiet node gets a health check. Without open calls, nothing runs.
+ */
+export class Liveness {
+  readonly failover: Failover | undefined;
+  readonly pingMs: number;
+  readonly #checkHealth: (reach: Reach, signal: AbortSignal) => Promise<unknown>;
+  readonly #monitor: Monitor = new Monitor(this);
+  #heardMs = Number.NEGATIVE_INFINITY;
+  #responses = 0;
+
+  /** @param checkHealth rejects unless the node responds */
+  constructor(checkHealth: (reach: Reach, signal: AbortSignal) => Promise<unknown>, failover: Failover | undefined) {
+    this.#checkHealth = checkHealth;
+    this.failover = failover;
+    this.pingMs = failover === undefined ? PING_MS.alone : PING_MS.withFailover;
+  }
+
+  get responses(): number {
+    return this.#responses;
+  }
+
+  heard(): void {
+    this.#heardMs = performance.now();
+    this.#responses++;
+  }
+
+  wasHeardWithin(ms: number): boolean {
+    return performance.now() - this.#heardMs <= ms;
+  }
+
+  /** Returns a function to call when the call ends. */
+  watch(call: OpenCall): () => void {
+    return (canShareWork() ? this.#monitor : new Monitor(this)).add(call);
+  }
+
+  /** Keeps watching after a call ended without a response. Otherwise calls with short deadlines would never move. */
+  suspect(): void {
+    this.#monitor.suspect();
+  }
+
+  /** Resolves with whether the node responds to a health check. */
+  check(reach: Reach, signal: AbortSignal): Promise<boolean> {
+    return this.#checkHealth(this.#responses > 0 ? reach : 'one', signal).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  close(): void {
+    this.#monitor.close();
+  }
+}
+
+interface Ages {
+  openMs: number;
+  /** How long the response has been due while the node responded to other requests. */
+  lateMs: number;
+}
+
+/** The timer behind a `Liveness`. On platforms where calls can't share a timer, each call has its own. */
+class Monitor {
+  readonly #node: Liveness;
+  /** Needs no limit, since each has a caller waiting for it. */
+  readonly #calls = new Map<OpenCall, Ages>();
+  /** The node's `responses` when a call ended unanswered. */
+  #suspectedAt: number | undefined;
+  #isClosed = false;
+  #cancelTick: (() => void) | undefined;
+  /** Ends the health checks in flight, which would keep the program alive. */
+  #checks: AbortController | undefined;
+  #responses = 0;
+  /** How long a response has been due. It is negative until the next ping. */
+  #silentMs = 0;
+  #nextCheckMs = 0;
+
+  constructor(node: Liveness) {
+    this.#node = node;
+  }
+
+  add(call: OpenCall): () => void {
+    this.#calls.set(call, { openMs: 0, lateMs: 0 });
+    this.#start();
+    return () => this.#calls.delete(call) && this.#stopIfIdle();
+  }
+
+  suspect(): void {
+    if (this.#isClosed) return;
+    this.#suspectedAt = this.#node.responses;
+    if (this.#cancelTick !== undefined) return;
+    this.#start();
+    // No open call can suffer from an early verdict, so the first tick checks the node.
+    this.#silentMs = CHECK_MS - TICK_MS;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#suspectedAt = undefined;
+    this.#stopIfIdle();
+  }
+
+  get #isSuspected(): boolean {
+    return this.#suspectedAt === this.#node.responses;
+  }
+
+  #start(): void {
+    if (this.#cancelTick !== undefined) return;
+    this.#reset();
+    this.#schedule();
+  }
+
+  #stopIfIdle(): void {
+    if (this.#calls.size > 0 || this.#isSuspected) return;
+    this.#cancelTick?.();
+    this.#checks?.abort();
+    this.#cancelTick = this.#checks = undefined;
+  }
+
+  #reset(): void {
+    this.#responses = this.#node.responses;
+    this.#silentMs = -this.#node.pingMs;
+    this.#nextCheckMs = 0;
+  }
+
+  /** A late tick counts for little, so that a process that has stalled reads its input before it blames the node. */
+  #schedule(): void {
+    const sinceMs = performance.now();
+    this.#cancelTick = later(TICK_MS, () => {
+      this.#schedule();
+      this.#tick(Math.min(Math.max(TICK_MS, performance.now() - sinceMs), 2 * TICK_MS));
+      this.#stopIfIdle();
+    });
+  }
+
+  #tick(ms: number): void {
+    if (this.#responses !== this.#node.responses) this.#reset();
+    if (this.#ageCalls(ms) || this.#isSuspected) {
+      this.#silentMs = Math.max(this.#silentMs, 0);
+      this.#nextCheckMs = Math.max(this.#nextCheckMs, CHECK_MS);
+    }
+    this.#silentMs += ms;
+    if (this.#silentMs >= RECHECK_MS) this.#suspectedAt = undefined;
+    if (this.#silentMs >= FAIL_MS) this.#endCalls(new Unresponsive(false));
+    else if (this.#silentMs >= this.#nextCheckMs && (this.#calls.size > 0 || this.#isSuspected)) void this.#check();
+  }
+
+  /** Returns whether a response is due. */
+  #ageCalls(ms: number): boolean {
+    const dropped: OpenCall[] = [];
+    let isDue = false;
+    for (const [call, ages] of this.#calls) {
+      ages.openMs += ms;
+      if (ages.openMs <= (call.waitsMs ?? 0)) continue;
+      isDue = true;
+      if (this.#silentMs < CHECK_MS) ages.lateMs += ms;
+      if (call.onDropped === undefined || ages.lateMs < (call.droppedMs ?? DROPPED_MS)) continue;
+      ages.lateMs = Number.NEGATIVE_INFINITY;
+      dropped.push(call);
+    }
+    if (dropped.length > 0) void this.#drop(dropped);
+    return isDue;
+  }
+
+  /** Clears out the idle connections first, or a repeated request could get another dead one. */
+  async #drop(calls: readonly OpenCall[]): Promise<void> {
+    const responds = await this.#node.check('known', this.#checkSignal);
+    for (const call of calls) {
+      const ages = this.#calls.get(call);
+      if (ages === undefined) continue;
+      if (responds) call.onDropped?.();
+      else ages.lateMs = 0;
+    }
+  }
+
+  get #checkSignal(): AbortSignal {
+    this.#checks ??= new AbortController();
+    return this.#checks.signal;
+  }
+
+  async #check(): Promise<void> {
+    const [atMs, responses] = [this.#nextCheckMs, this.#responses];
+    this.#nextCheckMs += Math.min(Math.max(atMs, CHECK_MS), RECHECK_MS);
+    const [reach, signal] = [reachAt(atMs), this.#checkSignal];
+    void this.#node.check(reach, signal);
+    const move = atMs >= LEAVE_MS && (await this.#node.failover?.findOther(reach, signal));
+    if (!move || signal.aborted || responses !== this.#node.responses) return;
+    move();
+    this.#endCalls(new Unresponsive(true));
+  }
+
+  #endCalls(reason: Unresponsive): void {
+    this.#suspectedAt = undefined;
+    for (const call of [...this.#calls.keys()]) {
+      if (!(call.stays && reason.hasOther) && this.#calls.delete(call)) call.onSilence(reason);
+    }
+    this.#stopIfIdle();
+  }
+}
+
+/** Other code shares the connections of `fetch`, so there may be more dead ones than we know of. */
+function reachAt(silentMs: number): Reach {
+  if (silentMs === 0) return 'one';
+  return silentMs === RECHECK_MS ? 'all' : 'known';
+}

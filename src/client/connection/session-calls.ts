@@ -1,0 +1,79 @@
+import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
+import type { RequestBody } from '../arguments.js';
+import { type ClientAnswer, whole } from '../entry.js';
+import { MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
+import { type AskedTtl, isExact, secondsIn } from '../ttls.js';
+import { type NodeRequest, waitMsOf } from './node-request.js';
+import type { SessionAnswer, SessionCall } from './session-frames.js';
+
+/** Converts a call to session format, just before it is sent. Returns `undefined` if the call needs HTTP. */
+export function sessionCallOf(call: NodeRequest, url: string, canFailOver: boolean): SessionCall | undefined {
+  const [{ job, body }, waitMs] = [call, waitMsOf(call)];
+  if (job === undefined) return valueCallOf(call, waitMs, canFailOver);
+  const head = {
+    operation: job.operation,
+    key: job.subject,
+    canFailOver,
+    isHeld: waitMs > 0,
+    body: job.query(url, waitMs),
+  };
+  return body === undefined ? head : changeOf(head, head.body, body);
+}
+
+function valueCallOf(
+  { method, value, body = '' }: NodeRequest,
+  waitMs: number,
+  canFailOver: boolean,
+): SessionCall | undefined {
+  if (value === undefined || method === 'POST') return undefined;
+  const ttl = secondsIn(value.ttl) ?? 0;
+  const { key, isQuorum = false, known = '', condition, isInLine } = value;
+  if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
+  if (value.ttl === KEEP_TTL)
+    return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver }, condition ?? '', body);
+  const operation = operationOf(method, value.ttl, condition);
+  if (condition !== undefined) return changeOf({ operation, key, ttl, canFailOver, isInLine }, condition, body);
+  if (waitMs > 0)
+    return { operation: OPERATIONS.WAIT, key, canFailOver, isHeld: true, ttl: waitMs / 1000, body: known };
+  const told = method === 'PUT' ? shortBody(body) : known;
+  return told === undefined ? undefined : { operation, key, ttl, isQuorum, canFailOver, body: told };
+}
+
+function operationOf(method: 'GET' | 'HEAD' | 'PUT', ttl: AskedTtl, condition: string | undefined): number {
+  if (condition !== undefined) return isExact(ttl) ? OPERATIONS.EXACT_CHANGE : OPERATIONS.CHANGE;
+  return isExact(ttl) ? OPERATIONS.EXACT_PUT : OPERATIONS[method];
+}
+
+function changeOf(call: SessionCall, condition: string, value: RequestBody): SessionCall | undefined {
+  const head = `${condition}\n`;
+  const short = shortBody(value);
+  if (short === undefined || head.length + short.length > MAX_BODY_BYTES) return undefined;
+  if (typeof short === 'string') return { ...call, body: head + short };
+  const body = new Uint8Array(head.length + short.length);
+  new TextEncoder().encodeInto(head, body);
+  body.set(short, head.length);
+  return { ...call, body };
+}
+
+function shortBody(body: RequestBody): SessionCall['body'] | undefined {
+  if (body.length > MAX_BODY_BYTES) return undefined;
+  // A UTF-16 code unit needs at most three bytes in UTF-8.
+  if (typeof body !== 'string' || 3 * body.length <= MAX_BODY_BYTES) return body;
+  const bytes = new TextEncoder().encode(body);
+  return bytes.length > MAX_BODY_BYTES ? undefined : bytes;
+}
+
+/** Converts a session answer to the form that HTTP calls return. */
+export function answerOf(
+  { value }: NodeRequest,
+  { status, code, isCutOff, size, ttl, remaining, createdMs, tag, body }: SessionAnswer,
+): ClientAnswer {
+  const fence = value?.condition === undefined ? undefined : whole(new TextDecoder().decode(body));
+  return {
+    status,
+    code,
+    isCutOff,
+    facts: { size, ttl, expiresIn: remaining, createdMs, version: tag, fence },
+    bytes: body,
+  };
+}

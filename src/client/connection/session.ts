@@ -1,0 +1,268 @@
+import { type Question, Questions } from '../../gossip/ports/questions.js';
+import { isArrayBuffer } from '../arguments.js';
+import { LATE_STATUS } from '../http-api.js';
+import { MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH, TIME_STATUS } from '../session-format.js';
+import { every, noAnswerWithin, onAbort, platformClock, unlessAborted } from '../time.js';
+import type { WebSocketClass, WebSocketLike } from '../types.js';
+import { CHECK_MS, DROPPED_MS, type Liveness, STALE_MS, TICK_MS, type Unresponsive } from './liveness.js';
+import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
+
+/** An idle session is closed after this time. Keep it short, because an open session prevents Node.js from exiting. */
+const IDLE_MS = 300;
+
+/** Maximum number of concurrent long polls. This leaves half of a session's capacity for other calls. */
+const MAX_HELD = 512;
+
+/** The status that earlier releases return for an unknown operation. */
+export const UNKNOWN = 400;
+
+/** The ping for releases without deadlines. Any answer will do. */
+const OLD_PING: SessionCall = { operation: OPERATIONS.HEAD, key: 'ping' };
+/** Only pings and deadlines have this id. */
+const PING_ID = 0;
+
+interface SessionOwner {
+  /** Whether HTTP calls are in flight. If so, the session stays open, since more calls may follow when they finish. */
+  isCalling(): boolean;
+  readonly liveness: Liveness;
+  toldTime(clusterMs: number): void;
+  /** Called when the session opens, at most once. */
+  opened(): void;
+  /** Called exactly once, when the session closes or fails to open. */
+  ended(end: SessionEnd): void;
+}
+
+/**
+ * - `unused`: we closed the session because it was idle.
+ * - `lost`: the node or the network closed or dropped it.
+ * - `refused`: it never opened.
+ * - `silent`: it opened, but never answered. A proxy may be dropping all messages.
+ */
+export type SessionEnd = 'unused' | 'lost' | 'refused' | 'silent';
+
+/**
+ * Multiplexes calls to one node over a WebSocket. Calls made at about the same time are sent as one message.
+ */
+export class Session {
+  readonly #socket: WebSocketLike;
+  readonly #owner: SessionOwner;
+  /** Pending calls. Needs no limit, since each has a caller waiting for it. */
+  readonly #asked = new Questions<SessionAnswer | undefined, undefined>(platformClock, {
+    slackMs: TICK_MS / 2,
+    onTimeout: (overdue) => this.#timedOut(overdue),
+  });
+  /**
+   * The long polls that the node hasn't answered. This includes aborted polls, which the node can't know about. Bounded
+   * by `MAX_HELD`.
+   */
+  readonly #held = new Set<number>();
+  readonly #batch = new CallBatch();
+  readonly #stopLooking: () => void;
+  #isOpen = false;
+  #isOver = false;
+  /** Set while the node owes the session a message. */
+  #endWatch: (() => void) | undefined;
+  #unusedMs = 0;
+  /** How long calls have been open without any input. */
+  #quietMs = 0;
+  #isPinging = false;
+  #hasAnswered = false;
+  /** The deadline that applies to the next change, or false if the node's release has none. */
+  #deadline: string | false = '0-0';
+  /** When the session opened or last received a message. */
+  #heardMs = 0;
+
+  /** The number of calls that wait for the session to open. */
+  #awaiting = 0;
+  #endOpening!: (silence: Unresponsive | undefined) => void;
+  /** Resolves when the session opens or ends, with the reason if the node was silent. */
+  readonly #opening: Promise<Unresponsive | undefined> = new Promise((resolve) => {
+    this.#endOpening = resolve;
+  });
+
+  /** Starts connecting to the node at `url`. */
+  constructor(Socket: WebSocketClass, url: string, token: string | undefined, owner: SessionOwner) {
+    this.#socket = new Socket(url.replace(/^http/, 'ws') + SESSION_PATH);
+    this.#socket.binaryType = 'arraybuffer';
+    this.#owner = owner;
+    this.#socket.onopen = () => {
+      if (token !== undefined) this.#send(-1, { operation: OPERATIONS.TOKEN, key: '', body: token });
+      this.#isOpen = !this.#isOver;
+      this.#unusedMs = 0;
+      this.#heardMs = performance.now();
+      this.#socket.unref?.();
+      this.#forgetWatch();
+      owner.opened();
+      this.#endOpening(undefined);
+    };
+    this.#socket.onmessage = ({ data }: { readonly data: unknown }) => this.#receive(data);
+    this.#socket.onclose = () => this.#end();
+    this.#socket.onerror = () => this.#end();
+    this.#stopLooking = every(TICK_MS, () => this.#look());
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** Waits until the session opens or ends. Rejects if the node is silent, or if `signal` aborts. */
+  async opened(signal: AbortSignal | undefined): Promise<void> {
+    this.#awaiting++;
+    try {
+      const silence = await unlessAborted(this.#opening, signal);
+      if (silence !== undefined) throw silence;
+    } finally {
+      this.#awaiting--;
+    }
+  }
+
+  /** Whether a call can rely on the connection. If it can't, this starts a ping. */
+  checkFresh(): boolean {
+    if (performance.now() - this.#heardMs < STALE_MS) return true;
+    this.#ping();
+    return false;
+  }
+
+  close(): void {
+    this.#end('unused');
+  }
+
+  setDeadline(text: string | undefined): void {
+    if (text === undefined || this.#deadline === false || text === this.#deadline) return;
+    this.#deadline = text;
+    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: text });
+  }
+
+  get canHoldMore(): boolean {
+    return this.#held.size < MAX_HELD;
+  }
+
+  /**
+   * Resolves with the answer, or with `undefined` if the session closes first. Rejects with `TimeUp` after `ms` or
+   * if the node is silent, and with the abort reason if `signal` aborts.
+   */
+  ask(call: SessionCall, ms: number, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    const { id, answer } = this.#asked.open(ms, undefined);
+    this.#unusedMs = 0;
+    if (this.#asked.size === 1) this.#socket.ref?.();
+    if (signal !== undefined) {
+      const forget = onAbort(signal, () => {
+        this.#asked.fail(id, signal.reason);
+        this.#unrefIfIdle();
+      });
+      answer.then(forget, forget);
+    }
+    if (call.isHeld) this.#held.add(id);
+    try {
+      this.#send(id, call);
+    } catch (error) {
+      this.#asked.fail(id, error);
+    }
+    return answer;
+  }
+
+  /** Under fake timers an idle session may never close, so it must not keep the process alive. */
+  #unrefIfIdle(): void {
+    if (this.#asked.size === 0) this.#socket.unref?.();
+  }
+
+  /** Browsers can't send WebSocket pings. Repeating the deadline changes nothing, and doesn't count as a call. */
+  #ping(): void {
+    if (this.#isPinging) return;
+    this.#isPinging = true;
+    const body = this.#deadline;
+    this.#send(PING_ID, body === false ? OLD_PING : { operation: OPERATIONS.DEADLINE, key: '', body });
+  }
+
+  #send(id: number, call: SessionCall): void {
+    const isFirst = this.#batch.size === 0;
+    this.#batch.add(id, call);
+    if (this.#batch.size >= MAX_BATCH_BYTES) return this.#flush();
+    if (!isFirst) return;
+    // Under fake timers the turn may never end. So wait for it only if an answer is due, which flushes the batch too.
+    if (this.#asked.size - this.#held.size > 1) atEndOfTurn(() => this.#flush());
+    else void Promise.resolve().then(() => this.#flush());
+  }
+
+  #flush(): void {
+    if (this.#batch.size === 0) return;
+    const message = this.#batch.take();
+    if (!this.#isOver) this.#socket.send(message);
+  }
+
+  #receive(data: unknown): void {
+    this.#heardMs = performance.now();
+    this.#quietMs = 0;
+    this.#isPinging = false;
+    this.#hasAnswered = true;
+    this.#owner.liveness.heard();
+    this.#forgetWatch();
+    const take = (id: number, answer: SessionAnswer) => {
+      if (answer.status === TIME_STATUS || answer.status === LATE_STATUS) this.#owner.toldTime(answer.createdMs);
+      if (id === PING_ID && answer.status === UNKNOWN) this.#deadline = false;
+      this.#held.delete(id);
+      this.#asked.settle(id, answer);
+    };
+    if (!isArrayBuffer(data) || !readAnswers(data, take)) return this.#end();
+    this.#flush();
+    this.#unrefIfIdle();
+  }
+
+  #timedOut(overdue: readonly Question<unknown, unknown>[]): void {
+    for (const { id, timeoutMs } of overdue) this.#asked.fail(id, noAnswerWithin(timeoutMs));
+    if (overdue.some(({ sinceMs }) => this.#heardMs <= sinceMs)) this.#ping();
+  }
+
+  /** Whether any call other than a long poll is pending. */
+  get #isExpecting(): boolean {
+    for (const { id } of this.#asked.all()) if (!this.#held.has(id)) return true;
+    return false;
+  }
+
+  /** Pings a quiet connection, tells `Liveness` when a message is due, and closes an idle session. */
+  #look(): void {
+    const [{ liveness }, isExpecting] = [this.#owner, this.#isExpecting];
+    this.#quietMs = this.#asked.size > 0 ? this.#quietMs + TICK_MS : 0;
+    if (this.#quietMs >= (isExpecting ? CHECK_MS : liveness.pingMs)) this.#ping();
+    if (isExpecting || this.#isPinging || this.#awaiting > 0) this.#endWatch ??= this.#watch();
+    else this.#forgetWatch();
+    const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.#isOpen && this.#owner.isCalling());
+    this.#unusedMs = isNeeded ? 0 : this.#unusedMs + TICK_MS;
+    if (this.#isOpen && this.#unusedMs > IDLE_MS) this.#end('unused');
+    else if (this.#unusedMs > STALE_MS) this.#end();
+  }
+
+  #watch(): () => void {
+    return this.#owner.liveness.watch({
+      droppedMs: this.#isOpen ? DROPPED_MS : STALE_MS,
+      onDropped: () => this.#end(this.#isOpen && !this.#hasAnswered ? 'silent' : undefined),
+      onSilence: (reason) => {
+        for (const { id } of this.#asked.all()) this.#asked.fail(id, reason);
+        this.#endOpening(reason);
+        this.#end('lost');
+      },
+    });
+  }
+
+  #forgetWatch(): void {
+    this.#endWatch?.();
+    this.#endWatch = undefined;
+  }
+
+  #end(end: SessionEnd = this.#isOpen ? 'lost' : 'refused'): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#isOpen = false;
+    this.#stopLooking();
+    this.#forgetWatch();
+    this.#socket.close();
+    this.#asked.settleAll(undefined);
+    this.#owner.ended(end);
+    this.#endOpening(undefined);
+  }
+}
+
+/** Runs `task` at the end of this turn of the event loop, so that all calls made during the turn share a batch. */
+const atEndOfTurn: (task: () => void) => void =
+  (globalThis as { setImmediate?: (task: () => void) => void }).setImmediate ?? ((task) => setTimeout(task, 0));
