@@ -1,7 +1,7 @@
 import { POLL_MS } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { ERROR_CODES } from './error-codes.js';
-import { blocksUntil, type ClientError, isOutdated, isPassing, Refused } from './errors.js';
+import { blocksUntil, type ClientError, isBlock, isOutdated, isPassing, Refused } from './errors.js';
 import { pause } from './time.js';
 
 /** Minimum interval between polls. A poll ends at once if it fails, finds no connection, or reaches an older node. */
@@ -14,11 +14,6 @@ export interface WaitLimit {
   /** Deadline on the monotonic clock. May be `Infinity`. */
   readonly endMs: number;
   readonly signal: AbortSignal | undefined;
-}
-
-interface Wait extends WaitLimit {
-  /** Whether a node has answered this wait before its first poll. */
-  readonly isAccepted?: boolean;
   /** The caller reports each error, and starts a new wait. */
   readonly throwsAll?: boolean | undefined;
 }
@@ -26,43 +21,70 @@ interface Wait extends WaitLimit {
 /** Asks once, and lets the node wait until `untilMs` if that is set. Returns `undefined` if nothing has come. */
 type Poll<T> = (untilMs: number | undefined) => Promise<T | typeof AGAIN | undefined>;
 
-/**
- * The loop behind the waits for values, claims, tasks and outcomes. It polls at least once, and returns `undefined` at
- * the deadline. If the last poll failed, it throws that error instead, because only a node knows that nothing came.
- */
-export async function waitUntil<T>(nodes: Nodes, wait: Wait, poll: Poll<T>): Promise<T | undefined> {
-  const { endMs, signal } = wait;
-  let { isAccepted = false } = wait;
-  for (;;) {
-    const startMs = performance.now();
-    const nextMs = Math.min(startMs + ROUND_MS, endMs);
-    // A new client asks without waiting first, to tell a wrong URL from a node that fails later.
-    const isNew = !nodes.hasAnswered;
-    try {
-      const result = await poll(isNew || startMs >= endMs ? undefined : Math.min(startMs + POLL_MS, endMs));
-      isAccepted = true;
-      if (result === AGAIN) continue;
-      if (result !== undefined || performance.now() >= endMs) return result;
-      if (!isNew) await pause(nextMs - performance.now(), signal);
-    } catch (error) {
-      await survive(nodes, { ...wait, isAccepted }, error, nextMs);
+/** One call that waits for a value, a claim, a task or an outcome. */
+export class Wait {
+  readonly #nodes: Nodes;
+  readonly #limit: WaitLimit;
+  readonly #startMs = performance.now();
+  /** Whether a node has answered this wait. */
+  #isAccepted = false;
+
+  constructor(nodes: Nodes, limit: WaitLimit) {
+    this.#nodes = nodes;
+    this.#limit = limit;
+  }
+
+  get isOver(): boolean {
+    return performance.now() >= this.#limit.endMs;
+  }
+
+  accepted(): void {
+    this.#isAccepted = true;
+  }
+
+  /**
+   * Polls at least once, and returns `undefined` at the deadline. If the last poll fails, it throws that error instead,
+   * because only a node knows that nothing came.
+   */
+  async run<T>(poll: Poll<T>): Promise<T | undefined> {
+    const { endMs, signal } = this.#limit;
+    for (;;) {
+      // A new client asks without waiting first, to tell a wrong URL from a node that fails later.
+      const [startMs, isNew] = [performance.now(), !this.#nodes.hasAnswered];
+      const untilMs = isNew || this.isOver ? undefined : Math.min(startMs + POLL_MS, endMs);
+      let roundMs = isNew ? 0 : ROUND_MS;
+      try {
+        const result = await poll(untilMs);
+        this.accepted();
+        if (result === AGAIN) continue;
+        if (result !== undefined || this.isOver) return result;
+      } catch (error) {
+        roundMs = this.#roundAfter(error);
+      }
+      await pause(Math.ceil(Math.min(startMs + roundMs, endMs) - performance.now()), signal);
     }
   }
-}
 
-/** Pauses until about `nextMs`, or throws the error if it ends the wait. */
-async function survive(nodes: Nodes, wait: Wait, error: unknown, nextMs: number): Promise<void> {
-  if (!canSurvive(nodes, wait, error)) throw error;
-  const isLast = nextMs >= wait.endMs;
-  // Waits that failed together shouldn't all return together.
-  await pause((nextMs - performance.now()) * (isLast ? 1 : 0.5 + Math.random() / 2), wait.signal);
-  if (isLast) throw error;
-}
+  /** Throws an error that ends the wait. Waits that failed together shouldn't all return together. */
+  #roundAfter(error: unknown): number {
+    if (!this.survives(error)) throw error;
+    return ROUND_MS * (0.5 + Math.random() / 2);
+  }
 
-/** Whether the error may pass before the deadline. At the start, a wrong URL or an unsuitable node fails the wait. */
-export function canSurvive(nodes: Nodes, { endMs, signal, isAccepted, throwsAll }: Wait, error: unknown): boolean {
-  if (throwsAll || signal?.aborted || performance.now() >= endMs) return false;
-  if (!isPassing(error) || isOutdated(error) || blocksUntil(error, endMs)) return false;
-  if (isAccepted) return true;
-  return ERROR_CODES[(error as ClientError).code].repeat === 'yes' && (nodes.hasAnswered || error instanceof Refused);
+  /** Whether the error may pass before the deadline. */
+  survives(error: unknown): boolean {
+    const { endMs, signal, throwsAll } = this.#limit;
+    if (throwsAll || signal?.aborted || this.isOver || !isPassing(error) || isOutdated(error)) return false;
+    if (isBlock(error)) return !blocksUntil(error, endMs);
+    return this.#isAccepted || this.#mayStartAfter(error as ClientError);
+  }
+
+  /** A wrong URL or an unsuitable node fails at once. Without a deadline, a wait must start within the timeout. */
+  #mayStartAfter(error: ClientError): boolean {
+    if (ERROR_CODES[error.code].repeat !== 'yes' || !(this.#nodes.hasAnswered || error instanceof Refused))
+      return false;
+    return (
+      Number.isFinite(this.#limit.endMs) || performance.now() + 2 * ROUND_MS < this.#startMs + this.#nodes.timeoutMs
+    );
+  }
 }

@@ -2,7 +2,7 @@ import type { Nodes } from '../connection/nodes.js';
 import { canShareWork } from '../connection/platform.js';
 import { pause, unlessAborted, within } from '../time.js';
 import type { KeyInfo } from '../types.js';
-import { AGAIN, canSurvive, type WaitLimit, waitUntil } from '../waiting.js';
+import { AGAIN, ROUND_MS, Wait, type WaitLimit } from '../waiting.js';
 import { Place } from './place.js';
 import { pollValue } from './wait.js';
 
@@ -109,9 +109,9 @@ class Waiter<T> {
   readonly #attempt: Attempt<T>;
   readonly #patience: Patience;
   readonly #callers: Callers;
+  readonly #wait: Wait;
   readonly #sinceMs = performance.now();
   #turn: Turn<T> = {};
-  #isAccepted = false;
   #misses = 0;
   #watchesUntilMs = Number.NEGATIVE_INFINITY;
   #spreadMs = SPREAD_MS;
@@ -124,27 +124,25 @@ class Waiter<T> {
     this.#attempt = attempt;
     this.#patience = patience;
     this.#callers = callers;
-  }
-
-  get #isOver(): boolean {
-    return performance.now() >= this.#patience.endMs;
+    this.#wait = new Wait(nodes, patience);
   }
 
   async lead(): Promise<T | undefined> {
     const first = this.#tryFirst();
     this.#callers.isAnswered = first.catch(() => false);
     const isAnswered = await first;
-    if (this.#turn.taken !== undefined || (isAnswered && this.#isOver)) return this.#turn.taken;
-    return this.#wait();
+    if (this.#turn.taken !== undefined || (isAnswered && this.#wait.isOver)) return this.#turn.taken;
+    return this.#waitInLine();
   }
 
   /** Doesn't pass the earlier callers, unless their requests fail. */
   async follow(before: Promise<void>): Promise<T | undefined> {
     if (!(await this.#callers.isAnswered)) await this.#tryFirst();
+    else this.#wait.accepted();
     if (this.#turn.taken !== undefined) return this.#turn.taken;
     try {
       await ended(before, this.#patience);
-      if (!this.#isOver) return this.#wait();
+      if (!this.#wait.isOver) return this.#waitInLine();
     } catch (error) {
       if (this.#patience.signal?.aborted) throw error;
     }
@@ -158,7 +156,7 @@ class Waiter<T> {
       await this.#try(true);
       return true;
     } catch (error) {
-      if (canSurvive(this.#nodes, this.#patience, error)) return false;
+      if (this.#wait.survives(error)) return false;
       throw error;
     }
   }
@@ -171,14 +169,14 @@ class Waiter<T> {
   #learn(turn: Turn<T>): void {
     this.#turn = turn;
     this.#tryMs = timeToTry(turn.holder, this.#spreadMs);
-    this.#callers.isAnswered = this.#isAccepted = true;
+    this.#callers.isAnswered = true;
+    this.#wait.accepted();
   }
 
-  async #wait(): Promise<T | undefined> {
+  async #waitInLine(): Promise<T | undefined> {
     const place = new Place(this.#nodes, this.#key, this.#sinceMs - (this.#patience.waitedMs ?? 0));
     try {
-      const wait = { ...this.#patience, isAccepted: this.#isAccepted };
-      return await waitUntil<T>(this.#nodes, wait, (untilMs) => this.#poll(place, untilMs));
+      return await this.#wait.run<T>((untilMs) => this.#poll(place, untilMs));
     } finally {
       if (this.#turn.taken === undefined) await place.leave();
     }
@@ -193,14 +191,14 @@ class Waiter<T> {
       this.#callers.isAnswered = false;
       throw error;
     }
-    return this.#turn.taken ?? (this.#isOver ? undefined : AGAIN);
+    return this.#turn.taken ?? (this.#wait.isOver ? undefined : AGAIN);
   }
 
   async #standInLine(place: Place, untilMs: number): Promise<void> {
     const [{ endMs, signal }, startMs] = [this.#patience, performance.now()];
     const hasTurn = await place.waitForTurn(untilMs, signal).catch(() => undefined);
     signal?.throwIfAborted();
-    if (hasTurn === undefined && !this.#isOver) return this.#startWatching();
+    if (hasTurn === undefined && !this.#wait.isOver) return this.#startWatching();
     await this.#try(!hasTurn);
     if (this.#turn.taken !== undefined) return;
     this.#misses = hasTurn || performance.now() < untilMs ? this.#misses + 1 : 0;
@@ -222,7 +220,8 @@ class Waiter<T> {
         this.#learn({ holder: answer.status === 200 ? knownOf(answer.facts) : undefined });
         return true;
       }
-      if (answer?.status === 304 && performance.now() < this.#tryMs) return false;
+      if (this.#tryMs >= Math.min(performance.now() + ROUND_MS, untilMs)) return false;
+      await pause(this.#tryMs - performance.now(), wait.signal);
     }
     this.#spreadMs = Math.min(2 * this.#spreadMs, MAX_SPREAD_MS);
     await this.#try(false);

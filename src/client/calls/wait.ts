@@ -3,7 +3,7 @@ import { type NodeRequest, waitMsOf } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import type { ClientAnswer } from '../entry.js';
 import { TimeUp, within } from '../time.js';
-import { AGAIN, waitUntil } from '../waiting.js';
+import { AGAIN, Wait } from '../waiting.js';
 
 /** How far a long poll may overrun the caller's deadline, in milliseconds. */
 const OVERRUN_MS = 100;
@@ -19,7 +19,7 @@ interface ValueWait {
 export function waitFor(nodes: Nodes, wait: ValueWait, forMs: number): Promise<ClientAnswer | undefined> {
   const endMs = performance.now() + forMs;
   let last: number | undefined;
-  return waitUntil<ClientAnswer>(nodes, { endMs, signal: wait.signal }, async (untilMs) => {
+  return new Wait(nodes, { endMs, signal: wait.signal }).run<ClientAnswer>(async (untilMs) => {
     // The value is often there already, and a plain read needs no session.
     const isFirst = last === undefined;
     // Drop the ETag once the value is deleted, or the node would return 404 immediately instead of waiting.

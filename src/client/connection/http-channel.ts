@@ -93,6 +93,8 @@ export class HttpChannel {
     const isWrite = call.method === 'PUT';
     // A first request has no old connection to suspect. A large upload may only be slow, and would start over.
     const mayResend = liveness.responses > 0 && !isSentOnce(call) && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
+    const open = { waitsMs: waitMsOf(call), stays, onSilence };
+    if (!mayResend) return this.#send(attempt, signal).finally(liveness.watch(open));
     const droppedMs = isWrite && liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
     return new Promise((resolve) => {
       const running = new Set<AbortController>();
@@ -114,12 +116,11 @@ export class HttpChannel {
         outcome.then(settled, settled);
       };
       const onDropped = (): void => {
-        if (!mayResend) return;
         if (isWrite) abortAll();
         start();
       };
       const forget = onAbort(signal, () => finish(Promise.reject(signal.reason)));
-      const endWatch = liveness.watch({ waitsMs: waitMsOf(call), stays, droppedMs, onSilence, onDropped });
+      const endWatch = liveness.watch({ ...open, droppedMs, onDropped });
       start();
     });
   }
@@ -174,7 +175,7 @@ export class HttpChannel {
    * each idle one, and one more. A check that gets no response closes its connection.
    */
   checkHealth(reach: Reach, signal: AbortSignal): Promise<void> {
-    const idle = { one: 0, known: this.#idleConnections, all: MAX_REQUESTS }[reach];
+    const idle = { one: 0, known: this.#idleConnections, all: this.isCalling ? MAX_REQUESTS : 0 }[reach];
     // Start counting anew, or a node with slow writes would get a burst of checks for each of them.
     if (idle > 0) this.#idleConnections = 0;
     const check = async (): Promise<void> => {

@@ -170,7 +170,7 @@ export class Link {
     const { call, ms, startMs, stays } = attempt;
     const isFree = slots.take(this.url) !== undefined;
     const wait = (signal: AbortSignal, onSilence: (reason: Error) => void) =>
-      slots.wait(this.url, signal).finally(this.liveness.watch({ stays, onSilence }));
+      slots.wait(this.url, signal).finally(this.liveness.watch({ stays, isUnsent: true, onSilence }));
     try {
       if (!isFree) await within(ms, call.signal, wait, startMs);
     } catch (error) {

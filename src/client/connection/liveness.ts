@@ -1,13 +1,16 @@
 import { later, secondsText, TimeUp } from '../time.js';
 import { canShareWork } from './platform.js';
 
-/** While only long polls are open, a quiet node is pinged after this time. With one node, there is no hurry. */
-const PING_MS = { withFailover: 500, alone: 5000 } as const;
+/**
+ * While only long polls are open, a quiet node is pinged after this time. Pings are rare if there is no other node, and
+ * on Cloudflare Workers, which may send only a limited number of requests.
+ */
+const PING_MS = { often: 500, rarely: 5000 } as const;
 
 /** These count from when a response became due: check the node's health, leave it for another, fail its calls. */
 export const CHECK_MS = 500;
 export const LEAVE_MS = 1000;
-const FAIL_MS = 10_000;
+export const FAIL_MS = 10_000;
 
 /** The interval between health checks doubles up to this time. */
 const RECHECK_MS = 2000;
@@ -37,6 +40,8 @@ export interface OpenCall {
   readonly waitsMs?: number;
   /** The other nodes have failed this call, so it doesn't leave for them. */
   readonly stays?: boolean;
+  /** It waits for a socket, and ends with the calls ahead. Sending it then would only make its outcome unknown. */
+  readonly isUnsent?: boolean;
   /** Replaces `DROPPED_MS`. */
   readonly droppedMs?: number;
   onSilence(reason: Unresponsive): void;
@@ -68,7 +73,7 @@ export class Liveness {
   constructor(checkHealth: (reach: Reach, signal: AbortSignal) => Promise<unknown>, failover: Failover | undefined) {
     this.#checkHealth = checkHealth;
     this.failover = failover;
-    this.pingMs = failover === undefined ? PING_MS.alone : PING_MS.withFailover;
+    this.pingMs = failover !== undefined && canShareWork() ? PING_MS.often : PING_MS.rarely;
   }
 
   get responses(): number {
@@ -196,7 +201,7 @@ class Monitor {
     this.#silentMs += ms;
     if (this.#silentMs >= RECHECK_MS) this.#suspectedAt = undefined;
     if (this.#silentMs >= FAIL_MS) this.#endCalls(new Unresponsive(false));
-    else if (this.#silentMs >= this.#nextCheckMs && (this.#calls.size > 0 || this.#isSuspected)) void this.#check();
+    if (this.#silentMs >= this.#nextCheckMs && (this.#calls.size > 0 || this.#isSuspected)) void this.#check();
   }
 
   /** Returns whether a response is due. */
@@ -245,8 +250,9 @@ class Monitor {
 
   #endCalls(reason: Unresponsive): void {
     this.#suspectedAt = undefined;
-    for (const call of [...this.#calls.keys()]) {
-      if (!(call.stays && reason.hasOther) && this.#calls.delete(call)) call.onSilence(reason);
+    for (const [call, { openMs }] of [...this.#calls]) {
+      const ends = reason.hasOther ? !call.stays : call.isUnsent || openMs >= FAIL_MS;
+      if (ends && this.#calls.delete(call)) call.onSilence(reason);
     }
     this.#stopIfIdle();
   }

@@ -2,7 +2,7 @@ import { type Question, Questions } from '../../gossip/ports/questions.js';
 import { isArrayBuffer } from '../arguments.js';
 import { LATE_STATUS } from '../http-api.js';
 import { MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH, TIME_STATUS } from '../session-format.js';
-import { every, noAnswerWithin, onAbort, platformClock, unlessAborted } from '../time.js';
+import { every, noAnswerWithin, onAbort, platformClock, startTimeout, unlessAborted } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
 import { CHECK_MS, DROPPED_MS, type Liveness, STALE_MS, TICK_MS, type Unresponsive } from './liveness.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
@@ -105,13 +105,18 @@ export class Session {
     return this.#isOpen;
   }
 
-  /** Waits until the session opens or ends. Rejects if the node is silent, or if `signal` aborts. */
-  async opened(signal: AbortSignal | undefined): Promise<void> {
+  /** Waits up to `ms` for the session to open or end. Rejects if the node is silent, or if `signal` aborts. */
+  async opened(ms: number, signal: AbortSignal | undefined): Promise<void> {
     this.#awaiting++;
+    let cancel = (): void => {};
+    const timeout = new Promise<undefined>((resolve) => {
+      cancel = startTimeout(ms, () => resolve(undefined));
+    });
     try {
-      const silence = await unlessAborted(this.#opening, signal);
+      const silence = await unlessAborted(Promise.race([this.#opening, timeout]), signal);
       if (silence !== undefined) throw silence;
     } finally {
+      cancel();
       this.#awaiting--;
     }
   }

@@ -3,8 +3,8 @@ import { isExact } from '../ttls.js';
 import type { WebSocketClass } from '../types.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
-import { type Liveness, STALE_MS } from './liveness.js';
-import { isOnQueue, isSentOnce, type NodeRequest, POLL_MS } from './node-request.js';
+import { FAIL_MS, type Liveness } from './liveness.js';
+import { isOnQueue, isSentOnce, type NodeRequest, POLL_MS, waitMsOf } from './node-request.js';
 import { mustUseFetch } from './platform.js';
 import { Session, type SessionEnd, UNKNOWN } from './session.js';
 import { sessionCallOf } from './session-calls.js';
@@ -24,7 +24,6 @@ export interface SessionParts {
   readonly Socket: WebSocketClass | undefined;
   readonly token: string | undefined;
   readonly deadlines: Deadlines;
-  readonly timeoutMs: number;
   readonly canFailOver: boolean;
 }
 
@@ -79,7 +78,7 @@ export class Sessions {
     if (!this.#isAllowed || !fitsSession(call)) return undefined;
     const answer = await (call.untilMs === undefined
       ? this.#send(this.#sessionFor(call), attempt)
-      : this.#hold(call.signal, (session) => this.#send(session, attempt)));
+      : this.#hold(waitMsOf(call), call.signal, (session) => this.#send(session, attempt)));
     if (answer === undefined || !needsHttp(call, answer.status)) return answer;
     if (answer.status === UNKNOWN && call.job === undefined && call.untilMs !== undefined) this.#holds = false;
     attempt.wasRefused();
@@ -88,11 +87,9 @@ export class Sessions {
 
   /** Long-polls for changes (see `OPERATIONS.WATCH`). Returns `undefined` if no session is available for that. */
   async askChanges(body: string, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
-    const { canFailOver, timeoutMs } = this.#parts;
+    const { canFailOver } = this.#parts;
     const call = { operation: OPERATIONS.WATCH, key: '', body, isHeld: true, ttl: POLL_MS / 1000, canFailOver };
-    const answer = await this.#hold(signal, (session) =>
-      session.ask(call, POLL_MS + Math.max(timeoutMs, STALE_MS), signal),
-    );
+    const answer = await this.#hold(POLL_MS, signal, (session) => session.ask(call, POLL_MS + FAIL_MS, signal));
     if (answer?.status === UNKNOWN) this.#holds = false;
     return this.#holds && answer?.status !== BY_HTTP ? answer : undefined;
   }
@@ -108,13 +105,14 @@ export class Sessions {
 
   /** Sends a long poll over a session that has room for it, and once more if that session closes. */
   async #hold(
+    waitMs: number,
     signal: AbortSignal | undefined,
     send: (session: Session) => Promise<SessionAnswer | undefined> | undefined,
   ): Promise<SessionAnswer | undefined> {
     for (let closings = 0; closings < 2 && this.#holds && this.#isAllowed; ) {
       // A wait spaces out its own polls, so only a long backoff applies.
       const session = this.#sessions.find(({ canHoldMore }) => canHoldMore) ?? this.#open(REST_MS.lost);
-      if (session?.isOpen === false) await session.opened(signal);
+      if (session?.isOpen === false) await session.opened(waitMs, signal);
       if (!session?.isOpen) return undefined;
       if (!session.canHoldMore) continue;
       const answer = await send(session);

@@ -2,7 +2,7 @@ import type { ClientAnswer } from '../entry.js';
 import { Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import type { EndedTask, TaskStatus } from '../types.js';
-import { waitUntil } from '../waiting.js';
+import { Wait } from '../waiting.js';
 import { type ErrorJson, errorOf, resultOf } from './content.js';
 import { type QueueContext, queryOf, queueRequest } from './requests.js';
 
@@ -42,7 +42,7 @@ export function waitForEnd(context: QueueContext, question: Question, waitMs: nu
   const [{ nodes }, { queue, id, signal }] = [context, question];
   // Only a call that waits is told about a task that has just ended without an outcome.
   const request = queueRequest('TASK', queue, (_, ms) => queryOf({ id, wait: `${Math.max(1, ms)}ms` }), signal);
-  return waitUntil<EndedTask>(nodes, { endMs: performance.now() + waitMs, signal }, async (untilMs) => {
+  return new Wait(nodes, { endMs: performance.now() + waitMs, signal }).run<EndedTask>(async (untilMs) => {
     const task = await statusIn(context, question, await nodes.ask({ ...request, untilMs }));
     if (task === undefined) throw unknownTask(question);
     return hasEnded(task) ? task : undefined;

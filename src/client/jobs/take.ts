@@ -6,7 +6,7 @@ import { randomHex } from '../secrets.js';
 import { within } from '../time.js';
 import type { AskedTtl } from '../ttls.js';
 import type { TaskContent } from '../types.js';
-import { AGAIN, waitUntil } from '../waiting.js';
+import { AGAIN, Wait } from '../waiting.js';
 import { contentOf, type TaskJson } from './content.js';
 import { type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
 
@@ -119,8 +119,8 @@ export class Take {
     const [{ nodes, polls }, { queue, waitMs, signal }] = [this.#context, this.#terms];
     const hasSlot = waitMs > 0 && (polls.take(queue) !== undefined || (await this.#waitForSlot()));
     try {
-      const wait = { endMs: this.#endMs, signal, throwsAll: this.#terms.isForWork };
-      const taken = await waitUntil<Taken | Busy>(nodes, wait, (untilMs) => this.#poll(untilMs));
+      const wait = new Wait(nodes, { endMs: this.#endMs, signal, throwsAll: this.#terms.isForWork });
+      const taken = await wait.run<Taken | Busy>((untilMs) => this.#poll(untilMs));
       if (taken instanceof Busy) throw taken;
       return taken;
     } catch (error) {

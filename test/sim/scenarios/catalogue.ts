@@ -14,6 +14,7 @@ import { moves } from './moves.js';
 import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
 import { OPEN_TRAPS, openNetwork, openNetworkDay } from './open-network/open-network.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
+import { OWN_NODE } from './programs/own-node.js';
 import { programs } from './programs/programs.js';
 import { PROGRAM_TRAPS } from './programs/traps.js';
 import { fastRestart, lastCopies, lateJoiner, lossAfterLeaving, readyRestart } from './refills.js';
@@ -61,6 +62,7 @@ const TRAPS: readonly Scenario[] = [
   treeLateCount,
   ...OPEN_TRAPS,
   ...PROGRAM_TRAPS,
+  ...OWN_NODE,
 ];
 
 /** Scripted scenarios that are fast enough to run on every change. */

@@ -38,12 +38,14 @@ test('moves on from a hanging node after one second if there are others', async 
   answerWith((call) => (call.host === 'c:8080' ? found('x') : hang(call)));
   await vi.advanceTimersByTimeAsync(2000);
   expect(await call).toBe('x');
-  expect(dataCalls()).toEqual(['a 0', 'b 1000', 'c 2000']);
+  expect(dataCalls()).toEqual(['a 0', 'c 1000']);
 });
 
-test('retries a briefly stalled node if no other node answers', async () => {
+test('retries a briefly stalled node if the other node fails the call', async () => {
   const call = connect(['a', 'b']).get('k');
-  answerWith((call) => (call.host === 'b:8080' ? unreached() : call.ms < 1000 ? hang(call) : found('x')));
+  answerWith((call) =>
+    call.host === 'b:8080' ? new Response('Full', { status: 507 }) : dataCalls().length < 3 ? hang(call) : found('x'),
+  );
   await vi.advanceTimersByTimeAsync(1000);
   expect(await call).toBe('x');
   expect(dataCalls()).toEqual(['a 0', 'b 1000', 'a 1000']);
@@ -118,7 +120,7 @@ test('throws Busy if the retry of a busy node hangs or comes too late', async ()
   vi.spyOn(performance, 'now').mockReturnValue(now + 5000);
   await vi.advanceTimersByTimeAsync(500);
   await late;
-  expect(asked).toHaveLength(3);
+  expect(dataCalls()).toHaveLength(3);
 });
 
 test.each([

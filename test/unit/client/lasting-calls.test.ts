@@ -1,14 +1,24 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import type { Change } from '../../../src/client/types.js';
-import { answerWith, asked, type FetchCall, hang, unreached, useScriptedFetch } from './scripted-fetch.js';
+import {
+  answerWith as answerAllWith,
+  asked,
+  type FetchCall,
+  hang,
+  type Script,
+  unreached,
+  useScriptedFetch,
+} from './scripted-fetch.js';
 
 useScriptedFetch();
 
 const notFound = () => new Response(null, { status: 404 });
 const found = (etag: string, body = 'x', remaining = 30, status = 200) =>
   new Response(body, { status, headers: { etag, 'x-original-ttl': '30', 'x-remaining-ttl': `${remaining}` } });
-const paths = () => asked.map(({ host, path }) => `${host[0]} ${path}`);
+const isCheck = ({ path }: FetchCall) => path === '/v1/health';
+const answerWith = (script: Script) => answerAllWith((call) => (isCheck(call) ? new Response('{}') : script(call)));
+const paths = () => asked.filter((call) => !isCheck(call)).map(({ host, path }) => `${host[0]} ${path}`);
 
 const later = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
@@ -22,13 +32,7 @@ test('wait fails over to another node when the connection drops', async () => {
   await vi.advanceTimersByTimeAsync(20_000);
   expect((await waiting).text()).toBe('late');
   const [first, wait] = ['/v1/data/k', '/v1/data/k?wait=20s&failover=true'];
-  expect(paths().filter((path) => !path.endsWith('/v1/health'))).toEqual([
-    `a ${first}`,
-    `a ${wait}`,
-    `a ${wait}`,
-    `b ${wait}`,
-    `b ${wait}`,
-  ]);
+  expect(paths()).toEqual([`a ${first}`, `a ${wait}`, `a ${wait}`, `b ${wait}`, `b ${wait}`]);
 });
 
 test('wait for a new version polls older nodes, and returns undefined on timeout', async () => {
@@ -37,7 +41,7 @@ test('wait for a new version polls older nodes, and returns undefined on timeout
   answerWith(() => new Response('x', { headers: { 'x-created-at': after.version } }));
   await vi.advanceTimersByTimeAsync(2500);
   expect(await waiting).toBeUndefined();
-  expect(asked.map(({ ms }) => ms)).toEqual([0, 0, 1000, 2000]);
+  expect(asked.map(({ ms }) => ms)).toEqual([0, 0, 1000, 2000, 2500]);
 });
 
 test('wait stops sending If-None-Match after a delete, because the node would answer immediately', async () => {
@@ -52,19 +56,19 @@ test('wait stops sending If-None-Match after a delete, because the node would an
 test('wait throws if no node is reachable at the start or at the deadline', async () => {
   const repram = connect('a');
   await expect(repram.wait('k')).rejects.toThrow(/connection refused/);
-  answerWith(({ path }) => (path === '/v1/data/k' ? notFound() : unreached()));
+  answerWith(({ path, ms }) => (path === '/v1/data/k' && ms === 0 ? notFound() : unreached()));
   const waiting = expect(repram.wait('k', { for: 1 })).rejects.toThrow(/connection refused/);
   await vi.advanceTimersByTimeAsync(1000);
   await waiting;
 });
 
-test('wait throws if the node keeps rejecting waiting requests', async () => {
+test('wait ends with a plain read if the node keeps rejecting waiting requests', async () => {
   answerWith(({ path }) =>
     path === '/v1/data/k'
       ? notFound()
       : new Response('Too many wait', { status: 503, headers: { 'retry-after': '1' } }),
   );
-  const waiting = expect(connect('a', { timeout: 5 }).wait('k', { for: 8 })).rejects.toThrow(/Too many wait/);
+  const waiting = expect(connect('a', { timeout: 5 }).wait('k', { for: 8 })).resolves.toBeUndefined();
   await vi.advanceTimersByTimeAsync(12_000);
   await waiting;
 });
@@ -168,7 +172,7 @@ test('watch resumes on the same node, and compares keys after a gap or a failove
   ]);
 });
 
-test('watch fails over from an unresponsive node, and exits quietly on abort', async () => {
+test('watch fails over from a stream without heartbeats, and exits quietly on abort', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect(['a', 'b']).watch('', { existing: true, signal: abort.signal }), seen);
   answerWith((call) => {
@@ -212,12 +216,12 @@ test.each([true, false])('watch reports keys that vanished during a failover (ex
 test('watch reports a deletion although its node stalled during the first listing', async () => {
   const [seen, abort] = [[] as string[], new AbortController()];
   const done = collect(connect(['a', 'b']).watch('', abort), seen);
-  answerWith((call) => {
+  answerAllWith((call) => {
     const { host, path, ms } = call;
     if (path.startsWith('/v1/watch')) return stream(call, [hello(1)], 'stays');
     if (host === 'a:8080') return hang(call);
     if (!path.startsWith('/v1/keys')) return notFound();
-    return Response.json({ keys: ms < 5000 ? [value('gone', '"1"')] : [] });
+    return Response.json({ keys: ms < 2000 ? [value('gone', '"1"')] : [] });
   });
   await vi.advanceTimersByTimeAsync(60_000);
   abort.abort();

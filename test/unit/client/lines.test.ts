@@ -46,7 +46,7 @@ test('an aborted claim leaves the line', async () => {
   await vi.advanceTimersByTimeAsync(10);
   stop.abort('enough');
   await expect(claiming).rejects.toBe('enough');
-  expect([sent('/turn', 'wait'), new Set(sent('/turn', 'request_id')).size]).toEqual([['5000ms', '0ms'], 1]);
+  expect([sent('/turn', 'wait'), new Set(sent('/turn', 'request_id')).size]).toEqual([['20000ms', '0ms'], 1]);
 });
 
 test.each([400, 403, 404, 405, 503])('a claim does without a line that answers %i', async (status) => {
@@ -66,7 +66,7 @@ test('idle slots share one take, and fill by doubling', async () => {
   void connect('http://a').queue('jobs').work(fn, { concurrency: 6 });
   await vi.advanceTimersByTimeAsync(100);
   expect(calls('/take').map(({ ms }) => ms)).toEqual([0, 10, 10, 20, 20, 20]);
-  expect(sent('/take', 'wait').filter((wait) => wait !== '0ms')).toHaveLength(3);
+  expect(sent('/take', 'wait').filter((wait) => wait !== '0ms')).toHaveLength(2);
   expect(fn).toHaveBeenCalledTimes(6);
 });
 

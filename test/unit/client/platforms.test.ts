@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test, vi } from 'vitest';
 import { Turns } from '../../../src/client/calls/turns.js';
+import { Liveness } from '../../../src/client/connection/liveness.js';
 import { MajoritySearch } from '../../../src/client/connection/majority.js';
 import type { Nodes } from '../../../src/client/connection/nodes.js';
-import { Pulse } from '../../../src/client/connection/pulse.js';
 import { connect, OutcomeUnknown, type Repram } from '../../../src/client/index.js';
 import { answerWith, asked, useScriptedFetch } from './scripted-fetch.js';
 
@@ -114,14 +114,15 @@ describe('on Cloudflare Workers, where the work of a finished request never comp
 
   test('a call makes its own health check', async () => {
     useWorkers();
-    const pulse = new Pulse(vi.fn().mockImplementationOnce(never).mockResolvedValue(undefined));
-    const onHung = vi.fn();
-    const endFirst = pulse.watch('a', 1000, onHung);
+    const checkHealth = vi.fn(never);
+    const liveness = new Liveness(checkHealth, undefined);
+    liveness.watch({ onSilence: vi.fn() });
     await vi.advanceTimersByTimeAsync(500);
-    endFirst();
-    pulse.watch('a', 1000, onHung);
-    await vi.advanceTimersByTimeAsync(1000);
-    expect(onHung).not.toHaveBeenCalled();
+    // The first request ends, and its timers stop.
+    vi.clearAllTimers();
+    liveness.watch({ onSilence: vi.fn() });
+    await vi.advanceTimersByTimeAsync(500);
+    expect(checkHealth).toHaveBeenCalledTimes(2);
   });
 
   test('a call makes its own search for a majority', async () => {

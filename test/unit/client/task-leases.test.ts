@@ -51,7 +51,7 @@ test('a long wait takes several polls', async () => {
   const waitOf = ({ path }: { readonly path: string }): number => Number(/wait=(\d+)ms/.exec(path)?.[1] ?? 0);
   answerWith((call) => after(waitOf(call), { task: null }));
   const [task] = await Promise.all([queue().take({ wait: 45 }), vi.advanceTimersByTimeAsync(45_000)]);
-  expect([task, calls('/take').map(waitOf)]).toEqual([undefined, [20_000, 20_000, 5000]]);
+  expect([task, calls('/take').map(waitOf)]).toEqual([undefined, [0, 20_000, 20_000, 5000]]);
 });
 
 test('work outlasts an outage, even if the only node that answers is too old', async () => {

@@ -1,26 +1,48 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Sessions } from '../../../../src/client/connection/sessions.js';
-import { OPERATIONS } from '../../../../src/client/session-format.js';
-import type { WebSocketClass } from '../../../../src/client/types.js';
+import { connect } from '../../../../src/client/index.js';
+import { answerWith, asked, hang, useScriptedFetch } from '../scripted-fetch.js';
 
-class SilentSocket {
-  onopen = () => {};
-  constructor() {
-    queueMicrotask(() => this.onopen());
+useScriptedFetch();
+
+function start(opens = true) {
+  const sockets: object[] = [];
+  class SilentSocket {
+    onopen = () => {};
+    constructor() {
+      sockets.push(this);
+      if (opens) queueMicrotask(() => this.onopen());
+    }
+    send() {}
+    close() {}
   }
-  send() {}
-  close() {}
+  answerWith((call) => (call.path.includes('wait=') ? hang(call) : new Response(null, { status: 404 })));
+  const client = connect('a', { WebSocket: SilentSocket as never });
+  onTestFinished(() => client.close());
+  const watch = (count: number, signal?: AbortSignal) => {
+    for (let i = 0; i < count; i++) client.watch('', { signal }).next().catch(String);
+    return vi.advanceTimersByTimeAsync(1);
+  };
+  return { client, sockets, watch };
 }
 
 test('aborted long polls count toward the limit of a session, because the node still holds them', async () => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
-  const sessions = new Sessions(SilentSocket as unknown as WebSocketClass, undefined, () => () => {});
-  const hold = (signal?: AbortSignal) => sessions.hold('http://a', { operation: OPERATIONS.WATCH, key: '' }, signal);
-  const abort = new AbortController();
-  const polls = Promise.allSettled(Array.from({ length: 512 }, () => hold(abort.signal)));
-  await vi.advanceTimersByTimeAsync(1);
+  const [{ sockets, watch }, abort] = [start(), new AbortController()];
+  await watch(512, abort.signal);
   abort.abort();
-  await polls;
-  expect(await hold()).toBeUndefined();
+  expect(sockets).toHaveLength(1);
+  await watch(1);
+  expect(sockets).toHaveLength(2);
+});
+
+test('long polls fill four sessions before they use HTTP', async () => {
+  const { sockets, watch } = start();
+  await watch(4 * 512 + 1);
+  expect([sockets.length, asked.filter(({ path }) => path.startsWith('/v1/watch')).length]).toEqual([4, 1]);
+});
+
+test('a wait ends on time although its session never opens', async () => {
+  const ended = vi.fn();
+  void start(false).client.wait('k', { for: 1 }).then(ended);
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(ended).toHaveBeenCalledWith(undefined);
 });

@@ -1,0 +1,120 @@
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { connect, type Repram } from '../../../src/client/index.js';
+import { answerWith, asked, type FetchCall, hang, type Script, unreached, useScriptedFetch } from './scripted-fetch.js';
+
+useScriptedFetch();
+
+const HEADERS = { etag: '"1"', 'x-original-ttl': '300', 'x-remaining-ttl': '300', 'x-fencing-number': '1' };
+const TASK = { id: 'k', value: 'x', attempts: 1, max_attempts: 3, fence: 1, lease: 300, waited_ms: 0 };
+
+const isLongPoll = ({ path }: FetchCall) => /wait=(?![01]ms)/.test(path);
+
+/** A node on which nothing has come yet. */
+const empty: Script = (call) => {
+  if (isLongPoll(call)) return hang(call);
+  if (call.method === 'PUT') return new Response('', { status: 412 });
+  if (call.path.includes('quorum')) return new Response('other', { headers: HEADERS });
+  if (call.path.startsWith('/v1/data')) return new Response(null, { status: 404 });
+  return Response.json({ turn: false, task: call.path.includes('/task') ? { state: 'running' } : null });
+};
+
+const ready: Script = ({ method, path }) => {
+  if (path.startsWith('/v1/data/lock') && method === 'GET') return new Response(null, { status: 404 });
+  const json = { turn: true, task: { ...TASK, state: 'done' } };
+  return Response.json(json, { status: method === 'PUT' ? 201 : 200, headers: HEADERS });
+};
+
+const WAITS = Object.entries<(client: Repram, name?: string) => Promise<unknown>>({
+  'a value': (client, name = '') => client.wait(`k${name}`, { for: '5m' }),
+  'a claim': (client, name = '') => client.claim(`lock${name}`, { wait: '5m' }),
+  'a task': (client, name = '') => client.queue(`q${name}`).take({ wait: '5m' }),
+  'an outcome': (client, name = '') => client.queue('q').wait(`k${name}`, { for: '5m' }),
+});
+
+const FAULTS = Object.entries<Script>({
+  'a restart': unreached,
+  'a 504': () => new Response('No majority', { status: 504 }),
+  'a 503': () => new Response('Busy', { status: 503 }),
+});
+
+/** Returns a function that advances the clock, and says how the call has ended. */
+function follow(call: Promise<unknown>): (ms: number) => Promise<string> {
+  let state = 'waiting';
+  void call
+    .then((result) => (result ? 'came' : 'timed out'), String)
+    .then((end) => {
+      state = end;
+    });
+  return (ms) => vi.advanceTimersByTimeAsync(ms).then(() => state);
+}
+
+describe.each(WAITS)('a wait for %s', (_, wait) => {
+  test('leaves two frozen nodes within 1.5 s', async () => {
+    answerWith(empty);
+    const stateAfter = follow(wait(connect(['a', 'b', 'c'])));
+    expect(await stateAfter(3000)).toBe('waiting');
+    answerWith((call) => (call.host === 'c:8080' ? ready(call) : hang(call)));
+    expect(await stateAfter(1500)).toBe('came');
+  });
+
+  test.each(FAULTS)('survives %s that outlasts the timeout', async (_, fault) => {
+    const client = connect('a', { timeout: 5 });
+    answerWith(empty);
+    await client.get('k');
+    answerWith(fault);
+    const stateAfter = follow(wait(client));
+    expect(await stateAfter(20_000)).toBe('waiting');
+    answerWith(ready);
+    expect(await stateAfter(1500)).toBe('came');
+  });
+
+  test('fails at once if the client has never reached a node', async () => {
+    expect(await follow(wait(connect('a')))(0)).toContain('NotReachable');
+  });
+
+  test('gets its result while other waits occupy all sockets', async () => {
+    answerWith(empty);
+    const client = connect('a');
+    for (let i = 0; i < 100; i++) follow(wait(client, `-${i}`));
+    await vi.advanceTimersByTimeAsync(100);
+    const stateAfter = follow(wait(client, '-last'));
+    expect(await stateAfter(3000)).toBe('waiting');
+    expect(asked.filter(isLongPoll)).toHaveLength(64);
+    answerWith((call) => (call.path.includes('-last') ? ready(call) : empty(call)));
+    expect(await stateAfter(1100)).toBe('came');
+  });
+});
+
+test('a wait without a deadline fails if it cannot start within the timeout', async () => {
+  const client = connect('a');
+  answerWith(empty);
+  await client.get('k');
+  answerWith(unreached);
+  const stateAfter = follow(client.claim('lock'));
+  expect([await stateAfter(25_000), await stateAfter(5000)]).toEqual([
+    'waiting',
+    expect.stringContaining('NotReachable'),
+  ]);
+});
+
+test('many waits share their pings, and an idle client sends nothing', async () => {
+  const [client, abort] = [connect(['a', 'b']), new AbortController()];
+  onTestFinished(() => client.close());
+  answerWith(empty);
+  for (let i = 0; i < 20; i++) follow(client.wait(`k${i}`, { signal: abort.signal }));
+  await vi.advanceTimersByTimeAsync(5000);
+  abort.abort();
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect([asked.filter(({ path }) => path === '/v1/health').length, vi.getTimerCount()]).toEqual([10, 0]);
+});
+
+test('each call gives the only node ten seconds', async () => {
+  const client = connect('a');
+  answerWith(hang);
+  expect(await follow(client.get('k'))(9000)).toBe('waiting');
+  const stateAfter = follow(client.get('k'));
+  expect([await stateAfter(9900), await stateAfter(100)]).toEqual([
+    'waiting',
+    expect.stringContaining('unresponsive for 10 s'),
+  ]);
+});
