@@ -185,8 +185,7 @@ class Waiter<T> {
   async #poll(place: Place, untilMs: number | undefined): Promise<T | typeof AGAIN | undefined> {
     try {
       if (untilMs === undefined) await this.#try(true);
-      else if (performance.now() >= this.#watchesUntilMs) await this.#standInLine(place, untilMs);
-      else if (!(await this.#watch(untilMs))) return undefined;
+      else if (!(await this.#standInLine(place, untilMs)) && !(await this.#watch(untilMs))) return undefined;
     } catch (error) {
       this.#callers.isAnswered = false;
       throw error;
@@ -194,21 +193,25 @@ class Waiter<T> {
     return this.#turn.taken ?? (this.#wait.isOver ? undefined : AGAIN);
   }
 
-  async #standInLine(place: Place, untilMs: number): Promise<void> {
+  /** Returns false if the line doesn't work. */
+  async #standInLine(place: Place, untilMs: number): Promise<boolean> {
     const [{ endMs, signal }, startMs] = [this.#patience, performance.now()];
+    if (startMs < this.#watchesUntilMs) return false;
     const hasTurn = await place.waitForTurn(untilMs, signal).catch(() => undefined);
     signal?.throwIfAborted();
     if (hasTurn === undefined && !this.#wait.isOver) return this.#startWatching();
     await this.#try(!hasTurn);
-    if (this.#turn.taken !== undefined) return;
+    if (this.#turn.taken !== undefined) return true;
     this.#misses = hasTurn || performance.now() < untilMs ? this.#misses + 1 : 0;
     if (this.#misses >= MAX_MISSES) return this.#startWatching();
     const restMs = SPREAD_MS * this.#misses ** 2;
     await pause(Math.min(startMs + restMs, endMs) - performance.now(), signal);
+    return true;
   }
 
-  #startWatching(): void {
+  #startWatching(): false {
     this.#watchesUntilMs = performance.now() + WATCHING_MS;
+    return false;
   }
 
   /** Waits for news of the key, or tries to acquire the claim if it appears to be free. Returns false if neither. */
