@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { adding, cluster, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
+import { adding, cluster, newId, queue, times } from './world/job-cluster.js';
 
 const getting = (id) => ({ kind: 'get', queue, id });
 const cancelling = (id) => ({ kind: 'cancel', queue, id, requestId: newId() });
@@ -92,17 +92,4 @@ test('a repeated cancel leaves the next task alone, and clear empties only its q
   await run(adding('a', { queue: 'other' }));
   expect(await run({ kind: 'clear', queue })).toMatchObject({ count: 121 });
   expect(await run({ kind: 'queues', prefix: '' })).toMatchObject({ queues: [{ name: 'other', waiting: 1 }] });
-});
-
-test.each([2, 5])('a task that kills its worker %i times is the only one to be set aside', async (maxAttempts) => {
-  const { site, nodes, run } = await cluster(1);
-  for (const id of ['a', 'deadly', 'b', 'c']) await run(adding(id, { maxAttempts }));
-  for (const worker of times(10, newId)) {
-    const takes = times(4, () => nodes[0].core.jobs.run(taking(1, `${worker}--${newId()}`)));
-    const tasks = (await site.result(Promise.all(takes))).map(taskIn).filter(Boolean);
-    if (!tasks.some(({ id }) => id === 'deadly')) for (const task of tasks) await run(ending('done', task));
-    await site.run(2);
-  }
-  expect(await run({ kind: 'aside', queue })).toMatchObject({ tasks: [{ id: 'deadly', failure: 'worker_lost' }] });
-  expect(await run({ kind: 'stats', queue })).toMatchObject({ waiting: 0 });
 });

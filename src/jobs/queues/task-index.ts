@@ -10,6 +10,8 @@ import { decodeTask, nameOfTask, stateOf, type TaskFacts, type TaskState } from 
 /** The heap that a task takes in the index besides its id, and that a queue takes. Both count towards the storage cap. */
 const TASK_BYTES = 512;
 const QUEUE_BYTES = 2048;
+/** Two deaths often have another cause, such as a deploy. Three still leave a spare attempt of the default five. */
+const SHARED_ATTEMPTS = 3;
 
 export type IndexedStore = Pick<Store, 'countBeside'> & { readonly isFull: boolean };
 
@@ -40,14 +42,18 @@ function workerOf(leaseId: string): string | undefined {
   return end < 0 ? undefined : leaseId.slice(0, end);
 }
 
+/** Whether the task's last worker died, perhaps because of this task. */
+function isSuspect({ state, leaseId, failure }: IndexedTask): boolean {
+  return failure === 'worker_lost' || (leaseId !== '' && state !== 'running');
+}
+
 /**
- * Whether the task may be the one that kills its workers. A worker gets one suspect at a time, so that such a task can't
- * use up its neighbours' attempts. One death isn't enough while attempts are left: it usually has another cause.
+ * Whether a suspect must be the only suspect in its worker. It is kept apart from those with fewer attempts too, because
+ * the task that kills the worker may be among them.
  */
-function isSuspect({ state, leaseId, failure, attempts, maxAttempts }: IndexedTask): boolean {
-  const isRunning = state === 'running';
-  const wasLost = failure === 'worker_lost' || (leaseId !== '' && !isRunning);
-  return wasLost && attempts - Number(isRunning) >= Math.min(2, maxAttempts - 1);
+function isIsolated({ state, attempts, maxAttempts }: IndexedTask): boolean {
+  const attempt = state === 'running' ? attempts : attempts + 1;
+  return attempt > SHARED_ATTEMPTS || attempt >= maxAttempts;
 }
 
 /** The tasks of one queue, sorted by state. Every step takes logarithmic time. */
@@ -60,8 +66,8 @@ export class QueueIndex {
   readonly #waiting = new BTree<IndexedTask, undefined>(undefined, byOrder);
   /** The waiting suspects, which aren't in `#waiting`. */
   readonly #suspects = new BTree<IndexedTask, undefined>(undefined, byOrder);
-  /** The workers that have a suspect. */
-  readonly #testing = new Set<string | undefined>();
+  /** The running and reserved suspects by worker. No set is empty. */
+  readonly #suspectsOf = new Map<string | undefined, Set<IndexedTask>>();
   /** The idle tasks whose keys outlive them, so that the store doesn't report their expiry. */
   readonly #lasting = new BTree<IndexedTask, undefined>(
     undefined,
@@ -84,7 +90,10 @@ export class QueueIndex {
 
   /** Returns the next task that the take may get. */
   firstFor(leaseId: string): IndexedTask | undefined {
-    return this.#testing.size > 0 && this.#testing.has(workerOf(leaseId)) ? this.#waiting.minKey() : this.first;
+    const next = this.first;
+    if (next === undefined || !isSuspect(next)) return next;
+    const [running] = this.#suspectsOf.get(workerOf(leaseId)) ?? [];
+    return running && (isIsolated(running) || isIsolated(next)) ? this.#waiting.minKey() : next;
   }
 
   /** Returns the other tasks that run under a lease id. Two coordinators may each have served the same take. */
@@ -152,7 +161,8 @@ export class QueueIndex {
   #link(task: IndexedTask, leaseId = task.leaseId): void {
     const isTaken = task.state === 'running' || task.state === 'reserved';
     task.worker = isTaken && isSuspect(task) ? workerOf(leaseId) : undefined;
-    if (task.worker !== undefined) this.#testing.add(task.worker);
+    if (task.worker !== undefined)
+      this.#suspectsOf.set(task.worker, (this.#suspectsOf.get(task.worker) ?? new Set()).add(task));
     if (task.resultSeconds > 0 && !isTaken && task.state !== 'expired') this.#lasting.set(task, undefined);
     this.#counts[task.state]++;
     this.#treeOf(task)?.set(task, undefined);
@@ -163,7 +173,8 @@ export class QueueIndex {
   }
 
   #unlink(task: IndexedTask): void {
-    if (task.worker !== undefined) this.#testing.delete(task.worker);
+    const suspects = this.#suspectsOf.get(task.worker);
+    if (suspects?.delete(task) && suspects.size === 0) this.#suspectsOf.delete(task.worker);
     if (task.resultSeconds > 0) this.#lasting.delete(task);
     this.#counts[task.state]--;
     this.#treeOf(task)?.delete(task);
