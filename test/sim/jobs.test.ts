@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { HEAD_BYTES, keyOfTask } from '../../src/jobs/queues/task.js';
+import { HEAD_BYTES, keyOfTask, OUTCOME_S } from '../../src/jobs/queues/task.js';
 import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
 
 describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {
@@ -151,6 +151,7 @@ test('a running task outlives its TTL, a waiting one is counted as expired, and 
   expect(await run({ kind: 'done', ...task })).toMatchObject({ kind: 'ok' });
   await site.run(30);
   expect(nodes.map(({ metrics }) => metrics.value('repram_queue_tasks_expired_total'))).toEqual([1, 1, 1]);
+  await site.run(OUTCOME_S);
   expect(nodes.map(({ core }) => core.store.held.bytes)).toEqual([0, 0, 0]);
 });
 

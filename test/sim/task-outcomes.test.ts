@@ -48,6 +48,64 @@ test.each([20, undefined])('with a result TTL of %s, a wait sees every kind of e
   for (const id of ids) expect(await run(getting(id))).toMatchObject({ kind: 'unmet' });
 });
 
+test.each(['stays', 'restarts', 'dies', 'is cut off'])(
+  'a first wait learns the outcome for a minute after the end, if the coordinator %s',
+  async (fate) => {
+    const { site, voters, run, take, restart } = await cluster(3);
+    const [coordinator, ...others] = voters;
+    const ids = times(5, newId);
+    for (const id of ids.slice(0, 4)) await run(adding(id, { requestId: id, ttlSeconds: 60, maxAttempts: 1 }));
+    await site.run(58);
+    await run(ending('done', await take(), 'not kept'));
+    await run(ending('retry', await take()));
+    await run(cancelling(ids[2]));
+    if (fate === 'is cut off') site.cut([Number(coordinator.id.slice(1))]);
+    else if (fate !== 'stays') site.world.kill(coordinator);
+    await site.run(1);
+    if (fate === 'restarts') others.push(restart(coordinator));
+    const outcomesOn = (node) => site.result(Promise.all(ids.map((id) => waitOn(node, id))));
+    await site.run(55);
+    for (const node of others) {
+      const outcomes = await outcomesOn(node);
+      expect(outcomes.map(({ kind, state = kind }) => state)).toEqual([
+        'done',
+        'aside',
+        'cancelled',
+        'expired',
+        'unmet',
+      ]);
+      expect(outcomes[0]).toMatchObject({ attempts: 1, data: { length: 0 } });
+    }
+    await site.run(10);
+    for (const node of others) expect(await outcomesOn(node)).toEqual(ids.map(() => ({ kind: 'unmet' })));
+  },
+);
+
+test('a wait gets no result after the result TTL', async () => {
+  const { site, nodes, run, take } = await cluster(1);
+  await run(adding('a', { resultSeconds: 5 }));
+  await run(ending('done', await take(), 'result'));
+  await site.run(6);
+  expect(await site.result(waitOn(nodes[0], 'a'))).toEqual({ kind: 'unmet' });
+});
+
+test('an expired task is counted although its id is reused, and a task whose receipt a node missed is not', async () => {
+  const { site, nodes, run, take } = await cluster(3);
+  await run(adding('a', { ttlSeconds: 1 }));
+  await site.run(2);
+  await run(adding('a', { delayMs: 1_000_000 }));
+  const id = newId();
+  await run(adding(id, { requestId: id }));
+  const task = await take();
+  site.cut([2]);
+  expect(await run(ending('done', task))).toMatchObject({ state: 'done' });
+  await site.run(80);
+  site.heal();
+  await site.run(120);
+  expect(nodes.map(({ core }) => core.jobs.index.countTasks().total)).toEqual([1, 1, 1]);
+  expect(nodes.map(({ metrics }) => metrics.value('repram_queue_tasks_expired_total'))).toEqual([1, 1, 1]);
+});
+
 test('a task keeps its last error, which a former worker cannot replace', async () => {
   const { site, run, take } = await cluster(3);
   await run(adding('a', { maxAttempts: 3 }));

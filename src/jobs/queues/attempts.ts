@@ -95,12 +95,10 @@ export class Attempts {
   }
 
   done(call: CallOf<'done'>): Promise<JobOutcome> {
-    const { queue, id, data: result, failure } = call;
-    const isAwaited = this.#index.queue(queue)?.tasks.get(id)?.isAwaited;
+    const { id, data: result, failure } = call;
     return this.#report(call, (task, nowMs) => {
       const [wantsResult, hasOwnId] = [task.resultSeconds > 0, id !== task.requestId];
       if (failure && wantsResult) return { ...returned(task, nowMs, Number.POSITIVE_INFINITY), failure };
-      if (!(wantsResult || hasOwnId || isAwaited)) return 'nothing';
       return receiptOf(task, nowMs, { state: 'done', result, mayBeAsked: hasOwnId });
     });
   }

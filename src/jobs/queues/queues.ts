@@ -103,10 +103,8 @@ export class Queues {
     return outcomeOf(await this.#keys.change(call, step));
   }
 
-  /** @param call with `isAwaited`, the task leaves a receipt even if it has no result TTL */
+  /** @param call only a call with `isAwaited` sees the outcome of a task that is gone and had no result TTL */
   async #get(call: CallOf<'get'>): Promise<JobOutcome> {
-    const indexed = this.#index.queue(call.queue)?.tasks.get(call.id);
-    if (indexed && call.isAwaited) indexed.isAwaited = true;
     const outcome = await this.#keys.change(call, recordEnd, 'rare');
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
     const [entry, nowMs] = [entryIn(outcome), this.#clock.nowMs()];
@@ -115,11 +113,16 @@ export class Queues {
     if (entry === undefined || task === undefined) return UNMET;
     // The task may have ended while the voters answered.
     if (recordEnd(task, nowMs, entry) !== 'keep') return this.#get(call);
+    const isGone = task.resultSeconds === 0 && stateOf(task, nowMs) === 'expired';
+    return isGone && !call.isAwaited ? UNMET : this.#describe(call, task, nowMs);
+  }
+
+  async #describe(name: TaskName, task: Task, nowMs: number): Promise<JobOutcome> {
     const state = reportedStateOf(task, nowMs);
     const shown = state === 'running' ? task : withoutLease(task);
     const leaseMs = state === 'running' ? task.dueMs - nowMs : undefined;
     const leftMs = Math.max(task.expiresAtMs - nowMs, leaseMs ?? 0);
-    const [{ attempts, failure }, message] = [shown, await this.#keys.readMessage(call, shown)];
+    const [{ attempts, failure }, message] = [shown, await this.#keys.readMessage(name, shown)];
     return { kind: 'task', state, attempts, failure, message, mark: markOf(task.requestId), leftMs, leaseMs };
   }
 

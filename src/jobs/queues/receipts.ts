@@ -1,18 +1,16 @@
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { NewValue } from '../../gossip/wire/conditional-change.js';
 import type { OutcomeOf } from '../calls.js';
-import { decodeTask, headOf, type Task, ttlOf } from './task.js';
+import { decodeTask, headOf, OUTCOME_S, type Task, ttlOf } from './task.js';
 
-// A task that has ended leaves a receipt instead of a deletion if anybody may need one. The receipt has the outcome and
-// the result. It also lists the last calls that added or cancelled a task with that id, so that a late copy of such a
-// call does nothing. The next task carries the list on.
+// A task that is done or cancelled leaves a receipt with the outcome and the result. A deletion couldn't stand for `done`,
+// because the voters also delete an expired key when it is read. The receipt lists the last calls that added or cancelled
+// a task with that id, so that a late copy of such a call does nothing. The next task carries the list on.
 
 /** Keeps a receipt without a result smaller than any task, so that a full node can store it. */
 const MAX_ADDS = 16;
 /** A receipt costs a voter four times as much as a deletion, and only has to outlast a client's repeats. */
 const MAX_TTL_S = 300;
-/** Enough to reach those who wait for the task. */
-const BRIEF_TTL_S = 10;
 const FNV = { offsetBasis: 0xcbf29ce484222325n, prime: 0x100000001b3n } as const;
 const TAG = Buffer.from('done1 ');
 /** A later release may append fields. */
@@ -56,7 +54,7 @@ interface Ending {
 
 export function receiptOf(task: Task, nowMs: number, { state, result, ids = [], mayBeAsked }: Ending): NewValue {
   const { attempts, resultSeconds } = task;
-  const ttlSeconds = Math.max(resultSeconds || BRIEF_TTL_S, mayBeAsked ? Math.min(ttlOf(task, nowMs), MAX_TTL_S) : 0);
+  const ttlSeconds = Math.max(resultSeconds || OUTCOME_S, mayBeAsked ? Math.min(ttlOf(task, nowMs), MAX_TTL_S) : 0);
   const marks = addsOf(task)
     .toSpliced(1, 0, ...ids.map(markOf))
     .slice(0, MAX_ADDS);

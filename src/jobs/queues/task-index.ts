@@ -21,8 +21,6 @@ export interface IndexedTask extends TaskFacts {
   state: TaskState | 'reserved';
   /** Set while the task is a suspect that this worker process has. */
   worker: string | undefined;
-  /** Whether a producer has asked this node to wait for the task. */
-  isAwaited: boolean;
 }
 
 interface QueueLength {
@@ -68,7 +66,7 @@ export class QueueIndex {
   readonly #suspects = new BTree<IndexedTask, undefined>(undefined, byOrder);
   /** The running and reserved suspects by worker. No set is empty. */
   readonly #suspectsOf = new Map<string | undefined, Set<IndexedTask>>();
-  /** The idle tasks whose keys outlive them, so that the store doesn't report their expiry. */
+  /** The idle tasks by expiry. Their keys outlive them, so the store reports their expiry too late. */
   readonly #lasting = new BTree<IndexedTask, undefined>(
     undefined,
     (a, b) => a.expiresAtMs - b.expiresAtMs || byOrder(a, b),
@@ -133,7 +131,6 @@ export class QueueIndex {
   advance(nowMs: number): void {
     for (let task = this.#timed.minKey(); task && task.dueMs <= nowMs; task = this.#timed.minKey())
       this.#move(task, stateOf(task, nowMs));
-    for (let task = this.first; task && task.expiresAtMs <= nowMs; task = this.first) this.#move(task, 'expired');
     for (let task = this.#lasting.minKey(); task && task.expiresAtMs <= nowMs; task = this.#lasting.minKey())
       this.#move(task, 'expired');
   }
@@ -163,7 +160,7 @@ export class QueueIndex {
     task.worker = isTaken && isSuspect(task) ? workerOf(leaseId) : undefined;
     if (task.worker !== undefined)
       this.#suspectsOf.set(task.worker, (this.#suspectsOf.get(task.worker) ?? new Set()).add(task));
-    if (task.resultSeconds > 0 && !isTaken && task.state !== 'expired') this.#lasting.set(task, undefined);
+    if (!isTaken && task.state !== 'expired') this.#lasting.set(task, undefined);
     this.#counts[task.state]++;
     this.#treeOf(task)?.set(task, undefined);
     if (task.state !== 'running') return;
@@ -175,7 +172,7 @@ export class QueueIndex {
   #unlink(task: IndexedTask): void {
     const suspects = this.#suspectsOf.get(task.worker);
     if (suspects?.delete(task) && suspects.size === 0) this.#suspectsOf.delete(task.worker);
-    if (task.resultSeconds > 0) this.#lasting.delete(task);
+    this.#lasting.delete(task);
     this.#counts[task.state]--;
     this.#treeOf(task)?.delete(task);
     this.#displaced.delete(task);
@@ -276,12 +273,14 @@ export class TaskIndex implements StoreObserver {
     const queue = this.#queues.get(name) ?? new QueueIndex();
     const former = queue.tasks.get(id);
     if (former === undefined) this.#countBytes(bytesOf(queue, name, id));
+    // A new task has taken over the key, so the store won't report the expiry.
+    else if (task.attempts === 0 && task.addedMs >= former.expiresAtMs) this.#expired.inc();
     if (queue.tasks.size === 0) {
       this.#queues.set(name, queue);
       this.#names.set(name, undefined);
     }
     const { order, attempts, maxAttempts, addedMs, expiresAtMs, dueMs, leaseId, failure, resultSeconds } = task;
-    const [state, isAwaited] = [stateOf(task, this.#clock.nowMs()), former?.isAwaited ?? false];
+    const state = stateOf(task, this.#clock.nowMs());
     queue.set({
       id,
       state,
@@ -295,7 +294,6 @@ export class TaskIndex implements StoreObserver {
       failure,
       resultSeconds,
       worker: undefined,
-      isAwaited,
     });
     this.onChange?.(name);
   }
@@ -303,8 +301,11 @@ export class TaskIndex implements StoreObserver {
   removed(key: string, why: 'expired' | 'deleted'): void {
     const name = nameOfTask(key);
     const queue = name && this.#queues.get(name.queue);
-    if (name === undefined || !queue?.delete(name.id)) return;
-    if (why === 'expired') this.#expired.inc();
+    const task = name && queue?.tasks.get(name.id);
+    if (name === undefined || task === undefined || !queue?.delete(name.id)) return;
+    // A node that has missed a receipt gets its marker later, and the store reports that as an expiry too.
+    const isDue = task.expiresAtMs <= Math.max(this.#clock.nowMs() + 1000, this.#cutUntilMs);
+    if (why === 'expired' && isDue) this.#expired.inc();
     if (queue.tasks.size === 0) {
       this.#queues.delete(name.queue);
       this.#names.delete(name.queue);

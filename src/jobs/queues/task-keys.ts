@@ -7,8 +7,8 @@ import type { NewValue } from '../../gossip/wire/conditional-change.js';
 import { markOf } from './receipts.js';
 import { decodeTask, encodeTask, keyOfTask, type Task, type TaskName } from './task.js';
 
-/** Returns a task's next state, its receipt, `nothing` to delete it, or `keep`. */
-export type Step = (task: Task, nowMs: number, present: Entry) => Task | NewValue | 'nothing' | 'keep';
+/** Returns a task's next state, its receipt, or `keep`. */
+export type Step = (task: Task, nowMs: number, present: Entry) => Task | NewValue | 'keep';
 
 const READ: Update = { plan: () => 'keep', isLikelyKept: true };
 

@@ -4,6 +4,10 @@ import type { ClockReading } from '../../gossip/basics/version.js';
 import type { NewValue } from '../../gossip/wire/conditional-change.js';
 import { FAILURES, type Failure, isQueueName, isTaskId } from '../calls.js';
 
+/** How long a wait can still learn the outcome of a task that has no result TTL. */
+export const OUTCOME_S = 60;
+const MIN_EXPIRED_S = 10;
+
 /** Everything that the cluster knows about a task. It is the value of one key. Times are local. */
 export interface Task {
   /** The task's place in its queue: the cluster time at which it was added. */
@@ -53,7 +57,7 @@ function isExhausted({ attempts, maxAttempts, dueMs, expiresAtMs }: TaskFacts): 
 /** Like `stateOf`, but a task that was set aside doesn't get a second outcome when it expires. */
 export function reportedStateOf(task: TaskFacts, nowMs: number): TaskState {
   const state = stateOf(task, nowMs);
-  if (state !== 'expired' || task.resultSeconds === 0) return state;
+  if (state !== 'expired') return state;
   return task.attempts >= task.maxAttempts || (task.leaseId === '' && isExhausted(task)) ? 'aside' : state;
 }
 
@@ -97,7 +101,7 @@ const LINE_FEED = 10;
  * Encodes a task as one line of fields, followed by its data. Times count from the write. A voter dates a write no
  * earlier than it happened, so a lease never ends early, whatever the clocks show.
  *
- * @param maxSeconds the key outlives the task by its result TTL, but only within this maximum TTL
+ * @param maxSeconds the key outlives the task by `keptMsOf`, but only within this maximum TTL
  */
 export function encodeTask(task: Task, nowMs: number, maxSeconds: number): NewValue {
   const { order, attempts, maxAttempts, requestId, leaseId, failure, resultSeconds, limitSeconds, data } = task;
@@ -106,7 +110,7 @@ export function encodeTask(task: Task, nowMs: number, maxSeconds: number): NewVa
   const waitMs = Math.max(0, task.dueMs - nowMs);
   const fields = [order.ms, order.logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId, leaseId];
   const leaseMs = leaseId === '' ? 0 : waitMs;
-  const ttlSeconds = Math.max(ttlOf(task, nowMs), Math.min(ttlOf(task, nowMs - resultSeconds * 1000), maxSeconds));
+  const ttlSeconds = Math.max(ttlOf(task, nowMs), Math.min(ttlOf(task, nowMs - keptMsOf(task)), maxSeconds));
   const holdSeconds = Math.ceil(Math.max(0, leaseMs - 1) / 1000);
   const earlier = task.earlierAdds.join();
   const options =
@@ -116,6 +120,11 @@ export function encodeTask(task: Task, nowMs: number, maxSeconds: number): NewVa
   const bytes = Buffer.allocUnsafe(head.length + 1 + data.byteLength);
   bytes.set(data, bytes.write(`${head}\n`, 'latin1'));
   return { bytes, ttlSeconds, holdSeconds };
+}
+
+/** How long an expired task is kept. It still has its data, so a short TTL shortens this time to save memory. */
+function keptMsOf({ resultSeconds, addedMs, expiresAtMs }: Task): number {
+  return resultSeconds * 1000 || Math.min(Math.max(MIN_EXPIRED_S * 1000, expiresAtMs - addedMs), OUTCOME_S * 1000);
 }
 
 /** Returns the seconds until both the task's TTL and its lease have ended. */
