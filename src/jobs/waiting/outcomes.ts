@@ -49,11 +49,12 @@ export class Outcomes implements StoreObserver {
     this.#send = send;
   }
 
-  begin(name: TaskName): Waiting<JobOutcome> {
+  /** @param mayWait called once, if the task hasn't ended yet */
+  begin(name: TaskName, mayWait: () => boolean = () => true): Waiting<JobOutcome> {
     const [key, waiter]: [string, Waiter] = [keyOfTask(name), { mayWait: true, endMs: 0 }];
     const waiters = this.#waiters.get(key) ?? new Set();
     this.#waiters.set(key, waiters.add(waiter));
-    const result = this.#wait(name, waiter).finally(() => {
+    const result = this.#wait(name, waiter, mayWait).finally(() => {
       waiters.delete(waiter);
       if (waiters.size === 0) this.#waiters.delete(key);
     });
@@ -78,27 +79,31 @@ export class Outcomes implements StoreObserver {
     for (const waiter of this.#waiters.get(key) ?? []) waiter.wake?.();
   }
 
-  async #wait({ queue, id }: TaskName, waiter: Waiter): Promise<JobOutcome> {
+  async #wait({ queue, id }: TaskName, waiter: Waiter, mayWait: () => boolean): Promise<JobOutcome> {
     for (;;) {
       const changed = new Promise<void>((wake) => {
         waiter.wake = wake;
       });
       const askedMs = this.#clock.monotonicMs();
       const outcome = receiptFor(waiter) ?? (await this.#send({ kind: 'get', queue, id, isAwaited: true }));
-      const isGone =
-        outcome.kind === 'task' ? waiter.seen && outcome.mark !== waiter.seen.mark : outcome.kind === 'unmet';
-      if (isGone) return receiptFor(waiter) ?? this.#withoutReceipt(waiter);
+      if (isGone(waiter, outcome)) return receiptFor(waiter) ?? this.#withoutReceipt(waiter);
       if (outcome.kind !== 'task' || ENDS.has(outcome.state) || !waiter.mayWait) return outcome;
+      if (waiter.seen === undefined && !mayWait()) return outcome;
       const { leftMs = 0, leaseMs = leftMs } = outcome;
       [waiter.seen, waiter.endMs] = [outcome, askedMs + leftMs - 1];
       await within(this.#clock, changed, Math.min(leaseMs + 1, this.#index.isPartial ? PARTIAL_MS : LONGEST_MS));
     }
   }
 
+  /** A key expires with its task if the task has the maximum TTL, or an earlier release wrote it. */
   #withoutReceipt({ seen, endMs }: Waiter): JobOutcome {
     const sinceMs = this.#clock.monotonicMs() - endMs;
     return seen && sinceMs >= 0 && sinceMs < JUST_EXPIRED_MS ? { ...seen, state: 'expired' } : UNMET;
   }
+}
+
+function isGone({ seen }: Waiter, outcome: JobOutcome): boolean {
+  return outcome.kind === 'task' ? seen !== undefined && outcome.mark !== seen.mark : outcome.kind === 'unmet';
 }
 
 function receiptFor({ seen, receipt }: Waiter): OutcomeOf<'task'> | undefined {

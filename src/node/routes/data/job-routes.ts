@@ -170,10 +170,21 @@ export class JobRoutes {
     return result;
   }
 
-  async #waitForEnd(name: TaskName, waitMs: number, request: JobRequest): Promise<JobOutcome> {
-    const why = this.#data.waits.refusalOf(request.address);
-    if (why !== undefined) return { kind: 'undecided', why };
-    return this.#hold(this.#core.jobs.outcomes.begin(name), waitMs, request);
+  /** The call counts as a wait only if the task hasn't ended, and time is left after the coordinator's first answer. */
+  async #waitForEnd(name: TaskName, waitMs: number, { address, onGone }: JobRequest): Promise<JobOutcome> {
+    const { clock, jobs } = this.#core;
+    const endMs = clock.monotonicMs() + waitMs;
+    let why: string | undefined;
+    const wait: Waiting<JobOutcome> = jobs.outcomes.begin(name, () => {
+      const leftMs = endMs - clock.monotonicMs();
+      if (Math.round(leftMs) <= 1) return false;
+      why = this.#data.waits.refusalOf(address);
+      if (why === undefined) void this.#hold(wait, leftMs, { address, onGone: () => undefined });
+      return why === undefined;
+    });
+    onGone(wait.stopWaiting);
+    const outcome = await wait.result;
+    return why === undefined ? outcome : { kind: 'undecided', why };
   }
 
   async #waitForTurn(
