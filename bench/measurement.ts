@@ -12,6 +12,8 @@ export interface Figure {
   readonly better: 'higher' | 'lower';
   /** What repram-node should reach, such as `≥ 1.5× NATS`. */
   readonly target?: string;
+  /** The table marks a subject if any of its runs exceeds this. */
+  readonly limit?: number;
 }
 
 /** The results of one run, by figure id. A figure is missing if it couldn't be measured or timed out. */
@@ -113,17 +115,22 @@ function summarise(values: readonly number[]): SampleSummary | undefined {
 /** Renders one row per figure and one column per subject, followed by the ratios and the target. */
 export function renderTable({ title, subjects, rows }: MeasurementResult): string {
   const labels = subjects.map(({ label }) => label);
-  const ratioLabels = labels.slice(1).map((label) => `${labels[0]} ÷ ${label}`);
+  const hasRatios = rows.some(({ ratios }) => ratios.length > 0);
+  const ratioLabels = hasRatios ? labels.slice(1).map((label) => `${labels[0]} ÷ ${label}`) : [];
   const hasTargets = rows.some(({ figure }) => figure.target !== undefined);
   const head = [title, '', ...labels, ...ratioLabels, hasTargets ? 'target' : ''];
   const body = rows.map(({ figure, summaries, ratios }) => [
     figure.title,
     figure.unit,
-    ...summaries.map(cellOf),
+    ...summaries.map((summary) => (isMiss(figure, summary) ? 'MISS ' : '') + cellOf(summary)),
     ...ratios.map((ratio) => (ratio === undefined ? '' : `${formatNumber(ratio)}×`)),
     figure.target ?? '',
   ]);
   return alignColumns([head, ...body], (column) => column < 2);
+}
+
+function isMiss({ limit }: Figure, summary: SampleSummary | undefined): boolean {
+  return limit !== undefined && (summary === undefined || summary.max > limit);
 }
 
 /** Formats the median, with the range in brackets if the runs differ. */

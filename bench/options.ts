@@ -7,6 +7,7 @@ import { CLIENT_TARGETS } from './clients/targets.js';
 import { CONTENTION } from './contention/contention.js';
 import { enclave } from './enclave.js';
 import { encryption } from './encryption.js';
+import { FAILOVER } from './failover/failover.js';
 import { jobs } from './jobs/jobs.js';
 import { MAX_NEW_KEYS, NEW_KEYS_PER_SECOND } from './keys.js';
 import type { Measurement } from './measurement.js';
@@ -38,11 +39,19 @@ export function measurementsOf(names: readonly string[]): readonly Measurement[]
   return names.length === 0 ? MEASUREMENTS : MEASUREMENTS.filter(({ id }) => names.includes(id));
 }
 
-const TARGETS: readonly TargetMeasurement[] = [...CLIENT_TARGETS, locks, jobs, ...CONTENTION, ...RAW_TARGETS];
+const TARGETS: readonly TargetMeasurement[] = [
+  ...CLIENT_TARGETS,
+  locks,
+  jobs,
+  ...CONTENTION,
+  ...FAILOVER,
+  ...RAW_TARGETS,
+];
 
 /** Selects all measurements that have a target. */
 const ALL_TARGETS = 'targets';
 const ALL_CONTENTION = 'contention';
+const ALL_FAILOVER = 'failover';
 
 /** The measurements in which all systems run side by side. Those without a target run only if named. */
 export const SIDE_BY_SIDE: readonly TargetMeasurement[] = [...TARGETS, sizes, warming];
@@ -50,7 +59,11 @@ export const SIDE_BY_SIDE: readonly TargetMeasurement[] = [...TARGETS, sizes, wa
 /** With `--against`, they run only if named, because other implementations may not support conditional writes. */
 export function targetsOf({ only, against }: BenchmarkOptions): readonly TargetMeasurement[] {
   const wantsAll = only.includes(ALL_TARGETS) || (only.length === 0 && against === undefined);
-  const grouped = [...(wantsAll ? TARGETS : []), ...(only.includes(ALL_CONTENTION) ? CONTENTION : [])];
+  const grouped = [
+    ...(wantsAll ? TARGETS : []),
+    ...(only.includes(ALL_CONTENTION) ? CONTENTION : []),
+    ...(only.includes(ALL_FAILOVER) ? FAILOVER : []),
+  ];
   return SIDE_BY_SIDE.filter((one) => only.includes(one.id) || grouped.includes(one));
 }
 
@@ -169,7 +182,9 @@ function defaultsOf({ quick, rivals }: Modes): Defaults {
 
 /** The names that `--only` accepts. */
 function allowedNames({ rivals }: Modes): readonly string[] {
-  return rivals ? COMPARED : [ALL_TARGETS, ALL_CONTENTION, ...[...SIDE_BY_SIDE, ...MEASUREMENTS].map(({ id }) => id)];
+  return rivals
+    ? COMPARED
+    : [ALL_TARGETS, ALL_CONTENTION, ALL_FAILOVER, ...[...SIDE_BY_SIDE, ...MEASUREMENTS].map(({ id }) => id)];
 }
 
 function checkCommand(template: string): void {
@@ -215,6 +230,7 @@ installed. python needs redis-py (set PYTHON to pick the interpreter), and token
 sizes and warming run only if named, and have the same defaults as the targets.
 --only ${ALL_CONTENTION} selects ${CONTENTION.map(({ id }) => id).join(', ')}.
 These also use BullMQ and etcd. handover and flood take half of --runs, and the last three take a third.
+--only ${ALL_FAILOVER} selects ${FAILOVER.map(({ id }) => id).join(', ')}. They take a third of --runs, and print MISS if any run misses a target.
 
   --against REVISION      Build this git revision, and compare idle nodes, reads, writes, locks, counters and queues.
                           Takes about ten minutes on Linux, and exits with 1 if a cost has grown by more than the noise

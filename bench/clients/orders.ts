@@ -8,6 +8,10 @@ export interface ClientSetup {
   readonly pids?: readonly number[] | undefined;
   /** Set if the servers need TLS and a token. */
   readonly secure?: { readonly token: string; readonly caFile: string } | undefined;
+  /** For `failover`: the ports of the nodes that won't fail. */
+  readonly survivors?: readonly number[];
+  /** For `failover`. By default, the client chooses. */
+  readonly transport?: 'sessions' | 'http' | undefined;
 }
 
 /** One line of JSON on the program's standard input. It answers with a line that holds the calls per second. */
@@ -38,6 +42,9 @@ export interface ContentionOrder {
   /** Multiplies the length of the turn. */
   readonly scale: number;
 }
+
+/** An order for the programs in `failover`. `observe` is sent at the moment of the failure. */
+export type FailoverOrder = { readonly phase: 'start' } | { readonly phase: 'observe'; readonly seconds: number };
 
 /** An order for `jobs/client.ts`. */
 export interface JobOrder {

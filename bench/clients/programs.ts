@@ -5,7 +5,7 @@ import { EXISTING_KEYS, NewKeys } from '../keys.js';
 import type { MeasurementPlan, MeasurementResult, Sample, Subject } from '../measurement.js';
 import { bound } from '../rivals/system.js';
 import { type TakeTurns, type TargetConditions, warmUp } from '../rivals/targets.js';
-import type { ClientOrder, ClientSetup, ContentionOrder, JobOrder } from './orders.js';
+import type { ClientOrder, ClientSetup, ContentionOrder, FailoverOrder, JobOrder } from './orders.js';
 import type { UsePorts } from './servers.js';
 
 /** A client program and the servers that it talks to. */
@@ -25,7 +25,7 @@ export interface CallRow extends Pick<ClientOrder, 'call' | 'atOnce'> {
 export interface RunningProgram extends Subject {
   readonly newKeys: NewKeys;
   rateOf(order: ClientOrder): Promise<number>;
-  sample(order: ContentionOrder): Promise<Sample>;
+  sample(order: ContentionOrder | FailoverOrder): Promise<Sample>;
   measure(order: JobOrder): Promise<number>;
 }
 
@@ -82,7 +82,7 @@ export function withRunning<T>(
       return value;
     };
     const ask = async (order: ClientOrder | JobOrder): Promise<number> => Number(await send(order));
-    const sample = async (order: ContentionOrder): Promise<Sample> => JSON.parse(await send(order)) as Sample;
+    const sample = async (order: object): Promise<Sample> => JSON.parse(await send(order)) as Sample;
     try {
       const own = { label, template, newKeys: new NewKeys(loads), rateOf: ask, measure: ask, sample };
       return await withRunning(others, loads, (running) => use([own, ...running]));

@@ -44,11 +44,12 @@ export interface Protections {
 interface NodeSetup extends Protections {
   /** Gives each node a data directory in this folder. */
   readonly folder?: string;
+  readonly flags?: readonly string[];
 }
 
 export async function withOurNodes<T>(
   count: number,
-  { token, tokensFile, tls, folder }: NodeSetup,
+  { token, tokensFile, tls, folder, flags = [] }: NodeSetup,
   use: UsePorts<T>,
 ): Promise<T> {
   const ports = await freePorts(count);
@@ -58,7 +59,7 @@ export async function withOurNodes<T>(
   ];
   const commands = ports.map((port) => [
     ...['env', ...secrets, process.execPath, CLI, '--network', 'private', '--host', LOOPBACK, '--address', LOOPBACK],
-    ...['--http-port', String(port), '--log-level', 'warn'],
+    ...['--http-port', String(port), '--log-level', 'warn', ...flags],
     ...(folder === undefined ? [] : ['--data-dir', join(folder, String(port))]),
     ...(tokensFile === undefined ? [] : ['--client-tokens-file', tokensFile]),
     ...(count > 1 ? ['--peers', ports.map((peer) => `${LOOPBACK}:${peer}`).join()] : []),

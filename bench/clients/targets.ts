@@ -23,7 +23,7 @@ import { type Credentials, isListening, type Protections, withCredentials, withN
 const run = promisify(execFile);
 
 const JS_CLIENT = [process.execPath, fileURLToPath(new URL('./js-client.js', import.meta.url))];
-const PYTHON = process.env['PYTHON'] ?? 'python3';
+export const PYTHON: string = process.env['PYTHON'] ?? 'python3';
 /** Relative to the repository root, which is the working directory of all tools. */
 const PYTHON_CLIENT = [PYTHON, 'bench/clients/python-client.py'];
 const OURS: Subject = { label: 'repram-node', template: CLI };

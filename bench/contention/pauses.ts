@@ -6,7 +6,7 @@ import { OutcomeUnknown } from '../../src/client/errors.js';
 import type { ClientSetup } from '../clients/orders.js';
 import { connectRepram, NAME, TASK } from '../jobs/systems.js';
 import type { Sample } from '../measurement.js';
-import { connectLocks } from './locks.js';
+import { connectLocks, type LockClient } from './locks.js';
 
 const EVERY_MS = 10;
 const WARM_UP_MS = 1000;
@@ -79,7 +79,14 @@ async function observe(callers: readonly Caller[], seconds: number, fail: () => 
   return sample;
 }
 
-async function findLeader(setup: ClientSetup) {
+interface Leader {
+  readonly pid: number;
+  readonly port: number;
+  readonly otherClients: readonly LockClient[];
+  readonly otherPorts: readonly number[];
+}
+
+export async function findLeader(setup: ClientSetup): Promise<Leader> {
   const clients = await connectLocks(setup, setup.ports.length);
   for (const { lock } of clients) await (await lock(randomUUID()))();
   let at = -1;
@@ -89,7 +96,8 @@ async function findLeader(setup: ClientSetup) {
   }, 'a leader');
   const pid = setup.pids?.[at];
   if (!pid) throw new Error("the leader's process id is missing");
-  return { pid, otherClients: clients.toSpliced(at, 1), otherPorts: setup.ports.toSpliced(at, 1) };
+  const port = setup.ports[at] as number;
+  return { pid, port, otherClients: clients.toSpliced(at, 1), otherPorts: setup.ports.toSpliced(at, 1) };
 }
 
 export async function lockPause(setup: ClientSetup, seconds: number, id: 'freeze' | 'kill'): Promise<Sample> {

@@ -1,6 +1,6 @@
 // One counter and one queue in each system, through its own JavaScript client.
 import { eventually } from '../../scripts/lib/node-process.js';
-import type { Repram } from '../../src/client/types.js';
+import type { ConnectOptions, Repram } from '../../src/client/types.js';
 import type { ClientSetup } from '../clients/orders.js';
 
 export const NAME = 'jobs';
@@ -24,9 +24,16 @@ function addressesOf(ports: readonly number[], client: number): readonly string[
   return ports.map((_, at) => `127.0.0.1:${ports[(client + at) % ports.length]}`);
 }
 
-export async function connectRepram(ports: readonly number[], client: number): Promise<Repram> {
-  const { connect } = (await import(PACKAGE)) as { connect(urls: readonly string[]): Repram };
-  return connect(addressesOf(ports, client).map((address) => `http://${address}`));
+export async function connectRepram(
+  ports: readonly number[],
+  client: number,
+  options: ConnectOptions = {},
+): Promise<Repram> {
+  const { connect } = (await import(PACKAGE)) as { connect(urls: readonly string[], options: ConnectOptions): Repram };
+  return connect(
+    addressesOf(ports, client).map((address) => `http://${address}`),
+    options,
+  );
 }
 
 async function repram(ports: readonly number[], client: number): Promise<JobClient> {

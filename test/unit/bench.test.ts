@@ -85,3 +85,13 @@ describe('a comparison of two builds', () => {
     expect(() => verdictOn([[Number.NaN, 1]])).toThrow('could not be measured');
   });
 });
+
+describe('benchmark limits', () => {
+  it('mark a subject if one run is too high, or if nothing was measured', async () => {
+    const figures = [{ id: 'ms', title: 'pause', unit: 'ms', better: 'lower', limit: 2 }] as const;
+    const subjects = [[2, 2, 2], [1, 3, 1], []].map((values) => ({ label: '', template: '', values }));
+    const run = async ({ values }: { values: number[] }) => ({ ms: values.pop() });
+    const result = await runInTurn({ id: '', title: '', figures, run }, subjects, 3, () => {});
+    expect(renderTable(result)).toMatch(/ms +2 +MISS 1 \(1–3\) +MISS none/);
+  });
+});
