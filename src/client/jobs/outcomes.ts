@@ -54,7 +54,7 @@ function hasEnded(task: TaskStatus): task is EndedTask {
 }
 
 function unknownTask({ queue, id }: Question): Refused {
-  const advice = 'an outcome is kept only for the resultTtl that the task was added with';
+  const advice = 'an outcome is kept only for the resultTtl that the task was added with, or else for a minute';
   return new Refused(
     `the queue '${queue}' has no task '${id}' and no outcome for it; ${advice}`,
     404,
