@@ -133,15 +133,20 @@ class Async(unittest.IsolatedAsyncioTestCase):
 
     async def test_releases_a_claim_that_is_granted_after_cancellation(self):
         granted, cancelled = threading.Event(), threading.Event()
+        noticed, next_wait = threading.Event(), repram._request.Attempt.next_wait
 
         def delay(method):
             if method == "PUT":
                 granted.set()
                 cancelled.wait()
-                # Outlast the interval at which a call checks for cancellation.
-                time.sleep(0.05)
+                noticed.wait()
 
-        with served(way_to_node(delay)) as url, mock.patch.object(repram._wires, "TICK", 0.01):
+        def spy(attempt, waited):
+            if attempt.call.method == "PUT" and attempt.call.limits.stop.is_set():
+                noticed.set()
+            return next_wait(attempt, waited)
+
+        with served(way_to_node(delay)) as url, mock.patch.object(repram._request.Attempt, "next_wait", spy):
             async with connect_async(url) as client:
                 task = asyncio.create_task(client.claim("async late").__aenter__())
                 await asyncio.to_thread(granted.wait)

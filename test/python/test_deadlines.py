@@ -79,7 +79,7 @@ def clock_off_by(seconds):
 class Deadlines(unittest.TestCase):
     def setUp(self):
         # On a busy machine, a client could otherwise leave the relay before it has sent the change.
-        patient = mock.patch("repram._nodes._HANGS", 10)
+        patient = mock.patch("repram._liveness.LEAVE", 10)
         patient.start()
         self.addCleanup(patient.stop)
 
@@ -172,7 +172,7 @@ class Deadlines(unittest.TestCase):
             client.put("deadlines/refused", 1)
         self.assertEqual(len(asked), 8)
 
-    @mock.patch("repram._queue_calls.AGAIN", 600)
+    @mock.patch("repram._waiting.PAUSE", 600)
     def test_take_asks_again_if_a_task_came_after_its_deadline(self):
         answers = [{"task": None}, {"task": None, "more": True}]
         with served(stand_in(lambda *_: (200, {}, json.dumps(answers.pop())))) as url, connect(url) as client:

@@ -130,7 +130,7 @@ class HungNode(unittest.TestCase):
             return connect_async, lambda client: asyncio.run(asyncio.wait_for(call(client), 0.05))
 
         def timed_out(client):
-            client._calls.nodes._heard[URLS[2]] = repram._clock.now()
+            client._calls.nodes.liveness[URLS[2]].heard()
             client.increment("deadline")
 
         def use(make, call):
@@ -162,8 +162,10 @@ class HungNode(unittest.TestCase):
 
     def test_stays_with_a_suspect_that_responds(self):
         nodes = connect(URLS)._calls.nodes
-        with mock.patch("repram._nodes._HANGS", 20):
-            nodes._leave_if_hung(URLS[0], repram._clock.now())
+        node = nodes.liveness[URLS[0]]
+        with mock.patch("repram._liveness.LEAVE", 20), mock.patch("repram._liveness.in_background", lambda run: run()):
+            node.suspect()
+        self.assertTrue(nodes.has_answered)
         self.assertEqual(list(nodes.urls), URLS)
 
     def test_call_fails_at_its_timeout(self):

@@ -45,7 +45,8 @@ class Lines(unittest.TestCase):
                 order.append(number)
 
         held = self.client.claim(self.name)
-        spy = mock.patch.object(repram._lines.Line, "enter", lambda *it: entered.release() or enter(*it))
+        line = self.client._calls.line("claim", self.name, repram._claims._POLLERS)
+        spy = mock.patch.object(line, "enter", lambda *it: entered.release() or enter(line, *it))
         with spy, ThreadPoolExecutor(4) as threads:
             for number in range(4):
                 threads.submit(claim, number)

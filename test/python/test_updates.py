@@ -69,8 +69,10 @@ class Updates(unittest.IsolatedAsyncioTestCase):
 
     def test_writes_nothing_if_the_function_outlasts_the_timeout(self):
         with served(stand_in(lambda method, _: (404 if method == "GET" else 500, {}, ""))) as url:
-            with self.assertRaisesRegex(repram.Busy, "its function did not finish"):
-                self.client(url, timeout=1).update("slow", lambda _: time.sleep(1) or 1)
+            skipped = []
+            clock = mock.patch("repram._io.now", lambda: repram._clock.now() + sum(skipped))
+            with clock, self.assertRaisesRegex(repram.Busy, "its function did not finish"):
+                self.client(url, timeout=60).update("slow", lambda _: skipped.append(60) or 1)
 
     def test_times_out_behind_a_call_that_does_not_finish(self):
         with served(stand_in(lambda *_: (404, {}, ""))) as url:

@@ -3,6 +3,7 @@
 import enum
 import os
 import re
+import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
@@ -163,13 +164,16 @@ class Values(unittest.TestCase):
         self.assertEqual(connect(URLS[0]).get("pasted"), "x")
 
     def test_reports_the_timeout_if_a_node_stays_busy(self):
+        over = threading.Event()
+        self.addCleanup(over.set)
+
         class Overloaded(Silent):
             calls = 0
 
             def do_GET(self):
                 Overloaded.calls += 1
                 if Overloaded.calls > 1:
-                    time.sleep(1)
+                    return over.wait()
                 self.send_response(503)
                 self.send_header("X-REPRAM-Node", "1.0.0")
                 self.send_header("Retry-After", "0")

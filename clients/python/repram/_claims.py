@@ -9,19 +9,20 @@ import secrets
 import threading
 from contextlib import suppress
 from dataclasses import replace
-from typing import Optional, Tuple, Union
+from typing import Optional, Union
 
 from ._arguments import Duration, body_of, end_after, is_zero, lifetime, milliseconds, path_of
 from ._calls import AGAIN, Calls
 from ._clock import now
-from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, Refused, blocks_for, can_wait_out, is_passing
-from ._io import POLL, TICK, Asyncio, Limits, in_thread, run_blocking
+from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, Refused
+from ._io import TICK, Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
 from ._listing import with_query
 from ._renewal import Handle
 from ._request import Call
 from ._results import Decided, Entry
-from ._wait import PAUSE, WAIT
+from ._wait import value_poll
+from ._waiting import LEAST_WAIT, WAIT, Next, Wait
 
 # A cancelled call waits this many seconds for the response to its claim, and as long again to release the claim.
 # Otherwise the key would stay taken for a whole TTL.
@@ -30,7 +31,7 @@ _GRACE = 2
 # How many of a client's callers wait on the nodes for one key. The second is already in line when the first is served.
 _POLLERS = 2
 
-# The longest poll for a turn if there are other nodes, in seconds. A node that hangs or is cut off gives no turns.
+# The longest poll for a turn if there are other nodes, in seconds. A node that is cut off gives no turns.
 _FAILOVER_WAIT = 5
 
 # A waiter does without the line for a while after this many failed polls, or after one of these statuses.
@@ -148,24 +149,20 @@ def lease_for(calls: Calls, key: str, value: object) -> ClaimLease:
 async def acquire(calls: Calls, lease: ClaimLease, ttl: Duration, wait: Optional[Duration]) -> Optional[Claim]:
     """After any exception, the caller must abandon the lease."""
     end, seconds = end_after("wait", wait), lifetime(ttl) or 0
+    path_of(lease.key)
     waiter = _Waiter(calls, lease, seconds, end)
-    # Try right away, so the call fails fast if no node is reachable. Later failures are retried.
-    try:
-        found = await _take(calls, lease, seconds, in_line=not is_zero(wait))
-    except ClientError as error:
-        if not can_wait_out(error, end - now()):
-            raise
-        found = None
-    if isinstance(found, Claim):
-        return found
+    claim = await waiter.try_first(in_line=not is_zero(wait))
+    if claim is not None or now() >= end:
+        return claim
     line = calls.line("claim", lease.key, _POLLERS)
     try:
         await line.enter(calls.open.before(end))
     except Ended:
         calls.open.check()
-        return None
+        # Only a node knows that the claim is still taken.
+        return await waiter.try_first(in_line=True)
     try:
-        return await waiter.wait(found)
+        return await waiter.wait()
     finally:
         line.leave()
 
@@ -177,75 +174,89 @@ class _Waiter:
         self._calls = calls
         self._lease = lease
         self._ttl = ttl
-        self._end = end
+        self._waiting = Wait(calls, end)
+        self._holder: Optional[Entry] = None
+        # When to try next while watching.
+        self._try_at = 0.0
         self._arrived = now()
         self._request_id = secrets.token_hex(16)
         self._failures = 0
         self._watches_until = self._arrived
         self._spread = self._backoff = _SPREAD
 
-    async def wait(self, found: Union[Claim, Entry, None]) -> Optional[Claim]:
-        """Retries after errors, but raises an error that occurs once the deadline has passed."""
-        while not isinstance(found, Claim):
-            if now() >= self._end:
-                return None
-            try:
-                found = await (self._watch(found) if now() < self._watches_until else self._stand_in_line(found))
-            except ClientError as error:
-                if not is_passing(error) or now() >= self._end or blocks_for(error, self._end - now()):
-                    raise
-                await self._pause(2 * random.random() * PAUSE)
-        return found
-
-    async def _pause(self, seconds: float) -> None:
-        await self._calls.open.pause(min(seconds, self._end - now()))
-
-    async def _stand_in_line(self, holder: Optional[Entry]) -> Union[Claim, Entry, None]:
-        began = now()
+    async def try_first(self, in_line: bool) -> Optional[Claim]:
+        """Also returns `None` after an error that the caller can wait out."""
         try:
-            has_turn = await self._poll()
+            return await self._try(in_line)
+        except ClientError as error:
+            if not self._waiting.can_survive(error):
+                raise
+            return None
+
+    async def wait(self) -> Optional[Claim]:
+        return await self._waiting.run(self._poll)
+
+    async def _try(self, in_line: bool) -> Optional[Claim]:
+        found = await self._waiting.briefly(lambda: _take(self._calls, self._lease, self._ttl, in_line))
+        if isinstance(found, Claim):
+            return found
+        self._learn(found)
+        return None
+
+    def _learn(self, holder: Optional[Entry]) -> None:
+        if (holder and holder.version) != (self._holder and self._holder.version):
+            self._backoff = 0
+        patience = holder.expires_in + random.random() * _GONE if holder else random.random() * self._spread
+        self._holder, self._try_at, self._waiting.is_accepted = holder, now() + patience, True
+
+    async def _poll(self, seconds: float) -> Union[Claim, Next, None]:
+        if seconds == 0:
+            return await self._try(in_line=True)
+        return await (self._watch(seconds) if now() < self._watches_until else self._stand_in_line(seconds))
+
+    async def _stand_in_line(self, seconds: float) -> Union[Claim, Next, None]:
+        """A poll that we stop closes its connection, and so leaves the line."""
+        began, call = now(), Call("POST", "", self._calls.open, body=b"", path_for=self._turn_path)
+        if self._calls.nodes.can_fail_over:
+            seconds = min(seconds, self._ttl, _FAILOVER_WAIT)
+        try:
+            has_turn = json.loads((await self._waiting.ask(call, seconds)).body)["turn"]
         except ClientError as error:
             self._calls.open.check()
-            if isinstance(error, Ended):
-                return holder
             self._failures += 1
             if self._failures < _MAX_FAILURES and not (isinstance(error, Refused) and error.status in _NO_LINE):
                 raise
             self._watches_until = now() + WAIT
-            return holder
+            return Next.NOW
         self._failures = 0
-        found = await _take(self._calls, self._lease, self._ttl, in_line=not has_turn)
-        if isinstance(found, Claim) or (found and found.version) != (holder and holder.version):
-            self._backoff = _SPREAD
-        else:
-            # A full node may lack the claim, and then gives one useless turn after another.
-            self._backoff = min(2 * self._backoff, TICK)
-            await self._pause(began + self._backoff - now())
-        return found
+        # A full node may lack the claim, and then gives one useless turn after another.
+        self._backoff = min(2 * max(self._backoff, _SPREAD), TICK)
+        claim = await self._try(in_line=not has_turn)
+        if claim is not None or not call.waits or now() >= self._waiting.end:
+            return claim
+        await self._waiting.pause_until(began + self._backoff)
+        return Next.NOW
 
-    async def _poll(self) -> bool:
-        """Returns whether it is our turn. A poll that we stop closes its connection, and so leaves the line."""
-        nodes = self._calls.nodes
-        longest = min(self._ttl, _FAILOVER_WAIT) if nodes.can_fail_over else WAIT
-        seconds = min(longest, max(0, self._end - now()) + POLL)
-        path = with_query(
-            "/v1/turn",
-            key=self._lease.key,
-            wait=milliseconds(seconds),
-            waited=milliseconds(now() - self._arrived),
-            request_id=self._request_id,
-        )
-        answer = await nodes.ask(Call("POST", path, self._calls.open.before(self._end), body=b"", waits=seconds))
-        return bool(json.loads(answer.body)["turn"])
+    def _turn_path(self, seconds: float) -> str:
+        # A wait of 0 would leave the line.
+        wait, waited = milliseconds(seconds + LEAST_WAIT), milliseconds(now() - self._arrived)
+        return with_query("/v1/turn", key=self._lease.key, wait=wait, waited=waited, request_id=self._request_id)
 
-    async def _watch(self, holder: Optional[Entry]) -> Union[Claim, Entry, None]:
-        """Tries to acquire the claim if it appears to be free."""
-        patience = holder.expires_in + random.random() * _GONE if holder else random.random() * self._spread
-        is_news, holder = await _listen(self._calls, self._lease.key, holder, min(self._end, now() + patience))
-        if is_news or now() >= self._end:
-            return holder
+    async def _watch(self, seconds: float) -> Union[Claim, Next, None]:
+        """Waits for news of the key, or tries to acquire the claim if it appears to be free."""
+        key, holder, waiting = self._lease.key, self._holder, self._waiting
+        if now() < self._try_at:
+            call = value_poll(self._calls, key, holder.version if holder else None)
+            answer = await waiting.hold(call, seconds, min(self._try_at, waiting.end))
+            if answer is None and now() < self._try_at:
+                answer = await waiting.ask(call, 0)
+            if answer is not None and (answer.status == 200 or (answer.status == 404 and holder is not None)):
+                self._learn(answer.entry(key) if answer.status == 200 else None)
+                return Next.NOW
+            if holder is not None and now() < self._try_at:
+                return None
         self._spread = min(2 * self._spread, _MAX_SPREAD)
-        return await _take(self._calls, self._lease, self._ttl, in_line=False)
+        return await self._try(in_line=False) or Next.NOW
 
 
 async def _take(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
@@ -318,22 +329,3 @@ async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool)
         condition = {"If-Match": there.version} if there is not None and is_own else {"If-None-Match": "*"}
         if fault is not None:
             await calls.open.pause(AGAIN)
-
-
-async def _listen(calls: Calls, key: str, known: Optional[Entry], until: float) -> Tuple[bool, Optional[Entry]]:
-    """Waits for the claim to be renewed, taken or released. Returns whether it changed, and the current holder."""
-    headers = {} if known is None else {"If-None-Match": known.version}
-    limits = calls.open.before(until)
-    call = Call("GET", f"{path_of(key)}?wait={WAIT}s{calls.nodes.failover_query}", limits, headers, waits=WAIT)
-    try:
-        while True:
-            began = now()
-            answer = await calls.nodes.ask(call)
-            if answer.status == 200:
-                return True, answer.entry(key)
-            if answer.status == 404 and known is not None:
-                return True, None
-            await limits.pause(began + PAUSE - now())
-    except Ended:
-        calls.open.check()
-        return False, known

@@ -12,23 +12,30 @@ from ._arguments import PORTS
 from ._failures import LOGIN_HELP, reason_of
 from ._http import Connection
 from ._io import Asyncio
+from ._liveness import FAIL, LEAVE
 from ._proxies import proxy_for
 from ._request import Attempt, Call
 from ._wires import AsyncWire, BlockingWire, TlsWire
+
+
+def _step(attempt: Attempt, seconds: float) -> Attempt:
+    step = Attempt(attempt.call, min(attempt.end, attempt.call.clock.now() + seconds), attempt.liveness, attempt.stays)
+    step.began = attempt.began
+    return step
 
 
 async def _connect(url: str, host: str, port: int, attempt: Attempt) -> Connection:
     """Tries each address of the host in turn, and splits the time between them."""
     io = attempt.call.limits.io
     addresses = await io.resolve(host, port, attempt.call.clock)
-    seconds = min(attempt.left(), attempt.patience - attempt.call.waits) / len(addresses)
+    seconds = min(attempt.left(), FAIL if attempt.stays else LEAVE) / len(addresses)
     while True:
         family, kind, protocol, _, address = addresses[0]
         addresses, wire = addresses[1:], None
         try:
             sock = socket.socket(family, kind, protocol)
             wire = AsyncWire(sock) if isinstance(io, Asyncio) else BlockingWire(sock)
-            await wire.connect(address, seconds, attempt)
+            await wire.connect(address, _step(attempt, seconds if addresses else FAIL))
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             return Connection(url, sock, wire)
         except BaseException as error:
@@ -46,8 +53,7 @@ async def dial(url: str, tls: Callable[[], ssl.SSLContext], lines: str, attempt:
     proxy = proxy_for(place)
     first = proxy or place
     connection = await _connect(url, first.hostname or "", first.port or PORTS[first.scheme], attempt)
-    # A server that accepts the connection and then hangs must not use up the time for the other nodes.
-    opening = Attempt(attempt.call, min(attempt.end, attempt.call.clock.now() + attempt.patience - attempt.call.waits))
+    opening = _step(attempt, FAIL)
     for_proxy = ""
     if proxy is not None and proxy.username is not None:
         pair = f"{urllib.parse.unquote(proxy.username)}:{urllib.parse.unquote(proxy.password or '')}"

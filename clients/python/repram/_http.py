@@ -69,10 +69,14 @@ class Connection:
         except ConnectionError:
             # The node may have rejected the request before reading all of it. Its response will say why.
             pass
-        while True:
-            answer = self._begin(call.method, await self._until(b"\r\n\r\n", attempt))
-            if answer.status >= 200:
-                return answer
+        attempt.held = call.waits
+        try:
+            while True:
+                answer = self._begin(call.method, await self._until(b"\r\n\r\n", attempt))
+                if answer.status >= 200:
+                    return answer
+        finally:
+            attempt.held = 0
 
     def _begin(self, method: str, head: bytes) -> Answer:
         first, *lines = _FOLD.sub(" ", head.decode("latin-1")).split("\r\n")

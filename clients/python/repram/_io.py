@@ -7,6 +7,7 @@ so `run_blocking` can drive a coroutine to its end without an event loop.
 
 from __future__ import annotations
 
+import _thread
 import asyncio
 import inspect
 import ipaddress
@@ -89,6 +90,15 @@ def in_thread(call: Callable[[], _T], daemon: bool = True) -> Future[_T]:
     return future
 
 
+def in_background(call: Callable[[], object]) -> bool:
+    """Starts a daemon thread, and returns whether that worked. Unlike `Thread.start`, it is safe to interrupt."""
+    try:
+        _thread.start_new_thread(call, ())
+    except RuntimeError:  # No thread can start while the program exits.
+        return False
+    return True
+
+
 @asynccontextmanager
 async def closing(items: AsyncGenerator[_T, None]) -> AsyncIterator[AsyncGenerator[_T, None]]:
     """`async for` doesn't close a generator, and `contextlib.aclosing` needs Python 3.10."""
@@ -138,7 +148,7 @@ class _Blocking:
         """Connections and queues belong to one process. A forked child must not share them with its parent."""
         return os.getpid()
 
-    async def wait(self, event: Stop, seconds: float) -> None:
+    async def wait(self, event: Stop, seconds: float, step: float = POLL) -> None:
         event.wait(max(0, seconds))
 
     def turn(self) -> Future[None]:
@@ -161,10 +171,10 @@ class Asyncio:
     def owner(self) -> Hashable:
         return os.getpid(), weakref.ref(asyncio.get_running_loop())
 
-    async def wait(self, event: Stop, seconds: float) -> None:
+    async def wait(self, event: Stop, seconds: float, step: float = POLL) -> None:
         end = now() + seconds
         while not event.is_set() and now() < end:  # noqa: ASYNC110
-            await asyncio.sleep(min(end - now(), POLL))
+            await asyncio.sleep(min(end - now(), step))
 
     def turn(self) -> asyncio.Future[None]:
         return asyncio.get_running_loop().create_future()
@@ -220,8 +230,9 @@ class Limits:
         if self.stop.is_set() or now() >= self.until:
             raise Ended("the client was closed")
 
-    async def pause(self, seconds: float) -> None:
+    async def pause(self, seconds: float, step: float = POLL) -> None:
+        """An event loop checks `stop` every `step` seconds."""
         self.check()
         if seconds > 0:
-            await self.io.wait(self.stop, min(seconds, self.until - now()))
+            await self.io.wait(self.stop, min(seconds, self.until - now()), step)
             self.check()

@@ -44,6 +44,14 @@ class Line:
                 self._waiting.popleft()
             return now() - self._waiting[0][0] if self._waiting else 0
 
+    def try_enter(self) -> bool:
+        """Like `enter`, but returns `False` instead of waiting."""
+        with self._lock:
+            if self._free <= 0:
+                return False
+            self._free -= 1
+            return True
+
     async def enter(self, limits: Limits, check: Callable[[], None] = lambda: None) -> None:
         """Raises if the limits or `check` do. Otherwise the caller must call `leave`."""
         with self._lock:

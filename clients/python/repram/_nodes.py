@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import heapq
 import re
 import threading
 import urllib.parse
-from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from math import inf
 from typing import Callable, Dict, Iterable, List, Optional, Set, Tuple
 
@@ -32,18 +29,14 @@ from ._errors import (
 )
 from ._failures import lacks_outcomes, refusal, unreachable
 from ._http import Connection
-from ._io import POLL, TICK, Limits, in_thread, run_blocking
+from ._io import POLL, TICK, Limits, run_blocking
+from ._liveness import CHECK, FAIL, LEAVE, Liveness, Unresponsive
 from ._pool import SURE, Connections
 from ._request import Answer, Attempt, Call
 
 # A key is fragile if it matches either of these: proxies would rewrite or reject it in a URL path.
 _ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
 _ODD_CHARACTER = re.compile(r"[%?#;\\\x00-\x1f\x7f]")
-
-# A node counts as hung after this many seconds without any response. The last node left to try gets longer, since it
-# may just be busy.
-_HANGS = 1
-LAST_HANGS = 10
 
 # Seconds between attempts during a block, which can end early.
 _BLOCK_POLL = 1
@@ -55,9 +48,8 @@ _MAX_MISSES = 8
 _MAX_MOVES = 3
 _MOVED = (301, 302, 307, 308)
 
-# Timeout in seconds for opening a stream if there are other nodes to try, and for asking whether a node is ready. It
-# allows time to set up a new connection.
-OPENING = 2
+# Timeout in seconds for asking whether a node is ready. It allows time to set up a new connection.
+_READY = 2
 
 # After a search that found no node, the next one starts no sooner than `_REST` seconds later. For `_DOUBT` seconds,
 # calls don't wait for it. If the other nodes are unreachable, waiting would slow down a busy client for as long as the
@@ -72,13 +64,11 @@ _NOT_UNDERSTOOD = (400, 404, 405)
 class _Search:
     """One search for a node that passes `check`. It asks all nodes at once, each in its own thread."""
 
-    def __init__(
-        self, urls: List[str], check: Callable[[str], bool], on_end: Callable[[Optional[str]], None] = lambda _: None
-    ):
+    def __init__(self, urls: List[str], check: Callable[[str], bool], on_end: Callable[[Optional[str]], None]):
         self.found: Optional[str] = None
         self.ended = threading.Event()
         # A check can be stuck in a DNS lookup, and a forked child has none of the threads.
-        self.until = now() + OPENING + TICK
+        self.until = now() + _READY + TICK
         self._left = len(urls)
         self._lock = threading.Lock()
         self._on_end = on_end
@@ -102,8 +92,8 @@ class _Search:
 class Nodes:
     """
     Sends calls to the nodes of a cluster. Each call goes to the node that last responded and fails over to the others.
-    A node that goes quiet gets a health check, so that failover doesn't have to wait for the timeout. If a node says
-    that it is cut off from its cluster, calls move to a node that isn't.
+    Each node's `Liveness` ends the calls on it if it is silent. If a node says that it is cut off from its cluster,
+    calls move to a node that isn't.
     """
 
     def __init__(self, urls: Iterable[str], timeout: float, token: Optional[str], ca_file: Optional[str]):
@@ -114,12 +104,9 @@ class Nodes:
         self.can_fail_over = len(self.urls) > 1
         self._deadlines = Deadlines(self.can_fail_over)
         self.connections = Connections(ca_file, token, self._deadlines)
-        # When each node last responded. Has at most one entry per configured node.
-        self._heard: Dict[str, float] = {}
-        # When the running health check of each node times out.
-        self._checked_until: Dict[str, float] = {}
-        # The same for `_suspect`. These are times rather than flags, because a forked child has none of the threads.
-        self._suspected_until: Dict[str, float] = {}
+        self.liveness = {url: Liveness(url, self) for url in self.urls}
+        # Whether a node has ever responded, which shows that the URLs are right.
+        self.has_answered = False
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
         self._path_only: Set[Tuple[str, str]] = set()
         # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
@@ -156,7 +143,7 @@ class Nodes:
         """Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet."""
         call = Call("GET", "/readyz", Limits())
         try:
-            answer = run_blocking(self._request(url, call, Attempt(call, now() + min(self.timeout, OPENING))))
+            answer = run_blocking(self._request(url, call, Attempt(call, now() + min(self.timeout, _READY))))
         except ClientError:
             return False
         return answer.status == 200 and not answer.is_cut_off
@@ -168,44 +155,33 @@ class Nodes:
     def _prefer(self, url: str) -> None:
         self.urls = (url, *(other for other in self.urls if other != url))
 
-    def _suspect(self, url: str, since: float) -> None:
-        """
-        Checks a node that left a call unanswered. A call with a short deadline ends before it can tell that its node
-        hangs, so this check helps the later calls. Its thread outlives the call's event loop, but not the program.
-        """
-        if self.can_fail_over and self._is_silent(url, since) and now() >= self._suspected_until.get(url, -inf):
-            self._suspected_until[url] = now() + _HANGS + OPENING
-            with suppress(RuntimeError):  # No thread can start while the program exits.
-                in_thread(partial(self._leave_if_hung, url, since))
+    def move(self, silent: str, responding: str) -> None:
+        first = next(url for url in self.urls if url != silent)
+        # Other calls may already have moved to a node that works.
+        if self.liveness[first].heard_at < now() - LEAVE:
+            self._prefer(responding)
+        self.avoid(silent)
 
-    def _is_silent(self, url: str, since: float) -> bool:
-        return self.connections.end.alive and self._heard.get(url, -inf) < since
-
-    def _leave_if_hung(self, url: str, since: float) -> None:
-        """Gives the node a head start, and then moves if another node responds before it does."""
-        _Search([url], self._responds).ended.wait(_HANGS / 2)
-        if self._is_silent(url, since):
-            search = _Search([other for other in self.urls if other != url], self._responds)
-            search.ended.wait(OPENING)
-            if search.found is not None and self._is_silent(url, since):
-                if self.urls[0] == url:
-                    self._prefer(search.found)
-                self.avoid(url)
-        self._suspected_until.pop(url, None)
-
-    def _responds(self, url: str) -> bool:
-        call = Call("GET", "/v1/health", Limits())
-        attempt = Attempt(call, now() + OPENING)
-        # A dropped idle connection would make a working node look hung.
-        attempt.needs_new_connection = True
+    def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool:
+        """Sends a health check, and blocks until it ends."""
+        call = Call("GET", "/v1/health", limits)
+        attempt = Attempt(call, now() + FAIL / 2, stays=not self.can_fail_over)
+        attempt.needs_new_connection = needs_new_connection
         try:
-            connection, answer = run_blocking(self.open(url, call, attempt))
+            return run_blocking(self._exchange(url, call, attempt)).is_from_node
         except ClientError:
             return False
-        connection.wire.close()
-        if answer.is_from_node:
-            self._heard[url] = now()
-        return answer.is_from_node
+
+    def attempt(self, url: str, call: Call, end: float, stays: bool = False) -> Attempt:
+        return Attempt(call, end, self.liveness[url], stays or not self.can_fail_over)
+
+    def _unanswered(self, attempt: Attempt, error: BaseException) -> None:
+        """Checks the node after a call has stopped waiting. Otherwise calls with short deadlines would never move."""
+        node = attempt.liveness
+        has_timed_out = isinstance(error.__cause__, TimeUp) and not isinstance(error.__cause__, Unresponsive)
+        is_unclear = has_timed_out or not isinstance(error, NotReachable)
+        if is_unclear and self.can_fail_over and self.connections.end.alive and node and node.heard_at < attempt.began:
+            node.suspect()
 
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
         """
@@ -214,23 +190,25 @@ class Nodes:
         """
         preferred = self.urls[0]
         faults: Dict[str, ClientError] = {}
-        queue = [(0.0, place, url) for place, url in enumerate(self.urls if urls is None else urls)]
+        queue = [(0.0, url) for url in (self.urls if urls is None else urls)]
         end = call.clock.now() + self.timeout
         while queue and queue[0][0] < end:
-            at, place, url = heapq.heappop(queue)
+            at, url = queue.pop(0)
             await call.limits.pause(at - call.clock.now())
             asked = call.clock.now()
             # The pause can overrun the deadline if this process is busy.
             if asked >= end and faults:
                 break
+            call.update_wait()
             # Split the remaining time so that one slow node can't use all of it.
             share = (end - asked) / (len(queue) + 1) + call.waits
             # If the retry of a conditional call timed out, a clear rejection would turn into an unknown outcome.
-            if call.changes and isinstance(faults.get(url), Busy) and share < _HANGS / 2:
+            if call.changes and isinstance(faults.get(url), Busy) and share < CHECK:
                 continue
-            patience = (_HANGS if queue else LAST_HANGS) + call.waits
+            # A long poll lasts long enough for the nodes that have failed to return.
+            stays = bool(faults) and not queue and not call.waits
             try:
-                answer = await self._ask_one(url, call, asked + share, patience)
+                answer = await self._ask_one(url, call, asked + share, stays)
                 # A late answer from the node that we preferred at the start must not undo a move that happened since.
                 if url != preferred:
                     self._prefer(url)
@@ -241,12 +219,7 @@ class Nodes:
                 if isinstance(error, OutcomeUnknown) or not (is_passing(error) or needs_upgrade):
                     raise
                 call.limits.check()
-                # A node's `Busy` response explains more than a later timeout.
-                if not (isinstance(faults.get(url), Busy) and isinstance(error.__cause__, TimeUp)):
-                    faults[url] = error
-                if isinstance(error, Busy):
-                    delay = _BLOCK_POLL if can_wait_out(error, end - call.clock.now()) else error.retry_after
-                    heapq.heappush(queue, (call.clock.now() + delay, place, url))
+                self._note_fault(queue, faults, url, error, call.clock.now(), end)
             # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately
             # would be retried forever.
             end += min(call.waits, call.clock.now() - asked)
@@ -264,6 +237,33 @@ class Nodes:
             said[0].args = (f"{said[0]}; cannot retry within the {self.timeout:g} s timeout",)
         raise said[0]
 
+    def _note_fault(
+        self,
+        queue: List[Tuple[float, str]],
+        faults: Dict[str, ClientError],
+        url: str,
+        error: ClientError,
+        moment: float,
+        end: float,
+    ) -> None:
+        """Records why a node failed, and requeues it if a later attempt may succeed."""
+        former, cause, order = faults.get(url), error.__cause__, self.urls
+        # A node's `Busy` response explains more than a later timeout.
+        if not (isinstance(former, Busy) and isinstance(cause, TimeUp)):
+            faults[url] = error
+        if isinstance(error, Busy):
+            queue.append((moment + (_BLOCK_POLL if can_wait_out(error, end - moment) else error.retry_after), url))
+        elif isinstance(cause, Unresponsive) and not cause.has_other:
+            # The other nodes have failed their health checks all this time.
+            for _, other in queue:
+                faults.setdefault(other, unreachable(other, cause, False))
+            queue.clear()
+        elif isinstance(cause, TimeUp) and former is None and len(queue) + len(faults) > 1:
+            # Retry once: the node may have stalled only briefly, and the others may fail.
+            queue.append((moment, url))
+        # While this node failed, the client may have found one that responds.
+        queue.sort(key=lambda place: (place[0], order.index(place[1])))
+
     async def _leave(self, url: str, call: Call, answer: Answer, end: float) -> Answer:
         """
         Moves to a node that can reach a majority, and repeats the call there if `answer` may be stale or unconfirmed.
@@ -274,32 +274,26 @@ class Nodes:
             return answer
         try:
             if call.is_worth_repeating(answer) and call.clock.now() < end:
-                answer = await self._ask_one(better, call, end, _HANGS)
+                answer = await self._ask_one(better, call, end, False)
             self._prefer(better)
         except ClientError:
             self.was_no_better()
         return answer
 
-    async def _ask_one(self, url: str, call: Call, end: float, patience: float) -> Answer:
-        is_well = partial(self._is_well, url)
-        # A first take would spend its whole wait on a frozen node.
-        if call.waits and call.method == "POST" and self.can_fail_over and url not in self._heard:
-            health = call.health_check()
-            await self._request(url, health, Attempt(health, min(end, call.clock.now() + patience) - call.waits))
+    async def _ask_one(self, url: str, call: Call, end: float, stays: bool) -> Answer:
         if not call.changes:
             send = self._send_change if call.has_deadline else self._request
-            return await send(url, call, Attempt(call, end, patience, is_well))
-        if self._heard.get(url, -inf) < now() - SURE:
+            return await send(url, call, self.attempt(url, call, end, stays))
+        if self.liveness[url].heard_at < now() - SURE:
             health = call.health_check()
-            answer = await self._request(url, health, Attempt(health, min(end, call.clock.now() + patience)))
+            answer = await self._request(url, health, self.attempt(url, health, end, stays))
             if answer.is_cut_off and await self.better_than(url, call.limits) is not None:
                 raise NotReachable(f"{url} is cut off from its cluster")
         try:
-            return await self._send_change(url, call, Attempt(call, end, patience, is_well))
+            return await self._send_change(url, call, self.attempt(url, call, end, stays))
         except ClientError as error:
             if not may_have_happened(error):
                 raise
-            self._suspect(url, call.sent_at)
             what = {"PUT": "written", "POST": "incremented", "DELETE": "deleted"}[call.method]
             raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
 
@@ -321,7 +315,7 @@ class Nodes:
                 took = now() - sent
                 await attempt.pause(min(self._deadlines.missed(took), attempt.timeout()))
                 # A timeout would turn this clear refusal into an unknown outcome.
-                if attempt.timeout() <= min(took, _HANGS / 2) or (call.limits.stop.is_set() and not call.limits.grace):
+                if attempt.timeout() <= min(took, CHECK) or (call.limits.stop.is_set() and not call.limits.grace):
                     raise
             else:
                 self._deadlines.met(now() - sent)
@@ -332,31 +326,6 @@ class Nodes:
         if attempt.open is not None and now() + POLL < attempt.open.end and not attempt.call.limits.stop.is_set():
             self.avoid(url)
         await self.connections.wait_out(attempt)
-
-    async def _is_well(self, url: str, attempt: Attempt, since: float) -> bool:
-        """
-        A slow call alone proves nothing, since a write may be waiting for its quorum. A working node answers a health
-        check immediately. Calls that stall together share one check, so that they don't each open another socket.
-        """
-        call, clock = attempt.call, attempt.call.clock
-        end = min(attempt.end, clock.now() + attempt.patience / 2)
-        # All calls share `_heard` and `_checked_until`, so those use the real clock.
-        since += clock.stalled
-        while self._heard.get(url, -inf) < since and clock.now() < end and now() < self._checked_until.get(url, -inf):
-            began = clock.now()
-            await call.limits.io.wait(threading.Event(), min(POLL, attempt.left()))
-            clock.waited(began, POLL)
-        if self._heard.get(url, -inf) < since and clock.now() < end:
-            check = Attempt(call.health_check(), end)
-            # If the call's connection was dropped, the idle ones may have been dropped with it.
-            check.needs_new_connection = True
-            self._checked_until[url] = end + clock.stalled
-            try:
-                with suppress(ClientError):
-                    await self._request(url, check.call, check)
-            finally:
-                self._checked_until.pop(url, None)
-        return self._heard.get(url, -inf) >= since
 
     async def _request(self, url: str, call: Call, attempt: Attempt) -> Answer:
         send = self._exchange_key if call.path.startswith(DATA) else self._exchange
@@ -422,23 +391,24 @@ class Nodes:
             if isinstance(error, OSError):
                 raise unreachable(url, error, True) from error
             raise
-        self._heard[url] = now()
         self.connections.keep(call.limits.io, connection)
         return answer
 
     async def open(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
         """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
-        node, began, moves = url, now(), 0
+        node, moves = self.liveness[url], 0
         while True:
             try:
                 connection, response = await self.connections.send(url, call, attempt)
             except BaseException as error:
-                # Any other error means that the caller stopped waiting, so this call won't fail over.
-                if not isinstance(error, NotReachable):
-                    self._suspect(node, began)
+                self._unanswered(attempt, error)
                 raise
             place = None if moves == _MAX_MOVES or response.status not in _MOVED else _place_after(url, call, response)
             if place is None:
+                self.has_answered = self.has_answered or response.is_from_node
+                # A proxy may reject health checks. Only its 5xx suggests that the node is gone.
+                if response.is_from_node or response.status < 500:
+                    node.heard()
                 return connection, response
             connection.wire.close()
             url = place

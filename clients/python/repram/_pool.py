@@ -18,8 +18,8 @@ from ._http import Connection
 from ._io import Io
 from ._request import Answer, Attempt, Call
 
-# Maximum number of reads and writes that a client runs at once in one event loop, and of idle connections per node.
-# Calls that wait for other programs don't count, so they can never block the write that they are waiting for.
+# Maximum number of reads and writes that a client runs at once in one event loop, and of its idle connections.
+# Long polls don't count, so they can never block the write that they are waiting for.
 MAX_CALLS = 64
 
 
@@ -54,7 +54,7 @@ class Connections:
         self._lines = f"Authorization: Bearer {text_of(token)}\r\n" if token else ""
         self._ca_file = ca_file
         self._context = None if ca_file is None else self._load_cas()
-        # Keyed by owner and URL. Each list has at most `MAX_CALLS` entries.
+        # Keyed by owner and URL. Together, the lists have at most `MAX_CALLS` entries.
         self._idle: Dict[Tuple[Hashable, str], List[Connection]] = {}
         self.end = weakref.finalize(self, _end_all, self._idle)
 
@@ -158,11 +158,14 @@ class Connections:
     def keep(self, io: Io, connection: Connection) -> None:
         """Returns a connection to the pool after its response has been read."""
         idle = self._idle.setdefault((io.owner(), connection.url), [])
-        if connection.idle_until == 0 or len(idle) >= MAX_CALLS or not self.end.alive:
-            connection.wire.close()
-        else:
-            connection.idle_since = now()
-            idle.append(connection)
+        if connection.idle_until == 0 or not self.end.alive:
+            return connection.wire.close()
+        connection.idle_since = now()
+        idle.append(connection)
+        lists = list(self._idle.values())
+        if sum(map(len, lists)) > MAX_CALLS:
+            with suppress(IndexError, ValueError):  # Other threads took them.
+                min(filter(None, lists), key=lambda one: one[0].idle_since).pop(0).wire.close()
 
 
 def _end_all(idle: Mapping[Tuple[Hashable, str], List[Connection]]) -> None:

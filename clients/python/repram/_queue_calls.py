@@ -7,9 +7,7 @@ import json
 import logging
 import re
 import secrets
-from functools import partial
-from math import inf
-from typing import Any, Callable, List, Optional, Tuple
+from typing import Any, List, Optional, Tuple
 
 from ._arguments import Duration, end_after, lifetime, milliseconds, seconds_of, text_of, utf8, whole_number
 from ._calls import AGAIN, Calls
@@ -22,15 +20,13 @@ from ._errors import (
     OutcomeUnknown,
     TooLarge,
     blocks_for,
-    can_wait_out,
-    is_block,
     is_passing,
 )
 from ._io import Limits
 from ._listing import with_query
 from ._request import Answer, Call
 from ._results import Added, QueueInfo, QueueStats
-from ._wait import PAUSE, WAIT
+from ._waiting import LEAST_WAIT, Wait
 
 _NAME = re.compile(r"\w[\w.:-]{0,127}", re.ASCII)
 MAX_TASK_BYTES = 60 * 1024
@@ -196,67 +192,30 @@ class QueueCalls:
             check("limit", name, limit, result.get("time_limit", 0))
         return Added(task_id, result["added"], result["ttl"], result.get("result_ttl"), result.get("time_limit"))
 
-    async def poll(
-        self, call_for: Callable[[Limits, float], Call], accepts: Callable[[Any], bool], end: float, limits: Limits
-    ) -> Any:
-        """
-        Sends long polls, and returns the first response whose task it `accepts`, or `None` at `end`. Fails fast if no
-        node is reachable at the start. Later failures are retried.
-        """
-        nodes = self.calls.nodes
-        has_reached_node, failing_since = False, inf
-        while True:
-            began = now()
-            seconds = max(0, min(WAIT, end - began))
-            # A failover starts the wait again, so we cut it short. A last request that doesn't wait settles the call.
-            within = limits.before(end + PAUSE) if seconds else limits
-            call = call_for(within, seconds)
-            try:
-                response = json.loads((await nodes.ask(call)).body)
-            except Ended:
-                limits.check()
-                continue
-            except ClientError as error:
-                # A node that restarts ends the wait with 503, and then refuses connections for a while.
-                has_reached_node |= call.is_in_doubt or (call.sent_to != "" and now() >= began + PAUSE)
-                failing_since = min(failing_since, now(), began + seconds)
-                has_time = now() < max(end, failing_since + nodes.timeout)
-                may_retry = is_passing(error) and has_reached_node and has_time
-                if not (can_wait_out(error, end - now()) if is_block(error) else may_retry):
-                    raise
-                await limits.pause(min(max(AGAIN, now() - failing_since), PAUSE))
-                continue
-            has_reached_node, failing_since = True, inf
-            if accepts(response["task"]):
-                return response
-            # A task came after the take's deadline. The node keeps our turn only for a moment.
-            if response.get("more"):
-                continue
-            # Don't spin if a node ends every wait early.
-            await limits.pause(min(began + AGAIN, end) - now())
-            if now() >= end:
-                return None
-
-    def _status_call(self, id: str, limits: Limits, seconds: float = 0) -> Call:
+    def _status_call(self, id: str) -> Call:
         utf8("id", id)
-        path = with_query(f"/v1/queues/{self.name}/task", id=id, wait=milliseconds(seconds))
-        return Call("GET", path, limits, waits=seconds, feature="queues", needs_outcomes=True)
+        path = with_query(f"/v1/queues/{self.name}/task", id=id)
+        return Call("GET", path, self.calls.open, feature="queues", needs_outcomes=True)
 
     async def get(self, id: str) -> Any:
-        return json.loads((await self.calls.nodes.ask(self._status_call(id, self.calls.open))).body)["task"]
+        return json.loads((await self.calls.nodes.ask(self._status_call(id))).body)["task"]
 
     async def wait(self, id: str, timeout: Optional[Duration]) -> Any:
-        def has_ended(item: Any) -> bool:
+        waiting, call = Wait(self.calls, end_after("timeout", timeout)), self._status_call(id)
+        path = call.path
+        # Only a call that waits learns of a task that has just ended without an outcome.
+        call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds + LEAST_WAIT)}"
+
+        async def poll(seconds: float) -> Any:
+            item = json.loads((await waiting.ask(call, seconds)).body)["task"]
             if item is None:
                 raise NoSuchTask(
                     f"{self.subject_of(id)} doesn't exist, or its outcome isn't kept; "
                     "add tasks with a result_ttl that lasts until you wait for them"
                 )
-            return item["state"] not in ("waiting", "delayed", "running")
+            return None if item["state"] in ("waiting", "delayed", "running") else item
 
-        end = end_after("timeout", timeout)
-        response = await self.poll(partial(self._status_call, id), has_ended, end, self.calls.open)
-        return None if response is None else response["task"]
+        return await waiting.run(poll)
 
     async def cancel(self, id: str) -> bool:
         utf8("id", id)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Callable, List, Optional, overload
 
-from ._arguments import Duration, body_of, seconds_of
+from ._arguments import Duration, body_of
 from ._io import run_blocking
 from ._outcomes import TaskStatus
 from ._queue_calls import QueueCalls
@@ -154,10 +154,7 @@ class AsyncQueue:
     ) -> Optional[AsyncTask]:
         """If the call is cancelled, any task that it got returns without using an attempt."""
         taking, limits = TaskLease(self._queue.exactly(exact_ttl), lease), self._queue.calls.open
-        # A take that waits must not use one of the limited sockets, or it could block the `add` that it waits for.
-        if wait is None or seconds_of("wait", wait, 0) > 0:
-            return await taking.take(AsyncTask, wait, limits)
-        return await self._limited(lambda: taking.take(AsyncTask, wait, limits))
+        return await taking.take(AsyncTask, wait, limits)
 
     async def work(
         self,

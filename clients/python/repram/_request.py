@@ -5,14 +5,15 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 from math import inf
-from typing import Awaitable, Callable, Mapping, Optional
+from typing import Callable, Mapping, Optional
 
 from ._cipher import MARKER
-from ._clock import CallClock
+from ._clock import CallClock, now
 from ._deadlines import Deadline
 from ._earlier_nodes import code_of_refusal
 from ._errors import TimeUp
-from ._io import Limits
+from ._io import TICK, Limits
+from ._liveness import CHECK, Liveness
 from ._results import Entry
 
 # Compressing proxies turn the ETag "a-b" into W/"a-b" or "a-b-gzip".
@@ -98,6 +99,16 @@ class Call:
     """Whether an attempt that failed may still have been applied."""
     is_guarded: bool = False
     """The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed."""
+    path_for: Optional[Callable[[float], str]] = None
+    """Returns the path of a poll that waits for this many seconds."""
+    held_until: float = 0
+    """When a long poll ends."""
+
+    def update_wait(self) -> None:
+        """After a failover, the next node waits only for the time that is left."""
+        if self.path_for is not None:
+            self.waits = max(0, self.held_until - now())
+            self.path = self.path_for(self.waits)
 
     @property
     def has_deadline(self) -> bool:
@@ -130,19 +141,16 @@ class Call:
 
 class Attempt:
     """
-    Timeouts for one attempt on one node. It fails at `end`, or if the node is unresponsive for `patience`. All times
-    are on the call's clock.
+    Timeouts for one attempt on one node. It fails at `end` on the call's clock, or if `liveness` finds the node
+    unresponsive. An attempt that `stays` has no other node to go to.
     """
 
-    def __init__(
-        self,
-        call: Call,
-        end: float,
-        patience: float = inf,
-        is_well: Optional[Callable[[Attempt, float], Awaitable[bool]]] = None,
-    ):
+    def __init__(self, call: Call, end: float, liveness: Optional[Liveness] = None, stays: bool = False):
         self.end = end
-        self.patience = patience
+        self.liveness = liveness
+        self.stays = stays
+        # How many seconds the node may take before the next data is due.
+        self.held = 0.0
         self.call = call
         # When to give up on the connection, but not on the node.
         self.connection_end = inf
@@ -151,7 +159,7 @@ class Attempt:
         self.open: Optional[Deadline] = None
         self._start = call.clock.now()
         self._seconds = end - self._start
-        self._is_well = is_well
+        self.began = self._start + call.clock.stalled
 
     def timeout(self) -> float:
         """Returns how much longer the client will wait for a response. Unlike `left`, it never raises."""
@@ -175,13 +183,15 @@ class Attempt:
         if moment >= self.end:
             raise TimeUp(f"no response within {self._seconds:.1f} s")
         if moment >= self.connection_end:
-            raise OSError("the connection stopped responding")
+            if self.liveness is None or not self.liveness.is_silent:
+                raise OSError("the connection stopped responding")
+            # A new connection to a silent node would be no better.
+            self.connection_end = moment + CHECK
         return max(0.001, min(self.end, self.connection_end, until) - moment)
 
-    async def silent(self, since: float) -> float:
-        """Checks whether a quiet node has hung, and raises if so. Returns when the node was last known to be alive."""
-        if self._is_well is None or self.call.clock.now() - since < self.patience / 2:
-            return since
-        if await self._is_well(self, since):
-            return self.call.clock.now()
-        raise TimeUp(f"the node has been unresponsive for {self.patience:g} s")
+    def next_wait(self, waited: float) -> float:
+        """Returns how long to wait for data before asking again, or raises if the attempt is over."""
+        left = min(self.left(), TICK)
+        if self.liveness is None:
+            return left
+        return min(left, self.liveness.consult(self.began, waited, self.held, self.stays))

@@ -10,8 +10,9 @@ from math import inf
 from typing import Any, Callable, Optional, TypeVar
 
 from ._arguments import Duration, end_after, lifetime, milliseconds
+from ._calls import AGAIN
 from ._clock import now
-from ._errors import ClientError, NotReachable, OutcomeUnknown, with_code
+from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, with_code
 from ._failures import refusal
 from ._io import Asyncio, Limits, in_thread, run_blocking
 from ._lease import Lease
@@ -19,6 +20,7 @@ from ._listing import with_query
 from ._outcomes import Failure, error_body
 from ._queue_calls import QueueCalls
 from ._request import Answer, Call
+from ._waiting import Next, Wait
 
 _T = TypeVar("_T")
 
@@ -27,6 +29,9 @@ _GRACE = 2
 
 # A take fails once this many leases have run out on their way to us. Each may have cost a task an attempt.
 _MAX_LATE = 2
+
+# How many of a client's takes wait on the nodes for one queue. The others can't miss a task, so they wait their turn.
+_POLLERS = 32
 
 # The delay after a failure starts at one second, and doubles with each attempt up to this many seconds.
 _MAX_RETRY_DELAY = 60
@@ -75,6 +80,7 @@ class TaskLease(Lease):
         self._is_stopping = False
         self._asked = lifetime(seconds, "lease") or queue.lease
         self._lease_id = (worker and f"{worker}--") + secrets.token_hex(16)
+        self._is_for_work = worker != ""
         self._task_id = ""
         # The node that last got the take.
         self._url = ""
@@ -149,20 +155,46 @@ class TaskLease(Lease):
     async def _await_task(self, end: float, limits: Limits) -> Any:
         if self._delivered is not None and now() < self._end:
             return self._delivered
-        call = self._call("take", limits)
+        # `work` reports errors itself, and only one of its takes waits.
+        waiting = Wait(self._calls, end, limits, fails_fast=self._is_for_work)
+        if self._is_for_work or now() >= end:
+            return await self._poll_for_task(waiting)
+        line = self._calls.line("take", self.queue.name, _POLLERS)
+        try:
+            await line.enter(limits.before(end))
+        except Ended:
+            limits.check()
+            # Only a node knows that nothing came.
+            return await self._poll_for_task(waiting)
+        try:
+            return await self._poll_for_task(waiting)
+        finally:
+            line.leave()
 
-        def next_call(within: Limits, seconds: float) -> Call:
-            nonlocal call
-            self._url = call.sent_to or self._url
-            call = self._call("take", within, wait=milliseconds(seconds), lease=self._calls.ttl_text(self._asked))
-            call.waits = seconds
-            return call
+    async def _poll_for_task(self, waiting: Wait) -> Any:
+        call = self._call("take", waiting.limits, lease=self._calls.ttl_text(self._asked))
+        path, settles_until = call.path, now() + self._calls.nodes.timeout
+        call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds)}"
 
-        for _ in range(_MAX_LATE):
+        async def poll(seconds: float) -> Any:
             try:
-                response = await self.queue.poll(next_call, bool, end, limits)
+                response = json.loads((await waiting.ask(call, seconds)).body)
+            except ClientError as error:
+                # A lost response may have carried a task, so even a take that doesn't wait asks again.
+                if not (call.is_in_doubt and is_passing(error) and now() < settles_until) or is_block(error):
+                    raise
+                await waiting.limits.pause(AGAIN)
+                return Next.NOW
             finally:
                 self._url = call.sent_to or self._url
+            call.is_in_doubt = False
+            if response["task"]:
+                return response
+            # A task came after the take's deadline. The node keeps our turn only for a moment.
+            return Next.NOW if response.get("more") else None
+
+        for _ in range(_MAX_LATE):
+            response = await waiting.run(poll)
             if response is None:
                 return None
             item = self._receive(response, call)

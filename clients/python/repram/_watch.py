@@ -16,8 +16,8 @@ from ._errors import Busy, ClientError, Ended, NotReachable, Refused, is_passing
 from ._failures import refusal, unreachable
 from ._io import Limits, closing
 from ._listing import list_keys, with_query
-from ._nodes import LAST_HANGS, OPENING
-from ._request import QUORUM, Attempt, Call
+from ._liveness import FAIL
+from ._request import QUORUM, Call
 from ._results import Change, Entry
 from ._values import entry_in
 
@@ -92,7 +92,9 @@ class _Watch:
         while True:
             # Pick the node that can be retried soonest. On a tie, prefer the previous node, which can replay missed
             # events.
-            urls = ([self._last[0]] if self._last else []) + list(self._nodes.urls)
+            urls = list(self._nodes.urls)
+            if self._last and not self._nodes.liveness[self._last[0]].was_left:
+                urls.insert(0, self._last[0])
             better, self._better = self._better, None
             url = better or min(urls, key=lambda one: max(0, ready.get(one, 0) - now()))
             await self._limits.pause(ready.get(url, 0) - now())
@@ -176,13 +178,12 @@ class _Watch:
         headers = {} if last is None else {"Last-Event-ID": str(int(last))}
         path = with_query("/v1/watch", prefix=self._prefix, **self._values) + self._nodes.failover_query
         call = Call("GET", path, self._limits, headers)
-        opening = min(self._nodes.timeout, OPENING if self._nodes.can_fail_over else LAST_HANGS)
-        attempt = Attempt(call, now() + opening)
+        attempt = self._nodes.attempt(url, call, now() + min(self._nodes.timeout / len(self._nodes.urls), FAIL))
         connection, response = await self._nodes.open(url, call, attempt)
         try:
             if response.status != 200 or not response.is_from_node:
                 raise refusal(url, replace(response, body=await connection.read_all(attempt)))
-            text = b""
+            text, attempt.held = b"", inf
             # A forked child reconnects, because reading from this connection would take events from its parent.
             pid = os.getpid()
             while os.getpid() == pid:
@@ -190,6 +191,7 @@ class _Watch:
                 added = await connection.read(attempt)
                 if added == b"":
                     return
+                self._nodes.liveness[url].heard()
                 # Split only after a newline arrives, to avoid rescanning a large event for every chunk. Split only on
                 # line feeds, because keys may contain other line separators.
                 *events, text = (text + added).split(b"\n\n") if b"\n" in added else (text + added,)

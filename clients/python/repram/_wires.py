@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import select
+import selectors
 import socket
 import ssl
 from typing import Any, Awaitable, Callable, Optional, Protocol, TypeVar
 
-from ._errors import TimeUp
-from ._io import TICK, is_done_within
+from ._io import is_done_within
 from ._request import Attempt
 
 _T = TypeVar("_T")
@@ -28,10 +30,23 @@ class Wire(Protocol):
 class BlockingWire:
     def __init__(self, sock: socket.socket):
         self._sock = sock
+        self._has_dialed = False
 
-    async def connect(self, address: Any, seconds: float, _attempt: Attempt) -> None:
-        self._sock.settimeout(seconds)
-        self._sock.connect(address)
+    async def connect(self, address: Any, attempt: Attempt) -> None:
+        await self._in_time(self._connect, address, attempt)
+
+    def _connect(self, address: Any) -> None:
+        """The system keeps connecting after a timeout, so later calls only wait for the result."""
+        if not self._has_dialed:
+            self._has_dialed = True
+            return self._sock.connect(address)
+        # The default selector would need another file descriptor.
+        with selectors.PollSelector() if hasattr(select, "poll") else selectors.SelectSelector() as selector:
+            selector.register(self._sock, selectors.EVENT_WRITE)
+            if not selector.select(self._sock.gettimeout()):
+                raise socket.timeout
+        if code := self._sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, os.strerror(code))
 
     async def send(self, data: bytes, attempt: Attempt) -> None:
         sent = await self._in_time(self._sock.send, data, attempt)
@@ -43,9 +58,9 @@ class BlockingWire:
 
     async def _in_time(self, transfer: Callable[[Any], _T], argument: object, attempt: Attempt) -> _T:
         clock = attempt.call.clock
-        silent_since = clock.now()
+        began = since = clock.now()
         while True:
-            began, seconds = clock.now(), min(attempt.left(), TICK)
+            seconds = attempt.next_wait(began - since)
             # Setting the timeout costs a system call.
             if seconds != self._sock.gettimeout():
                 self._sock.settimeout(seconds)
@@ -55,7 +70,7 @@ class BlockingWire:
                 pass
             finally:
                 clock.waited(began, seconds)
-            silent_since = await attempt.silent(silent_since)
+            began = clock.now()
 
     def close(self) -> None:
         self._sock.close()
@@ -69,9 +84,8 @@ class AsyncWire:
         self._sock = sock
         self._transfer: Optional[asyncio.Future[Any]] = None
 
-    async def connect(self, address: Any, seconds: float, attempt: Attempt) -> None:
-        connecting = asyncio.get_running_loop().sock_connect(self._sock, address)
-        await self._in_time(connecting, Attempt(attempt.call, attempt.call.clock.now() + seconds))
+    async def connect(self, address: Any, attempt: Attempt) -> None:
+        await self._in_time(asyncio.get_running_loop().sock_connect(self._sock, address), attempt)
 
     async def send(self, data: bytes, attempt: Attempt) -> None:
         try:
@@ -90,18 +104,12 @@ class AsyncWire:
         task: asyncio.Future[_T] = asyncio.ensure_future(transfer)
         self._transfer = task
         clock = attempt.call.clock
-        silent_since = clock.now()
-        try:
-            while not task.done():
-                began, seconds = clock.now(), min(attempt.left(), TICK)
-                await is_done_within(task, seconds)
-                clock.waited(began, seconds)
-                if not task.done():
-                    silent_since = await attempt.silent(silent_since)
-        except TimeUp:
-            # The response may have arrived during a health check that failed.
-            if not task.done():
-                raise
+        since = clock.now()
+        while not task.done():
+            began = clock.now()
+            seconds = attempt.next_wait(began - since)
+            await is_done_within(task, seconds)
+            clock.waited(began, seconds)
         self._transfer = None
         return task.result()
 

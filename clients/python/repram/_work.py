@@ -24,7 +24,7 @@ from ._process import is_shutdown, running_tasks, worker_id
 from ._queue_calls import QueueCalls
 from ._task_lease import OVER_LIMIT, TaskLease
 from ._tasks import AsyncTask, TakenTask, Task
-from ._wait import PAUSE, WAIT
+from ._waiting import PAUSE, WAIT
 
 # Each worker needs a socket, and a thread while it has a task.
 _MAX_CONCURRENCY = 1000

@@ -1,0 +1,140 @@
+"""Decides whether a node responds."""
+
+from __future__ import annotations
+
+import os
+import threading
+import weakref
+from functools import partial
+from math import inf
+from typing import Dict, List, Protocol, Tuple
+
+from ._clock import CallClock, now
+from ._errors import TimeUp
+from ._io import POLL, TICK, Limits, in_background
+
+# While only long polls are open, a quiet node is pinged after this many seconds. With one node, there is no hurry.
+_PING = 0.5
+_PING_ALONE = 5
+
+# These count from when a response became due: check the node's health, leave it for another, fail its calls.
+CHECK = 0.5
+LEAVE = 1
+FAIL = 10
+
+# The interval between health checks doubles up to this many seconds.
+_RECHECK = 2
+
+
+class Unresponsive(TimeUp):
+    """The reason that calls end on a silent node."""
+
+    def __init__(self, has_other: bool):
+        super().__init__(f"the node has been unresponsive for {LEAVE if has_other else FAIL} s")
+        self.has_other = has_other
+
+
+class Cluster(Protocol):
+    urls: Tuple[str, ...]
+    can_fail_over: bool
+
+    def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool: ...
+    def move(self, silent: str, responding: str) -> None: ...
+
+
+class Liveness:
+    """
+    Knows whether one node responds. A slow call alone proves nothing, since a write may be waiting for its quorum. So
+    any response counts for all open calls, and a quiet node gets a health check.
+
+    Waiting calls `consult` this object, which starts one inquiry for all of them. The inquiry has its own thread, so it
+    outlives a cancelled call. There is no lock and no list of calls that a fork or a signal handler could corrupt.
+    """
+
+    def __init__(self, url: str, cluster: Cluster):
+        self._url = url
+        # A cycle would keep the sockets of a dropped client open until the next garbage collection.
+        self._cluster = weakref.ref(cluster)
+        self._ping = _PING if cluster.can_fail_over else _PING_ALONE
+        self.heard_at = -inf
+        self._left_at = self._failed_at = -inf
+        # The running inquiry by process id, because a forked child has none of its parent's threads.
+        self._inquiries: Dict[int, object] = {}
+        self._started_at = self._needed_at = -inf
+
+    def heard(self) -> None:
+        self.heard_at = now()
+
+    @property
+    def was_left(self) -> bool:
+        """Whether the client has moved to another node, and this node hasn't responded since."""
+        return self._left_at > self.heard_at
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether even a health check is late."""
+        return os.getpid() in self._inquiries and now() - self.heard_at > (CHECK + LEAVE) / 2
+
+    def consult(self, began: float, waited: float, held: float, stays: bool) -> float:
+        """
+        Raises `Unresponsive` if a call that `began` at that time must end. Otherwise returns the seconds until it
+        should ask again. The call has `waited` for data, and the node may take `held` seconds before any is due.
+        """
+        since = max(began, self.heard_at)
+        if self._failed_at > since or (self._left_at > since and not stays):
+            raise Unresponsive(self._failed_at <= since)
+        if waited < POLL and not self._inquiries:
+            return TICK
+        quiet = now() - self.heard_at
+        to_check, to_ping = CHECK - min(waited - held, quiet), self._ping - min(waited, quiet)
+        if min(to_check, to_ping) < POLL:
+            self.suspect(CHECK if to_check < POLL else 0)
+        elif not self.is_silent:
+            return min(to_check, to_ping, TICK)
+        return POLL if self.is_silent and not stays else TICK
+
+    def suspect(self, overdue: float = CHECK) -> None:
+        """Starts an inquiry, or keeps it going. Also serves calls that end too soon to tell that their node hangs."""
+        self._needed_at, cluster = now(), self._cluster()
+        if cluster is not None and os.getpid() not in self._inquiries and now() >= self._started_at + POLL:
+            self._started_at = now()
+            in_background(partial(self._run, cluster, overdue, self.heard_at))
+
+    def _run(self, cluster: Cluster, overdue: float, heard_at: float) -> None:
+        pid, limits = os.getpid(), Limits()
+        if self._inquiries.setdefault(pid, limits) is limits:
+            try:
+                self._inquire(cluster, overdue, heard_at, limits)
+            finally:
+                limits.stop.set()
+                del self._inquiries[pid]
+
+    def _inquire(self, cluster: Cluster, overdue: float, heard_at: float, limits: Limits) -> None:
+        """Sends health checks until the node responds, its calls fail, or no call needs to know."""
+        clock, news = CallClock(), threading.Event()
+        due, next_check = clock.now() - overdue, overdue
+        responding: List[str] = []
+
+        def check(url: str, is_overdue: bool) -> None:
+            # If a call's connection was dropped, the idle ones may have been dropped with it.
+            if cluster.responds(url, limits, needs_new_connection=is_overdue):
+                if url != self._url:
+                    responding.append(url)
+                news.set()
+
+        while self.heard_at == heard_at and now() < self._needed_at + LEAVE + TICK:
+            if responding:
+                cluster.move(self._url, responding[0])
+                responding.clear()
+                self._left_at = now()
+            began = clock.now()
+            if began >= due + FAIL:
+                self._failed_at = now()
+                return
+            if began >= due + next_check:
+                for url in cluster.urls if next_check >= LEAVE else [self._url]:
+                    in_background(partial(check, url, next_check > 0))
+                next_check += min(max(next_check, CHECK), _RECHECK)
+            news.wait(min(POLL, max(0, due + next_check - began)))
+            news.clear()
+            clock.waited(began, POLL)

@@ -1,0 +1,138 @@
+"""The loop behind the waits for values, claims, tasks and outcomes, and the sockets that they may use."""
+
+from __future__ import annotations
+
+import enum
+import random
+from typing import Awaitable, Callable, Optional, TypeVar, Union
+
+from ._calls import AGAIN, Calls
+from ._clock import now
+from ._error_codes import ERROR_CODES
+from ._errors import ClientError, Ended, NotReachable, Refused, blocks_for, is_block, is_passing, may_have_happened
+from ._io import TICK, Limits
+from ._liveness import LEAVE
+from ._pool import MAX_CALLS
+from ._request import Answer, Call
+
+_T = TypeVar("_T")
+
+# Long-poll duration in seconds. Proxies may close connections that stay idle for longer.
+WAIT = 20
+
+# The shortest wait that a node tells apart from no wait, in seconds.
+LEAST_WAIT = 0.001
+
+# Minimum interval between polls, in seconds. A poll ends at once if it finds no connection, or reaches an older node.
+PAUSE = 1
+
+# How long a response may take after the caller's deadline, in seconds. It leaves time for a failover.
+OVERRUN = 2 * LEAVE
+
+# Maximum number of long polls over HTTP, for all nodes together.
+_MAX_POLLS = 64
+
+
+class Next(enum.Enum):
+    NOW = enum.auto()
+    """A poll returns this if it has learned something, and the next should follow at once."""
+
+
+class Wait:
+    """One call that waits until `end`. With `fails_fast`, it raises if no node takes its first request."""
+
+    def __init__(self, calls: Calls, end: float, limits: Optional[Limits] = None, fails_fast: bool = False):
+        self.end = end
+        self.limits = limits or calls.open
+        # Whether a node has answered this wait.
+        self.is_accepted = False
+        self._calls = calls
+        self._fails_fast = fails_fast
+        self._began = now()
+
+    async def run(self, poll: Callable[[float], Awaitable[Union[_T, Next, None]]]) -> Optional[_T]:
+        """
+        Calls `poll` at least once, with the seconds that the node may wait. Returns its result, or `None` at the
+        deadline. If the last poll failed, raises that error instead, because only a node knows that nothing came.
+        """
+        backoff = AGAIN
+        while True:
+            # A new client asks without waiting first, to tell a wrong URL from a node that fails later.
+            began, is_new = now(), not self._calls.nodes.has_answered
+            try:
+                result = await poll(0 if is_new else max(0, min(WAIT, self.end - began)))
+            except ClientError as error:
+                if not self.can_survive(error):
+                    raise
+                # Waits that failed together shouldn't all return together.
+                await self.pause_until(began + backoff * random.uniform(0.5, 1))
+                if now() >= self.end:
+                    raise
+                backoff = min(2 * backoff, PAUSE)
+                continue
+            self.is_accepted, backoff = True, AGAIN
+            if isinstance(result, Next):
+                continue
+            if result is not None or now() >= self.end:
+                return result
+            if not is_new:
+                await self.pause_until(began + PAUSE)
+
+    def can_survive(self, error: ClientError) -> bool:
+        """Whether the error may pass in time. At the start, a wrong URL or an unsuitable node fails the wait."""
+        left = self.end - now()
+        if left <= 0 or not is_passing(error) or error.code == "cluster_outdated" or blocks_for(error, left):
+            return False
+        if self.is_accepted or is_block(error):
+            return True
+        if self._fails_fast:
+            # A node that restarts ends a poll with 503, and then refuses connections for a while.
+            self.is_accepted = self._calls.nodes.has_answered and now() >= self._began + PAUSE
+            return self.is_accepted or may_have_happened(error)
+        may_pass = ERROR_CODES[error.code].repeat == "yes"
+        return may_pass and (self._calls.nodes.has_answered or isinstance(error, Refused))
+
+    async def pause_until(self, moment: float) -> None:
+        await self.limits.pause(min(moment, self.end) - now(), TICK)
+
+    async def ask(self, call: Call, seconds: float) -> Answer:
+        """Sends a long poll. If that isn't possible, asks without waiting: in a queue, it could miss its result."""
+        answer = await self.hold(call, seconds, self.end + OVERRUN)
+        return await self.briefly(lambda: self._calls.nodes.ask(call)) if answer is None else answer
+
+    async def hold(self, call: Call, seconds: float, cut_at: float) -> Optional[Answer]:
+        """Lets a node hold the call. Returns `None` if no connection is free, or if there is no answer at `cut_at`."""
+        polls = self._calls.line("polls", size=_MAX_POLLS)
+        if seconds <= 0 or not polls.try_enter():
+            return None
+        try:
+            call.held_until, call.limits = now() + seconds, self.limits.before(cut_at)
+            return await self._calls.nodes.ask(call)
+        except Ended:
+            self.limits.check()
+            return None
+        finally:
+            polls.leave()
+            call.held_until, call.limits = 0, self.limits
+
+    async def briefly(self, request: Callable[[], Awaitable[_T]]) -> _T:
+        """Makes a request that doesn't wait. All waits together leave half of the ordinary sockets to other calls."""
+        line, arrived = self._calls.line("short polls", size=MAX_CALLS // 2), now()
+        # A call that was never meant to wait gets the client's timeout.
+        patience = OVERRUN if self.end > self._began else self._calls.nodes.timeout
+
+        def check() -> None:
+            if now() >= max(self.end, arrived, line.moved) + patience:
+                raise NotReachable("no node responded in time")
+
+        is_free = line.try_enter()
+        if not is_free:
+            await line.enter(self.limits, check)
+        try:
+            if not is_free:
+                check()
+            result = await self._calls.limited(request)
+            line.moved = now()
+            return result
+        finally:
+            line.leave()
