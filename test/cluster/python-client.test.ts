@@ -67,6 +67,11 @@ test.concurrent('the Python client waits in line for claims and tasks', async ({
   await runPythonTests('test_lines.Lines', cluster.nodes);
 });
 
+test.concurrent('waits in Python share sockets, survive errors and leave a silent node', async ({ skip }) => {
+  skip(!hasPython, NO_PYTHON);
+  await Promise.all(['test_waiting.Waits', 'test_waiting.Sockets'].map((name) => runPythonTests(name, cluster.nodes)));
+});
+
 test.concurrent('no attempt of a Python call takes effect after the call has returned', async ({ skip }) => {
   skip(!hasPython, NO_PYTHON);
   await runPythonTests('test_deadlines.Deadlines', cluster.nodes);

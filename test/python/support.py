@@ -12,6 +12,7 @@ import socket
 import subprocess
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -170,3 +171,22 @@ def relay(client, node, passes=lambda: True):
                 return
             if passes():
                 (node if source is client else client).sendall(data)
+
+
+@contextmanager
+def sessions_only():
+    """Sends every long poll that can use a session over one. Yields a semaphore that counts the polls."""
+    polled, encode = threading.Semaphore(0), repram._sessions.poll_call
+    spy = mock.patch("repram._sessions.poll_call", lambda *given: polled.release() or encode(*given))
+    with spy, mock.patch("repram._waiting._MAX_POLLS", 0), mock.patch("repram._sessions._DROPPED", 60):
+        yield polled
+
+
+def wait_in_session(client, key):
+    """Writes a value during a wait that can only get it from a session, and returns the wait's entry."""
+    with sessions_only() as polled, ThreadPoolExecutor() as threads:
+        waiting = threads.submit(client.wait, key, 60)
+        polled.acquire(timeout=60)
+        with mock.patch("repram._waiting.Wait.briefly", side_effect=AssertionError):
+            client.put(key, "x" * 65536)
+            return waiting.result()

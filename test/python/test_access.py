@@ -9,7 +9,7 @@ from unittest import mock
 
 import repram
 from repram import connect
-from support import ODD, URLS, Silent, get_async, get_blocking, raw_proxy, relay, served, through
+from support import ODD, URLS, Silent, get_async, get_blocking, raw_proxy, relay, served, through, wait_in_session
 
 
 class Token(unittest.TestCase):
@@ -25,6 +25,7 @@ class Token(unittest.TestCase):
             client = connect()
         client.put("a", "x")
         self.assertEqual([change.key for change in client.watch(existing=True, timeout=1)], ["a"])
+        self.assertTrue(wait_in_session(client, "b"))
 
 
 class Https(unittest.TestCase):
@@ -35,6 +36,7 @@ class Https(unittest.TestCase):
             client.put("a", bytes(5_000_000))
             self.assertEqual(len(client.get_bytes("a")), 5_000_000)
             self.assertEqual(next(client.watch(existing=True)).key, "a")
+            self.assertTrue(wait_in_session(client, "b"))
 
     def test_accepts_a_host_name_with_a_trailing_dot(self):
         found = socket.getaddrinfo("127.0.0.1", URLS[0].split(":")[2], type=socket.SOCK_STREAM)

@@ -73,6 +73,9 @@ class Connection:
         try:
             while True:
                 answer = self._begin(call.method, await self._until(b"\r\n\r\n", attempt))
+                if answer.status == 101 and "Upgrade" in call.headers:
+                    self._left = inf
+                    return answer
                 if answer.status >= 200:
                     return answer
         finally:

@@ -151,12 +151,15 @@ class _Blocking:
     async def wait(self, event: Stop, seconds: float, step: float = POLL) -> None:
         event.wait(max(0, seconds))
 
-    def turn(self) -> Future[None]:
+    def turn(self) -> Future[Any]:
         return Future()
 
-    async def wait_for(self, turn: Any, seconds: float) -> None:
+    def resolve_turn(self, turn: Any, result: object) -> None:
+        turn.set_result(result)
+
+    async def wait_for(self, turn: Any, seconds: float, step: float = TICK) -> None:
         with suppress(FutureTimeout):
-            turn.result(max(0, min(seconds, TICK)))
+            turn.result(max(0, min(seconds, step)))
 
     async def resolve(self, host: str, port: int, _clock: CallClock) -> List[Any]:
         return _look_up(host, port)
@@ -176,10 +179,15 @@ class Asyncio:
         while not event.is_set() and now() < end:  # noqa: ASYNC110
             await asyncio.sleep(min(end - now(), step))
 
-    def turn(self) -> asyncio.Future[None]:
+    def turn(self) -> asyncio.Future[Any]:
         return asyncio.get_running_loop().create_future()
 
-    async def wait_for(self, turn: Any, seconds: float) -> None:
+    def resolve_turn(self, turn: Any, result: object) -> None:
+        """Any thread may call this."""
+        with suppress(RuntimeError):  # The loop has ended.
+            turn.get_loop().call_soon_threadsafe(turn.set_result, result)
+
+    async def wait_for(self, turn: Any, seconds: float, step: float = TICK) -> None:
         await is_done_within(turn, seconds)
 
     async def resolve(self, host: str, port: int, clock: CallClock) -> List[Any]:

@@ -44,10 +44,10 @@ class Line:
                 self._waiting.popleft()
             return now() - self._waiting[0][0] if self._waiting else 0
 
-    def try_enter(self) -> bool:
-        """Like `enter`, but returns `False` instead of waiting."""
+    def try_enter(self, spare: int = 0) -> bool:
+        """Like `enter`, but returns `False` instead of waiting. It leaves `spare` places free."""
         with self._lock:
-            if self._free <= 0:
+            if self._free <= spare:
                 return False
             self._free -= 1
             return True

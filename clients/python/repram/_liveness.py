@@ -80,9 +80,10 @@ class Liveness:
         Raises `Unresponsive` if a call that `began` at that time must end. Otherwise returns the seconds until it
         should ask again. The call has `waited` for data, and the node may take `held` seconds before any is due.
         """
-        since = max(began, self.heard_at)
-        if self._failed_at > since or (self._left_at > since and not stays):
-            raise Unresponsive(self._failed_at <= since)
+        if self._left_at > max(began, self.heard_at) and not stays:
+            raise Unresponsive(has_other=True)
+        if self._failed_at > max(began + FAIL, self.heard_at):
+            raise Unresponsive(has_other=False)
         if waited < POLL and not self._inquiries:
             return TICK
         quiet = now() - self.heard_at
@@ -110,7 +111,7 @@ class Liveness:
                 del self._inquiries[pid]
 
     def _inquire(self, cluster: Cluster, overdue: float, heard_at: float, limits: Limits) -> None:
-        """Sends health checks until the node responds, its calls fail, or no call needs to know."""
+        """Sends health checks until the node responds, or no call needs to know."""
         clock, news = CallClock(), threading.Event()
         due, next_check = clock.now() - overdue, overdue
         responding: List[str] = []
@@ -130,7 +131,6 @@ class Liveness:
             began = clock.now()
             if began >= due + FAIL:
                 self._failed_at = now()
-                return
             if began >= due + next_check:
                 for url in cluster.urls if next_check >= LEAVE else [self._url]:
                     in_background(partial(check, url, next_check > 0))

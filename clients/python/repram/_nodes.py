@@ -33,6 +33,7 @@ from ._io import POLL, TICK, Limits, run_blocking
 from ._liveness import CHECK, FAIL, LEAVE, Liveness, Unresponsive
 from ._pool import SURE, Connections
 from ._request import Answer, Attempt, Call
+from ._sessions import Sessions
 
 # A key is fragile if it matches either of these: proxies would rewrite or reject it in a URL path.
 _ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
@@ -105,6 +106,9 @@ class Nodes:
         self._deadlines = Deadlines(self.can_fail_over)
         self.connections = Connections(ca_file, token, self._deadlines)
         self.liveness = {url: Liveness(url, self) for url in self.urls}
+        self._sessions = {
+            url: Sessions(url, self.connections, self.liveness[url], self.can_fail_over) for url in self.urls
+        }
         # Whether a node has ever responded, which shows that the URLs are right.
         self.has_answered = False
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
@@ -281,6 +285,8 @@ class Nodes:
         return answer
 
     async def _ask_one(self, url: str, call: Call, end: float, stays: bool) -> Answer:
+        if call.uses_session:
+            return await self._sessions[url].ask(call, self.attempt(url, call, end, stays))
         if not call.changes:
             send = self._send_change if call.has_deadline else self._request
             return await send(url, call, self.attempt(url, call, end, stays))

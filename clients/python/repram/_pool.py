@@ -51,7 +51,8 @@ class Connections:
 
     def __init__(self, ca_file: Optional[str], token: Optional[str], deadlines: Deadlines):
         self._deadlines = deadlines
-        self._lines = f"Authorization: Bearer {text_of(token)}\r\n" if token else ""
+        self.token = text_of(token) if token else ""
+        self._lines = f"Authorization: Bearer {self.token}\r\n" if token else ""
         self._ca_file = ca_file
         self._context = None if ca_file is None else self._load_cas()
         # Keyed by owner and URL. Together, the lists have at most `MAX_CALLS` entries.
@@ -90,16 +91,19 @@ class Connections:
                 attempt.connection_end = inf
             if not await self.wait_out(attempt):
                 call.limits.check()
-        try:
-            connection = await dial(url, self._tls, self._lines, attempt)
-        except OSError as error:
-            raise unreachable(url, error, False) from error
-        except ValueError as error:
-            raise unreachable(url, OSError(f"invalid host name ({error})"), False) from error
+        connection = await self.dial(url, attempt)
         try:
             return connection, await self._request(connection, call, attempt)
         except OSError as error:
             raise unreachable(url, error, True) from error
+
+    async def dial(self, url: str, attempt: Attempt) -> Connection:
+        try:
+            return await dial(url, self._tls, self._lines, attempt)
+        except OSError as error:
+            raise unreachable(url, error, False) from error
+        except ValueError as error:
+            raise unreachable(url, OSError(f"invalid host name ({error})"), False) from error
 
     async def _request(self, connection: Connection, call: Call, attempt: Attempt) -> Answer:
         call.sent_to, call.sent_at = connection.url, now()

@@ -202,7 +202,7 @@ class QueueCalls:
 
     async def wait(self, id: str, timeout: Optional[Duration]) -> Any:
         waiting, call = Wait(self.calls, end_after("timeout", timeout)), self._status_call(id)
-        path = call.path
+        path, call.subject = call.path, self.name
         # Only a call that waits learns of a task that has just ended without an outcome.
         call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds + LEAST_WAIT)}"
 

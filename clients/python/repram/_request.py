@@ -103,6 +103,9 @@ class Call:
     """Returns the path of a poll that waits for this many seconds."""
     held_until: float = 0
     """When a long poll ends."""
+    subject: str = ""
+    """The key or the queue, if a session can hold this poll."""
+    uses_session: bool = False
 
     def update_wait(self) -> None:
         """After a failover, the next node waits only for the time that is left."""

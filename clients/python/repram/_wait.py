@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from math import ceil
 from typing import Optional, Union
 
 from ._arguments import Duration, end_after, is_zero, path_of, tag_of, text_of
@@ -11,6 +10,7 @@ from ._clock import now
 from ._errors import Ended, NotReachable
 from ._request import Answer, Call
 from ._results import Entry, Tag
+from ._session_format import whole_seconds
 from ._waiting import OVERRUN, Next, Wait
 
 
@@ -18,8 +18,8 @@ def value_poll(calls: Calls, key: str, known: Optional[str]) -> Call:
     """Nodes wait only for whole seconds, so the caller has to cut the poll short at its deadline."""
     path, failover = path_of(key), calls.nodes.failover_query
     headers = {"If-None-Match": tag_of(known)} if known and known.endswith('"') else {}
-    call = Call("GET", path, calls.open, headers)
-    call.path_for = lambda seconds: f"{path}?wait={ceil(seconds)}s{failover}" if seconds else path
+    call = Call("GET", path, calls.open, headers, subject=text_of(key))
+    call.path_for = lambda seconds: f"{path}?wait={whole_seconds(seconds)}s{failover}" if seconds else path
     return call
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import random
+from math import inf
 from typing import Awaitable, Callable, Optional, TypeVar, Union
 
 from ._calls import AGAIN, Calls
@@ -14,6 +15,7 @@ from ._io import TICK, Limits
 from ._liveness import LEAVE
 from ._pool import MAX_CALLS
 from ._request import Answer, Call
+from ._sessions import NoSession
 
 _T = TypeVar("_T")
 
@@ -31,6 +33,9 @@ OVERRUN = 2 * LEAVE
 
 # Maximum number of long polls over HTTP, for all nodes together.
 _MAX_POLLS = 64
+
+# This many of them are reserved for claims and takes, which use no sessions.
+_RESERVED = 16
 
 
 class Next(enum.Enum):
@@ -66,8 +71,6 @@ class Wait:
                     raise
                 # Waits that failed together shouldn't all return together.
                 await self.pause_until(began + backoff * random.uniform(0.5, 1))
-                if now() >= self.end:
-                    raise
                 backoff = min(2 * backoff, PAUSE)
                 continue
             self.is_accepted, backoff = True, AGAIN
@@ -89,6 +92,9 @@ class Wait:
             # A node that restarts ends a poll with 503, and then refuses connections for a while.
             self.is_accepted = self._calls.nodes.has_answered and now() >= self._began + PAUSE
             return self.is_accepted or may_have_happened(error)
+        # Without a deadline, a mistake would hang the program.
+        if left == inf and now() + PAUSE >= self._began + self._calls.nodes.timeout:
+            return False
         may_pass = ERROR_CODES[error.code].repeat == "yes"
         return may_pass and (self._calls.nodes.has_answered or isinstance(error, Refused))
 
@@ -102,18 +108,23 @@ class Wait:
 
     async def hold(self, call: Call, seconds: float, cut_at: float) -> Optional[Answer]:
         """Lets a node hold the call. Returns `None` if no connection is free, or if there is no answer at `cut_at`."""
+        if seconds <= 0:
+            return None
         polls = self._calls.line("polls", size=_MAX_POLLS)
-        if seconds <= 0 or not polls.try_enter():
+        has_socket = polls.try_enter(_RESERVED if call.subject else 0)
+        if not (has_socket or call.subject):
             return None
         try:
+            call.uses_session = not has_socket
             call.held_until, call.limits = now() + seconds, self.limits.before(cut_at)
             return await self._calls.nodes.ask(call)
-        except Ended:
+        except (Ended, NoSession):
             self.limits.check()
             return None
         finally:
-            polls.leave()
-            call.held_until, call.limits = 0, self.limits
+            if has_socket:
+                polls.leave()
+            call.held_until, call.limits, call.uses_session = 0, self.limits, False
 
     async def briefly(self, request: Callable[[], Awaitable[_T]]) -> _T:
         """Makes a request that doesn't wait. All waits together leave half of the ordinary sockets to other calls."""

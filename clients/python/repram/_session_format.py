@@ -1,0 +1,60 @@
+"""Converts long polls and their answers between HTTP and the format in src/client/session-format.ts."""
+
+from __future__ import annotations
+
+import struct
+import time
+from typing import Iterator, Tuple
+
+from ._request import Answer, Call
+
+_CALL = struct.Struct("<IBBHII")
+_ANSWER = struct.Struct("<IHHIIIId")
+_TOKEN, _WAIT, _TASK = 0, 4, 22
+_PLAIN, _FAILOVER = 0, 2
+_CUT_OFF = 0x8000
+
+
+def token_call(token: str) -> bytes:
+    body = token.encode()
+    return _CALL.pack(0, _TOKEN, _PLAIN, 0, 0, len(body)) + body
+
+
+def poll_call(id: int, call: Call, can_fail_over: bool) -> bytes:
+    if call.feature:
+        operation, seconds, text = _TASK, 0, call.path.partition("?")[2]
+    else:
+        operation, seconds, text = _WAIT, whole_seconds(call.waits), call.headers.get("If-None-Match", "")
+    key, body = call.subject.encode(), text.encode()
+    return _CALL.pack(id, operation, _FAILOVER if can_fail_over else _PLAIN, len(key), seconds, len(body)) + key + body
+
+
+def whole_seconds(seconds: float) -> int:
+    """Nodes wait for a value only for whole seconds."""
+    return max(1, round(seconds))
+
+
+def answers_in(message: bytes) -> Iterator[Tuple[int, Answer]]:
+    """Yields each answer with the id of its call."""
+    end = 0
+    while end < len(message):
+        try:
+            id, status, tag_size, body_size, ttl, remaining, _, created_ms = _ANSWER.unpack_from(message, end)
+            seconds, ms = divmod(int(created_ms), 1000)
+            created = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))
+        except (struct.error, ValueError, OverflowError) as error:
+            raise OSError("the session sent a malformed answer") from error
+        tag_at = end + _ANSWER.size
+        body_at = tag_at + tag_size
+        end = body_at + body_size
+        if end > len(message):
+            raise OSError("the session sent an incomplete answer")
+        headers = {
+            "etag": message[tag_at:body_at].decode("latin-1"),
+            "x-original-ttl": str(ttl),
+            "x-remaining-ttl": str(remaining),
+            "x-created-at": f"{created}.{ms:03}Z",
+        }
+        if status & _CUT_OFF:
+            headers["x-repram-cut-off"] = "true"
+        yield id, Answer(status & ~_CUT_OFF, headers, message[body_at:end])
