@@ -187,7 +187,7 @@ class Monitor {
     const sinceMs = performance.now();
     this.#cancelTick = later(TICK_MS, () => {
       this.#schedule();
-      this.#tick(Math.min(Math.max(TICK_MS, performance.now() - sinceMs), 2 * TICK_MS));
+      this.#tick(Math.min(Math.max(TICK_MS, performance.now() - sinceMs), CHECK_MS / 2));
       this.#stopIfIdle();
     });
   }

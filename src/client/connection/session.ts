@@ -63,8 +63,6 @@ export class Session {
   /** Set while the node owes the session a message. */
   #endWatch: (() => void) | undefined;
   #unusedMs = 0;
-  /** How long calls have been open without any input. */
-  #quietMs = 0;
   #isPinging = false;
   #hasAnswered = false;
   /** The deadline that applies to the next change, or false if the node's release has none. */
@@ -198,7 +196,6 @@ export class Session {
 
   #receive(data: unknown): void {
     this.#heardMs = performance.now();
-    this.#quietMs = 0;
     this.#isPinging = false;
     this.#hasAnswered = true;
     this.#owner.liveness.heard();
@@ -228,8 +225,9 @@ export class Session {
   /** Pings a quiet connection, tells `Liveness` when a message is due, and closes an idle session. */
   #look(): void {
     const [{ liveness }, isExpecting] = [this.#owner, this.#isExpecting];
-    this.#quietMs = this.#asked.size > 0 ? this.#quietMs + TICK_MS : 0;
-    if (this.#quietMs >= (isExpecting ? CHECK_MS : liveness.pingMs)) this.#ping();
+    // Ping at the last look before the time is up, rather than the first after it.
+    const quietMs = performance.now() - this.#heardMs + TICK_MS;
+    if (this.#asked.size > 0 && quietMs >= (isExpecting ? CHECK_MS : liveness.pingMs)) this.#ping();
     if (isExpecting || this.#isPinging || this.#awaiting > 0) this.#endWatch ??= this.#watch();
     else this.#forgetWatch();
     const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.#isOpen && this.#owner.isCalling());

@@ -57,13 +57,17 @@ async function start(world: World): Promise<{ victim: Seat; others: Seat[]; prog
 
 async function ownNodeFails(world: World): Promise<void> {
   const { victim, others, program } = await start(world);
-  const [{ rng }, own, other] = [program, program.connect([victim, ...others]), program.connect(others)];
+  // Of five nodes, the program's second choice fails too.
+  const further = others.length / 2 - 1;
+  const [{ rng }, own, other] = [program, program.connect([victim, ...others]), program.connect(others.slice(further))];
   const play = async (): Promise<void> => {
     const held = await own.claim('held');
     const [waits, supply] = await startWaits(own, other);
     await world.clock.sleep(between(rng, 100, 25_000));
-    if (victim.node && chance(rng, 0.4)) world.stall(victim.node, between(rng, 500, 8000));
-    else if (victim.node) world[chance(rng, 0.5) ? 'kill' : 'cutPower'](victim.node);
+    for (const { node } of [victim, ...others.slice(0, further)]) {
+      if (node && chance(rng, 0.4)) world.stall(node, between(rng, 500, 8000));
+      else if (node) world[chance(rng, 0.5) ? 'kill' : 'cutPower'](node);
+    }
     await expectWithin(world, LIMIT_MS, { ...waits, supply: supply(), ...(chance(rng, 0.5) && startCalls(own)) });
     await world.clock.sleep(16_000);
     if (held.signal.aborted) world.violated(PROMISE, 'a held claim was lost');
