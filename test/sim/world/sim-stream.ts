@@ -51,6 +51,12 @@ export class SimPackets {
     this.#attempt(packet, 0);
   }
 
+  /** Large segments save steps. On a slow line they must stay short, or a steady download would look like silence. */
+  segmentBytes(from: Machine, to: Machine): number {
+    const { bytesPerSecond } = this.#ports.network.conditions(from, to);
+    return Math.min(SEGMENT_BYTES, Math.ceil(bytesPerSecond / 4));
+  }
+
   #attempt(packet: Packet, attempt: number): void {
     const { from, to, bytes, retryMs, onArrival, onGivenUp } = packet;
     if (!packet.isWanted()) return;
@@ -180,7 +186,8 @@ export class SimStream {
     while (this.#sent < this.#written && this.#segments.length < MAX_SEGMENTS) {
       const room = WINDOW_BYTES - (this.#sent - this.#acknowledged);
       if (room === 0) return;
-      const bytes = Math.min(SEGMENT_BYTES, room, this.#written - this.#sent);
+      const most = this.#packets.segmentBytes(this.#from.machine, this.#to.machine);
+      const bytes = Math.min(most, room, this.#written - this.#sent);
       this.#sent += bytes;
       const segment: Segment = { end: this.#sent, bytes, hasArrived: false };
       this.#segments.push(segment);
