@@ -44,6 +44,8 @@ export interface WsLinkOptions {
   readonly bytesBefore?: number;
   /** Maximum bytes that may arrive before the first message is complete. Unlimited by default. */
   readonly maxFirstBytes?: number;
+  /** Counts bytes before decryption. On a slow line, one TLS record takes long enough to look like silence. */
+  readonly countsRawBytes?: boolean;
 }
 
 /**
@@ -60,6 +62,7 @@ class WsLink implements ChildLink {
   readonly #observer: LinkObserver;
   readonly #ws: WebSocket;
   readonly #socket: Socket;
+  readonly #countsRawBytes: boolean;
   readonly #bytesBefore: number;
   readonly #maxFirstBytes: number;
   #hasReceived = false;
@@ -78,6 +81,7 @@ class WsLink implements ChildLink {
     this.#socket = socket;
     this.codec = ws.protocol === CBOR_SUBPROTOCOL ? 'cbor' : 'json';
     this.remote = remote;
+    this.#countsRawBytes = options.countsRawBytes ?? false;
     this.#bytesBefore = options.bytesBefore ?? 0;
     this.#maxFirstBytes = options.maxFirstBytes ?? Number.POSITIVE_INFINITY;
     ws.pause();
@@ -95,7 +99,7 @@ class WsLink implements ChildLink {
   }
 
   get bytesReceived(): number {
-    return this.#socket.bytesRead - this.#bytesBefore;
+    return (this.#countsRawBytes ? rawStreamOf(this.#socket) : this.#socket).bytesRead - this.#bytesBefore;
   }
 
   get bytesQueued(): number {
@@ -180,6 +184,12 @@ class WsLink implements ChildLink {
       this.terminate();
     }
   }
+}
+
+/** Returns the TCP stream below a TLS socket. Node.js has no public way to get it, so this falls back to the socket. */
+function rawStreamOf(socket: Socket): Pick<Socket, 'bytesRead'> {
+  const raw = (socket as { _handle?: { _parent?: Pick<Socket, 'bytesRead'> } })._handle?._parent;
+  return typeof raw?.bytesRead === 'number' ? raw : socket;
 }
 
 /**

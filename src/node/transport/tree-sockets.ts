@@ -238,7 +238,8 @@ class Dialling {
   #opened(): void {
     const socket = this.#answer?.socket;
     if (this.#isOver || socket === undefined) return this.#ws.terminate();
-    this.#end({ outcome: { kind: 'open', link: this.#links.open(this.#ws, socket, this.#authority) } });
+    const link = this.#links.open(this.#ws, socket, this.#authority, { countsRawBytes: true });
+    this.#end({ outcome: { kind: 'open', link } });
   }
 
   /**
