@@ -325,7 +325,7 @@ Drills, with their options and defaults
       Targets: no acknowledged write is lost; caught up within 2 s of reattaching; and reattached within:
         term     250 ms at p99, after SIGTERM
         kill     300 ms at p99, after SIGKILL
-        silent   12 s, after all packets between the transient and its parent are dropped
+        silent   2 s, after all packets between the transient and its parent are dropped
         cut-off  15 s, after all packets between the parent and the other substrates are dropped
         all      2 s of the first substrate's restart, after all substrates are killed
   reattach-many [--runs ${DEFAULTS['reattach-many'].runs}] [--children ${DEFAULTS['reattach-many'].children}]

@@ -12,8 +12,18 @@ import {
 } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Candidates, type Scope } from './candidates.js';
-import { type LossCause, Parent, type ParentListener, type ParentTarget, type UpstreamLink } from './parent.js';
+import {
+  infoOf,
+  isAskable,
+  type LossCause,
+  Parent,
+  type ParentInfo,
+  type ParentListener,
+  type ParentTarget,
+  type UpstreamLink,
+} from './parent.js';
 import { ParentSearch, type SearchListener } from './parent-search.js';
+import { ParentWatch } from './parent-watch.js';
 
 /** Full-jitter backoff, used after a failed search and after repeatedly losing a parent right after attaching. */
 export const BACKOFF = { baseMs: 250, capMs: 60_000 } as const;
@@ -32,6 +42,12 @@ export const SPREAD_MS = 500;
 export const BRIEF_MS = 1000;
 /** The next search is delayed after more than this many brief attachments in a row. */
 export const MAX_BRIEF = 2;
+/** A parent that is quiet within this many milliseconds of its welcome has never worked. */
+const QUIET_FROM_START_MS = 5000;
+/** A line that made moves futile is trusted again after this many milliseconds without going quiet. */
+const STEADY_MS = 60_000;
+/** New calls wait for the next parent during the first this many milliseconds of a search. */
+export const HANDOVER_MS = 1000;
 
 /**
  * Why this node left its parent.
@@ -43,9 +59,12 @@ export const MAX_BRIEF = 2;
  */
 export type DetachCause = LossCause | 'start' | 'goodbye' | 'homeward' | 'minority' | 'stopped';
 
+/** `quiet`: the parent doesn't respond, but its link is still open. If the node moves, it reports `silent`. */
+type SearchCause = DetachCause | 'quiet';
+
 /** Whether the node can keep its parent if it finds no better one. */
-function isOptional(cause: DetachCause): boolean {
-  return cause === 'homeward' || cause === 'minority';
+function isOptional(cause: SearchCause): boolean {
+  return cause === 'homeward' || cause === 'minority' || cause === 'quiet';
 }
 
 /** Receives attachment events synchronously. */
@@ -71,6 +90,7 @@ export class Attachment implements ParentListener, SearchListener {
   readonly #listener: AttachmentListener;
   readonly #candidates: Candidates;
   readonly #search: ParentSearch;
+  readonly #watch: ParentWatch;
   #parent: Parent | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasSaidGoodbye = false;
@@ -80,12 +100,16 @@ export class Attachment implements ParentListener, SearchListener {
   /** Previous parents whose links are still closing, which takes at most a second. */
   readonly #former = new Set<Parent>();
   /** Why a new parent is needed, and since when (in monotonic time). `undefined` if none is needed. */
-  #departure: { readonly cause: DetachCause; readonly sinceMs: number } | undefined;
+  #departure: { readonly cause: SearchCause; readonly sinceMs: number } | undefined;
   /** The backoff timer between searches. */
   #pause: Timer | undefined;
   /** The number of consecutive failed searches, and of consecutive brief attachments. */
   #failedSearches = 0;
   #briefAttachments = 0;
+  /** The number of consecutive parents that were quiet from the start. */
+  #futileMoves = 0;
+  #lastQuietMs = Number.NEGATIVE_INFINITY;
+  #handover: { readonly over: Promise<void>; readonly end: () => void } | undefined;
   #isStopped = false;
 
   constructor(ports: TreePorts, self: Self, seeds: SeedList, listener: AttachmentListener) {
@@ -95,6 +119,7 @@ export class Attachment implements ParentListener, SearchListener {
     this.#listener = listener;
     this.#candidates = new Candidates(ports, self, seeds);
     this.#search = new ParentSearch(ports, self, this.#candidates, this);
+    this.#watch = new ParentWatch(ports.clock, (isQuiet) => (isQuiet ? this.#wentQuiet() : this.#respondsAgain()));
   }
 
   get state(): TransientState {
@@ -118,6 +143,21 @@ export class Attachment implements ParentListener, SearchListener {
     return this.#parent !== undefined && this.#isParentCutOff;
   }
 
+  /** Set while a lost or quiet parent is likely to be replaced in a moment. Resolves within `HANDOVER_MS`. */
+  get handover(): Promise<void> | undefined {
+    return this.#handover?.over;
+  }
+
+  /** See `ParentWatch.hold`. */
+  watchParent(): () => void {
+    return this.#watch.hold();
+  }
+
+  /** A quiet parent may be listed under a second address. */
+  skips({ id }: ParentTarget): boolean {
+    return this.#departure?.cause === 'quiet' && id === this.#parent?.info.id;
+  }
+
   get mayStay(): boolean {
     return this.#departure !== undefined && isOptional(this.#departure.cause);
   }
@@ -131,7 +171,9 @@ export class Attachment implements ParentListener, SearchListener {
    * Earlier releases and older nodes accept a child even if they have no majority. When leaving a parent that is cut off,
    * such a node is only worth trying if it is on the other side of the partition.
    */
-  wants(target: ParentTarget, { parentId, extension }: WelcomeFrame): boolean {
+  wants(target: ParentTarget, welcome: WelcomeFrame): boolean {
+    const { parentId, extension } = welcome;
+    if (this.#departure?.cause === 'quiet') return this.#beatsQuietParent(infoOf(target, welcome));
     if (this.#departure?.cause !== 'minority') return true;
     return extension?.majority === true || this.#candidates.isUnreached(parentId) || this.settlesFor(target);
   }
@@ -168,6 +210,8 @@ export class Attachment implements ParentListener, SearchListener {
     this.#isStopped = true;
     this.#pause?.cancel();
     this.#search.stop();
+    this.#watch.follow(undefined);
+    this.#handover?.end();
     const parent = this.#parent;
     this.#parent = undefined;
     if (parent !== undefined) {
@@ -181,9 +225,15 @@ export class Attachment implements ParentListener, SearchListener {
   found(link: UpstreamLink, welcome: WelcomeFrame): void {
     const former = this.#parent;
     const nowMs = this.#ports.clock.monotonicMs();
-    const { cause, sinceMs } = this.#departure ?? { cause: 'start', sinceMs: nowMs };
+    const { cause: reason, sinceMs } = this.#departure ?? { cause: 'start', sinceMs: nowMs };
+    const cause = reason === 'quiet' ? 'silent' : reason;
+    const wasFutile = reason === 'quiet' && sinceMs - this.#attachedMs < QUIET_FROM_START_MS;
+    this.#futileMoves = wasFutile ? this.#futileMoves + 1 : 0;
     const parent = new Parent(this.#ports, this.#self, link, welcome, this);
     this.#parent = parent;
+    if (this.#watch.isQuiet) former?.abandon();
+    this.#watch.follow(link);
+    this.#handover?.end();
     this.#attachedMs = nowMs;
     this.#departure = undefined;
     this.#hasSaidGoodbye = false;
@@ -202,8 +252,9 @@ export class Attachment implements ParentListener, SearchListener {
   exhausted(isPromising: boolean): void {
     const { clock, rng, log } = this.#ports;
     const isStuck = this.#departure?.cause === 'minority';
+    this.#handover?.end();
     if (isStuck) this.#warnOnce();
-    else if (this.#failedSearches === 0) log.info('no node to attach to yet; retrying');
+    else if (this.#failedSearches === 0 && !this.#watch.isQuiet) log.info('no node to attach to yet; retrying');
     this.#seeds.refresh();
     if (isPromising) this.#failedSearches = 0;
     const capMs = Math.max(longestPauseMs(this.#candidates.count), isStuck ? MINORITY_CAP_MS : 0);
@@ -216,6 +267,8 @@ export class Attachment implements ParentListener, SearchListener {
     const isSearching = this.#isSearchingForAny;
     this.#depart(cause);
     this.#parent = undefined;
+    this.#watch.follow(undefined);
+    this.#startHandover();
     this.#candidates.lost(parent.target);
     this.#listener.detached(parent, cause);
     if (isSearching) this.#search.extend('any', undefined);
@@ -241,13 +294,62 @@ export class Attachment implements ParentListener, SearchListener {
     if (isCutOff === this.#isParentCutOff) return;
     this.#isParentCutOff = isCutOff;
     if (this.#departure !== undefined && !this.mayStay) return;
-    if (!isCutOff) return this.#stay();
+    if (isCutOff) this.#leaveMinority();
+    else this.#stay();
+  }
+
+  #leaveMinority(): void {
     this.#depart('minority');
     this.#failedSearches = 0;
     this.#startSearch(Math.round(this.#ports.rng.next() * SPREAD_MS));
   }
 
-  /** Ends the search because the parent has regained its majority. */
+  /** If one parent after another is quiet from the start, this node's own line is at fault, and moving won't help. */
+  #wentQuiet(): void {
+    if (this.#departure !== undefined && !this.mayStay) return;
+    const nowMs = this.#ports.clock.monotonicMs();
+    if (nowMs - this.#lastQuietMs >= STEADY_MS) this.#futileMoves = 0;
+    this.#lastQuietMs = nowMs;
+    if (this.#futileMoves > MAX_BRIEF) return;
+    this.#depart('quiet');
+    this.#failedSearches = 0;
+    this.#startHandover();
+    this.#startSearch();
+  }
+
+  /** Goes back to what this node was doing before its parent went quiet. */
+  #respondsAgain(): void {
+    if (this.#departure?.cause !== 'quiet') return;
+    this.#handover?.end();
+    if (this.#isParentCutOff) return this.#leaveMinority();
+    this.#stay();
+    this.#moveHome();
+  }
+
+  /** A short stall must not leave this node with a parent that supports fewer calls. */
+  #beatsQuietParent(next: ParentInfo): boolean {
+    const current = this.#parent?.info;
+    // A parent that welcomes this node again has closed the old link.
+    if (current === undefined || next.id === current.id) return true;
+    return this.#watch.isQuiet && (isAskable(next, this.#self) || !isAskable(current, this.#self));
+  }
+
+  #startHandover(): void {
+    if (this.#handover !== undefined) return;
+    let resolve: () => void;
+    const over = new Promise<void>((settle) => {
+      resolve = settle;
+    });
+    const end = (): void => {
+      timer.cancel();
+      this.#handover = undefined;
+      resolve();
+    };
+    const timer = this.#ports.clock.setTimer(HANDOVER_MS, end);
+    this.#handover = { over, end };
+  }
+
+  /** Ends the search because the parent responds again, or has regained its majority. */
   #stay(): void {
     if (this.#hasWarned) this.#ports.log.info('the parent reaches a majority again', { parent: this.#parent?.info.id });
     this.#hasWarned = false;
@@ -279,7 +381,8 @@ export class Attachment implements ParentListener, SearchListener {
 
   /** A search for a majority has passed over nodes that will do once the parent is gone, so it can't be continued. */
   get #isSearchingForAny(): boolean {
-    return this.#search.state !== 'idle' && this.#departure?.cause !== 'minority';
+    const cause = this.#departure?.cause;
+    return this.#search.state !== 'idle' && cause !== 'minority' && cause !== 'quiet';
   }
 
   /** Leaves a parent in another enclave as soon as a node in this node's enclave is known. */
@@ -312,10 +415,10 @@ export class Attachment implements ParentListener, SearchListener {
   }
 
   /**
-   * Records why a new parent is needed. The first cause is kept until a parent is found. The exceptions are `homeward`
-   * and `minority`, which any other cause overrides.
+   * Records why a new parent is needed. The first cause is kept until a parent is found. The exceptions are the
+   * optional causes, which any other cause overrides.
    */
-  #depart(cause: DetachCause): void {
+  #depart(cause: SearchCause): void {
     const { clock } = this.#ports;
     if (this.#departure !== undefined && !this.mayStay) return;
     this.#departure = { cause, sinceMs: clock.monotonicMs() };

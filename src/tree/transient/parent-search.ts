@@ -130,6 +130,8 @@ interface SearchRound {
 export interface SearchListener {
   /** True if this node can keep its current parent, and is only looking for a better one. */
   readonly mayStay: boolean;
+  /** Whether a candidate isn't worth dialling. */
+  skips(target: ParentTarget): boolean;
   /** Whether to accept a candidate that has no majority, if no other candidate accepts this node. */
   settlesFor(target: ParentTarget): boolean;
   /** Whether a candidate that has accepted this node is worth moving to. */
@@ -266,6 +268,7 @@ export class ParentSearch {
     for (let target = round.waiting.shift(); target !== undefined; target = round.waiting.shift()) {
       const name = formatSeed(target.address);
       if (round.tried.has(name) || (round.parent && sameHostPort(target.address, round.parent))) continue;
+      if (this.#listener.skips(target)) continue;
       if (round.tried.size >= MAX_DIALS) {
         this.#counters.repram_tree_rounds_cut_total.inc();
         round.waiting = [];
@@ -288,7 +291,7 @@ export class ParentSearch {
     if (outcome.kind === 'refused' && outcome.proxyFault) this.#objections.add('proxy', target, outcome.proxyFault);
     if (outcome.kind === 'tls') this.#objections.add('TLS', target);
     if (outcome.kind !== 'open') return this.#dialNext();
-    const link = new UpstreamLink(outcome.link, this.#ports.codecs[outcome.link.codec], target);
+    const link = new UpstreamLink(this.#ports.clock, outcome.link, this.#ports.codecs[outcome.link.codec], target);
     if (this.#greeted === undefined) this.#greet(link);
     else this.#reserve(round, link);
   }

@@ -26,22 +26,39 @@ export interface UpstreamListener {
 
 const NO_LISTENER: UpstreamListener = { frame: () => undefined, fault: () => undefined, closed: () => undefined };
 
+/** A ping follows every this many bytes, so that pongs keep arriving while a backlog crosses a slow line. */
+const PING_EVERY_BYTES = 4096;
+/** A longer frame gets enough time for a line of 32 kbit/s. */
+const SLOWEST_BYTES_PER_MS = 4;
+/** More long frames than fit in the send buffers. Only a parent that ignores pings reaches this limit. */
+const MAX_LONG_FRAMES = 4096;
+
 /** A link to a candidate or parent that encodes and decodes frames. It has one listener at a time. */
 export class UpstreamLink {
   readonly target: ParentTarget;
+  /** Called before each frame or pong is handled. */
+  onInput: (() => void) | undefined;
+  readonly #clock: Clock;
   readonly #link: Link;
   readonly #codec: FrameCodec;
   #listener: UpstreamListener = NO_LISTENER;
   #pings = 0;
   #pongs = 0;
+  #bytesSincePing = 0;
+  /** The upload time allowed for each long frame, by the number of the ping behind it. Bounded by `MAX_LONG_FRAMES`. */
+  readonly #uploadMs = new Map<number, number>();
+  /** One ping at a time measures the round trip. */
+  #timed: { readonly ping: number; readonly sentMs: number } | undefined;
+  #roundTripMs = 0;
   /**
    * The callbacks of `afterRoundTrip`, oldest first, with the number of the ping that each waits for. Bounded by
    * `MAX_QUESTIONS`, the large writes that fit in the send buffers, and one for the outbox.
    */
   readonly #roundTrips: { readonly ping: number; readonly onDone: () => void }[] = [];
 
-  constructor(link: Link, codec: FrameCodec, target: ParentTarget) {
+  constructor(clock: Clock, link: Link, codec: FrameCodec, target: ParentTarget) {
     this.target = target;
+    this.#clock = clock;
     this.#link = link;
     this.#codec = codec;
     link.onMessage = (data) => this.#decode(data);
@@ -57,17 +74,35 @@ export class UpstreamLink {
     return this.#link.bytesQueued;
   }
 
+  /** How long the line alone may delay the next pong, in milliseconds. */
+  get transitMs(): number {
+    return 2 * this.#roundTripMs + (this.#uploadMs.get(this.#pongs + 1) ?? 0);
+  }
+
   /** Replaces the listener. */
   listen(listener: UpstreamListener): void {
     this.#listener = listener;
   }
 
+  /**
+   * The other end says nothing while it reads a long frame. A ping ahead of the frame tells that apart from a parent
+   * that had already stopped.
+   */
   send(frame: Frame): void {
-    this.#link.send(this.#codec.encode(frame));
+    const data = this.#codec.encode(frame);
+    if (data.length > PING_EVERY_BYTES && this.#uploadMs.size < MAX_LONG_FRAMES) {
+      if (this.#bytesSincePing > 0 || this.#pongs === this.#pings) this.ping();
+      this.#uploadMs.set(this.#pings + 1, (data.length - PING_EVERY_BYTES) / SLOWEST_BYTES_PER_MS);
+    }
+    this.#link.send(data);
+    this.#bytesSincePing += data.length;
+    if (this.#bytesSincePing > PING_EVERY_BYTES) this.ping();
   }
 
   ping(): void {
     this.#pings++;
+    this.#bytesSincePing = 0;
+    this.#timed ??= { ping: this.#pings, sentMs: this.#clock.monotonicMs() };
     this.#link.ping();
   }
 
@@ -98,11 +133,18 @@ export class UpstreamLink {
   }
 
   #ponged(): void {
+    this.onInput?.();
     this.#pongs = Math.min(this.#pongs + 1, this.#pings);
+    this.#uploadMs.delete(this.#pongs);
+    if (this.#timed?.ping === this.#pongs) {
+      this.#roundTripMs = this.#clock.monotonicMs() - this.#timed.sentMs;
+      this.#timed = undefined;
+    }
     while (this.#roundTrips[0]?.ping === this.#pongs) this.#roundTrips.shift()?.onDone();
   }
 
   #decode(data: string | Uint8Array): void {
+    this.onInput?.();
     const result = this.#codec.decode(data);
     if (!result.ok) this.#listener.fault(result.fault);
     else if (result.frame.type !== 'unknown') this.#listener.frame(result.frame);
@@ -260,6 +302,11 @@ export class Parent {
     this.#link.close(CLOSE.normal, '');
   }
 
+  /** Drops a parent that wouldn't answer a goodbye. Its open requests fail at once. */
+  abandon(): void {
+    this.#end('silent');
+  }
+
   #timedOut({ id, note, timeoutMs }: Question<ParentAnswer, TimeoutStep>): void {
     const fail = (): void => this.#questions.settle(id, UNREACHED);
     if (note.next === 'fail') return fail();
@@ -297,8 +344,13 @@ export class Parent {
   }
 }
 
+/** Only a repram-node parent in the same enclave answers requests. */
+export function isAskable({ isOurs, enclave }: ParentInfo, self: Self): boolean {
+  return isOurs && enclave === self.enclave;
+}
+
 /** An older parent doesn't list itself in its welcome, so fall back to the enclave that other nodes reported for it. */
-function infoOf(target: ParentTarget, { parentId, topology, extension }: WelcomeFrame): ParentInfo {
+export function infoOf(target: ParentTarget, { parentId, topology, extension }: WelcomeFrame): ParentInfo {
   const listed = topology.find(({ id }) => id === parentId);
   const known = target.id === parentId ? target.enclave : undefined;
   return {

@@ -4,7 +4,7 @@ import type { Gossip } from '../../gossip/gossip.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import { type Clock, counters, type Histogram, type Ports } from '../../gossip/ports/ports.js';
-import { Ticker } from '../../gossip/ports/timers.js';
+import { Ticker, within } from '../../gossip/ports/timers.js';
 import type { Uplink, UplinkJob, UplinkRead, UplinkWrite } from '../../gossip/ports/uplink.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
@@ -18,10 +18,13 @@ import type { SeedList, TreePorts } from '../ports.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
 import { identityOf } from './cluster-check.js';
 import { Outbox, type OutboxOptions, OutboxSender, QuorumView } from './outbox.js';
-import type { LossCause, Parent, ParentAnswer, ParentInfo } from './parent.js';
+import { isAskable, type LossCause, type Parent, type ParentAnswer, type ParentInfo } from './parent.js';
 import { UpstreamRepair, type UpstreamRepairOptions } from './upstream-repair.js';
 
-export type TransientOptions = OutboxOptions & UpstreamRepairOptions;
+export interface TransientOptions extends OutboxOptions, UpstreamRepairOptions {
+  /** A call that changes nothing, and that a parent forwards to its coordinator. */
+  readonly coordinatorProbe?: QuestionOf<'job'>['call'];
+}
 
 export interface TransientStatus {
   readonly state: TransientState;
@@ -52,6 +55,8 @@ export type TransientChange =
     }
   | { readonly kind: 'detached'; readonly parent: ParentInfo; readonly cause: DetachCause };
 
+/** Calls on counters and queues wait at most this many milliseconds for the `coordinatorProbe`. */
+const PROBE_MS = 500;
 const SWEEP_PERIOD_MS = 10_000;
 /** How often `settled` checks the outbox, in milliseconds. */
 const CHECK_PERIOD_MS = 20;
@@ -78,6 +83,7 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #counters;
   #parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
   #parentProtocol = 0;
+  #probing: Promise<void> | undefined;
   #isUsed = false;
   #hasCaughtUp = false;
   #leftBehind: number | undefined;
@@ -165,6 +171,14 @@ export class Transient implements Uplink, AttachmentListener {
     this.#listeners.push(listener);
   }
 
+  /**
+   * Says that a client is waiting for news, so a parent that goes quiet must be replaced quickly. Call the returned
+   * function once, when the wait ends. Has no effect while this node is a member.
+   */
+  watchParent(): () => void {
+    return this.#attachment.watchParent();
+  }
+
   /** Starts searching for a parent. */
   start(): void {
     if (this.#isUsed) return;
@@ -205,6 +219,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   write(message: PutMessage, entry: Entry, onRemark?: (remark: Remark) => void): Promise<UplinkWrite> {
     const written = this.#outbox.add(message, entry.expiresAtMs, onRemark);
+    void written.then(this.watchParent());
     this.#sender.send();
     return written;
   }
@@ -219,24 +234,34 @@ export class Transient implements Uplink, AttachmentListener {
     return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'read', this.#ports.clock)?.lineage : undefined;
   }
 
-  /** Returns `undefined` if there is no parent that can answer requests. */
-  #askToRead(question: QuestionOf<'read'>): Promise<ParentAnswer> | undefined {
+  /** Returns `undefined` if there is no parent that can answer requests. Asks once more if the parent is lost. */
+  async #askToRead(question: QuestionOf<'read'>, mayRepeat = true): Promise<ParentAnswer | undefined> {
+    if (this.#attachment.handover) await this.#attachment.handover;
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) return undefined;
     const { id: from, enclave } = this.#self;
     const body = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
-    return parent.ask('read', body, this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
+    const answer = await this.#ask(parent, body, this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
+    const isInterrupted = answer.status === 'unreached' && parent !== this.#attachment.parent;
+    return isInterrupted && mayRepeat ? this.#askToRead(question, false) : answer;
+  }
+
+  #ask(parent: Parent, request: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
+    const answer = parent.ask('read', request, timeoutMs);
+    void answer.then(this.watchParent());
+    return answer;
   }
 
   /** If the parent is lost during the request, the change may still have been applied. */
   async change(change: ConditionalChange): Promise<ChangeOutcome> {
+    if (this.#attachment.handover) await this.#attachment.handover;
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
     }
     const { id: from, enclave } = this.#self;
     const request = encodeReplicaRequest({ op: 'change', ...change, from, enclave, ...this.#ports.clock.sent() });
-    const answer = await parent.ask('read', request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
+    const answer = await this.#ask(parent, request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
     if (answer.status === 'overloaded') return { kind: 'overloaded' };
     if (answer.status === 'refused') {
       const hint = change.value?.ttlSeconds === KEEP_TTL ? "; earlier releases don't support ttl=keep" : '';
@@ -246,6 +271,8 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   async job(question: QuestionOf<'job'>, needs?: Feature): Promise<UplinkJob> {
+    if (this.#attachment.handover) await this.#attachment.handover;
+    if (this.#probing) await this.#probing;
     const parent = this.#attachment.parent;
     if (parent === undefined) return 'detached';
     if (!this.#isAskable(parent.info)) return 'unsupported';
@@ -256,9 +283,21 @@ export class Transient implements Uplink, AttachmentListener {
       ? question.call
       : { ...question.call, untilMs: undefined };
     const request = encodeReplicaRequest({ ...question, call, from, enclave, ...this.#ports.clock.sent() });
-    const { status, body } = await parent.ask('read', request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
+    const { status, body } = await this.#ask(parent, request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
     if (status === 'overloaded') return status;
     return status === 'refused' ? 'unsupported' : (this.#decode(body, 'job') ?? 'unknown');
+  }
+
+  /**
+   * A silent parent may have been the coordinator, and the new parent only notices that by forwarding a call. That call
+   * must not be an increment, which can't be repeated.
+   */
+  #probeCoordinator(): void {
+    const call = this.#options.coordinatorProbe;
+    if (call === undefined) return;
+    this.#probing = within(this.#ports.clock, this.job({ op: 'job', call }), PROBE_MS).then(() => {
+      this.#probing = undefined;
+    });
   }
 
   /** Also follows the parent's clock. A node that is behind would set deadlines that have already passed. */
@@ -293,6 +332,7 @@ export class Transient implements Uplink, AttachmentListener {
       ms: Math.round(durationMs),
     });
     this.#remember(identityOf(welcome));
+    if (cause === 'silent') this.#probeCoordinator();
     this.#sender.setParent(parent);
     this.#repair.setParent(this.#isAskable(info) ? parent : undefined);
     this.#emit({ kind: 'attached', parent: info, cause, durationMs });
@@ -355,9 +395,8 @@ export class Transient implements Uplink, AttachmentListener {
     else this.#outbox.acked(messageId, from, remarkIn(ack));
   }
 
-  /** Only a repram-node parent in the same enclave answers requests. */
-  #isAskable({ isOurs, enclave }: ParentInfo): boolean {
-    return isOurs && enclave === this.#self.enclave;
+  #isAskable(parent: ParentInfo): boolean {
+    return isAskable(parent, this.#self);
   }
 
   #emit(change: TransientChange): void {

@@ -84,7 +84,7 @@ const silent: Loss = {
   name: 'reattach-silent',
   title: 'All packets between a transient and its parent are silently dropped',
   verb: 'cut off',
-  target: { of: 'max', most: 12_000 },
+  target: { of: 'max', most: 2000 },
   isolated: true,
   begin: (victim, { network, transient }) => network?.cut([victim.place], [transient.place]),
   end: (_victim, { network }) => network?.heal(),

@@ -118,6 +118,7 @@ export class DataRoutes {
       core.store,
       () => core.serving.refusal !== undefined,
       () => core.tree.isCutOff,
+      () => core.tree.transient.watchParent(),
     );
     this.#trustProxy = options.trustProxy;
     this.#malformed = countMalformed(metrics);

@@ -52,6 +52,7 @@ export class Waits {
   readonly #store: Pick<MemoryStore, 'observe'>;
   readonly #isNodeLeaving: () => boolean;
   readonly #isCutOff: () => boolean;
+  readonly #watchParent: () => () => void;
   readonly #counters;
   readonly #ticker: Ticker;
   /** This and the next two collections are bounded by `MAX_WAITS`. */
@@ -65,6 +66,7 @@ export class Waits {
   #weight = 0;
   #most = MAX_WAITS;
   #stopObserving: (() => void) | undefined;
+  #stopWatchingParent: (() => void) | undefined;
 
   /** @param isNodeLeaving once this returns true, all waits end */
   constructor(
@@ -72,11 +74,13 @@ export class Waits {
     store: Pick<MemoryStore, 'observe'>,
     isNodeLeaving: () => boolean,
     isCutOff: () => boolean,
+    watchParent: () => () => void,
   ) {
     this.#clock = clock;
     this.#store = store;
     this.#isNodeLeaving = isNodeLeaving;
     this.#isCutOff = isCutOff;
+    this.#watchParent = watchParent;
     this.#ticker = new Ticker(clock, PERIOD_MS, () => this.#wakeOverdue());
     this.#counters = counters(metrics, {
       repram_waits_refused_total: 'Requests to wait for a value, rejected because too many were waiting.',
@@ -129,6 +133,7 @@ export class Waits {
       stored: (entry) => this.#wake(entry.key),
       removed: (ofKey, why) => why === 'deleted' && this.#wake(ofKey),
     });
+    this.#stopWatchingParent ??= this.#watchParent();
     this.#ticker.start();
   }
 
@@ -147,6 +152,8 @@ export class Waits {
       this.#ticker.stop();
       this.#stopObserving?.();
       this.#stopObserving = undefined;
+      this.#stopWatchingParent?.();
+      this.#stopWatchingParent = undefined;
     }
     wait.resolve();
   }

@@ -65,7 +65,7 @@ export class WatchRoutes {
   readonly #nodeId: string;
   readonly #clock: Core['clock'];
   readonly #store: Pick<Core['store'], 'get'>;
-  readonly #tree: Pick<Core['tree'], 'isCutOff'>;
+  readonly #tree: Pick<Core['tree'], 'isCutOff' | 'transient'>;
   /** Runs while clients are watching. */
   readonly #notices: Ticker;
   readonly #malformed;
@@ -77,6 +77,7 @@ export class WatchRoutes {
   /** Pending long polls. Bounded by `MAX_WATCHERS`. */
   readonly #polls = new Set<Poll>();
   #gathering: Timer | undefined;
+  #stopWatchingParent: (() => void) | undefined;
   /** The id of the last change at the previous round of batches. */
   #sentId = 0;
 
@@ -194,7 +195,10 @@ export class WatchRoutes {
   }
 
   #endIfUnread(): void {
-    if (!this.#isRead) this.#changes.end();
+    if (this.#isRead) return;
+    this.#changes.end();
+    this.#stopWatchingParent?.();
+    this.#stopWatchingParent = undefined;
   }
 
   /** Sends a `cut-off` event to streams, and ends polls, whose answers carry the mark. */
@@ -218,6 +222,7 @@ export class WatchRoutes {
 
   #missed(prefixes: readonly string[], since: number | undefined, maxValueBytes?: number): readonly Buffer[] {
     this.#changes.begin();
+    this.#stopWatchingParent ??= this.#tree.transient.watchParent();
     this.#notices.start();
     return this.#eventsAfter(prefixes, since, maxValueBytes);
   }

@@ -85,7 +85,8 @@ describe('Transient quorum reads', () => {
     expect(outcomes).toEqual([UNREACHED]);
   });
 
-  it('fail when the parent is lost', async () => {
+  it('fail when the parent is lost and no other is found', async () => {
+    a.reach = 'refused';
     const reading = bench.transient.read('k');
     a.link.end();
     expect(await reading).toEqual(UNREACHED);

@@ -9,7 +9,8 @@ import { VirtualClock } from '../../../../support/virtual-clock.js';
 function setUp(isCutOff = () => false) {
   const ports = { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() };
   const store = new MemoryStore(ports, { maxBytes: 0 });
-  const waits = new Waits(ports, store, () => false, isCutOff);
+  const watchParent = () => () => undefined;
+  const waits = new Waits(ports, store, () => false, isCutOff, watchParent);
   const hold = (address: string, key: string, ms: number) =>
     waits.hold({ key, address, isReady: () => store.get(key) !== undefined }, ms, () => undefined);
   return { ...ports, store, waits, hold };

@@ -13,11 +13,27 @@ function watching(budgets?) {
   const virtual = new VirtualClock();
   const ports = { clock: new ClusterClock(virtual), log: new RecordingLog(), metrics: new ReadableMetrics(), budgets };
   const store = new MemoryStore(ports, { maxBytes: 0 });
-  const core = { clock: ports.clock, store, serving: { removals: { subscribe: () => undefined } }, tree: {} };
+  const parent = { watchers: 0 };
+  const watchParent = () => {
+    parent.watchers++;
+    return () => parent.watchers--;
+  };
+  const tree = { transient: { watchParent } };
+  const core = { clock: ports.clock, store, serving: { removals: { subscribe: () => undefined } }, tree };
   const routes = new WatchRoutes(ports, 'self', core as unknown as Core, { trustProxy: false });
   const poll = (since?: number) => routes.poll({ prefixes: [''], canFailOver: false }, since, 1000, () => undefined);
-  return { virtual, store, poll };
+  return { virtual, store, poll, parent };
 }
+
+test("keeps an attached node's parent under watch only while a poll is open", async () => {
+  const { virtual, poll, parent } = watching();
+  const since = Number(/id: (\d+)/.exec(String(await poll()))?.[1]);
+  expect(parent.watchers).toBe(0);
+  void poll(since);
+  expect(parent.watchers).toBe(1);
+  await virtual.run(1000);
+  expect(parent.watchers).toBe(0);
+});
 
 test('limits the bytes that a sent change keeps of the buffer pool', async () => {
   const { virtual, store, poll } = watching();
