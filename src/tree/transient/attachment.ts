@@ -42,8 +42,8 @@ export const SPREAD_MS = 500;
 export const BRIEF_MS = 1000;
 /** The next search is delayed after more than this many brief attachments in a row. */
 export const MAX_BRIEF = 2;
-/** A parent that is quiet within this many milliseconds of its welcome has never worked. */
-const QUIET_FROM_START_MS = 5000;
+/** A parent on a fast line has never worked if it is quiet within this many milliseconds of its welcome. */
+const QUIET_FROM_START_MS = 2000;
 /** A line that made moves futile is trusted again after this many milliseconds without going quiet. */
 const STEADY_MS = 60_000;
 /** New calls wait for the next parent during the first this many milliseconds of a search. */
@@ -227,7 +227,8 @@ export class Attachment implements ParentListener, SearchListener {
     const nowMs = this.#ports.clock.monotonicMs();
     const { cause: reason, sinceMs } = this.#departure ?? { cause: 'start', sinceMs: nowMs };
     const cause = reason === 'quiet' ? 'silent' : reason;
-    const wasFutile = reason === 'quiet' && sinceMs - this.#attachedMs < QUIET_FROM_START_MS;
+    // The duration of the search shows how slow the line is.
+    const wasFutile = reason === 'quiet' && sinceMs - this.#attachedMs < QUIET_FROM_START_MS + 2 * (nowMs - sinceMs);
     this.#futileMoves = wasFutile ? this.#futileMoves + 1 : 0;
     const parent = new Parent(this.#ports, this.#self, link, welcome, this);
     this.#parent = parent;
