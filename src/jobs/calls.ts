@@ -234,3 +234,8 @@ export function isJobOutcome(outcome: JsonObject): outcome is JobOutcome {
 export function leaseOf({ queue, leaseId }: CallOf<'take' | 'release'>): string {
   return `${queue} ${leaseId}`;
 }
+
+/** A call that changes nothing, but that only a working coordinator can answer. */
+export function probeOf(instance: string): CallOf<'renew'> {
+  return { kind: 'renew', queue: '_', id: instance, leaseId: '_'.repeat(16), leaseSeconds: 1 };
+}

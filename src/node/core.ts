@@ -5,7 +5,7 @@ import type { Self } from '../gossip/peers/self.js';
 import { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { ClaimsFile } from '../gossip/voting/memory/claims-memory.js';
-import type { JobCall } from '../jobs/calls.js';
+import { probeOf } from '../jobs/calls.js';
 import { Jobs } from '../jobs/jobs.js';
 import { buildDiscovery } from '../omega/build.js';
 import type { ResolveName } from '../omega/seed-names.js';
@@ -116,17 +116,10 @@ function buildDataPlane(
     },
   );
   const { search, parentSeeds } = buildDiscovery(ports, self, { intervalMs: config.recoveryIntervalMs }, gossip, seeds);
-  const coordinatorProbe = {
-    kind: 'renew',
-    queue: '_',
-    id: self.instance,
-    leaseId: '_'.repeat(16),
-    leaseSeconds: 1,
-  } satisfies JobCall;
   const tree = buildTree(
     { ...ports, store, age: ageBound, signer: keys },
     self,
-    { ...config, ttl, answerTimeoutMs: 2 * timing.timeoutMs, coordinatorProbe },
+    { ...config, ttl, answerTimeoutMs: 2 * timing.timeoutMs, coordinatorProbe: probeOf(self.instance) },
     gossip,
     parentSeeds,
   );

@@ -5,7 +5,16 @@ import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Ports } from '../../gossip/ports/ports.js';
 import { backoffMs, within } from '../../gossip/ports/timers.js';
 import type { Uplink } from '../../gossip/ports/uplink.js';
-import { type CallOf, featureFor, isTimed, type JobCall, type JobOutcome, OVERLOADED, UNKNOWN } from '../calls.js';
+import {
+  type CallOf,
+  featureFor,
+  isTimed,
+  type JobCall,
+  type JobOutcome,
+  OVERLOADED,
+  probeOf,
+  UNKNOWN,
+} from '../calls.js';
 import { nameOfTask } from '../queues/task.js';
 import { decodeOutcomes } from './call-batch.js';
 import type { Coordinator } from './coordinator.js';
@@ -69,7 +78,7 @@ export class Forwarding {
     this.#ports = ports;
     this.#gossip = gossip;
     this.#coordinator = coordinator;
-    const probe = { kind: 'renew', queue: '_', id: self.instance, leaseId: '_'.repeat(16), leaseSeconds: 1 } as const;
+    const probe = probeOf(self.instance);
     this.#parts = { clock: ports.clock, client: gossip.replicaClient, timeoutMs, probe, serials: 0 };
   }
 
