@@ -7,12 +7,13 @@ import { canShareWork } from './platform.js';
  */
 const PING_MS = { often: 500, rarely: 5000 } as const;
 
-/** These count from when a response became due: check the node's health, leave it for another, fail its calls. */
+/** These count from when a response became due: check the node, check the others, leave the node, fail its calls. */
 export const CHECK_MS = 500;
+const SEARCH_MS = 700;
 export const LEAVE_MS = 1000;
 export const FAIL_MS = 10_000;
 
-/** The interval between health checks doubles up to this time. */
+/** The interval between later health checks, which go to all nodes. */
 const RECHECK_MS = 2000;
 
 /** A connection counts as dropped if a response is this late although the node responds on other connections. */
@@ -133,6 +134,8 @@ class Monitor {
   /** How long a response has been due. It is negative until the next ping. */
   #silentMs = 0;
   #nextCheckMs = 0;
+  /** Set once another node has responded during this silence. */
+  #move: (() => void) | undefined;
 
   constructor(node: Liveness) {
     this.#node = node;
@@ -180,6 +183,7 @@ class Monitor {
     this.#responses = this.#node.responses;
     this.#silentMs = -this.#node.pingMs;
     this.#nextCheckMs = 0;
+    this.#move = undefined;
   }
 
   /** A late tick counts for little, so that a process that has stalled reads its input before it blames the node. */
@@ -199,6 +203,7 @@ class Monitor {
       this.#nextCheckMs = Math.max(this.#nextCheckMs, CHECK_MS);
     }
     this.#silentMs += ms;
+    this.#leaveIfDue();
     if (this.#silentMs >= RECHECK_MS) this.#suspectedAt = undefined;
     if (this.#silentMs >= FAIL_MS) this.#endCalls(new Unresponsive(false));
     if (this.#silentMs >= this.#nextCheckMs && (this.#calls.size > 0 || this.#isSuspected)) void this.#check();
@@ -239,12 +244,19 @@ class Monitor {
 
   async #check(): Promise<void> {
     const [atMs, responses] = [this.#nextCheckMs, this.#responses];
-    this.#nextCheckMs += Math.min(Math.max(atMs, CHECK_MS), RECHECK_MS);
+    this.#nextCheckMs = [CHECK_MS, SEARCH_MS, RECHECK_MS].find((ms) => ms > atMs) ?? atMs + RECHECK_MS;
     const [reach, signal] = [reachAt(atMs), this.#checkSignal];
-    void this.#node.check(reach, signal);
-    const move = atMs >= LEAVE_MS && (await this.#node.failover?.findOther(reach, signal));
+    if (atMs !== SEARCH_MS) void this.#node.check(reach, signal);
+    const move = atMs >= SEARCH_MS && (await this.#node.failover?.findOther(reach, signal));
     if (!move || signal.aborted || responses !== this.#node.responses) return;
-    move();
+    this.#move = move;
+    this.#leaveIfDue();
+  }
+
+  #leaveIfDue(): void {
+    if (this.#move === undefined || this.#silentMs < LEAVE_MS) return;
+    this.#move();
+    this.#move = undefined;
     this.#endCalls(new Unresponsive(true));
   }
 

@@ -44,7 +44,7 @@ test.each(CALLS)('one aborted %s leaves two frozen nodes, and is not repeated', 
   await runFor50Ms(client, call);
   await vi.advanceTimersByTimeAsync(600);
   expect(asked.slice(1, -1).map(({ path, signal }) => [path, signal.aborted])).toEqual(
-    Array(3).fill(['/v1/health', true]),
+    Array(2).fill(['/v1/health', true]),
   );
   expect(await nodeAfter(0, client)).toBe('c');
 });
@@ -72,7 +72,7 @@ test('many callers share one check', async () => {
   freeze('a');
   await runFor50Ms(client, (_, signal) => Promise.all(Array.from({ length: 200 }, () => get(client, signal))));
   expect(await nodeAfter(600, client)).toBe('b');
-  expect(asked.filter(({ path }) => path === '/v1/health').map(({ host }) => host[0])).toEqual(['a', 'a', 'b', 'c']);
+  expect(asked.filter(({ path }) => path === '/v1/health').map(({ host }) => host[0])).toEqual(['a', 'b', 'c']);
 });
 
 test('stays if all nodes are frozen, and can return to a node that it left', async () => {
