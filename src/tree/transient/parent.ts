@@ -29,7 +29,7 @@ const NO_LISTENER: UpstreamListener = { frame: () => undefined, fault: () => und
 /** A ping follows every this many bytes, so that pongs keep arriving while a backlog crosses a slow line. */
 const PING_EVERY_BYTES = 4096;
 /** A longer frame gets enough time for a line of 32 kbit/s. */
-const SLOWEST_BYTES_PER_MS = 4;
+export const SLOWEST_BYTES_PER_MS = 4;
 /** More long frames than fit in the send buffers. Only a parent that ignores pings reaches this limit. */
 const MAX_LONG_FRAMES = 4096;
 

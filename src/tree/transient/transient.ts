@@ -18,7 +18,14 @@ import type { SeedList, TreePorts } from '../ports.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
 import { identityOf } from './cluster-check.js';
 import { Outbox, type OutboxOptions, OutboxSender, QuorumView } from './outbox.js';
-import { isAskable, type LossCause, type Parent, type ParentAnswer, type ParentInfo } from './parent.js';
+import {
+  isAskable,
+  type LossCause,
+  type Parent,
+  type ParentAnswer,
+  type ParentInfo,
+  SLOWEST_BYTES_PER_MS,
+} from './parent.js';
 import { UpstreamRepair, type UpstreamRepairOptions } from './upstream-repair.js';
 
 export interface TransientOptions extends OutboxOptions, UpstreamRepairOptions {
@@ -57,6 +64,8 @@ export type TransientChange =
 
 /** Calls on counters and queues wait at most this many milliseconds for the `coordinatorProbe`. */
 const PROBE_MS = 500;
+/** The time that a change gets if its client set no deadline. It is over when this node leaves a quiet parent. */
+const CHANGE_MS = 1000;
 const SWEEP_PERIOD_MS = 10_000;
 /** How often `settled` checks the outbox, in milliseconds. */
 const CHECK_PERIOD_MS = 20;
@@ -252,9 +261,24 @@ export class Transient implements Uplink, AttachmentListener {
     return answer;
   }
 
-  /** If the parent is lost during the request, the change may still have been applied. */
+  /**
+   * If the parent is lost during the request, the change may still have been applied. A change without a deadline gets
+   * one here, so that a parent that thaws can't apply it after the client has moved on.
+   */
   async change(change: ConditionalChange): Promise<ChangeOutcome> {
+    const [{ clock }, timeoutMs] = [this.#ports, this.#options.writeTimeoutMs || SEND_TIMEOUT_MS];
     if (this.#attachment.handover) await this.#attachment.handover;
+    if (change.untilMs !== undefined || !hasFeature(this.#parentProtocol, 'deadlines')) return this.#forward(change);
+    const uploadMs = (change.value?.bytes.byteLength ?? 0) / SLOWEST_BYTES_PER_MS;
+    const untilMs = clock.clusterMs() + Math.ceil(CHANGE_MS + uploadMs);
+    const outcome = await this.#forward({ ...change, untilMs });
+    if (outcome.kind === 'unknown')
+      await clock.sleep(Math.min(Math.max(0, untilMs + 2 - clock.clusterMs()), timeoutMs));
+    // The parent responds, so the line or the vote is just slow. The client asked for no deadline.
+    return outcome.kind === 'late' ? this.#forward(change) : outcome;
+  }
+
+  async #forward(change: ConditionalChange): Promise<ChangeOutcome> {
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
