@@ -1,7 +1,7 @@
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { NewValue } from '../../gossip/wire/conditional-change.js';
 import type { OutcomeOf } from '../calls.js';
-import { decodeTask, headOf, OUTCOME_S, type Task, ttlOf } from './task.js';
+import { decodeTask, headOf, keptMsOf, type Task, ttlOf } from './task.js';
 
 // A task that is done or cancelled leaves a receipt with the outcome and the result. A deletion couldn't stand for `done`,
 // because the voters also delete an expired key when it is read. The receipt lists the last calls that added or cancelled
@@ -54,7 +54,10 @@ interface Ending {
 
 export function receiptOf(task: Task, nowMs: number, { state, result, ids = [], mayBeAsked }: Ending): NewValue {
   const { attempts, resultSeconds } = task;
-  const ttlSeconds = Math.max(resultSeconds || OUTCOME_S, mayBeAsked ? Math.min(ttlOf(task, nowMs), MAX_TTL_S) : 0);
+  const ttlSeconds = Math.max(
+    Math.round(keptMsOf(task) / 1000),
+    mayBeAsked ? Math.min(ttlOf(task, nowMs), MAX_TTL_S) : 0,
+  );
   const marks = addsOf(task)
     .toSpliced(1, 0, ...ids.map(markOf))
     .slice(0, MAX_ADDS);

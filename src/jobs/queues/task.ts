@@ -5,8 +5,8 @@ import type { NewValue } from '../../gossip/wire/conditional-change.js';
 import { FAILURES, type Failure, isQueueName, isTaskId } from '../calls.js';
 
 /** How long a wait can still learn the outcome of a task that has no result TTL. */
-export const OUTCOME_S = 60;
-const MIN_EXPIRED_S = 10;
+const OUTCOME_S = 60;
+const MIN_OUTCOME_S = 10;
 
 /** Everything that the cluster knows about a task. It is the value of one key. Times are local. */
 export interface Task {
@@ -122,9 +122,9 @@ export function encodeTask(task: Task, nowMs: number, maxSeconds: number): NewVa
   return { bytes, ttlSeconds, holdSeconds };
 }
 
-/** How long an expired task is kept. It still has its data, so a short TTL shortens this time to save memory. */
-function keptMsOf({ resultSeconds, addedMs, expiresAtMs }: Task): number {
-  return resultSeconds * 1000 || Math.min(Math.max(MIN_EXPIRED_S * 1000, expiresAtMs - addedMs), OUTCOME_S * 1000);
+/** How long a task's outcome is kept. A short TTL shortens this time to save memory. */
+export function keptMsOf({ resultSeconds, addedMs, expiresAtMs }: Task): number {
+  return resultSeconds * 1000 || Math.min(Math.max(MIN_OUTCOME_S * 1000, expiresAtMs - addedMs), OUTCOME_S * 1000);
 }
 
 /** Returns the seconds until both the task's TTL and its lease have ended. */
