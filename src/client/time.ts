@@ -135,10 +135,10 @@ export async function within<T>(
   }
 }
 
-/** Waits for work that others may share, and leaves it running if `signal` aborts. */
+/** Settles like `work`, but rejects with the abort reason as soon as `signal` aborts. */
 export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   return new Promise((resolve, reject) => {
-    signal?.throwIfAborted();
+    if (signal?.aborted) reject(signal.reason);
     work.finally(onAbort(signal, () => reject(signal?.reason))).then(resolve, reject);
   });
 }

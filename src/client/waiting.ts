@@ -38,6 +38,12 @@ export class Wait {
     return performance.now() >= this.#limit.endMs;
   }
 
+  /** If so, the next poll doesn't wait. Its answer tells a wait that can't start from a node that fails later. */
+  get #isUnproven(): boolean {
+    const { endMs, throwsAll } = this.#limit;
+    return !this.#nodes.hasAnswered || !(this.#isAccepted || throwsAll || Number.isFinite(endMs));
+  }
+
   accepted(): void {
     this.#isAccepted = true;
   }
@@ -49,8 +55,7 @@ export class Wait {
   async run<T>(poll: Poll<T>): Promise<T | undefined> {
     const { endMs, signal } = this.#limit;
     for (;;) {
-      // A new client asks without waiting first, to tell a wrong URL from a node that fails later.
-      const [startMs, isNew] = [performance.now(), !this.#nodes.hasAnswered];
+      const [startMs, isNew] = [performance.now(), this.#isUnproven];
       const untilMs = isNew || this.isOver ? undefined : Math.min(startMs + POLL_MS, endMs);
       let roundMs = isNew ? 0 : ROUND_MS;
       try {

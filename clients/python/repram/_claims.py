@@ -197,7 +197,8 @@ class _Waiter:
         return await self._waiting.run(self._poll)
 
     async def _try(self, in_line: bool) -> Optional[Claim]:
-        found = await self._waiting.briefly(lambda: _take(self._calls, self._lease, self._ttl, in_line))
+        # An attempt can last as long as a block, so it must not hold up other waits.
+        found = await self._waiting.briefly(lambda: _take(self._calls, self._lease, self._ttl, in_line), "attempts")
         if isinstance(found, Claim):
             return found
         self._learn(found)

@@ -173,7 +173,7 @@ class TaskLease(Lease):
 
     async def _poll_for_task(self, waiting: Wait) -> Any:
         call = self._call("take", waiting.limits, lease=self._calls.ttl_text(self._asked))
-        path, settles_until = call.path, now() + self._calls.nodes.timeout
+        path, settles_until = call.path, max(now(), waiting.end) + self._calls.nodes.timeout
         call.path_for = lambda seconds: f"{path}&wait={milliseconds(seconds)}"
 
         async def poll(seconds: float) -> Any:
@@ -181,7 +181,8 @@ class TaskLease(Lease):
                 response = json.loads((await waiting.ask(call, seconds)).body)
             except ClientError as error:
                 # A lost response may have carried a task, so even a take that doesn't wait asks again.
-                if not (call.is_in_doubt and is_passing(error) and now() < settles_until) or is_block(error):
+                is_open = call.is_in_doubt and is_passing(error) and not is_block(error)
+                if not (is_open and waiting.end <= now() < settles_until):
                     raise
                 await waiting.limits.pause(AGAIN)
                 return Next.NOW

@@ -62,8 +62,9 @@ class Wait:
         """
         backoff = AGAIN
         while True:
-            # A new client asks without waiting first, to tell a wrong URL from a node that fails later.
-            began, is_new = now(), not self._calls.nodes.has_answered
+            # An answer to a poll that doesn't wait tells a wait that can't start from a node that fails later.
+            is_proven = self.is_accepted or self._fails_fast or self.end < inf
+            began, is_new = now(), not (is_proven and self._calls.nodes.has_answered)
             try:
                 result = await poll(0 if is_new else max(0, min(WAIT, self.end - began)))
             except ClientError as error:
@@ -104,6 +105,8 @@ class Wait:
     async def ask(self, call: Call, seconds: float) -> Answer:
         """Sends a long poll. If that isn't possible, asks without waiting: in a queue, it could miss its result."""
         answer = await self.hold(call, seconds, self.end + OVERRUN)
+        if answer is None and seconds > 0 and now() >= self.end + OVERRUN:
+            raise NotReachable("no node responded in time")
         return await self.briefly(lambda: self._calls.nodes.ask(call)) if answer is None else answer
 
     async def hold(self, call: Call, seconds: float, cut_at: float) -> Optional[Answer]:
@@ -126,9 +129,9 @@ class Wait:
                 polls.leave()
             call.held_until, call.limits, call.uses_session = 0, self.limits, False
 
-    async def briefly(self, request: Callable[[], Awaitable[_T]]) -> _T:
-        """Makes a request that doesn't wait. All waits together leave half of the ordinary sockets to other calls."""
-        line, arrived = self._calls.line("short polls", size=MAX_CALLS // 2), now()
+    async def briefly(self, request: Callable[[], Awaitable[_T]], kind: str = "short polls") -> _T:
+        """Makes a request that doesn't wait. Each kind of request uses at most half of the ordinary sockets."""
+        line, arrived = self._calls.line(kind, size=MAX_CALLS // 2), now()
         # A call that was never meant to wait gets the client's timeout.
         patience = OVERRUN if self.end > self._began else self._calls.nodes.timeout
 

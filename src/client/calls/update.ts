@@ -2,7 +2,7 @@ import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import { dataPath } from '../arguments.js';
 import { BadUsage } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
-import { onAbort, pause, within } from '../time.js';
+import { pause, unlessAborted, within } from '../time.js';
 import { type AskedTtl, askedTtl, askedTtlOrKeep } from '../ttls.js';
 import type { Decided, Entry, Updated, UpdateOptions, Updater } from '../types.js';
 import type { SharedRead, WriteOrder, WriteTurn } from './write-order.js';
@@ -123,13 +123,4 @@ function checked<T>(
     initialTtl: initialTtl === undefined ? fallback : askedTtl('initialTtl', initialTtl, exactTtl),
     signal,
   };
-}
-
-/** Settles like `promise`, but rejects with the abort reason as soon as `signal` aborts. */
-function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  return new Promise((resolve, reject) => {
-    if (signal?.aborted) reject(signal.reason);
-    const forget = onAbort(signal, () => reject(signal?.reason));
-    promise.finally(forget).then(resolve, reject);
-  });
 }

@@ -13,6 +13,7 @@ import {
   unreachable,
 } from '../errors.js';
 import { HEALTH_PATH, parseNodeUrl } from '../http-api.js';
+import { OPERATIONS } from '../session-format.js';
 import { pause, TimeUp } from '../time.js';
 import type { WebSocketClass } from '../types.js';
 import { Attempt } from './attempt.js';
@@ -202,7 +203,7 @@ export class Nodes {
    */
   async #askOnce(url: string, call: NodeRequest, ms: number, stays: boolean): Promise<ClientAnswer | Error> {
     const [link, attempt] = [this.linkTo(url), new Attempt(call, ms, stays, this.#deadlines)];
-    if (!isOnQueue(call) && !call.isRenewal && !link.liveness.wasHeardWithin(STALE_MS)) {
+    if (needsCheck(call, link)) {
       const fault = await this.#faultOf(url, attempt);
       if (fault !== undefined) return fault;
     }
@@ -226,6 +227,12 @@ export class Nodes {
     const hasBetter = health.isCutOff && (await this.betterThan(url, signal)) !== undefined;
     return hasBetter ? new NotReachable(`${url} is cut off from its cluster`) : undefined;
   }
+}
+
+/** Calls on queues are safe to repeat. But an earlier release could lease a task to an abandoned take when it thaws. */
+function needsCheck(call: NodeRequest, { liveness }: Link): boolean {
+  if (!isOnQueue(call)) return !call.isRenewal && !liveness.wasHeardWithin(STALE_MS);
+  return call.job?.operation === OPERATIONS.TAKE && liveness.failover !== undefined && liveness.responses === 0;
 }
 
 function doubtAbout(call: NodeRequest): string {

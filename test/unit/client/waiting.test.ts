@@ -118,3 +118,15 @@ test('each call gives the only node ten seconds', async () => {
     expect.stringContaining('unresponsive for 10 s'),
   ]);
 });
+
+test('a wait without a deadline survives a long outage during its first long poll', async () => {
+  const client = connect('a', { timeout: 5 });
+  answerWith(empty);
+  await client.get('k');
+  const stateAfter = follow(client.queue('q').wait('k'));
+  await stateAfter(6000);
+  answerWith(unreached);
+  expect(await stateAfter(60_000)).toBe('waiting');
+  answerWith(ready);
+  expect(await stateAfter(1000)).toBe('came');
+});
