@@ -55,6 +55,12 @@ async function start(world: World): Promise<{ victim: Seat; others: Seat[]; prog
   return { victim, others: cluster.seats.filter((seat) => seat !== victim), program };
 }
 
+function fail({ world, rng }: Program, { node }: Seat): void {
+  if (node === undefined) return;
+  if (chance(rng, 0.4)) world.stall(node, between(rng, 500, 8000));
+  else world[chance(rng, 0.5) ? 'kill' : 'cutPower'](node);
+}
+
 async function ownNodeFails(world: World): Promise<void> {
   const { victim, others, program } = await start(world);
   // Of five nodes, the program's second choice fails too.
@@ -64,10 +70,7 @@ async function ownNodeFails(world: World): Promise<void> {
     const held = await own.claim('held');
     const [waits, supply] = await startWaits(own, other);
     await world.clock.sleep(between(rng, 100, 25_000));
-    for (const { node } of [victim, ...others.slice(0, further)]) {
-      if (node && chance(rng, 0.4)) world.stall(node, between(rng, 500, 8000));
-      else if (node) world[chance(rng, 0.5) ? 'kill' : 'cutPower'](node);
-    }
+    for (const seat of [victim, ...others.slice(0, further)]) fail(program, seat);
     await expectWithin(world, LIMIT_MS, { ...waits, supply: supply(), ...(chance(rng, 0.5) && startCalls(own)) });
     await world.clock.sleep(16_000);
     if (held.signal.aborted) world.violated(PROMISE, 'a held claim was lost');
