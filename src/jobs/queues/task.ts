@@ -5,7 +5,7 @@ import type { NewValue } from '../../gossip/wire/conditional-change.js';
 import { FAILURES, type Failure, isQueueName, isTaskId } from '../calls.js';
 
 /** How long a wait can still learn the outcome of a task that has no result TTL. */
-const OUTCOME_S = 60;
+export const OUTCOME_S = 60;
 const MIN_OUTCOME_S = 10;
 
 /** Everything that the cluster knows about a task. It is the value of one key. Times are local. */
