@@ -9,7 +9,7 @@ import {
   waitingMs,
 } from './arguments.js';
 import { type ClaimCalls, claim, claimUnrenewed, OTHERS_WAIT, type UnrenewedClaim } from './calls/claims.js';
-import { type ChangeCall, change, decided } from './calls/conditional.js';
+import { type ChangeMarks, change, decided, marksOf } from './calls/conditional.js';
 import { type Kept, keep } from './calls/keep.js';
 import { askInfo, headInfo, type KeyListPage, keyPage, listing, listKeys } from './calls/keys.js';
 import { Turns } from './calls/turns.js';
@@ -47,6 +47,7 @@ import type {
   Claim,
   ClaimOptions,
   Count,
+  CreateOptions,
   Decided,
   DeleteOptions,
   Entry,
@@ -74,8 +75,6 @@ import type {
 
 /** Default TTL for `keep`. It matches the default minimum TTL of a node. */
 const PRESENCE_TTL_S = 300;
-
-type ClaimMarks = Pick<ChangeCall, 'isRenewal'>;
 
 /**
  * Implements the public `Repram` interface. It validates arguments and turns each method into calls to `Nodes`, which
@@ -204,7 +203,8 @@ export class Client implements Repram {
   async #overwrite(key: string, body: RequestBody, ttl: number, signal: AbortSignal): Promise<number> {
     for (;;) {
       const written =
-        (await this.#decide(key, body, ttl, '*', signal)) ?? (await this.#decide(key, body, ttl, IF_ABSENT, signal));
+        (await this.#decide(key, body, ttl, '*', signal)) ??
+        (await this.#decide(key, body, ttl, IF_ABSENT, signal, marksOf(options)));
       if (written !== undefined) return written.ttl;
     }
   }
@@ -235,22 +235,24 @@ export class Client implements Repram {
     return asked === undefined || asked === ttl ? written : { ...written, adjusted: ttl > asked ? 'raised' : 'cut' };
   }
 
-  async create(key: string, value: unknown, options: PutOptions = {}): Promise<Decided | undefined> {
-    this.#checkCall('create', options, ['ttl', 'exactTtl', 'signal']);
+  async create(key: string, value: unknown, options: CreateOptions = {}): Promise<Decided | undefined> {
+    this.#checkCall('create', options, ['ttl', 'exactTtl', 'hold', 'signal']);
     const asked = askedTtl('ttl', options.ttl, this.#wantsExact(options));
     const { signal } = options;
     return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, IF_ABSENT, signal));
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
-    this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'signal']);
+    this.#checkCall('replace', options, ['ttl', 'exactTtl', 'etag', 'hold', 'signal']);
     const [condition, { signal }] = [tagOf(options?.etag), options];
     const asked = askedTtlOrKeep(options.ttl, this.#wantsExact(options));
-    return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, condition, signal));
+    return this.#inOrder(key, value, signal, (body) =>
+      this.#change(key, body, asked, condition, signal, marksOf(options)),
+    );
   }
 
   async update<T>(key: string, fn: Updater<T>, options: UpdateOptions = {}): Promise<Updated<T> | undefined> {
-    this.#checkCall('update', options, ['ttl', 'exactTtl', 'initialTtl', 'signal']);
+    this.#checkCall('update', options, ['ttl', 'exactTtl', 'initialTtl', 'hold', 'signal']);
     return this.#updates.run(key, fn, { ...options, exactTtl: this.#wantsExact(options) });
   }
 
@@ -273,7 +275,7 @@ export class Client implements Repram {
     asked: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
-    marks?: ClaimMarks,
+    marks?: ChangeMarks,
   ): Promise<Decided | undefined> {
     const written = await this.#decide(key, body, asked, condition, signal, marks);
     if (written !== undefined) this.#ttlWarnings.check('value', key, asked, written.ttl);
@@ -286,7 +288,7 @@ export class Client implements Repram {
     ttl: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
-    marks?: ClaimMarks,
+    marks?: ChangeMarks,
   ): Promise<Decided | undefined> {
     const path = dataPath(key);
     return decided(
@@ -297,15 +299,27 @@ export class Client implements Repram {
   }
 
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
-    this.#checkCall('delete', options, ['etag', 'signal']);
+    this.#checkCall('delete', options, ['etag', 'hold', 'signal']);
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
-    return this.#order.run('delete', key, signal, () => this.#delete(key, condition, signal));
+    return this.#order.run('delete', key, signal, () => this.#delete(key, condition, signal, marksOf(options)));
   }
 
-  async #delete(key: string, condition: string, signal: AbortSignal | undefined): Promise<boolean> {
-    const { status } = await change(this.#nodes, { method: 'DELETE', key, path: dataPath(key), condition, signal });
+  async #delete(
+    key: string,
+    condition: string,
+    signal: AbortSignal | undefined,
+    marks?: ChangeMarks,
+  ): Promise<boolean> {
+    const { status } = await change(this.#nodes, {
+      method: 'DELETE',
+      key,
+      path: dataPath(key),
+      condition,
+      signal,
+      ...marks,
+    });
     return status === 200;
   }
 

@@ -30,6 +30,7 @@ export type {
   ClaimOptions,
   ConnectOptions,
   Count,
+  CreateOptions,
   Decided,
   DeleteOptions,
   Duration,

@@ -80,14 +80,24 @@ export interface PutOptions extends CallOptions, TtlOptions {
 /** A version, or an object that has one, such as an entry or the result of a write. */
 export type Tag = string | { readonly version: string };
 
-export interface ReplaceOptions extends PutOptions {
+export interface HoldOptions {
+  /**
+   * Pass false if the key is data, such as a session, rather than a lock. If most voters crash, the key then goes on
+   * from the newest surviving copy instead of being blocked until its value expires.
+   */
+  readonly hold?: boolean | undefined;
+}
+
+export interface CreateOptions extends PutOptions, HoldOptions {}
+
+export interface ReplaceOptions extends CreateOptions {
   /** The version to replace. `'*'` matches any existing value. */
   readonly etag: Tag;
   /** How long until the value expires. `'keep'` keeps the expiry of the value that is replaced. */
   readonly ttl?: Duration | undefined;
 }
 
-export interface UpdateOptions extends CallOptions, TtlOptions {
+export interface UpdateOptions extends CallOptions, TtlOptions, HoldOptions {
   /** A new TTL, which starts with this write. By default the value keeps its expiry. */
   readonly ttl?: Duration | undefined;
   /** The TTL if the call creates the key. Defaults to `ttl`, or else to one hour. */
@@ -100,7 +110,7 @@ export interface UpdateOptions extends CallOptions, TtlOptions {
  */
 export type Updater<T> = (entry: Entry | undefined) => T | undefined | PromiseLike<T | undefined>;
 
-export interface DeleteOptions extends CallOptions {
+export interface DeleteOptions extends CallOptions, HoldOptions {
   /** Deletes the value only if it has this version. */
   readonly etag?: Tag;
 }
@@ -453,7 +463,7 @@ export interface Repram {
    * only one succeeds. Like `replace` and `delete`, throws `OutcomeUnknown` if the client cannot tell whether the
    * change was applied.
    */
-  create(key: string, value: unknown, options?: PutOptions): Promise<Decided | undefined>;
+  create(key: string, value: unknown, options?: CreateOptions): Promise<Decided | undefined>;
   /** Writes a value only if the current version matches `etag`. Returns `undefined` if it doesn't. */
   replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined>;
   /**

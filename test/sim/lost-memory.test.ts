@@ -182,3 +182,30 @@ test('after --max-ttl is lowered, a counter starts again and a claim stays taken
   expect(await votesIn(5)).toBe(0);
   expect([await count(), await read('lock'), await claim('lock')]).toEqual([1, 'absent', 'unmet']);
 });
+
+describe('after two of three voters crash', () => {
+  const value = { bytes: Buffer.from('x'), ttlSeconds: 3600 };
+
+  test('data can change at once, but a claim stays blocked', async () => {
+    const { site, nodes, crash, claim } = await cluster(3);
+    const write = async (condition) =>
+      (await site.result(nodes[1].change({ key: 'session', condition: { ...condition, isData: true }, value }))).kind;
+    expect([await write({ ifNoneMatch: '*' }), await claim('lock')]).toEqual(['written', 'written']);
+    await crash(1, 2);
+    expect([await write({ ifMatch: '*' }), await claim('lock')]).toEqual(['written', 'undecided']);
+  });
+
+  test.each([true, false])('only a delete without a hold passes the block (disks: %s)', async (hasDisks) => {
+    const { site, nodes, crash, claim, read } = await cluster(3, { hasDisks });
+    const remove = async (condition) => (await site.result(nodes[3].change({ key: 'old', condition }))).kind;
+    await claim('old');
+    await crash(1, 2);
+    await site.run(5);
+    expect([await remove({}), await read('old')]).toEqual(['undecided', 'found']);
+    expect([await remove({ isData: true }), await read('old'), await claim('old')]).toEqual([
+      'deleted',
+      'absent',
+      'undecided',
+    ]);
+  });
+});

@@ -1,14 +1,14 @@
 import { KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { RequestBody } from '../arguments.js';
-import type { NodeRequest } from '../connection/node-request.js';
+import { type NodeRequest, withQuery } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
 import { cannotKeepExpiry } from '../earlier-nodes.js';
 import type { ClientAnswer } from '../entry.js';
-import { OutcomeUnknown, Refused } from '../errors.js';
+import { BadUsage, OutcomeUnknown, Refused } from '../errors.js';
 import { IF_ABSENT } from '../session-format.js';
 import { pause } from '../time.js';
 import { type AskedTtl, checkExact, secondsIn } from '../ttls.js';
-import type { Decided } from '../types.js';
+import type { Decided, HoldOptions } from '../types.js';
 
 /** Delay before retrying a write whose outcome is unknown, in milliseconds. */
 export const AGAIN_MS = 200;
@@ -27,6 +27,14 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
   readonly body?: RequestBody;
   /** Makes a create fail while other claims wait for the key. Needs a `ttl`. */
   readonly isInLine?: boolean | undefined;
+  readonly isData?: boolean | undefined;
+}
+
+export type ChangeMarks = Pick<ChangeCall, 'isRenewal' | 'isData'>;
+
+export function marksOf({ hold = true }: HoldOptions): ChangeMarks {
+  if (typeof hold !== 'boolean') throw new BadUsage("option 'hold' must be true or false");
+  return { isData: !hold };
 }
 
 /**
@@ -37,13 +45,13 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
  * with `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same value.
  */
 export async function change(nodes: Nodes, given: ChangeCall): Promise<ClientAnswer> {
-  const { method, key, path, condition, ttl, body, signal, isRenewal, isInLine } = given;
+  const { method, key, path, condition, ttl, body, signal, isRenewal, isInLine, isData } = given;
   const endMs = performance.now() + nodes.timeoutMs;
   const call = {
     method,
-    path: ttl === undefined ? path : `${path}?ttl=${ttl}${isInLine ? '&in_line=true' : ''}`,
+    path: withQuery(path, queryOf(given)),
     headers: headersOf(condition),
-    value: { key, ttl, condition, isInLine },
+    value: { key, ttl, condition, isInLine, isData },
     body,
     signal,
     isRenewal,
@@ -87,6 +95,12 @@ async function again(
     await pause(AGAIN_MS, call.signal);
   }
   return undefined;
+}
+
+function queryOf({ ttl, isInLine, isData }: ChangeCall): string {
+  return [ttl !== undefined && `ttl=${ttl}`, isInLine && 'in_line=true', isData && 'hold=false']
+    .filter(Boolean)
+    .join('&');
 }
 
 function headersOf(condition: string): Readonly<Record<string, string>> {

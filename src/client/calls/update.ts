@@ -5,6 +5,7 @@ import { IF_ABSENT } from '../session-format.js';
 import { pause, unlessAborted, within } from '../time.js';
 import { type AskedTtl, askedTtl, askedTtlOrKeep } from '../ttls.js';
 import type { Decided, Entry, Updated, UpdateOptions, Updater } from '../types.js';
+import { type ChangeMarks, marksOf } from './conditional.js';
 import type { SharedRead, WriteOrder, WriteTurn } from './write-order.js';
 
 /**
@@ -25,6 +26,7 @@ export interface UpdateCalls {
     ttl: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
+    marks: ChangeMarks,
   ): Promise<Decided | undefined>;
 }
 
@@ -33,6 +35,7 @@ interface UpdateCall<T> {
   readonly fn: Updater<T>;
   readonly ttl: AskedTtl;
   readonly initialTtl: AskedTtl;
+  readonly marks: ChangeMarks;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -79,8 +82,8 @@ export class Updates {
       const writeStartMs = performance.now();
       // The deadline doesn't interrupt a write, because its outcome would then be unknown.
       const written = await (entry === undefined
-        ? this.#calls.write(key, value, call.initialTtl, IF_ABSENT, signal)
-        : this.#calls.write(key, value === entry ? entry.bytes() : value, call.ttl, entry.version, signal));
+        ? this.#calls.write(key, value, call.initialTtl, IF_ABSENT, signal, call.marks)
+        : this.#calls.write(key, value === entry ? entry.bytes() : value, call.ttl, entry.version, signal, call.marks));
       if (written !== undefined) return { ...written, value };
       const attemptMs = readMs + performance.now() - writeStartMs;
       const backoffMs =
@@ -107,7 +110,7 @@ export class Updates {
 function checked<T>(
   key: string,
   fn: Updater<T>,
-  { ttl = KEEP_TTL, initialTtl, exactTtl = false, signal }: UpdateOptions,
+  { ttl = KEEP_TTL, initialTtl, exactTtl = false, hold, signal }: UpdateOptions,
 ): UpdateCall<T> {
   dataPath(key);
   if (typeof fn !== 'function')
@@ -120,6 +123,7 @@ function checked<T>(
     key,
     fn,
     ttl: asked,
+    marks: marksOf({ hold }),
     initialTtl: initialTtl === undefined ? fallback : askedTtl('initialTtl', initialTtl, exactTtl),
     signal,
   };

@@ -51,6 +51,8 @@ interface ValueCall {
   readonly condition?: string;
   /** Makes a create fail while other claims wait for the key. */
   readonly isInLine?: boolean | undefined;
+  /** Set by `hold: false`. */
+  readonly isData?: boolean | undefined;
 }
 
 /** A call on a counter, a queue or a claim's line. */

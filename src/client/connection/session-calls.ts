@@ -27,12 +27,12 @@ function valueCallOf(
 ): SessionCall | undefined {
   if (value === undefined || method === 'POST') return undefined;
   const ttl = secondsIn(value.ttl) ?? 0;
-  const { key, isQuorum = false, known = '', condition, isInLine } = value;
-  if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, body: condition ?? '' };
+  const { key, isQuorum = false, known = '', condition, isInLine, isData } = value;
+  if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, isData, body: condition ?? '' };
   if (value.ttl === KEEP_TTL)
-    return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver }, condition ?? '', body);
+    return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver, isData }, condition ?? '', body);
   const operation = operationOf(method, value.ttl, condition);
-  if (condition !== undefined) return changeOf({ operation, key, ttl, canFailOver, isInLine }, condition, body);
+  if (condition !== undefined) return changeOf({ operation, key, ttl, canFailOver, isInLine, isData }, condition, body);
   if (waitMs > 0)
     return { operation: OPERATIONS.WAIT, key, canFailOver, isHeld: true, ttl: waitMs / 1000, body: known };
   const told = method === 'PUT' ? shortBody(body) : known;

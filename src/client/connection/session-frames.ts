@@ -6,6 +6,7 @@ export interface SessionCall {
   readonly operation: number;
   readonly key: string;
   readonly isQuorum?: boolean;
+  readonly isData?: boolean | undefined;
   readonly isInLine?: boolean | undefined;
   /** Whether the client has other nodes to go to. */
   readonly canFailOver?: boolean;
@@ -69,9 +70,10 @@ export class CallBatch {
   }
 }
 
-function modeOf({ isQuorum, isInLine, canFailOver }: SessionCall): number {
+function modeOf({ isQuorum, isInLine, isData, canFailOver }: SessionCall): number {
   if (isQuorum) return MODES.QUORUM;
   if (isInLine) return MODES.IN_LINE;
+  if (isData) return MODES.NO_HOLD;
   return canFailOver ? MODES.FAILOVER : MODES.PLAIN;
 }
 

@@ -73,6 +73,8 @@ interface Turn {
  * the change to its parent instead.
  */
 export class ConditionalWriter {
+  /** Deletes a key with a plain write, which needs no vote. */
+  onErase: ((change: ConditionalChange) => Promise<ChangeOutcome> | undefined) | undefined;
   readonly #ports: Pick<GossipPorts, 'clock' | 'store'>;
   readonly #options: ConditionalOptions;
   readonly #voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>;
@@ -150,7 +152,9 @@ export class ConditionalWriter {
     }
     this.#pending++;
     try {
-      const outcome = await (this.#uplink ? this.#askUplink(this.#uplink, change) : this.#decide(change));
+      let outcome = await (this.#uplink ? this.#askUplink(this.#uplink, change) : this.#decide(change));
+      if (this.#uplink === undefined && passesBlock(change, outcome))
+        outcome = (await this.onErase?.(change)) ?? outcome;
       this.#outcomes[outcome.kind].inc();
       return outcome;
     } finally {
@@ -242,8 +246,11 @@ export class ConditionalWriter {
     const ttlSeconds = value?.ttlSeconds === KEEP_TTL ? undefined : value?.ttlSeconds;
     const isMet = (present: Present): boolean => this.#holds(condition, present) && !(keepsExpiry && !present);
     const seemsMet = isMet(held);
+    const next =
+      value && condition.isData ? { bytes: value.bytes, ttlSeconds: value.ttlSeconds, holdSeconds: 0 } : value;
     const proposal: Proposal = {
-      plan: (present) => (isMet(present) ? (value ?? 'nothing') : 'keep'),
+      plan: (present) => (isMet(present) ? (next ?? 'nothing') : 'keep'),
+      holdSeconds: next?.holdSeconds,
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
       untilMs,
@@ -336,7 +343,13 @@ export class ConditionalWriter {
   }
 }
 
-/** Whether the voters decided the key's newest state. Only they delete, and they don't keep a register for that. */
+/** A block protects holders. It has no reason to stop the deletion of data, such as a logout. */
+function passesBlock({ condition, value }: ConditionalChange, outcome: ChangeOutcome): boolean {
+  const isBlocked = outcome.kind === 'undecided' && outcome.blockedMs !== undefined;
+  return isBlocked && condition.isData === true && value === undefined && isEmpty(condition);
+}
+
+/** Whether the voters decided the key's newest state. They may have decided any deletion, and keep no register for it. */
 function isDecision({ decided, newest }: Omit<KeyState, 'isAgreed'>): boolean {
   return newest !== undefined && (decided === newest || isDeletion(newest.version));
 }

@@ -37,7 +37,7 @@ export class Voting {
   readonly writer: ConditionalWriter;
   readonly decider: Decider;
   /** Stores decisions and sends them to the replicas. Set once the write path exists, which needs the voters too. */
-  replicas: Pick<Writer, 'keep' | 'spread' | 'announce'> | undefined;
+  replicas: Pick<Writer, 'keep' | 'spread' | 'announce' | 'erase'> | undefined;
   readonly polls: Polls;
 
   constructor(
@@ -67,6 +67,7 @@ export class Voting {
     );
     this.voters.acceptor.onCommitted = (entry) => this.registers.moveToStore(entry, () => this.replicas?.keep(entry));
     this.writer = new ConditionalWriter(ports, options, this.voters, this.changer, this.decider, this.registers);
+    this.writer.onErase = ({ key, untilMs }) => this.replicas?.erase(key, ports.store.get(key), untilMs);
     const recalls = new PendingValues(ports);
     // A value that doesn't reach the store may have lost its proposer, so finish its vote with a recall. That resends
     // the value to every voter. If there is no memory for it now, the registers report the key again later.

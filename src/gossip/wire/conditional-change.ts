@@ -7,6 +7,8 @@ import type { Entry } from '../basics/entry.js';
 export interface Condition {
   readonly ifMatch?: string | undefined;
   readonly ifNoneMatch?: string | undefined;
+  /** The client says that the key is mere data, which nobody holds. See `NewValue.holdSeconds`. */
+  readonly isData?: boolean | undefined;
 }
 
 /** Holds only if the key has no value. */

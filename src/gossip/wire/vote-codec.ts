@@ -80,13 +80,18 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       until: untilMs,
       match: condition.ifMatch,
       other: condition.ifNoneMatch,
+      unheld: condition.isData,
       data: value?.bytes,
       ttl: value?.ttlSeconds,
     }),
     readQuestion: (fields) => ({
       op: 'change',
       key: fields.key('key'),
-      condition: { ifMatch: fields.parsed('match', readText), ifNoneMatch: fields.parsed('other', readText) },
+      condition: {
+        ifMatch: fields.parsed('match', readText),
+        ifNoneMatch: fields.parsed('other', readText),
+        ...(fields.flag('unheld') && { isData: true }),
+      },
       ...present({ untilMs: fields.parsed('until', upTo(Number.MAX_SAFE_INTEGER)) }),
       ...(fields.has('ttl') && {
         value: { bytes: fields.value('data'), ttlSeconds: fields.certain('ttl', readTtl) ?? 0 },

@@ -63,6 +63,10 @@ const CONDITIONS = [
     'Only proceed if the current value has this `ETag`, or one from a comma-separated list. `*` matches any value.',
   ),
   optional('header', 'If-None-Match', 'With `*`, only proceed if the key has no value.'),
+  optional('query', 'hold', 'With `false`, the key is data rather than a lock, so a loss of voters doesn’t block it.', {
+    type: 'boolean',
+    default: true,
+  }),
   DEADLINE,
   optional('query', 'deadline', 'Alternative to the deadline header.'),
 ];

@@ -331,15 +331,17 @@ interface SessionChange {
 const LINE_FEED = 10;
 
 /** Parses a condition, a line feed and a value. If the call takes no value, the body is an optional condition. */
-function changeIn({ body, isInLine }: DecodedCall, { takesValue }: ChangeCall): Parsed<SessionChange> {
+function changeIn({ body, isInLine, isData }: DecodedCall, { takesValue }: ChangeCall): Parsed<SessionChange> {
   const end = takesValue ? body.indexOf(LINE_FEED) : body.length;
   if (end < 0) return refused('Invalid condition: must be followed by a line feed');
   // Copy the value, because a slice would keep the whole message in memory.
   const value = takesValue ? Buffer.from(body.subarray(end + 1)) : NO_VALUE;
   const text = body.toString('latin1', 0, end);
-  if (text === '' && !takesValue) return accept({ condition: {}, value });
+  if (text === '' && !takesValue) return accept({ condition: { isData }, value });
   const condition = text === IF_ABSENT ? accept(isInLine ? IF_FIRST_IN_LINE : NOTHING_THERE) : ifMatching(text);
-  return condition.ok ? accept({ condition: condition.value, value }) : condition;
+  return condition.ok
+    ? accept({ condition: isData ? { ...condition.value, isData } : condition.value, value })
+    : condition;
 }
 
 function changeAnswer(

@@ -15,6 +15,7 @@ export interface DecodedCall {
   readonly operation: number;
   readonly isQuorum: boolean;
   readonly isInLine: boolean;
+  readonly isData: boolean;
   readonly canFailOver: boolean;
   /** `undefined` if the key is invalid. */
   readonly key: string | undefined;
@@ -50,6 +51,7 @@ export class CallReader {
       operation: message[at + CALL.operation] as number,
       isQuorum: message[at + CALL.mode] === MODES.QUORUM,
       isInLine: message[at + CALL.mode] === MODES.IN_LINE,
+      isData: message[at + CALL.mode] === MODES.NO_HOLD,
       canFailOver: message[at + CALL.mode] === MODES.FAILOVER,
       key: keyIn(message, keyAt, bodyAt),
       ttlSeconds: message.readUInt32LE(at + CALL.ttl),

@@ -1,7 +1,7 @@
 import type { Entry } from '../../basics/entry.js';
 import { faultOf } from '../../basics/error.js';
 import { textBytes } from '../../basics/text.js';
-import { compareVersions } from '../../basics/version.js';
+import { compareVersions, DELETED } from '../../basics/version.js';
 import type { Belonging } from '../../belonging/belonging.js';
 import { countsForQuorum, type Member, type MemberEvent } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
@@ -12,6 +12,7 @@ import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters, countersBy, type Log } from '../../ports/ports.js';
 import { Deadlines, within } from '../../ports/timers.js';
 import type { Lineage, Uplink } from '../../ports/uplink.js';
+import type { ChangeOutcome } from '../../wire/conditional-change.js';
 import type { PutMessage } from '../../wire/message.js';
 import { bothRemarks, type Remark } from '../../wire/remarks.js';
 import { MIN_FORMER, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
@@ -61,6 +62,8 @@ interface Value {
   readonly bytes: Uint8Array;
   readonly ttlSeconds: number;
   readonly untilMs: number | undefined;
+  /** The origin of its version. Defaults to this node's id. */
+  readonly origin?: string;
 }
 
 /**
@@ -205,6 +208,24 @@ export class Writer {
     }
   }
 
+  /** Writes a deletion like any other value, without a vote. `present` is this node's copy. Never rejects. */
+  erase(key: string, present: Entry | undefined, untilMs: number | undefined): Promise<ChangeOutcome> {
+    const ttlSeconds = Math.max(1, Math.ceil(((present?.expiresAtMs ?? 0) - this.#clock.nowMs()) / 1000));
+    const deletion = {
+      key,
+      bytes: new Uint8Array(0),
+      ttlSeconds,
+      untilMs,
+      origin: DELETED + this.#peers.self.instance,
+    };
+    return new Promise((resolve) =>
+      this.#begin(deletion, (outcome, entry) => {
+        if (outcome !== 'quorum') resolve({ kind: outcome === 'pending' ? 'unknown' : outcome });
+        else resolve(present && entry ? { kind: 'deleted', entry } : { kind: 'absent' });
+      }),
+    );
+  }
+
   #begin(value: Value, done: OnWritten): void {
     if (this.#pending.size + this.#held >= MAX_PENDING_WRITES) return done('overloaded', undefined);
     if (this.#uplink?.hasCapacity === false) return done('overloaded', undefined);
@@ -273,9 +294,9 @@ export class Writer {
     });
   }
 
-  #write({ key, bytes, ttlSeconds, untilMs }: Value, done: OnAttempt): void {
+  #write({ key, bytes, ttlSeconds, untilMs, origin }: Value, done: OnAttempt): void {
     const { self, composer } = this.#peers;
-    const entry = this.#applier.create(self.id, key, bytes, ttlSeconds, untilMs);
+    const entry = this.#applier.create(origin ?? self.id, key, bytes, ttlSeconds, untilMs);
     if (entry === 'late') return done(entry, undefined);
     if (entry === undefined) return done('full', undefined);
     // Copy the bytes, because the uplink keeps the write until a quorum is known to have it.

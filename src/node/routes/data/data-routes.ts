@@ -173,13 +173,12 @@ export class DataRoutes {
     }
     const refusal = refusalOfChange(req.headers);
     if (refusal !== undefined) return replyRefusal(req, res, refusal.code, refusal.text);
-    const condition = conditionOf(req.headers);
+    const asked = conditionOf(req.headers);
+    const condition = asked.ok ? withOptions(call, asked.value, target.query) : asked;
     if (!condition.ok) return this.#refuse(req, res, condition.detail ?? 'Invalid condition');
     const ttl = ttlIn(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
     if (!ttl.ok) return this.#refuse(req, res, ttl.detail ?? 'Invalid ttl');
-    return this.writes.during(() =>
-      this.#change(req, res, call, key, ttl.value, inLine(condition.value, target.query), target.query),
-    );
+    return this.writes.during(() => this.#change(req, res, call, key, ttl.value, condition.value, target.query));
   }
 
   #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
@@ -340,9 +339,14 @@ export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason
   if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
 }
 
-function inLine(condition: Condition | undefined, query: string): Condition | undefined {
+/** Adds what the query says about the condition. A plain write has none, and never holds its key. */
+function withOptions(call: ChangeCall, condition: Condition | undefined, query: string): Parsed<Condition | undefined> {
   const isCreation = condition?.ifNoneMatch === '*' && condition.ifMatch === undefined;
-  return isCreation && query.split('&').includes('in_line=true') ? IF_FIRST_IN_LINE : condition;
+  if (isCreation && query.split('&').includes('in_line=true')) return accept(IF_FIRST_IN_LINE);
+  if ((condition === undefined && call.takesValue) || encodedValuesIn(query, 'hold').length === 0)
+    return accept(condition);
+  const hold = flagIn(query, 'hold', 'true');
+  return hold.ok ? accept({ ...condition, isData: !hold.value }) : hold;
 }
 
 /** Like `readTtl`, but a write may also keep the expiry. */
@@ -447,10 +451,10 @@ export class PlainRoutes implements PlainHandler {
     const { access, admission, data } = this.#parts;
     const { fields, token } = request;
     const ttl = ttlIn(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
-    if (!ttl.ok || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
+    const condition = withOptions(call, fields.condition, query);
+    if (!ttl.ok || !condition.ok || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
     access.follow(socket, token, socket);
-    const condition = inLine(fields.condition, query);
-    data.changes.start(call, key, body, ttl.value, condition, fields.deadline, undefined, (answer, written) => {
+    data.changes.start(call, key, body, ttl.value, condition.value, fields.deadline, undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
       this.#parts.counts.count(call, answer.status);
