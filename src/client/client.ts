@@ -303,7 +303,7 @@ export class Client implements Repram {
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
-    return this.#order.run('delete', key, signal, () => this.#delete(key, condition, signal, marksOf(options)));
+    return this.#order.run('delete', key, signal, () => this.#delete(key, condition, signal));
   }
 
   async #delete(
