@@ -203,8 +203,7 @@ export class Client implements Repram {
   async #overwrite(key: string, body: RequestBody, ttl: number, signal: AbortSignal): Promise<number> {
     for (;;) {
       const written =
-        (await this.#decide(key, body, ttl, '*', signal)) ??
-        (await this.#decide(key, body, ttl, IF_ABSENT, signal, marksOf(options)));
+        (await this.#decide(key, body, ttl, '*', signal)) ?? (await this.#decide(key, body, ttl, IF_ABSENT, signal));
       if (written !== undefined) return written.ttl;
     }
   }
@@ -239,7 +238,9 @@ export class Client implements Repram {
     this.#checkCall('create', options, ['ttl', 'exactTtl', 'hold', 'signal']);
     const asked = askedTtl('ttl', options.ttl, this.#wantsExact(options));
     const { signal } = options;
-    return this.#inOrder(key, value, signal, (body) => this.#change(key, body, asked, IF_ABSENT, signal));
+    return this.#inOrder(key, value, signal, (body) =>
+      this.#change(key, body, asked, IF_ABSENT, signal, marksOf(options)),
+    );
   }
 
   async replace(key: string, value: unknown, options: ReplaceOptions): Promise<Decided | undefined> {
@@ -303,7 +304,7 @@ export class Client implements Repram {
     // `{ etag: undefined }` is an error, so that a missing version can't turn into an unconditional delete.
     const condition = 'etag' in options ? tagOf(options.etag) : '';
     const { signal } = options;
-    return this.#order.run('delete', key, signal, () => this.#delete(key, condition, signal));
+    return this.#order.run('delete', key, signal, () => this.#delete(key, condition, signal, marksOf(options)));
   }
 
   async #delete(
