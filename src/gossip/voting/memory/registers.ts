@@ -33,7 +33,9 @@ const VERSION_BYTES = 96;
 export const REMEMBERED_MS = 10_000;
 /** Interval between sweeps for keys that can be forgotten. */
 const FORGET_MS = 5000;
-/** A deletion may expire this much earlier in the store than in its register, because of the time in transit. */
+/** Registers checked before a sweep yields to the event loop. A few milliseconds of work. */
+const SWEEP_SLICE = 1000;
+/** An entry may expire this much earlier in the store than in its register, because of the time in transit. */
 const TRANSIT_MS = 1000;
 /** Number of new voters whose place in the list of registers is remembered. */
 const MAX_LEARNERS = 16;
@@ -81,10 +83,10 @@ interface Register {
  * The CASPaxos acceptor. It stores this voter's promises and accepted values, with one register per key and no log
  * (Rystsov, "CASPaxos: Replicated State Machines without logs", arXiv 1802.07000).
  *
- * A key is forgotten once it has expired on every replica, or once the store has its deletion. Its promised ballot then
- * becomes the minimum ballot for all unknown keys, so forgetting a key never breaks a promise.
+ * A key is forgotten once it has expired on every replica, or once the store has its deletion or its data. Its
+ * promised ballot then becomes the minimum ballot for all unknown keys, so forgetting never breaks a promise.
  *
- * A live value keeps its register, because the store's copy may expire early if a clock has jumped.
+ * A value with a hold keeps its register, because the store's copy may expire early if a clock has jumped.
  */
 export class Registers {
   /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
@@ -114,6 +116,8 @@ export class Registers {
   /** The unshared registers that hold a large value. */
   readonly #large = new Set<Register>();
   #forgetting: Timer | undefined;
+  /** The position of a sweep that has yielded. */
+  #sweep: Iterator<Node<Register>, undefined> | undefined;
   #sharing: Timer | undefined;
 
   /** @param timeoutMs how long a write may take. A plain write needs the registers until it is answered */
@@ -270,21 +274,22 @@ export class Registers {
    * position to resume from, and `isLast` is true if there are currently no more.
    */
   page(from = 0): RegisterPage {
-    // The learner would keep a finished key until its own next sweep.
-    if (from === 0) this.#forget();
     const records: RegisterRecord[] = [];
     const resumed = this.#pageEnds.get(from);
     this.#pageEnds.delete(from);
     let node = resumed?.value.serial === from && resumed.list === this.#changes ? resumed : this.#changes.head;
-    let [last, bytes] = [node, 0];
-    for (; node !== undefined && records.length < PAGE.records && bytes < PAGE.bytes; node = node.next) {
+    let [last, bytes, looks] = [node, 0, 0];
+    for (; node !== undefined && looks < PAGE.records && bytes < PAGE.bytes; node = node.next) {
       const { key, serial, accepted, decided } = node.value;
       if (serial <= from || accepted === undefined) continue;
+      last = node;
+      looks++;
+      // The learner would keep a finished key until its own next sweep.
+      if (this.#retire(node.value)) continue;
       records.push({ key, accepted, decided });
       bytes += key.length + sizeOf(decided) + (decided?.former.length ?? 0) * VERSION_BYTES;
-      last = node;
     }
-    const next = records.length > 0 && last !== undefined ? last.value.serial : from;
+    const next = looks > 0 && last !== undefined ? last.value.serial : from;
     if (this.#pageEnds.size >= MAX_LEARNERS) this.#pageEnds.clear();
     if (node !== undefined && last !== undefined) this.#pageEnds.set(next, last);
     return { records, next, isLast: node === undefined, floor: this.#floor };
@@ -541,15 +546,18 @@ export class Registers {
   };
 
   /**
-   * Whether the store's entry makes the register redundant. That requires a deletion, or the marker of expired data. It
-   * must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
+   * Whether the store's entry makes the register redundant. That requires a deletion, or data that nobody holds. The
+   * entry must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
    */
-  #isSettled({ key, accepted, decided, untilMs }: Register, endedMs: number): boolean {
+  #isSettled({ key, accepted, decided, untilMs }: Register): boolean {
     const version = this.#store.lastVersion(key);
-    const hasExpired = decided?.holdSeconds === 0 && decided.expiresAtMs <= endedMs;
-    if (accepted === undefined || version === undefined || !(isDeletion(version) || hasExpired)) return false;
+    if (accepted === undefined || version === undefined) return false;
+    if (!(isDeletion(version) || decided?.holdSeconds === 0)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
-    return entry !== undefined && endOf(entry) + TRANSIT_MS >= untilMs;
+    if (entry === undefined || endOf(entry) + TRANSIT_MS < untilMs) return false;
+    // A lower maximum TTL or a jump of the clock can make the stored copy expire early.
+    const isCopy = decided !== undefined && compareVersions(version, decided.version) === 0;
+    return !(isCopy && isLive(decided, this.#clock.nowMs()) && entry.expiresAtMs + TRANSIT_MS < decided.expiresAtMs);
   }
 
   /**
@@ -566,24 +574,34 @@ export class Registers {
     return mayLive || this.#store.get(key) !== undefined;
   }
 
+  /** Returns whether the register can be forgotten. If so, its promise now applies to all unknown keys. */
+  #retire(register: Register): boolean {
+    const { untilMs, steppedMs, promised } = register;
+    if (steppedMs > this.#clock.monotonicMs() - this.#idleMs) return false;
+    const hasEnded = untilMs <= this.#clock.nowMs() - REMEMBERED_MS;
+    if (!(hasEnded || this.#isSettled(register)) || this.#mayAbort(register)) return false;
+    if (compareVersions(promised, this.#floor) > 0) this.#floor = promised;
+    return true;
+  }
+
   readonly #forget = (): void => {
-    this.#forgetting?.cancel();
-    this.#forgetting = undefined;
-    const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
-    const idleMs = this.#clock.monotonicMs() - this.#idleMs;
-    for (const [key, node] of this.#registers) {
-      const register = node.value;
-      const { untilMs, steppedMs, promised } = register;
-      if (steppedMs > idleMs || (untilMs > endedMs && !this.#isSettled(register, endedMs)) || this.#mayAbort(register))
-        continue;
-      if (compareVersions(promised, this.#floor) > 0) this.#floor = promised;
-      this.#registers.delete(key);
-      this.#changes.removeNode(node);
-      this.#count(register, 0);
-      this.onForgotten?.(key);
+    this.#sweep ??= this.#registers.values();
+    for (let left = SWEEP_SLICE; left > 0 && this.#sweep !== undefined; left--) {
+      const node: Node<Register> | undefined = this.#sweep.next().value;
+      if (node === undefined) this.#sweep = undefined;
+      else if (this.#retire(node.value)) this.#remove(node);
     }
-    if (this.#registers.size > 0) this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
+    const pauseMs = this.#sweep === undefined ? FORGET_MS : 0;
+    this.#forgetting = this.#registers.size > 0 ? this.#clock.setTimer(pauseMs, this.#forget) : undefined;
   };
+
+  #remove(node: Node<Register>): void {
+    const { key } = node.value;
+    this.#registers.delete(key);
+    this.#changes.removeNode(node);
+    this.#count(node.value, 0);
+    this.onForgotten?.(key);
+  }
 }
 
 /**
