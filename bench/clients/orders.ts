@@ -34,6 +34,7 @@ export interface ContentionOrder {
     | 'turns'
     | 'quickTurns'
     | 'handover'
+    | 'reads'
     | 'counters'
     | 'flood'
     | 'stall'

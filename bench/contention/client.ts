@@ -14,6 +14,7 @@ type Turn = (scale: number) => Promise<Sample>;
 const CLIENTS = 8;
 /** Seconds. Writes and counters last equally long. */
 const TTL = 600;
+const VALUE = 'x'.repeat(1024);
 
 const setup = JSON.parse(process.argv[2] ?? '') as ClientSetup;
 const { system, ports } = setup;
@@ -68,6 +69,18 @@ const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
       return { few, many, ratio: many / few };
     };
   },
+  reads: () =>
+    rotating(async (client, scale) => {
+      const keys: string[] = [];
+      const write = (key: string): Promise<number> => client.put(key, VALUE, { ttl: TTL }).then(() => keys.push(key));
+      let reads = 0;
+      const read = (): Promise<unknown> => client.get(keys[reads++ % keys.length] as string, { quorum: true });
+      const [writes, { rate, unknown, failed }] = [
+        await onNewKeys(AT_ONCE, scale / 2, write),
+        await onNewKeys(AT_ONCE, scale / 2, read),
+      ];
+      return { writes: writes.rate, rate, ratio: rate / writes.rate, unknown, failed: failed + writes.failed };
+    }),
   counters: () =>
     rotating(async (client, scale) => {
       const writes = await onNewKeys(AT_ONCE, scale / 2, (key) => client.put(key, '1', { ttl: TTL }));
@@ -76,7 +89,7 @@ const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
     }),
   flood: () =>
     rotating(async (client, scale) => {
-      const [few, many] = [await increments(client, 1000, 2 * scale), await increments(client, 8000, 5 * scale)];
+      const [few, many] = [await increments(client, 1000, 2 * scale), await increments(client, 8000, 20 * scale)];
       const [unknown, failed] = [few.unknown + many.unknown, few.failed + many.failed];
       return { few: few.rate, many: many.rate, ratio: many.rate / few.rate, unknown, failed };
     }),

@@ -140,6 +140,16 @@ const PARTS: readonly Part[] = [
     ],
   },
   {
+    load: 'reads',
+    title: 'Quorum reads of 1 KiB, 64 at a time',
+    figures: [
+      higher('writes', 'plain writes', '/s'),
+      higher('rate', 'quorum reads', '/s'),
+      higher('ratio', '  ÷ plain writes', '', '≥ 1'),
+      ...failures(''),
+    ],
+  },
+  {
     load: 'counters',
     title: 'New keys, 64 at a time',
     figures: [

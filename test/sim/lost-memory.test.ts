@@ -186,12 +186,14 @@ test('after --max-ttl is lowered, a counter starts again and a claim stays taken
 describe('after two of three voters crash', () => {
   const value = { bytes: Buffer.from('x'), ttlSeconds: 3600 };
 
-  test('data can change at once, but a claim stays blocked', async () => {
+  test('data can change after ten seconds, but a claim stays blocked', async () => {
     const { site, nodes, crash, claim } = await cluster(3);
     const write = async (condition) =>
       (await site.result(nodes[1].change({ key: 'session', condition: { ...condition, isData: true }, value }))).kind;
     expect([await write({ ifNoneMatch: '*' }), await claim('lock')]).toEqual(['written', 'written']);
+    await site.run(1);
     await crash(1, 2);
+    await site.run(10);
     expect([await write({ ifMatch: '*' }), await claim('lock')]).toEqual(['written', 'undecided']);
   });
 
@@ -199,6 +201,7 @@ describe('after two of three voters crash', () => {
     const { site, nodes, crash, claim, read } = await cluster(3, { hasDisks });
     const remove = async (condition) => (await site.result(nodes[3].change({ key: 'old', condition }))).kind;
     await claim('old');
+    await site.run(1);
     await crash(1, 2);
     await site.run(5);
     expect([await remove({}), await read('old')]).toEqual(['undecided', 'found']);
@@ -208,4 +211,27 @@ describe('after two of three voters crash', () => {
       'undecided',
     ]);
   });
+});
+
+test('idle data keeps no register, and goes on after every voter has restarted in turn', async () => {
+  const { site, nodes, machines, crash, count, add, take, claim } = await cluster(3);
+  await add('task');
+  await claim('lock');
+  for (const machine of machines) {
+    expect(await count()).toBe(machine);
+    await site.run(16);
+    expect(machines.map((at) => nodes[at].metrics.value('repram_registers'))).toEqual([1, 1, 1]);
+    await crash(machine);
+  }
+  expect([await count(), await take(5), await claim('lock')]).toEqual([4, 'leased', 'unmet']);
+});
+
+test('concurrent quorum reads of current copies share one request', async () => {
+  const { site, world, claim, nodes } = await cluster(3);
+  await claim('there');
+  await site.run(1);
+  const asked = [];
+  world.observe({ asked: (_, { op }) => ['vote', 'read'].includes(op) && asked.push(op) });
+  const outcomes = await site.result(Promise.all(['there', 'missing'].map((key) => nodes[1].readOnQuorum(key))));
+  expect([outcomes.map(({ kind }) => kind), asked]).toEqual([['found', 'absent'], ['vote']]);
 });

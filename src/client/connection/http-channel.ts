@@ -23,7 +23,7 @@ import { type Limit, streamEvents } from './stream.js';
 /** Maximum number of requests to one node at once. As many long polls may be open beside them. Each needs a socket. */
 export const MAX_REQUESTS = 64;
 
-/** A write on a connection in use is resent only after this time, because the node may be waiting for its quorum. */
+/** On a connection in use, a call that needs a quorum is resent only after this time. It may just be queued. */
 const QUORUM_MS = 6000;
 
 /** A proxy that compresses drops Content-Length, and only that header gives the size on earlier releases. */
@@ -95,7 +95,7 @@ export class HttpChannel {
     const mayResend = liveness.responses > 0 && !isSentOnce(call) && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
     const open = { waitsMs: waitMsOf(call), stays, onSilence };
     if (!mayResend) return this.#send(attempt, signal).finally(liveness.watch(open));
-    const droppedMs = isWrite && liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
+    const droppedMs = (isWrite || call.value?.isQuorum) && liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
     return new Promise((resolve) => {
       const running = new Set<AbortController>();
       const abortAll = (): void => {

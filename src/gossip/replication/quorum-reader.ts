@@ -13,6 +13,8 @@ import { ceilingMs, within } from '../ports/timers.js';
 import type { Uplink } from '../ports/uplink.js';
 import type { ReplicaAnswer } from '../wire/requests.js';
 import { compareLists, isIn, type VoterList } from '../wire/voter-list.js';
+import type { Told } from '../wire/votes.js';
+import { confirmedCopy } from './confirmed-copy.js';
 import type { Quorums } from './quorums.js';
 import { ReadTally } from './read-tally.js';
 import type { Repair } from './repair/repair.js';
@@ -51,6 +53,7 @@ type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }
 /** What a read needs to know about the voters and their decisions. `Voting` implements it. */
 export interface ReadVoting {
   readonly writer: { recall(key: string): Promise<Recalled | 'undecided' | undefined> };
+  readonly polls: { look(key: string): Promise<readonly Told[] | 'silent' | undefined> };
   readonly changer: { search(): Promise<'found' | 'none' | 'unknown'> };
   readonly voters: { readonly mayRead: boolean; readonly mayUseList: boolean };
 }
@@ -154,12 +157,39 @@ export class QuorumReader {
     return outcome;
   }
 
-  /** Queries the voters as well as the replicas, because a decision may not have reached the replicas yet. */
   async #askAll(key: string): Promise<ReadOutcome> {
     const { isSettled, mayBeAlone, settled } = this.#belonging;
     // A node without seeds waits briefly to be contacted, because it may be a restarted member of a cluster.
     if (!isSettled && mayBeAlone) await within(this.#ports.clock, settled, this.#timeoutMs);
     if (this.#peers.voters.list === undefined && (await this.#voting.changer.search()) === 'unknown') return NO_LIST;
+    return (await this.#confirmOwn(key)) ?? this.#fetch(key);
+  }
+
+  /**
+   * Usually this node has the value already, and a majority only has to confirm its version. Those questions travel in
+   * the batches of votes. Returns `undefined` if the copies differ, or the voters can't tell.
+   */
+  async #confirmOwn(key: string): Promise<ReadOutcome | undefined> {
+    const [{ clock }, { voters }] = [this.#ports, this.#peers];
+    const deadlineMs = clock.monotonicMs() + this.#timeoutMs;
+    for (let attempts = 0; this.#quorums.readsAskVoters && voters.hasVoters; attempts++) {
+      const askedMs = clock.nowMs();
+      const replies = await this.#voting.polls.look(key);
+      if (replies !== 'silent') {
+        const copy = replies && confirmedCopy(this.#ports, key, replies, askedMs);
+        return copy?.entry ? outcomeOf(copy.entry) : copy && { kind: 'absent', version: copy.version };
+      }
+      // The voters may only be overloaded, and a request for each read would make that worse.
+      await clock.sleep(ceilingMs(attempts, AGAIN));
+      if (clock.monotonicMs() < deadlineMs) continue;
+      const needed = majorityOf(voters.list?.voters.length ?? 1);
+      return { kind: 'unreached', answered: Number(this.#voting.voters.mayRead), needed, why: LEARNING };
+    }
+    return undefined;
+  }
+
+  /** Queries the voters as well as the replicas, because a decision may not have reached the replicas yet. */
+  async #fetch(key: string): Promise<ReadOutcome> {
     const asksVoters = this.#quorums.readsAskVoters;
     const reading = asksVoters ? this.#askVoters(key) : this.#askReplicas(key);
     // Without enough voters, the recall would only time out.

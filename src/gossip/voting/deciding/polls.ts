@@ -223,6 +223,13 @@ export class Polls {
     return new Promise((resolve) => this.#poll(step, askingOrder(this.#linksOf(list)), rules, resolve));
   }
 
+  /** Returns what a majority knows about the key, or `undefined` if voters are blocked or there is no usable list. */
+  async look(key: string): Promise<readonly Told[] | 'silent' | undefined> {
+    const outcome = await this.ask({ kind: 'look', key, ballot: NO_BALLOT });
+    if (outcome.kind === 'majority') return outcome.told;
+    return outcome.kind === 'silent' ? outcome.kind : undefined;
+  }
+
   readonly #lacksBytes = (told: readonly Told[]): boolean => lacksBytes(stateOf(told), this.#clock.nowMs());
 
   /** A voter of an earlier release treats every value as a claim, so it needs a TTL limit that allows them all. */
@@ -326,6 +333,7 @@ export class Polls {
   }
 }
 
+const NO_BALLOT: Ballot = { ms: 0, logical: 0, origin: 'look' };
 const NO_BYTES = new Uint8Array(0);
 
 /** Returns the voters in list order. But this node goes first, because it needs no round trip, and silent ones last. */

@@ -4,6 +4,7 @@ import { DELETED, type Version } from '../../../../src/gossip/basics/version.js'
 import { readQuorumSize } from '../../../../src/gossip/peers/quorum.js';
 import type { ReplicaOutcome } from '../../../../src/gossip/ports/transport.js';
 import { MAX_PENDING_READS, type ReadOutcome } from '../../../../src/gossip/replication/quorum-reader.js';
+import { Polls } from '../../../../src/gossip/voting/deciding/polls.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../../src/gossip/wire/requests.js';
 import { evict, FakeSeeds } from '../../../support/belonging.js';
 import { entry } from '../../../support/entries.js';
@@ -391,7 +392,9 @@ describe('a read under a voter list', () => {
     await bench.verify(...[...'abcdex'].map((id) => currentInfoOf(id)));
     bench.gossip.voterTable.set(listOf('a b c d e', { number: 2 }));
     vi.spyOn(bench.gossip.conditional, 'recall').mockResolvedValue(undefined);
+    const look = vi.spyOn(Polls.prototype, 'look').mockResolvedValue(undefined);
     answers.set('a', vote('a')).set('b', vote('b')).set('d', 'refused').set('e', 'refused');
+    return () => look.mockRestore();
   });
 
   it('asks only the voters, and needs a majority of them', async () => {
