@@ -19,7 +19,10 @@ const node = await startNode(
     httpPort: Number(NODE_PORT),
     peers: PEERS ? PEERS.split(',') : [],
     inbound: true,
-    dataDir: `repram-data/${NODE_PORT}`,
+    // Hidden, so that nodemon doesn't restart the app whenever the node writes a file.
+    dataDir: `.repram-data/${NODE_PORT}`,
+    // The default of one day would cut the logins short.
+    maxTtl: '31d',
   },
   { env: process.env },
 );
@@ -31,7 +34,7 @@ app.use(
     secret: SESSION_SECRET,
     resave: false,
     saveUninitialized: false,
-    cookie: { maxAge: HOUR_MS, sameSite: 'lax' },
+    cookie: { maxAge: 30 * 24 * HOUR_MS, sameSite: 'lax' },
   }),
 );
 
