@@ -8,6 +8,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
+from repram._nodes import Nodes
 from support import URLS, increment, served, stand_in, way_to_node
 
 
@@ -130,3 +131,21 @@ class Updates(unittest.IsolatedAsyncioTestCase):
         self.assertEqual([updated.value for updated in await rest], list(range(1, 41)))
         self.assertEqual(len(calls), 40)
         self.assertEqual((await client.update("tasks", increment)).value, 41)
+
+
+class Holds(unittest.IsolatedAsyncioTestCase):
+    async def test_every_change_can_skip_the_hold(self):
+        def calls(client):
+            yield client.create("no-hold", 1, hold=False)
+            yield client.replace("no-hold", 2, etag="*", ttl=60, hold=False)
+            yield client.update("no-hold", lambda _: 3, hold=False)
+            yield client.delete("no-hold", hold=False)
+
+        with mock.patch.object(Nodes, "ask", autospec=True, side_effect=Nodes.ask) as ask:
+            with repram.connect(URLS[0]) as client:
+                self.assertTrue(all(calls(client)))
+                self.assertFalse(client.delete("no-hold", hold=False))
+            async with repram.connect_async(URLS[0]) as client:
+                self.assertTrue(all([await call for call in calls(client)]))
+        changes = [call.args[1] for call in ask.call_args_list if call.args[1].changes]
+        self.assertEqual(["hold=false" in call.path for call in changes], [True] * 9)

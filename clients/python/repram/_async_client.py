@@ -71,19 +71,37 @@ class AsyncRepram:
         return await self._write("write", self._calls.exactly(exact_ttl).put, key, body_of(value), lifetime(ttl))
 
     async def create(
-        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        value: object,
+        ttl: Optional[Duration] = None,
+        *,
+        exact_ttl: Optional[bool] = None,
+        hold: bool = True,
     ) -> Optional[Decided]:
         condition = {"If-None-Match": "*"}
         return await self._write(
-            "write", self._calls.exactly(exact_ttl).write, key, body_of(value), lifetime(ttl), condition
+            "write", self._calls.exactly(exact_ttl).holding(hold).write, key, body_of(value), lifetime(ttl), condition
         )
 
     async def replace(
-        self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        value: object,
+        *,
+        etag: Tag,
+        ttl: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        hold: bool = True,
     ) -> Optional[Decided]:
         condition = {"If-Match": tag_of(etag)}
         return await self._write(
-            "write", self._calls.exactly(exact_ttl).write, key, body_of(value), lifetime_or_keep(ttl), condition
+            "write",
+            self._calls.exactly(exact_ttl).holding(hold).write,
+            key,
+            body_of(value),
+            lifetime_or_keep(ttl),
+            condition,
         )
 
     async def update(
@@ -94,11 +112,12 @@ class AsyncRepram:
         ttl: Optional[Duration] = None,
         initial_ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
+        hold: bool = True,
     ) -> Optional[Updated]:
         """`fn` runs in the event loop, and may be a coroutine function."""
         update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
         return await self._calls.in_order(
-            "update", key, partial(update.run, self._calls.exactly(exact_ttl), self._limited)
+            "update", key, partial(update.run, self._calls.exactly(exact_ttl).holding(hold), self._limited)
         )
 
     async def increment(
@@ -132,8 +151,8 @@ class AsyncRepram:
     async def queues(self, prefix: str = "") -> List[QueueInfo]:
         return await self._calls.limited(list_queues, self._calls, prefix)
 
-    async def delete(self, key: str, *, etag: Tag = "*") -> bool:
-        return await self._write("delete", self._calls.delete, key, tag_of(etag))
+    async def delete(self, key: str, *, etag: Tag = "*", hold: bool = True) -> bool:
+        return await self._write("delete", self._calls.holding(hold).delete, key, tag_of(etag))
 
     async def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
         entry = await self._limited(self._calls.read, key, quorum)

@@ -51,6 +51,7 @@ class Calls:
         self._lines: MutableMapping[Tuple[Hashable, str, str], Line] = weakref.WeakValueDictionary()
         self.ttl_warnings = TtlWarnings()
         self.exact_ttl = False
+        self.hold = True
 
     def exactly(self, exact_ttl: Optional[bool]) -> Calls:
         """Like `under`, for the option `exact_ttl`. `None` keeps our setting."""
@@ -60,6 +61,16 @@ class Calls:
             raise BadUsage("option 'exact_ttl' must be True or False; pass the duration as usual")
         calls = copy.copy(self)
         calls.exact_ttl = exact_ttl
+        return calls
+
+    def holding(self, hold: bool) -> Calls:
+        """Like `under`, for the option `hold`."""
+        if hold is self.hold:
+            return self
+        if not isinstance(hold, bool):
+            raise BadUsage("option 'hold' must be True or False")
+        calls = copy.copy(self)
+        calls.hold = hold
         return calls
 
     def ttl_text(self, ttl: AskedTtl) -> Optional[str]:
@@ -208,7 +219,9 @@ class Calls:
         return Decided(key, given, adjusted, answer.version, fence, answer.whole("x-remaining-ttl"))
 
     async def delete(self, key: str, version: str, limits: Optional[Limits] = None) -> bool:
-        call = Call("DELETE", path_of(key), limits or self.open, {"If-Match": version}, changes=key)
+        # Only a delete without a condition and a hold works while the key is blocked.
+        condition = {"If-Match": version} if self.hold or version != "*" else {}
+        call = Call("DELETE", path_of(key), limits or self.open, condition, changes=key)
         return (await self._change(call)).status == 200
 
     async def _change(self, call: Call) -> Answer:
@@ -221,6 +234,8 @@ class Calls:
         value.
         """
         end = now() + self.nodes.timeout
+        if not self.hold:
+            call.path += ("&" if "?" in call.path else "?") + "hold=false"
         version = call.headers.get("If-Match", "")
         call.is_guarded = re.fullmatch('"[^"]*"', version) is not None
         try:

@@ -56,26 +56,45 @@ class Repram:
         return run_blocking(self._calls.exactly(exact_ttl).put(key, body_of(value), lifetime(ttl)))
 
     def create(
-        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        value: object,
+        ttl: Optional[Duration] = None,
+        *,
+        exact_ttl: Optional[bool] = None,
+        hold: bool = True,
     ) -> Optional[Decided]:
         """
         Writes a value only if the key doesn't exist, and returns `None` if it does. If several clients try at once,
         only one succeeds. Like `replace` and `delete`, raises `OutcomeUnknown` if the client cannot tell whether the
         change was applied.
+
+        Pass `hold=False` if the key is data rather than a lock, so that a loss of most voters doesn't block it.
         """
         return run_blocking(
-            self._calls.exactly(exact_ttl).write(key, body_of(value), lifetime(ttl), {"If-None-Match": "*"})
+            self._calls.exactly(exact_ttl)
+            .holding(hold)
+            .write(key, body_of(value), lifetime(ttl), {"If-None-Match": "*"})
         )
 
     def replace(
-        self, key: str, value: object, *, etag: Tag, ttl: Optional[Duration] = None, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        value: object,
+        *,
+        etag: Tag,
+        ttl: Optional[Duration] = None,
+        exact_ttl: Optional[bool] = None,
+        hold: bool = True,
     ) -> Optional[Decided]:
         """
         Writes a value only if the current version matches `etag`, and returns `None` if it doesn't. '*' matches any
         existing value. With `ttl="keep"`, the new value expires when the old one would have.
         """
         return run_blocking(
-            self._calls.exactly(exact_ttl).write(key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)})
+            self._calls.exactly(exact_ttl)
+            .holding(hold)
+            .write(key, body_of(value), lifetime_or_keep(ttl), {"If-Match": tag_of(etag)})
         )
 
     def update(
@@ -86,6 +105,7 @@ class Repram:
         ttl: Optional[Duration] = None,
         initial_ttl: Optional[Duration] = None,
         exact_ttl: Optional[bool] = None,
+        hold: bool = True,
     ) -> Optional[Updated]:
         """
         Reads the key, passes its entry (or `None`) to `fn`, and writes the result unless another client wrote first. In
@@ -99,7 +119,9 @@ class Repram:
         `OutcomeUnknown` like `replace`.
         """
         update = Update(key, fn, ttl, initial_ttl, self._calls.nodes.timeout)
-        run = partial(update.run, self._calls.exactly(exact_ttl), lambda call, *arguments: call(*arguments))
+        run = partial(
+            update.run, self._calls.exactly(exact_ttl).holding(hold), lambda call, *arguments: call(*arguments)
+        )
         return run_blocking(self._calls.in_order("update", key, run))
 
     def increment(
@@ -135,12 +157,12 @@ class Repram:
         """Returns the queues that have tasks."""
         return run_blocking(list_queues(self._calls, prefix))
 
-    def delete(self, key: str, *, etag: Tag = "*") -> bool:
+    def delete(self, key: str, *, etag: Tag = "*", hold: bool = True) -> bool:
         """
         Deletes a value, optionally only if its version matches `etag`. Returns `True` if this call deleted it. If
         several clients delete the same value, only one gets `True`.
         """
-        return run_blocking(self._calls.delete(key, tag_of(etag)))
+        return run_blocking(self._calls.holding(hold).delete(key, tag_of(etag)))
 
     def get(self, key: str, *, quorum: bool = False) -> Optional[str]:
         """
