@@ -20,7 +20,7 @@ import { watch } from './calls/watch.js';
 import { WriteOrder } from './calls/write-order.js';
 import type { Cipher } from './cipher.js';
 import { ASYNC_DISPOSE, Closers, clientClosed } from './closing.js';
-import type { NodeRequest } from './connection/node-request.js';
+import { type NodeRequest, withQuery } from './connection/node-request.js';
 import type { Nodes } from './connection/nodes.js';
 import { type ClientAnswer, ReadEntry } from './entry.js';
 import { BadUsage } from './errors.js';
@@ -56,6 +56,7 @@ import type {
   KeysOptions,
   Listing,
   ListOptions,
+  PlainPutOptions,
   Presence,
   PutOptions,
   QueueInfo,
@@ -173,11 +174,12 @@ export class Client implements Repram {
     return new ReadEntry(key, answer, this.#cipher && (await this.#cipher.decrypt(key, answer.bytes)));
   }
 
-  async put(key: string, value: unknown, options: PutOptions = {}): Promise<Written> {
-    this.#checkCall('put', options, ['ttl', 'exactTtl', 'signal']);
+  async put(key: string, value: unknown, options: PlainPutOptions = {}): Promise<Written> {
+    this.#checkCall('put', options, ['ttl', 'exactTtl', 'cache', 'signal']);
     const asked = askedTtl('ttl', options.ttl, this.#wantsExact(options));
-    const { signal } = options;
-    const written = await this.#inOrder(key, value, signal, (body) => this.#write(key, body, asked, { signal }));
+    const { cache = false, signal } = options;
+    if (typeof cache !== 'boolean') throw new BadUsage("option 'cache' must be true or false");
+    const written = await this.#inOrder(key, value, signal, (body) => this.#write(key, body, asked, { signal }, cache));
     this.#ttlWarnings.check('value', key, asked, written.ttl);
     return written;
   }
@@ -213,14 +215,15 @@ export class Client implements Repram {
     body: RequestBody,
     sent: AskedTtl,
     { signal, timeoutMs, hasFallback }: Pick<NodeRequest, 'signal' | 'timeoutMs' | 'hasFallback'>,
+    isCache = false,
   ): Promise<Written> {
     const path = dataPath(key);
     const asked = secondsIn(sent);
     const query = sent === undefined ? '' : `?ttl=${sent}`;
     const { status, facts: told } = await this.#nodes.ask({
       method: 'PUT',
-      path: path + query,
-      value: { key, ttl: sent },
+      path: isCache ? withQuery(path + query, 'cache=true') : path + query,
+      value: { key, ttl: sent, isCache },
       hasFallback,
       body,
       signal,

@@ -41,6 +41,7 @@ export type {
   KeysOptions,
   Listing,
   ListOptions,
+  PlainPutOptions,
   PostponeOptions,
   Presence,
   PutOptions,

@@ -89,9 +89,10 @@ export const TIME_STATUS = 204;
  * sets `CUT_OFF_BIT` in the session's answers and ends its long polls early. Earlier releases treat it as `PLAIN`. The
  * modes can't be combined, because earlier releases would then ignore `QUORUM`.
  *
- * `IN_LINE` makes a change with `IF_ABSENT` fail while other claims wait for the key. `NO_HOLD` is `hold=false`.
+ * `IN_LINE` makes a change with `IF_ABSENT` fail while other claims wait for the key. `NO_HOLD` is `hold=false`, and
+ * `CACHE` is `cache=true`.
  */
-export const MODES = { PLAIN: 0, QUORUM: 1, FAILOVER: 2, IN_LINE: 3, NO_HOLD: 4 } as const;
+export const MODES = { PLAIN: 0, QUORUM: 1, FAILOVER: 2, IN_LINE: 3, NO_HOLD: 4, CACHE: 5 } as const;
 
 /** Added to an answer's status. See `MODES`. */
 export const CUT_OFF_BIT = 0x8000;

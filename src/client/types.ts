@@ -77,6 +77,11 @@ export interface PutOptions extends CallOptions, TtlOptions {
   readonly ttl?: Duration | undefined;
 }
 
+export interface PlainPutOptions extends PutOptions {
+  /** Fails with `Full` above 80% of the node's storage cap, so that a cache leaves room for other data. */
+  readonly cache?: boolean | undefined;
+}
+
 /** A version, or an object that has one, such as an entry or the result of a write. */
 export type Tag = string | { readonly version: string };
 
@@ -456,7 +461,7 @@ export interface Repram {
   /**
    * Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
    */
-  put(key: string, value: unknown, options?: PutOptions): Promise<Written>;
+  put(key: string, value: unknown, options?: PlainPutOptions): Promise<Written>;
 
   /**
    * Writes a value only if the key doesn't exist, and returns `undefined` if it does. If several clients try at once,

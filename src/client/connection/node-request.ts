@@ -53,6 +53,7 @@ interface ValueCall {
   readonly isInLine?: boolean | undefined;
   /** Set by `hold: false`. */
   readonly isData?: boolean | undefined;
+  readonly isCache?: boolean | undefined;
 }
 
 /** A call on a counter, a queue or a claim's line. */

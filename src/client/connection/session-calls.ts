@@ -27,7 +27,7 @@ function valueCallOf(
 ): SessionCall | undefined {
   if (value === undefined || method === 'POST') return undefined;
   const ttl = secondsIn(value.ttl) ?? 0;
-  const { key, isQuorum = false, known = '', condition, isInLine, isData } = value;
+  const { key, isQuorum = false, known = '', condition, isInLine, isData, isCache } = value;
   if (method === 'DELETE') return { operation: OPERATIONS.DELETE, key, canFailOver, isData, body: condition ?? '' };
   if (value.ttl === KEEP_TTL)
     return changeOf({ operation: OPERATIONS.CHANGE_KEEPING_EXPIRY, key, canFailOver, isData }, condition ?? '', body);
@@ -36,7 +36,7 @@ function valueCallOf(
   if (waitMs > 0)
     return { operation: OPERATIONS.WAIT, key, canFailOver, isHeld: true, ttl: waitMs / 1000, body: known };
   const told = method === 'PUT' ? shortBody(body) : known;
-  return told === undefined ? undefined : { operation, key, ttl, isQuorum, canFailOver, body: told };
+  return told === undefined ? undefined : { operation, key, ttl, isQuorum, isCache, canFailOver, body: told };
 }
 
 function operationOf(method: 'GET' | 'HEAD' | 'PUT', ttl: AskedTtl, condition: string | undefined): number {

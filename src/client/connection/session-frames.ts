@@ -7,6 +7,7 @@ export interface SessionCall {
   readonly key: string;
   readonly isQuorum?: boolean;
   readonly isData?: boolean | undefined;
+  readonly isCache?: boolean | undefined;
   readonly isInLine?: boolean | undefined;
   /** Whether the client has other nodes to go to. */
   readonly canFailOver?: boolean;
@@ -70,10 +71,11 @@ export class CallBatch {
   }
 }
 
-function modeOf({ isQuorum, isInLine, isData, canFailOver }: SessionCall): number {
+function modeOf({ isQuorum, isInLine, isData, isCache, canFailOver }: SessionCall): number {
   if (isQuorum) return MODES.QUORUM;
   if (isInLine) return MODES.IN_LINE;
   if (isData) return MODES.NO_HOLD;
+  if (isCache) return MODES.CACHE;
   return canFailOver ? MODES.FAILOVER : MODES.PLAIN;
 }
 

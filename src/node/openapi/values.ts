@@ -129,6 +129,7 @@ function putValue({ minTtlSeconds: min, maxTtlSeconds: max }: NodeConfig): KeyOp
       KEY,
       optional('query', 'ttl', ttl),
       optional('header', TTL_HEADER, 'Alternative to the `ttl` parameter.'),
+      optional('query', 'cache', 'Return 507 above 80% of the storage cap, to leave room for other values.', FLAG),
       optional('query', 'in_line', 'With `If-None-Match: *`, also return 412 if others wait for their turn.', FLAG),
       ...CONDITIONS,
     ],

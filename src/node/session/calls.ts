@@ -20,7 +20,13 @@ import type { CallCounts } from '../routes/calls/call-counts.js';
 import type { ClientAccess } from '../routes/calls/client-access.js';
 import { JOB_BY_CODE, type JobRoute } from '../routes/calls/job-calls.js';
 import { grantTtl } from '../routes/calls/ttls.js';
-import { CALL_BY_CODE, type ChangeCall, type ReadCall, type ValueCall } from '../routes/calls/value-calls.js';
+import {
+  CACHE_PUT,
+  CALL_BY_CODE,
+  type ChangeCall,
+  type ReadCall,
+  type ValueCall,
+} from '../routes/calls/value-calls.js';
 import { NO_VALUE, type ValueChanges } from '../routes/calls/value-changes.js';
 import {
   busy,
@@ -194,7 +200,8 @@ export class SessionCalls {
     if (!ttl.ok) return session.answer(operation, this.#invalid(call, ttl.detail ?? 'Invalid ttl'));
     session.begin();
     const pending = { session, id, operation, key };
-    this.#parts.changes.start(declared, key, value, ttl.value, condition, session.deadline, pending, this.#endChange);
+    const variant = call.isCache && declared.takesValue ? CACHE_PUT : declared;
+    this.#parts.changes.start(variant, key, value, ttl.value, condition, session.deadline, pending, this.#endChange);
   }
 
   readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {

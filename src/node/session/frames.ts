@@ -16,6 +16,7 @@ export interface DecodedCall {
   readonly isQuorum: boolean;
   readonly isInLine: boolean;
   readonly isData: boolean;
+  readonly isCache: boolean;
   readonly canFailOver: boolean;
   /** `undefined` if the key is invalid. */
   readonly key: string | undefined;
@@ -52,6 +53,7 @@ export class CallReader {
       isQuorum: message[at + CALL.mode] === MODES.QUORUM,
       isInLine: message[at + CALL.mode] === MODES.IN_LINE,
       isData: message[at + CALL.mode] === MODES.NO_HOLD,
+      isCache: message[at + CALL.mode] === MODES.CACHE,
       canFailOver: message[at + CALL.mode] === MODES.FAILOVER,
       key: keyIn(message, keyAt, bodyAt),
       ttlSeconds: message.readUInt32LE(at + CALL.ttl),

@@ -62,6 +62,8 @@ class Sweeper {
  * them all.
  */
 const NEW_SHARE = 0.95;
+/** Cache values stop here, which leaves room for sessions and counters. */
+const CACHE_SHARE = 0.8;
 
 /** Maximum number of expired entries freed before digests are read. About ten milliseconds of work. */
 const FREED_FOR_DIGESTS = 5000;
@@ -284,6 +286,13 @@ export class MemoryStore implements Store {
     const hasRoom = this.#use.hasRoomBeside(bytes, isNew ? NEW_SHARE : 1);
     if (!hasRoom) this.#use.refuse();
     return hasRoom;
+  }
+
+  /** A full cache is normal, so it doesn't make the store count as full. */
+  hasRoomForCache(key: string, valueBytes: number): boolean {
+    const slot = this.#slots.find(key);
+    const formerBytes = slot === undefined ? undefined : this.#slots.lengthOf(slot);
+    return this.#use.hasRoomFor(Buffer.byteLength(key), valueBytes, formerBytes, CACHE_SHARE);
   }
 
   get inventory(): Inventory {

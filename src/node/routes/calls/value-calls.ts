@@ -18,6 +18,7 @@ export type Ttl = NewValue['ttlSeconds'];
 export type CallCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs'>;
 
 const OTHERS_WAIT: ChangeAnswer = refusedChange('condition_failed', 'Precondition failed: other claims are waiting');
+const CACHE_FULL: ChangeAnswer = refusedChange('storage_full', 'Node storage capacity for cache values exceeded');
 
 interface Call {
   /** The HTTP method on `/v1/data/{key}`. */
@@ -140,6 +141,15 @@ export const VALUE_CALLS = {
     },
   },
 } as const satisfies Record<string, ValueCall>;
+
+/** A put with `cache=true`. Only the node that receives it checks the lower mark, so replicas never diverge over it. */
+export const CACHE_PUT: ChangeCall = {
+  ...VALUE_CALLS.put,
+  run: (core, key, value, ...rest) =>
+    core.store.hasRoomForCache(key, value.byteLength)
+      ? VALUE_CALLS.put.run(core, key, value, ...rest)
+      : Promise.resolve(CACHE_FULL),
+};
 
 const CALLS: readonly ValueCall[] = Object.values(VALUE_CALLS);
 

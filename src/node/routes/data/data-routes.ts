@@ -60,7 +60,7 @@ import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import type { CallCounts } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
 import { readTtl } from '../calls/ttls.js';
-import { CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
+import { CACHE_PUT, CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
 import { NO_VALUE, ValueChanges } from '../calls/value-changes.js';
 import {
   busy,
@@ -294,6 +294,8 @@ export class DataRoutes {
   ): Promise<void> {
     const deadline = parseDeadline(req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0]);
     if (!deadline.ok) return this.#refuse(req, res, deadline.detail ?? 'Invalid deadline');
+    const variant = variantOf(call, query);
+    if (!variant.ok) return this.#refuse(req, res, variant.detail ?? 'Invalid cache');
     let value = NO_VALUE;
     if (call.takesValue) {
       const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
@@ -303,7 +305,7 @@ export class DataRoutes {
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start(call, key, value, ttl, condition, deadline.value, undefined, (answer, written) =>
+      this.changes.start(variant.value, key, value, ttl, condition, deadline.value, undefined, (answer, written) =>
         answer.status === 500 ? reject(answer.error) : resolve(this.replyTo(answer, written, deadline.value)),
       );
     });
@@ -347,6 +349,12 @@ function withOptions(call: ChangeCall, condition: Condition | undefined, query: 
     return accept(condition);
   const hold = flagIn(query, 'hold', 'true');
   return hold.ok ? accept({ ...condition, isData: !hold.value }) : hold;
+}
+
+function variantOf(call: ChangeCall, query: string): Parsed<ChangeCall> {
+  if (!call.takesValue || !query.includes('cache')) return accept(call);
+  const cache = flagIn(query, 'cache');
+  return cache.ok ? accept(cache.value ? CACHE_PUT : call) : cache;
 }
 
 /** Like `readTtl`, but a write may also keep the expiry. */
@@ -452,14 +460,25 @@ export class PlainRoutes implements PlainHandler {
     const { fields, token } = request;
     const ttl = ttlIn(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
     const condition = withOptions(call, fields.condition, query);
-    if (!ttl.ok || !condition.ok || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
+    const variant = variantOf(call, query);
+    if (!ttl.ok || !condition.ok || !variant.ok || query.includes('deadline=') || !admission.admitsPlain(socket))
+      return false;
     access.follow(socket, token, socket);
-    data.changes.start(call, key, body, ttl.value, condition.value, fields.deadline, undefined, (answer, written) => {
-      access.unfollow(socket);
-      if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
-      this.#parts.counts.count(call, answer.status);
-      onAnswer(this.#marked(data.replyTo(answer, written, fields.deadline)));
-    });
+    data.changes.start(
+      variant.value,
+      key,
+      body,
+      ttl.value,
+      condition.value,
+      fields.deadline,
+      undefined,
+      (answer, written) => {
+        access.unfollow(socket);
+        if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
+        this.#parts.counts.count(call, answer.status);
+        onAnswer(this.#marked(data.replyTo(answer, written, fields.deadline)));
+      },
+    );
     return true;
   }
 }
