@@ -87,6 +87,8 @@ const CLIENT_FILES = [
   'key-paths.d.ts',
   'session-format.js',
   'session-format.d.ts',
+  'time.js',
+  'time.d.ts',
 ];
 
 /**

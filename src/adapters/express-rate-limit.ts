@@ -1,5 +1,5 @@
 import { OutcomeUnknown, type Repram } from '../client/index.js';
-import { checkArguments, deleteAll, deleteKey, keyFor, retrying } from './shared.js';
+import { checkArguments, deleteAll, deleteKey, keyFor, readInTime, retrying, writeInTime } from './shared.js';
 
 export interface RepramStoreOptions {
   /** Each limiter needs its own prefix. Defaults to `rate-limit/`. */
@@ -33,20 +33,22 @@ export class RepramStore {
   }
 
   async get(key: string): Promise<Hits | undefined> {
-    const entry = await this.#client.getEntry(keyFor(this.prefix, key), { quorum: true });
+    const entry = await readInTime((signal) =>
+      this.#client.getEntry(keyFor(this.prefix, key), { quorum: true, signal }),
+    );
     // A read rounds the remaining time down, but the window must be over at `resetTime`.
     return entry && hitsOf(entry.json<number>(), Math.min(entry.expiresIn + 1, entry.ttl));
   }
 
   async increment(key: string): Promise<Hits> {
-    const options = { initialTtl: this.#windowMs / 1000 };
-    const { value, expiresIn } = await retrying(() => this.#client.increment(keyFor(this.prefix, key), options));
+    const [name, initialTtl] = [keyFor(this.prefix, key), this.#windowMs / 1000];
+    const { value, expiresIn } = await retrying((signal) => this.#client.increment(name, { initialTtl, signal }));
     return hitsOf(value, expiresIn);
   }
 
   async decrement(key: string): Promise<void> {
     try {
-      await this.#client.increment(keyFor(this.prefix, key), { by: -1, limit: 0 });
+      await writeInTime((signal) => this.#client.increment(keyFor(this.prefix, key), { by: -1, limit: 0, signal }));
     } catch (error) {
       // Don't retry: a double refund would allow more requests than the limit.
       if (!(error instanceof OutcomeUnknown)) throw error;

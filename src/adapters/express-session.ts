@@ -1,6 +1,9 @@
+import type { ServerResponse } from 'node:http';
 import { type SessionData, Store } from 'express-session';
-import type { Duration, Entry, Repram } from '../client/index.js';
-import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, retrying } from './shared.js';
+import { type Decided, type Duration, type Entry, Refused, type Repram } from '../client/index.js';
+import { stopwatch } from '../client/time.js';
+import { type Expiry, needsRefresh, refreshInterval } from './session-refresh.js';
+import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, readInTime, retrying } from './shared.js';
 
 export interface RepramStoreOptions {
   /** Defaults to `session/`. */
@@ -11,28 +14,40 @@ export interface RepramStoreOptions {
 
 type Callback<T = void> = (error: unknown, result?: T) => void;
 
+type Write = (ttl: { ttl: Duration; exactTtl?: boolean }) => Promise<Decided | undefined>;
+
+interface Stored extends Expiry {
+  readonly json: string;
+  readonly version: string;
+}
+
 /** A session as a request last read or wrote it. */
 interface Snapshot {
   readonly id: string;
   /** `undefined` while a save is pending, or after it failed. */
   readonly content: string | undefined;
   readonly lifetimeMs: number | undefined;
+  /** Saves a refresh from reading the session again. */
+  readonly stored: Stored | undefined;
 }
 
 /** express-session recomputes `originalMaxAge` from the clock, so it drifts. */
 const MAX_DRIFT_MS = 500;
+const SLOW_REQUEST_MS = 1000;
 
 function lifetimeMsOf({ cookie }: SessionData): number | undefined {
-  return cookie?.originalMaxAge ?? (cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : undefined);
+  // `cookie.expires = false` makes both fields `false`.
+  if (typeof cookie?.originalMaxAge === 'number') return cookie.originalMaxAge;
+  return cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : undefined;
 }
 
 function isSameLifetime(a: number | undefined, b: number | undefined): boolean {
   return a === undefined || b === undefined ? a === b : Math.abs(a - b) < MAX_DRIFT_MS;
 }
 
-function snapshotOf(id: string, session: SessionData): Snapshot {
+function snapshotOf(id: string, session: SessionData, stored?: Stored): Snapshot {
   const cookie = { ...session.cookie, expires: null, _expires: null, originalMaxAge: null };
-  return { id, content: JSON.stringify({ ...session, cookie }), lifetimeMs: lifetimeMsOf(session) };
+  return { id, content: JSON.stringify({ ...session, cookie }), lifetimeMs: lifetimeMsOf(session), stored };
 }
 
 function extendedJson(session: SessionData, lifetimeMs: number | undefined): string {
@@ -40,9 +55,16 @@ function extendedJson(session: SessionData, lifetimeMs: number | undefined): str
   return JSON.stringify({ ...session, cookie: { ...session.cookie, originalMaxAge: lifetimeMs ?? null, expires } });
 }
 
-/** A page sends many requests at once. One refresh a second is enough, unless the session is very short. */
-function isFresh({ ttl, expiresIn }: Entry): boolean {
-  return ttl >= 60 && ttl - expiresIn <= 1;
+function storedOf({ version, ttl, expiresIn }: Entry | Decided, json: string): Stored {
+  return { json, version, ttl, expiresIn, sinceReport: stopwatch() };
+}
+
+/** With `rolling: true`, each response extends the cookie. A store can't see that option, but it can see the response. */
+async function maySetCookie(session: SessionData & { req?: { res?: ServerResponse } }): Promise<boolean> {
+  // express-session writes the headers right after it calls the store.
+  await Promise.resolve();
+  const response = session.req?.res;
+  return !response?.headersSent || response.hasHeader('set-cookie');
 }
 
 function callBack<T>(work: Promise<T>, callback: Callback<T> | undefined): void {
@@ -62,6 +84,8 @@ export class RepramStore extends Store {
   readonly #prefix: string;
   readonly #ttl: Duration;
   readonly #snapshots = new WeakMap<SessionData, Snapshot>();
+  /** The lowest TTL that was above `--max-ttl`. */
+  #refusedTtl = Number.POSITIVE_INFINITY;
 
   constructor(client: Repram, options: RepramStoreOptions = {}) {
     super();
@@ -73,7 +97,8 @@ export class RepramStore extends Store {
 
   override createSession(...args: Parameters<Store['createSession']>): ReturnType<Store['createSession']> {
     const session = super.createSession(...args);
-    if (this.#snapshot(session.id, args[1])) this.#snapshots.set(session, snapshotOf(session.id, session));
+    const read = this.#snapshot(session.id, args[1]);
+    if (read) this.#snapshots.set(session, snapshotOf(session.id, session, read.stored));
     return session;
   }
 
@@ -118,10 +143,16 @@ export class RepramStore extends Store {
     return lifetimeMs === undefined ? this.#ttl : Math.max(1, lifetimeMs / 1000);
   }
 
+  async #load(key: string, signal: AbortSignal): Promise<Stored | undefined> {
+    const entry = await this.#client.getEntry(key, { quorum: true, signal });
+    return entry && storedOf(entry, entry.text());
+  }
+
   async #read(id: string): Promise<SessionData | null> {
-    const session = await this.#client.getJson<SessionData>(this.#prefix + id, { quorum: true });
-    if (session === undefined) return null;
-    this.#snapshots.set(session, snapshotOf(id, session));
+    const stored = await readInTime((signal) => this.#load(this.#prefix + id, signal));
+    if (stored === undefined) return null;
+    const session: SessionData = JSON.parse(stored.json);
+    this.#snapshots.set(session, snapshotOf(id, session, stored));
     return session;
   }
 
@@ -136,9 +167,13 @@ export class RepramStore extends Store {
     if (now.lifetimeMs !== undefined && now.lifetimeMs <= 0) return this.#delete(id);
     const [key, json, ttl] = [this.#prefix + id, JSON.stringify(session), this.#ttlFor(now.lifetimeMs)];
     if (before) this.#snapshots.set(session, { ...before, content: undefined });
-    const created = before ? undefined : await retrying(() => this.#client.create(key, json, { ttl }));
-    if (!created) await retrying(() => this.#client.replace(key, json, { ttl, etag: '*' }));
-    this.#snapshots.set(session, now);
+    const options = { ttl, hold: false };
+    const created = before
+      ? undefined
+      : await retrying((signal) => this.#client.create(key, json, { ...options, signal }));
+    const written =
+      created ?? (await retrying((signal) => this.#client.replace(key, json, { ...options, etag: '*', signal })));
+    this.#snapshots.set(session, { ...now, stored: written && storedOf(written, json) });
   }
 
   /** Extends the stored session. It keeps its data, and also its lifetime unless this request changed that. */
@@ -146,18 +181,38 @@ export class RepramStore extends Store {
     const [key, before, askedMs] = [this.#prefix + id, this.#snapshot(id, session), lifetimeMsOf(session)];
     if (askedMs !== undefined && askedMs <= 0) return this.#delete(id);
     const keepsLifetime = before !== undefined && isSameLifetime(before.lifetimeMs, askedMs);
-    await retrying(async () => {
+    const setsCookie = askedMs !== undefined && (await maySetCookie(session));
+    let known = keepsLifetime ? before.stored : undefined;
+    if (known && !needsRefresh(known, setsCookie ? askedMs / 1000 : undefined)) return;
+    await retrying(async (signal) => {
       for (;;) {
-        const entry = await this.#client.getEntry(key, { quorum: true });
-        if (entry === undefined || (keepsLifetime && isFresh(entry))) return;
-        const stored = entry.json<SessionData>();
-        const lifetimeMs = keepsLifetime ? lifetimeMsOf(stored) : askedMs;
-        const json = extendedJson(stored, lifetimeMs);
-        const written = await this.#client.replace(key, json, { ttl: this.#ttlFor(lifetimeMs), etag: entry });
-        // If another request wrote first, it has extended the session.
-        if (written || keepsLifetime) return;
+        const stored = known ?? (await this.#load(key, signal));
+        if (stored === undefined) return;
+        const data: SessionData = JSON.parse(stored.json);
+        const lifetimeMs = keepsLifetime ? lifetimeMsOf(data) : askedMs;
+        const json = extendedJson(data, lifetimeMs);
+        const write: Write = (ttl) => this.#client.replace(key, json, { ...ttl, etag: stored, hold: false, signal });
+        const written = await this.#extend(write, lifetimeMs, setsCookie);
+        // If another request wrote first, it has extended the session, but maybe long before we set our cookie.
+        if (written || (keepsLifetime && !(setsCookie && stored.sinceReport() > SLOW_REQUEST_MS))) return;
+        known = undefined;
       }
     });
+  }
+
+  /** A rolling cookie moves on until the next refresh, so add that time if `--max-ttl` allows it. */
+  async #extend(write: Write, lifetimeMs: number | undefined, setsCookie: boolean): Promise<Decided | undefined> {
+    const seconds = Math.ceil((lifetimeMs ?? 0) / 1000);
+    const ttl = seconds + refreshInterval(seconds);
+    if (setsCookie && ttl > seconds && ttl < this.#refusedTtl) {
+      try {
+        return await write({ ttl, exactTtl: true });
+      } catch (error) {
+        if (!(error instanceof Refused) || error.status !== 400) throw error;
+        this.#refusedTtl = ttl;
+      }
+    }
+    return write({ ttl: this.#ttlFor(lifetimeMs) });
   }
 }
 

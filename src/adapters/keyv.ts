@@ -1,5 +1,14 @@
-import { type Duration, Refused, type Repram } from '../client/index.js';
-import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, keyFor } from './shared.js';
+import { Busy, type Duration, Full, NotReachable, Refused, type Repram, TooLarge } from '../client/index.js';
+import {
+  checkArguments,
+  DEFAULT_TTL,
+  deleteAll,
+  deleteKey,
+  deleteKeys,
+  keyFor,
+  readInTime,
+  writeInTime,
+} from './shared.js';
 
 export interface RepramStoreOptions {
   /** Defaults to `keyv/`. */
@@ -7,6 +16,10 @@ export interface RepramStoreOptions {
   /** The TTL of a value that Keyv would keep forever. Defaults to one day. */
   readonly ttl?: Duration | undefined;
 }
+
+const MISS_AFTER_MS = 800;
+/** Keyv 6 puts this between the namespace and the key. */
+const SEPARATOR = '::';
 
 /**
  * A store for Keyv 5 and 6. The methods must be declared `async`, or Keyv 6 doesn't recognize the store. There is no
@@ -38,7 +51,17 @@ export class RepramStore {
   }
 
   async get<Value>(key: string): Promise<Value | undefined> {
-    return (await this.#client.getJson<[string, Value]>(keyFor(this.#scope, key), { quorum: true }))?.[1];
+    const name = keyFor(this.#scope, key);
+    try {
+      const pair = await readInTime(
+        (signal) => this.#client.getJson<[string, Value]>(name, { quorum: true, signal }),
+        MISS_AFTER_MS,
+      );
+      return pair?.[1];
+    } catch (error) {
+      if (error instanceof NotReachable || error instanceof Busy) return undefined;
+      throw error;
+    }
   }
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
@@ -46,13 +69,28 @@ export class RepramStore {
     const [name, json] = [keyFor(this.#scope, key), JSON.stringify([key, value])];
     const ttl = ttlMs && Number.isFinite(ttlMs) ? Math.max(1, ttlMs / 1000) : this.#ttl;
     try {
-      await this.#client.put(name, json, { ttl, exactTtl: true });
+      await writeInTime((signal) => this.#put(name, json, ttl, signal));
+    } catch (error) {
+      if (error instanceof Full || error instanceof TooLarge) await this.#deleteOutdated(name);
+      throw error;
+    }
+    return true;
+  }
+
+  async #put(name: string, json: string, ttl: Duration, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#client.put(name, json, { ttl, exactTtl: true, cache: true, signal });
     } catch (error) {
       if (!(error instanceof Refused) || error.status !== 400) throw error;
       // Keyv 5 hides errors by default. So accept the node's limit, which makes the client warn.
-      await this.#client.put(name, json, { ttl });
+      await this.#client.put(name, json, { ttl, cache: true, signal });
     }
-    return true;
+  }
+
+  /** Reads first, because most refused keys are new, and a delete costs a vote. */
+  async #deleteOutdated(name: string): Promise<void> {
+    if (await readInTime((signal) => this.#client.exists(name, { quorum: true, signal })))
+      await deleteKey(this.#client, name);
   }
 
   async delete(key: string): Promise<boolean> {
@@ -60,12 +98,20 @@ export class RepramStore {
   }
 
   async clear(): Promise<void> {
-    await deleteAll(this.#client, this.#scope);
+    if (this.namespace) return deleteAll(this.#client, this.#scope);
+    const names: string[] = [];
+    for await (const [key] of this.iterator()) names.push(keyFor(this.#scope, key));
+    await deleteKeys(this.#client, names);
   }
 
-  async *iterator<Value>(): AsyncGenerator<[string, Awaited<Value>], void> {
-    for await (const entry of this.#client.list(this.#scope, { values: true }))
-      yield entry.json<[string, Awaited<Value>]>();
+  /** Keyv 6 filters the keys if it has a namespace. If it has none, we must leave out the other namespaces. */
+  async *iterator<Value>(
+    namespace: string | undefined = this.namespace,
+  ): AsyncGenerator<[string, Awaited<Value>], void> {
+    for await (const entry of this.#client.list(this.#scope, { values: true })) {
+      const pair = entry.json<[string, Awaited<Value>]>();
+      if (namespace || !pair[0].includes(SEPARATOR)) yield pair;
+    }
   }
 }
 

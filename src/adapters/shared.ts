@@ -1,10 +1,13 @@
 import { createHash } from 'node:crypto';
-import { BadUsage, OutcomeUnknown, type Repram } from '../client/index.js';
+import { BadUsage, NotReachable, OutcomeUnknown, type Repram } from '../client/index.js';
+import { TimeUp, within } from '../client/time.js';
 import { MAX_KEY_BYTES } from '../gossip/basics/limits.js';
 
 /** For values without a lifetime of their own. It is the default `--max-ttl`. */
 export const DEFAULT_TTL = '1d';
 
+/** A visitor is waiting, so the client's timeout is too long. A failover takes up to 2 s. */
+const TIMEOUT_MS = 5000;
 const MAX_ATTEMPTS = 5;
 const DELETES_AT_ONCE = 64;
 
@@ -26,22 +29,47 @@ export function keyFor(prefix: string, name: string): string {
   return hashed + createHash('sha256').update(key).digest('hex');
 }
 
-/** Repeats a call if a node fails during it. The call must be safe to apply twice. */
-export async function retrying<T>(call: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await call();
-    } catch (error) {
-      if (!(error instanceof OutcomeUnknown) || attempt === MAX_ATTEMPTS) throw error;
-    }
+type Call<T> = (signal: AbortSignal) => Promise<T>;
+
+async function inTime<T>(call: Call<T>, ms: number, Failure: new (message: string) => Error): Promise<T> {
+  try {
+    return await within(ms, undefined, call);
+  } catch (error) {
+    if (!(error instanceof TimeUp)) throw error;
+    throw new Failure(`${error.message}; run 'repram-node status' to check that a majority of the nodes is up`);
   }
 }
 
+export function readInTime<T>(call: Call<T>, ms: number = TIMEOUT_MS): Promise<T> {
+  return inTime(call, ms, NotReachable);
+}
+
+export function writeInTime<T>(call: Call<T>): Promise<T> {
+  return inTime(call, TIMEOUT_MS, OutcomeUnknown);
+}
+
+/** Repeats a write if a node fails during it. It must be safe to apply twice. All attempts share one timeout. */
+export function retrying<T>(call: Call<T>): Promise<T> {
+  return writeInTime(async (signal) => {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await call(signal);
+      } catch (error) {
+        if (!(error instanceof OutcomeUnknown) || attempt === MAX_ATTEMPTS) throw error;
+      }
+    }
+  });
+}
+
 export function deleteKey(client: Repram, key: string): Promise<boolean> {
-  return retrying(() => client.delete(key));
+  return retrying((signal) => client.delete(key, { hold: false, signal }));
 }
 
 export async function deleteAll(client: Repram, prefix: string): Promise<void> {
-  const keys = await client.keys(prefix);
+  await deleteKeys(client, await client.keys(prefix));
+}
+
+/** Empties `keys`. */
+export async function deleteKeys(client: Repram, keys: string[]): Promise<void> {
   while (keys.length > 0) await Promise.all(keys.splice(-DELETES_AT_ONCE).map((key) => deleteKey(client, key)));
 }

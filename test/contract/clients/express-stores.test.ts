@@ -7,6 +7,7 @@ import session, { type SessionData } from 'express-session';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import LimitStore from '../../../src/adapters/express-rate-limit.js';
 import SessionStore from '../../../src/adapters/express-session.js';
+import CacheStore from '../../../src/adapters/keyv.js';
 import { type ConnectOptions, connect, type Repram } from '../../../src/client/node.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { startTestNode } from '../support/test-node.js';
@@ -42,14 +43,20 @@ function lossyClient(): Repram {
 type Visit = (path: string, cookie?: string) => Promise<{ user: string; cookie: string }>;
 
 /** Starts an app. Each request runs `meanwhile` after it has loaded its session. */
-async function serve(repram: Repram, resave = false, meanwhile?: () => Promise<unknown>): Promise<Visit> {
+async function serve(
+  repram: Repram,
+  resave = false,
+  meanwhile?: () => Promise<unknown>,
+  rolling = false,
+): Promise<Visit> {
   const [app, store] = [express(), new SessionStore(repram)];
-  app.use(session({ store, secret: 's', resave, saveUninitialized: false, cookie: { maxAge: 50_000 } }));
+  app.use(session({ store, secret: 's', resave, rolling, saveUninitialized: false, cookie: { maxAge: 50_000 } }));
   app.use(async (request, response) => {
     await meanwhile?.();
     const { user, age } = request.query;
     if (user) Object.assign(request.session, { user });
     if (age) request.session.cookie.maxAge = Number(age);
+    if (request.path === '/forget-me') Object.assign(request.session.cookie, { expires: false });
     if (request.path === '/logout') request.session.destroy((error) => response.send(error?.message));
     else response.send(Reflect.get(request.session, 'user'));
   });
@@ -143,4 +150,44 @@ test('a lifetime above the maximum is reported with the flag', async () => {
   await store.increment('long'.repeat(300));
   await (await serve(repram))('/?user=ada&age=1000000000');
   expect(onWarning.mock.calls).toEqual(Array(2).fill([expect.stringContaining('--max-ttl')]));
+});
+
+test('a cookie with `expires = false` keeps its login', async () => {
+  const app = await serve(client(0));
+  const { cookie } = await app('/forget-me?user=ada');
+  expect([(await app('/', cookie)).user, (await app('/', cookie)).user]).toEqual(['ada', 'ada']);
+});
+
+test.each([
+  { rolling: false, lifetime: 86_400, age: 100, ttls: [] },
+  { rolling: false, lifetime: 86_400, age: 310, ttls: [86_400] },
+  { rolling: true, lifetime: 2000, age: 5, ttls: [2200] },
+  { rolling: true, lifetime: 86_400, age: 5, ttls: [86_700, 86_400] },
+  { rolling: true, lifetime: 200_000, age: 100, ttls: [] },
+])('a page reads its session once, and refreshes it only if due: %j', async ({ rolling, lifetime, age, ttls }) => {
+  const repram = client(0, { onWarning: () => {} });
+  const app = await serve(repram, false, undefined, rolling);
+  const { cookie } = await app(`/?user=ada&age=${lifetime * 1000}`);
+  const entry = await repram.getEntry(keyOf(cookie), { quorum: true });
+  const aged = entry && Object.defineProperty(entry, 'expiresIn', { value: entry.ttl - age });
+  const [read, replace] = [vi.spyOn(repram, 'getEntry').mockResolvedValueOnce(aged), vi.spyOn(repram, 'replace')];
+  await app('/', cookie);
+  expect(read).toHaveBeenCalledOnce();
+  // Only a rolling cookie at the maximum TTL needs another refresh soon.
+  if (ttls.length < 2) await app('/', cookie);
+  expect(replace.mock.calls.map(([, , { ttl }]) => Math.ceil(Number(ttl)))).toEqual(ttls);
+});
+
+test('while the nodes are unavailable, the cache misses and the other stores time out', async () => {
+  const repram = client(0, { fetch: async () => new Response('', { status: 503, headers: { 'retry-after': '1' } }) });
+  const store = new SessionStore(repram);
+  const calls = [
+    promisify(store.get.bind(store))('a'),
+    promisify(store.destroy.bind(store))('a'),
+    new LimitStore(repram).increment('a'),
+  ];
+  await Promise.all([
+    expect(new CacheStore(repram).get('a')).resolves.toBeUndefined(),
+    ...calls.map((call) => expect(call).rejects.toThrow('within 5 s')),
+  ]);
 });

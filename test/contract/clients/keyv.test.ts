@@ -39,3 +39,31 @@ test('wrong arguments fail at once', () => {
   expect(() => new RepramStore(client, { prefix: '' })).toThrow('non-empty');
   expect(() => new RepramStore(client, { prefx: 'a' } as never)).toThrow("no option 'prefx'");
 });
+
+test('without a namespace, clear() spares the namespaces that Keyv 6 puts into keys', async () => {
+  const cache = new RepramStore(client, { prefix: 'six/' });
+  const keys = ['a', 'a'.repeat(2000), 'users::a', `users::${'a'.repeat(2000)}`];
+  for (const key of keys) await cache.set(key, 1);
+  await cache.clear();
+  const left = await client.list('six/', { values: true });
+  expect(left.map((entry) => entry.json<string[]>()[0]).sort()).toEqual(keys.slice(2));
+});
+
+test.each([
+  ['a session', {}, 10_000],
+  ['the fast lane', { fetch }, 10_000],
+  ['the router', {}, 100_000],
+])('a full cache leaves room for other values, and no outdated value: %s', async (_, options, bytes) => {
+  const small = await startTestNode({ maxStorageBytes: 1_000_000 });
+  const repram = connect(small.url, options);
+  vitest.onTestFinished(async () => {
+    await repram.close();
+    await small.stop();
+  });
+  const [cache, value] = [new RepramStore(repram), 'x'.repeat(bytes)];
+  await cache.set('page', 'old');
+  await repram.put('filler', 'x'.repeat(795_000));
+  await expect(cache.set('page', value)).rejects.toMatchObject({ code: 'storage_full' });
+  expect(await repram.keys('keyv/')).toEqual([]);
+  expect(await repram.create('session', value)).toBeDefined();
+});

@@ -68,6 +68,18 @@ export function plainValue(key: string): Subject & Record<'put', Action> {
 export function keyvValue(key: string): Subject {
   const history = new PlainHistory(key);
   const storeOf = ({ code, client }: Program) => new code.KeyvStore(client);
+  const get = async ({ code, client }: Program): Promise<string | undefined> => {
+    // The store reports a failed read as a miss, so listen to its client.
+    let hasRead = false;
+    const getJson = async (...args: Parameters<typeof client.getJson>): Promise<unknown> => {
+      const pair = await client.getJson(...args);
+      hasRead = true;
+      return pair;
+    };
+    const value = await new code.KeyvStore(Object.create(client, { getJson: { value: getJson } })).get<string>(key);
+    if (!hasRead && value === undefined) throw new code.errors.NotReachable('the read failed, so the store missed');
+    return value;
+  };
   const set: Action = (program) =>
     history.put(program, async (value) => {
       // The store doesn't say whether its write has reached a quorum, so listen to its client.
@@ -88,7 +100,7 @@ export function keyvValue(key: string): Subject {
   return {
     invariant: MODELS.values,
     histories: [history],
-    read: (program) => history.read(program, () => storeOf(program).get<string>(key)),
+    read: (program) => history.read(program, () => get(program)),
     changes: [set, set, remove],
   };
 }
