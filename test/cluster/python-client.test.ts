@@ -23,6 +23,7 @@ test.concurrent('the Python client updates values, renews claims, and copes with
   skip(!hasPython, NO_PYTHON);
   const names = [
     'test_updates.Updates',
+    'test_updates.Holds',
     'test_claims.Renewals',
     'test_async.Async',
     'test_forks.Forks',
