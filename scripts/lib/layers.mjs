@@ -24,7 +24,7 @@ export const LAYERS = {
   ...CORE,
   'src/client': { imports: ['src/gossip/basics', 'src/gossip/wire', 'src/gossip/ports'], packages: [] },
   'src/adapters': {
-    imports: ['src/client/index.js', 'src/gossip/basics'],
+    imports: ['src/client/index.js', 'src/client/time.js', 'src/gossip/basics'],
     packages: ['express-session', 'node:crypto'],
   },
   'src/node': { imports: [...Object.keys(CORE), 'src/client'] },

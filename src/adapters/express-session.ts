@@ -1,4 +1,3 @@
-import type { ServerResponse } from 'node:http';
 import { type SessionData, Store } from 'express-session';
 import { type Decided, type Duration, type Entry, Refused, type Repram } from '../client/index.js';
 import { stopwatch } from '../client/time.js';
@@ -15,6 +14,11 @@ export interface RepramStoreOptions {
 type Callback<T = void> = (error: unknown, result?: T) => void;
 
 type Write = (ttl: { ttl: Duration; exactTtl?: boolean }) => Promise<Decided | undefined>;
+
+interface SentResponse {
+  readonly headersSent: boolean;
+  hasHeader(name: string): boolean;
+}
 
 interface Stored extends Expiry {
   readonly json: string;
@@ -60,7 +64,7 @@ function storedOf({ version, ttl, expiresIn }: Entry | Decided, json: string): S
 }
 
 /** With `rolling: true`, each response extends the cookie. A store can't see that option, but it can see the response. */
-async function maySetCookie(session: SessionData & { req?: { res?: ServerResponse } }): Promise<boolean> {
+async function maySetCookie(session: SessionData & { req?: { res?: SentResponse } }): Promise<boolean> {
   // express-session writes the headers right after it calls the store.
   await Promise.resolve();
   const response = session.req?.res;
