@@ -53,8 +53,6 @@ describe('session calls', () => {
         ...call,
         canFailOver: false,
         isInLine: false,
-        isCache: false,
-        isData: false,
         ttlSeconds,
         key: text === '' ? undefined : text,
         body: hex(Buffer.from(body)),

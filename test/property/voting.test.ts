@@ -17,8 +17,6 @@ const DUEL: Partial<RacePlan> = {
   ...{ lostShare: 0, lateShare: 0.2, lateMs: 10 },
 };
 const UPDATES: Partial<RacePlan> = { ...DUEL, mix: ['update'], clients: 4 };
-/** After the first pause, only some voters have swept their registers. */
-const IDLE_DATA: Partial<RacePlan> = { opening: 'create', holdSeconds: 0, ttlSeconds: 600, idleMs: [12_500, 16_000] };
 
 /** Runs races on a cluster of `voters` and one node that doesn't vote. Describes the first wrong history. */
 async function firstFault(
@@ -45,10 +43,6 @@ async function firstFault(
 describe.each(SEEDS)('with messages in any order (seed %i)', (seed) => {
   test.each([3, 4, 5])('%i voters keep one order of the calls on a key', async (voters) => {
     expect(await firstFault(seed, voters, 30)).toBeUndefined();
-  });
-
-  test.each([3, 4, 5])('%i voters keep that order when they forget idle data', async (voters) => {
-    expect(await firstFault(seed, voters, 4, IDLE_DATA)).toBeUndefined();
   });
 
   test('an update never overwrites a confirmed plain write unseen', async () => {

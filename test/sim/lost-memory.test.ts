@@ -213,19 +213,6 @@ describe('after two of three voters crash', () => {
   });
 });
 
-test('idle data keeps no register, and goes on after every voter has restarted in turn', async () => {
-  const { site, nodes, machines, crash, count, add, take, claim } = await cluster(3);
-  await add('task');
-  await claim('lock');
-  for (const machine of machines) {
-    expect(await count()).toBe(machine);
-    await site.run(16);
-    expect(machines.map((at) => nodes[at].metrics.value('repram_registers'))).toEqual([1, 1, 1]);
-    await crash(machine);
-  }
-  expect([await count(), await take(5), await claim('lock')]).toEqual([4, 'leased', 'unmet']);
-});
-
 test('concurrent quorum reads of current copies share one request', async () => {
   const { site, world, claim, nodes } = await cluster(3);
   await claim('there');

@@ -250,7 +250,6 @@ class ProposalState {
   readonly #polls: Polls;
   readonly #key: string;
   readonly #proposal: Proposal;
-  readonly #startMs: number;
   /** The values that this proposal has asked the voters to accept. At most one per attempt. */
   #asked: AcceptRequest[] = [];
   /** The next ballot must be higher than this. */
@@ -269,7 +268,6 @@ class ProposalState {
     this.#polls = polls;
     this.#key = key;
     this.#proposal = proposal;
-    this.#startMs = ports.clock.monotonicMs();
   }
 
   /** Whether a voter may have accepted one of this proposal's values, or still might. */
@@ -285,9 +283,8 @@ class ProposalState {
     if (last ? !isDecided : held && isShareable(held.version)) return undefined;
     const newest = last ?? held;
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal);
-    // After a jump of cluster time, a stored lease may look older than it is. But voters keep a lease's register, and
-    // decline an offer that lacks its history.
-    if (present === 'no-bytes') return undefined;
+    // After a jump of cluster time, a stored copy may look older than it is. A register's copy never does.
+    if (present === 'no-bytes' || (present && this.#proposal.readsValue && !last)) return undefined;
     const plan = this.#proposal.plan(present, newest !== undefined);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return undefined;
     return this.#offer(newest, present, plan);
@@ -413,8 +410,6 @@ class ProposalState {
   #fateOfEarlier(decided: Decided | undefined): AcceptRequest | 'unknown' | undefined {
     const [first] = this.#asked;
     if (first === undefined) return undefined;
-    // The voters may have forgotten a decision that outranked our value, which then looks like the last one.
-    if (this.#ports.clock.monotonicMs() - this.#startMs >= REMEMBERED_MS) return 'unknown';
     // After a pause or a jump of cluster time, the voters may have forgotten the key's history.
     const isForgotten = this.#ports.clock.sinceMs(first.decided.version.ms) >= REMEMBERED_MS;
     if (decided === undefined) return isForgotten ? 'unknown' : undefined;

@@ -35,7 +35,7 @@ export const REMEMBERED_MS = 10_000;
 const FORGET_MS = 5000;
 /** Registers checked before a sweep yields to the event loop. A few milliseconds of work. */
 const SWEEP_SLICE = 1000;
-/** An entry may expire this much earlier in the store than in its register, because of the time in transit. */
+/** A deletion may expire this much earlier in the store than in its register, because of the time in transit. */
 const TRANSIT_MS = 1000;
 /** Number of new voters whose place in the list of registers is remembered. */
 const MAX_LEARNERS = 16;
@@ -83,10 +83,10 @@ interface Register {
  * The CASPaxos acceptor. It stores this voter's promises and accepted values, with one register per key and no log
  * (Rystsov, "CASPaxos: Replicated State Machines without logs", arXiv 1802.07000).
  *
- * A key is forgotten once it has expired on every replica, or once the store has its deletion or its data. Its
- * promised ballot then becomes the minimum ballot for all unknown keys, so forgetting never breaks a promise.
+ * A key is forgotten once it has expired on every replica, or once the store has its deletion. Its promised ballot then
+ * becomes the minimum ballot for all unknown keys, so forgetting a key never breaks a promise.
  *
- * A value with a hold keeps its register, because the store's copy may expire early if a clock has jumped.
+ * A live value keeps its register, because the store's copy may expire early if a clock has jumped.
  */
 export class Registers {
   /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
@@ -546,18 +546,15 @@ export class Registers {
   };
 
   /**
-   * Whether the store's entry makes the register redundant. That requires a deletion, or data that nobody holds. The
-   * entry must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
+   * Whether the store's entry makes the register redundant. That requires a deletion, or the marker of expired data. It
+   * must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
    */
-  #isSettled({ key, accepted, decided, untilMs }: Register): boolean {
+  #isSettled({ key, accepted, decided, untilMs }: Register, endedMs: number): boolean {
     const version = this.#store.lastVersion(key);
-    if (accepted === undefined || version === undefined) return false;
-    if (!(isDeletion(version) || decided?.holdSeconds === 0)) return false;
+    const hasExpired = decided?.holdSeconds === 0 && decided.expiresAtMs <= endedMs;
+    if (accepted === undefined || version === undefined || !(isDeletion(version) || hasExpired)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
-    if (entry === undefined || endOf(entry) + TRANSIT_MS < untilMs) return false;
-    // A lower maximum TTL or a jump of the clock can make the stored copy expire early.
-    const isCopy = decided !== undefined && compareVersions(version, decided.version) === 0;
-    return !(isCopy && isLive(decided, this.#clock.nowMs()) && entry.expiresAtMs + TRANSIT_MS < decided.expiresAtMs);
+    return entry !== undefined && endOf(entry) + TRANSIT_MS >= untilMs;
   }
 
   /**
@@ -578,8 +575,8 @@ export class Registers {
   #retire(register: Register): boolean {
     const { untilMs, steppedMs, promised } = register;
     if (steppedMs > this.#clock.monotonicMs() - this.#idleMs) return false;
-    const hasEnded = untilMs <= this.#clock.nowMs() - REMEMBERED_MS;
-    if (!(hasEnded || this.#isSettled(register)) || this.#mayAbort(register)) return false;
+    const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
+    if ((untilMs > endedMs && !this.#isSettled(register, endedMs)) || this.#mayAbort(register)) return false;
     if (compareVersions(promised, this.#floor) > 0) this.#floor = promised;
     return true;
   }
