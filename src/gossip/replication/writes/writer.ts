@@ -210,7 +210,9 @@ export class Writer {
 
   /** Writes a deletion like any other value, without a vote. `present` is this node's copy. Never rejects. */
   erase(key: string, present: Entry | undefined, untilMs: number | undefined): Promise<ChangeOutcome> {
-    const ttlSeconds = Math.max(1, Math.ceil(((present?.expiresAtMs ?? 0) - this.#clock.nowMs()) / 1000));
+    // Without a copy, the deletion must outlast any value. It is cut to the maximum TTL.
+    const { expiresAtMs = Number.POSITIVE_INFINITY } = present ?? {};
+    const ttlSeconds = Math.max(1, Math.ceil((expiresAtMs - this.#clock.nowMs()) / 1000));
     const deletion = {
       key,
       bytes: new Uint8Array(0),
