@@ -260,3 +260,12 @@ test('a key has a long history only while it is busy', async () => {
   };
   expect([await historyAfter(5), await historyAfter(500)]).toEqual([32, 8]);
 });
+
+test('a sweep yields to other work, and still forgets every expired key', async () => {
+  const { time, write, registers } = voterWithStore(100_000_000);
+  for (let at = 0; at < 2500; at++) await write(`key${at}`, 1);
+  const sizes = new Set();
+  registers.onForgotten = () => time.setTimer(0, () => sizes.add(registers.size));
+  time.advance(16_000);
+  expect([...sizes]).toEqual([1500, 500, 0]);
+});
