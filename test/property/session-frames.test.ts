@@ -53,6 +53,8 @@ describe('session calls', () => {
         ...call,
         canFailOver: false,
         isInLine: false,
+        isData: false,
+        isCache: false,
         ttlSeconds,
         key: text === '' ? undefined : text,
         body: hex(Buffer.from(body)),

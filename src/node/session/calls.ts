@@ -344,7 +344,7 @@ function changeIn({ body, isInLine, isData }: DecodedCall, { takesValue }: Chang
   // Copy the value, because a slice would keep the whole message in memory.
   const value = takesValue ? Buffer.from(body.subarray(end + 1)) : NO_VALUE;
   const text = body.toString('latin1', 0, end);
-  if (text === '' && !takesValue) return accept({ condition: { isData }, value });
+  if (text === '' && !takesValue) return accept({ condition: isData ? { isData } : {}, value });
   const condition = text === IF_ABSENT ? accept(isInLine ? IF_FIRST_IN_LINE : NOTHING_THERE) : ifMatching(text);
   return condition.ok
     ? accept({ condition: isData ? { ...condition.value, isData } : condition.value, value })

@@ -175,7 +175,7 @@ test('rejects bad arguments with a helpful message and sends nothing', async () 
   const mistakes: readonly [unknown, RegExp][] = [
     [
       repram.put('k', 'v', { tll: 60 } as object),
-      /^unknown option 'tll' for put; valid options are ttl, exactTtl, signal$/,
+      /^unknown option 'tll' for put; valid options are ttl, exactTtl, cache, signal$/,
     ],
     [repram.put('k', 'v', 60 as unknown as object), /^options for put must be an object, got 60/],
     [
