@@ -10,7 +10,7 @@ export interface Search {
 /** @param lists the first list and the second, such as `abc abd` */
 function register(
   lists: string,
-  extras: readonly ('crash' | 'offers' | 'plain write')[],
+  extras: readonly ('crash' | 'offers' | 'plain write' | 'forgetting')[],
   ...defects: string[]
 ): Search {
   const maskOf = (ids: string): number => [...ids].reduce((mask, id) => mask | (1 << 'abcde'.indexOf(id)), 0);
@@ -20,6 +20,7 @@ function register(
     CRASHES: Number(extras.includes('crash')),
     OFFERS: Number(extras.includes('offers')),
     PLAIN: Number(extras.includes('plain write')),
+    FORGETS: Number(extras.includes('forgetting')),
   };
   return { title: [lists.replace(' ', ' to '), ...extras].join(', '), model: 'register', bounds, defects };
 }
@@ -42,6 +43,7 @@ export const QUICK: readonly Search[] = [
   ),
   register('abc ab', ['crash', 'offers'], 'a-restart-of-all-ends-every-claim'),
   register('abc abd', [], 'new-voters-vote-without-having-learnt'),
+  register('abc ab', ['offers', 'forgetting'], 'undecided-values-are-forgotten'),
 ];
 
 export const LARGE: readonly Search[] = [
@@ -55,4 +57,5 @@ export const LARGE: readonly Search[] = [
   register('abc abc', ['crash', 'offers']),
   register('abc abd', ['crash', 'offers'], 'ballots-lag-behind-the-list'),
   register('abcd abc', ['offers']),
+  register('abc abd', ['offers', 'forgetting'], 'new-voters-copy-only-registers'),
 ];

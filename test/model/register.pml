@@ -12,6 +12,7 @@
  *   CRASHES  how many nodes may crash and restart, with or without their data directory
  *   OFFERS   1 if a voter may also offer its value, which takes one round
  *   PLAIN    1 if a client also makes a plain write, whose version is below both ballots
+ *   FORGETS  1 if a voter may drop its register once the value is in its store
  */
 
 #define BIT(n) (1 << (n))
@@ -34,6 +35,7 @@ typedef Register {
   byte promised;
   byte accepted;
   bit isInherited;
+  bit isForgotten;  /* `accepted` is only in the store, so a reader takes it as final, and it travels with the values */
   byte teachers   /* the old voters that this node has learned the key from */
 }
 
@@ -82,6 +84,7 @@ hidden byte group, theirs, at, best, isAgreed, isOpen, ok;
 inline store(n, value, inherited) {
   R.accepted = value;
   R.isInherited = inherited;
+  R.isForgotten = 0;
   R.promised = (R.promised > value -> R.promised : value)
 }
 
@@ -230,6 +233,20 @@ inline adopt(m) {
   node[m].teachers = node[m].teachers | BIT(m) & OLD & NEW & ~blocked
 }
 
+/* A remaining voter copies no values if any half of the new list has them all. */
+#ifdef new_voters_copy_only_registers
+#define COPIES_VALUES(n) false
+#else
+#define COPIES_VALUES(n) (!(HAS(STAYING, n) && (SIZE(OLD & NEW) < HALF(1) || HALF(1) >= HALF(0))))
+#endif
+
+/* Only decided values reach a store. */
+#ifdef undecided_values_are_forgotten
+#define IS_STORED true
+#else
+#define IS_STORED HAS(reported, R.accepted)
+#endif
+
 /* Node n learns from the old voter t. It may do so again, and also after it has started to vote. */
 proctype Learn(byte n, t) {
 end:
@@ -242,7 +259,9 @@ end:
 #endif
 #ifndef new_voters_vote_without_having_learnt
       if
-      :: node[t].accepted > R.accepted -> best = node[t].accepted; store(n, best, 1)
+      :: node[t].accepted > R.accepted && !node[t].isForgotten -> best = node[t].accepted; store(n, best, 1)
+      :: node[t].accepted > R.accepted && node[t].isForgotten && COPIES_VALUES(n) ->
+        best = node[t].accepted; store(n, best, 1); R.isForgotten = 1
       :: else
       fi;
 #endif
@@ -260,7 +279,7 @@ inline crash(n) {
   blocked = blocked | (R.accepted -> BIT(n) : 0);
 #endif
   /* Until the list changes, the promise stands for cluster time, which a restart doesn't turn back. */
-  R.accepted = 0; R.isInherited = 0; R.teachers = 0;
+  R.accepted = 0; R.isInherited = 0; R.isForgotten = 0; R.teachers = 0;
   hasPlain = hasPlain & ~BIT(n);
   restarted = restarted | BIT(n);
 #ifndef restarted_voters_keep_their_seat
@@ -275,6 +294,10 @@ end:
   do
   :: d_step { isChanged && !LIST(n) && HAS(NEW, n) -> adopt(n); check() }
   :: d_step { SIZE(restarted) < CRASHES && !HAS(restarted, n) -> crash(n) }
+  :: d_step {
+      FORGETS && R.accepted && !R.isForgotten && IS_STORED ->
+      R.isForgotten = 1; reported = reported | HISTORY(R.accepted) & 6; check()
+    }
   /* An ACK counts only under the writer's list. After a promise it has a remark, and the writer checks again. */
   :: d_step {
       PLAIN && !HAS(hasPlain, n) ->

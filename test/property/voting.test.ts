@@ -17,6 +17,8 @@ const DUEL: Partial<RacePlan> = {
   ...{ lostShare: 0, lateShare: 0.2, lateMs: 10 },
 };
 const UPDATES: Partial<RacePlan> = { ...DUEL, mix: ['update'], clients: 4 };
+/** After the first pause, only some voters have swept their registers. */
+const IDLE_DATA: Partial<RacePlan> = { opening: 'create', holdSeconds: 0, ttlSeconds: 60, idleMs: [12_500, 16_000] };
 
 /** Runs races on a cluster of `voters` and one node that doesn't vote. Describes the first wrong history. */
 async function firstFault(
@@ -45,9 +47,19 @@ describe.each(SEEDS)('with messages in any order (seed %i)', (seed) => {
     expect(await firstFault(seed, voters, 30)).toBeUndefined();
   });
 
+  test.each([3, 4, 5])('%i voters keep that order when they forget idle data', async (voters) => {
+    expect(await firstFault(seed, voters, 4, IDLE_DATA)).toBeUndefined();
+  });
+
   test('an update never overwrites a confirmed plain write unseen', async () => {
     expect(await firstFault(seed, 5, 150, DUEL)).toBeUndefined();
   });
+});
+
+test('the races on idle data reach voters without a register', async () => {
+  onTestFinished(misreport(({ held, ...told }) => (told.decided ? { ...told, held } : told))());
+  const plan: Partial<RacePlan> = { ...UPDATES, ...IDLE_DATA };
+  expect(await firstFault(1, 5, 4, plan)).toMatch(/^(disorder|fence|lost)/);
 });
 
 function misreport(change: (told: Told) => Told): Plant {

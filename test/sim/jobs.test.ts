@@ -122,8 +122,9 @@ test("a finished task with its own id costs no more than a deletion after 5 minu
   await run(add);
   await run({ kind: 'done', ...(await take()) });
   await site.run(290);
-  expect(Math.min(...bytes())).toBeGreaterThan(1000);
+  expect(nodes[0].core.store.get(keyOfTask(add))).toBeDefined();
   await site.run(40);
+  expect(nodes[0].core.store.get(keyOfTask(add))).toBeUndefined();
   expect(Math.max(...bytes())).toBeLessThanOrEqual(300);
   expect(await take()).toBeUndefined();
 });

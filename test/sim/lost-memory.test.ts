@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { KEEP_TTL } from '../../src/gossip/wire/conditional-change.js';
 import { readinessOf } from '../../src/node/status/readiness.js';
 import { SimDisk } from './world/node.js';
 import { isReady, Site } from './world/site.js';
@@ -211,6 +212,42 @@ describe('after two of three voters crash', () => {
       'undecided',
     ]);
   });
+});
+
+test('idle data keeps no register, and goes on after every voter has restarted in turn', async () => {
+  const { site, nodes, machines, crash, count, add, take, claim } = await cluster(3);
+  await add('task');
+  await claim('lock');
+  for (const machine of machines) {
+    expect(await count()).toBe(machine);
+    await site.run(16);
+    expect(machines.map((at) => nodes[at].metrics.value('repram_registers'))).toEqual([1, 1, 1]);
+    await crash(machine);
+  }
+  expect([await count(), await take(5), await claim('lock')]).toEqual([4, 'leased', 'unmet']);
+});
+
+test("a voter with a lower maximum TTL doesn't end idle data for the others", async () => {
+  const { site, world, nodes, start, ready } = await cluster(3);
+  const count = async (machine, key) => {
+    const plan = (present) => ({
+      bytes: Buffer.of((present?.bytes[0] ?? 0) + 1),
+      ttlSeconds: present ? KEEP_TTL : 3600,
+      holdSeconds: 0,
+    });
+    return (await site.result(nodes[machine].core.gossip.conditional.update(key, { plan }))).entry.bytes[0];
+  };
+  for (const key of ['early', 'late', 'read', 'session']) await count(1, key);
+  await site.run(16);
+  await site.result(world.leave(nodes[3]));
+  start(3, { minTtlSeconds: 1, maxTtlSeconds: 40 });
+  await ready([3]);
+  await site.run(3);
+  expect(await count(3, 'early')).toBe(2);
+  expect(await world.runUntil(() => !nodes[3].core.store.get('session'), 40_000)).toBe(true);
+  expect([await count(1, 'early'), await count(3, 'late')]).toEqual([3, 2]);
+  expect((await site.result(nodes[3].readOnQuorum('read'))).kind).toBe('found');
+  expect((await site.result(nodes[3].change({ key: 'session', condition: {} }))).kind).toBe('deleted');
 });
 
 test('concurrent quorum reads of current copies share one request', async () => {

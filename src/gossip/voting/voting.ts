@@ -49,6 +49,7 @@ export class Voting {
     options: VotingOptions,
   ) {
     this.registers = new Registers(ports, options.timeoutMs, peers.self.instance);
+    this.registers.mayForgetData = () => peers.voters.allSupport('idleData');
     this.voters = new ListAdopter(
       ports,
       peers,

@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 9;
+export const PROTOCOL = 10;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -42,6 +42,8 @@ const SINCE = {
   rootVoters: 9,
   /** Makes no change after the deadline of a call, and knows the outcome `late`. */
   deadlines: 9,
+  /** Proposes safely if voters have forgotten the register of a live value. */
+  idleData: 10,
 } as const;
 
 export type Feature = keyof typeof SINCE;

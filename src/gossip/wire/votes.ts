@@ -151,3 +151,6 @@ export interface RegisterPage {
 
 /** How long to wait for a voter's reply. */
 export const VOTE_TIMEOUT_MS = 1000;
+
+/** Copies of a value may expire this far apart because of the time in transit. Beyond that, one was cut short. */
+export const TRANSIT_MS = 1000;

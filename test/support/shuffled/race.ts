@@ -31,6 +31,9 @@ export interface RacePlan extends Disorder {
   readonly pauseMs: number;
   readonly ttlSeconds: number;
   readonly valueBytes: number;
+  readonly holdSeconds?: number;
+  /** The clients race again after each of these pauses, in which voters may forget the key. */
+  readonly idleMs?: readonly number[];
 }
 
 function drawPlan(cluster: ShuffledCluster): RacePlan {
@@ -83,6 +86,10 @@ export class Race {
       }
     };
     await Promise.all(Array.from({ length: clients }, client));
+    for (const idleMs of this.#plan.idleMs ?? []) {
+      await cluster.time.sleep(idleMs);
+      await Promise.all(Array.from({ length: clients }, client));
+    }
     cluster.disorder = CALM;
     await cluster.time.sleep(5);
     for (const kind of [cluster.pick(['read', 'update'] as const), 'read'] as const) await this.#call(kind);
@@ -114,7 +121,7 @@ export class Race {
   }
 
   async #change(kind: Exclude<CallKind, 'read'>, node: ShuffledNode, bytes: Uint8Array): Promise<Result> {
-    const value = { bytes, ttlSeconds: this.#plan.ttlSeconds };
+    const value = { bytes, ttlSeconds: this.#plan.ttlSeconds, holdSeconds: this.#plan.holdSeconds };
     if (kind === 'update') return this.#update(node, value);
     if (kind === 'put') {
       const outcome = await node.gossip.writer.write(this.#key, bytes, this.#plan.ttlSeconds);

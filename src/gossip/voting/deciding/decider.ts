@@ -250,6 +250,7 @@ class ProposalState {
   readonly #polls: Polls;
   readonly #key: string;
   readonly #proposal: Proposal;
+  readonly #startMs: number;
   /** The values that this proposal has asked the voters to accept. At most one per attempt. */
   #asked: AcceptRequest[] = [];
   /** The next ballot must be higher than this. */
@@ -268,6 +269,7 @@ class ProposalState {
     this.#polls = polls;
     this.#key = key;
     this.#proposal = proposal;
+    this.#startMs = ports.clock.monotonicMs();
   }
 
   /** Whether a voter may have accepted one of this proposal's values, or still might. */
@@ -283,8 +285,9 @@ class ProposalState {
     if (last ? !isDecided : held && isShareable(held.version)) return undefined;
     const newest = last ?? held;
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal);
-    // After a jump of cluster time, a stored copy may look older than it is. A register's copy never does.
-    if (present === 'no-bytes' || (present && this.#proposal.readsValue && !last)) return undefined;
+    // After a jump of cluster time, a stored lease may look older than it is. But voters keep a lease's register, and
+    // decline an offer that lacks its history.
+    if (present === 'no-bytes') return undefined;
     const plan = this.#proposal.plan(present, newest !== undefined);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return undefined;
     return this.#offer(newest, present, plan);
@@ -410,6 +413,8 @@ class ProposalState {
   #fateOfEarlier(decided: Decided | undefined): AcceptRequest | 'unknown' | undefined {
     const [first] = this.#asked;
     if (first === undefined) return undefined;
+    // The voters may have forgotten a decision that outranked our value, which then looks like the last one.
+    if (this.#ports.clock.monotonicMs() - this.#startMs >= REMEMBERED_MS) return 'unknown';
     // After a pause or a jump of cluster time, the voters may have forgotten the key's history.
     const isForgotten = this.#ports.clock.sinceMs(first.decided.version.ms) >= REMEMBERED_MS;
     if (decided === undefined) return isForgotten ? 'unknown' : undefined;
@@ -440,18 +445,29 @@ class ProposalState {
     const verdict: ProposalResult = this.#obstacle
       ? { kind: this.#obstacle }
       : { kind: 'kept', present, version, lineage: lineageOf(decided) };
-    if (isCertain && !this.isOpen && !needsVote(this.#proposal)) return verdict;
+    if (isCertain && !this.#mustVote(state)) return verdict;
     if (gone === undefined) return (await this.#finish(ballot, this.#restated(ballot, state))) ?? verdict;
     // This deletion isn't announced, because watchers would take the expiry for a delete.
     const votes = await this.#accept(ballot, gone);
     return votes.kind === 'majority' ? verdict : votes.kind;
   }
 
+  /** If no voter has a value to announce, a recall's vote would only leave a register that can't be forgotten. */
+  #mustVote({ decided, isAgreed }: KeyState): boolean {
+    if (this.isOpen || this.#proposal.isConcluding) return true;
+    return this.#proposal.isToBeTold === true && (decided !== undefined || !isAgreed);
+  }
+
   /**
    * Returns what to accept in order to confirm the last decision. A write confirms a deletion with a new one. The store
    * then records that lower ballots have lost, so the voters can forget the key.
+   *
+   * A stored entry may stand for a later decision that its voter has forgotten. Unless a majority has stored it,
+   * accepting the older state would erase that decision on the voters that have only accepted it.
    */
-  #restated(ballot: Ballot, { decided, newest }: KeyState): Decided | undefined {
+  #restated(ballot: Ballot, { decided, newest, isPartlyStored }: KeyState): Decided | undefined {
+    const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
+    if (newest && isPartlyStored && !isRecent && !isShareable(newest.version)) return { ...newest, holdSeconds: 0 };
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
     return isDeleted && !needsVote(this.#proposal) ? this.#deletion(ballot, decided) : decided;
   }

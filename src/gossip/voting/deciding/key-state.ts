@@ -6,6 +6,7 @@ import {
   MAX_FORMER,
   MIN_FORMER,
   type Told,
+  TRANSIT_MS,
   VOTE_TIMEOUT_MS,
 } from '../../wire/votes.js';
 
@@ -18,8 +19,10 @@ export interface KeyState {
    * majority has.
    */
   readonly isAgreed: boolean;
-  /** The key's newest state: `decided`, or a later plain write. */
+  /** The key's newest state: `decided`, or a later entry in a store. That is a plain write or a forgotten decision. */
   readonly newest: Decided | undefined;
+  /** Set if `newest` is such an entry, and some responding voters haven't stored it. */
+  readonly isPartlyStored?: boolean;
 }
 
 export function stateOf(told: readonly Told[]): KeyState {
@@ -33,16 +36,24 @@ export function stateOf(told: readonly Told[]): KeyState {
   // Voters may compute slightly different expiry times for the same decision. Each is at or after the true expiry, so
   // use the earliest.
   const decided = same.map((each) => each.decided).reduce(soonest, undefined);
-  let newest = decided;
-  for (const { held } of told)
-    if (held && isAfter(held.version, newest?.version)) newest = { ...held, former: formerOf(decided) };
+  const stored = told.reduce(newestStored, undefined);
+  const isOverwritten = stored !== undefined && isAfter(stored.version, decided?.version);
+  const newest = isOverwritten ? { ...stored, former: formerOf(decided) } : decided;
   const bytes = told.find(({ held }) => held?.bytes && isSame(held.version, newest?.version))?.held?.bytes;
   const whole = newest && bytes && !newest.bytes ? { ...newest, bytes } : newest;
   return {
-    decided: newest === decided ? whole : decided,
+    decided: isOverwritten ? decided : whole,
     isAgreed: isAgreed || same.some((each) => each.isDecided),
     newest: whole,
+    isPartlyStored: isOverwritten && !told.every(({ held }) => isSame(stored.version, held?.version)),
   };
+}
+
+/** A voter with a lower maximum TTL cuts its copy short. That must not end the value for everybody. */
+function newestStored(known: Decided | undefined, { held }: Told): Decided | undefined {
+  if (known === undefined || held === undefined) return known ?? held;
+  const order = compareVersions(held.version, known.version);
+  return order > 0 || (order === 0 && held.expiresAtMs > known.expiresAtMs + TRANSIT_MS) ? held : known;
 }
 
 /** Whether the key has a value whose bytes are in none of the replies. */

@@ -1,4 +1,4 @@
-import { Node, Yallist } from 'yallist';
+import { BTree } from '../../basics/btree.js';
 import { type Entry, endOf } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../../basics/version.js';
@@ -18,6 +18,7 @@ import {
   type RegisterRecord,
   type StepResult,
   type Told,
+  TRANSIT_MS,
   type VoteStep,
   withBytes,
 } from '../../wire/votes.js';
@@ -35,10 +36,6 @@ export const REMEMBERED_MS = 10_000;
 const FORGET_MS = 5000;
 /** Registers checked before a sweep yields to the event loop. A few milliseconds of work. */
 const SWEEP_SLICE = 1000;
-/** A deletion may expire this much earlier in the store than in its register, because of the time in transit. */
-const TRANSIT_MS = 1000;
-/** Number of new voters whose place in the list of registers is remembered. */
-const MAX_LEARNERS = 16;
 /** How long an accepted value may take to reach the store before `onUnshared` is called. */
 const SHARED_MS = 1000;
 /** Limits on the records and value bytes in one reply to a new voter. */
@@ -57,7 +54,7 @@ const DECLINED: StepResult = { kind: 'declined' };
 
 interface Register {
   readonly key: string;
-  /** Sequence number of this register's last change, from a counter shared by all registers. */
+  /** Sequence number of this register's last accept, from a counter shared by all registers. 0 before the first. */
   serial: number;
   promised: Ballot;
   /** The highest version that a proposer has assigned to the key, or may still assign. */
@@ -83,24 +80,24 @@ interface Register {
  * The CASPaxos acceptor. It stores this voter's promises and accepted values, with one register per key and no log
  * (Rystsov, "CASPaxos: Replicated State Machines without logs", arXiv 1802.07000).
  *
- * A key is forgotten once it has expired on every replica, or once the store has its deletion. Its promised ballot then
- * becomes the minimum ballot for all unknown keys, so forgetting a key never breaks a promise.
+ * A key is forgotten once it has expired on every replica, or once the store has its deletion or its data. Its
+ * promised ballot then becomes the minimum ballot for all unknown keys, so forgetting never breaks a promise.
  *
- * A live value keeps its register, because the store's copy may expire early if a clock has jumped.
+ * A value with a hold keeps its register, because the store's copy may expire early if a clock has jumped.
  */
 export class Registers {
   /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
   onUnshared: ((key: string, valueBytes: number) => void) | undefined;
   onForgotten: ((key: string) => void) | undefined;
+  /** Whether every proposer can handle live values that have no register. */
+  mayForgetData: () => boolean = () => true;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #idleMs: number;
   /** One register per key. Bounded by the storage cap. */
-  readonly #registers = new Map<string, Node<Register>>();
-  /** The same registers, ordered by last change, oldest first. */
-  readonly #changes = new Yallist<Register>();
-  /** The register at which each recent page ended, by its serial. Bounded by `MAX_LEARNERS`. */
-  readonly #pageEnds = new Map<number, Node<Register>>();
+  readonly #registers = new Map<string, Register>();
+  /** The registers that have accepted something, by serial. */
+  readonly #changes = new BTree<number, Register>(undefined, (a, b) => a - b);
   #bytes = 0;
   #floor = LOWEST;
   #serials = 1;
@@ -117,7 +114,7 @@ export class Registers {
   readonly #large = new Set<Register>();
   #forgetting: Timer | undefined;
   /** The position of a sweep that has yielded. */
-  #sweep: Iterator<Node<Register>, undefined> | undefined;
+  #sweep: Iterator<Register, undefined> | undefined;
   #sharing: Timer | undefined;
 
   /** @param timeoutMs how long a write may take. A plain write needs the registers until it is answered */
@@ -139,12 +136,12 @@ export class Registers {
   }
 
   get(key: string): RegisterRecord | undefined {
-    return this.#registers.get(key)?.value;
+    return this.#registers.get(key);
   }
 
   /** Yields the accepted values that haven't been replaced by a later write or delete in the store. */
   *current(): Generator<RegisterRecord, void, undefined> {
-    for (const register of this.#changes) if (!this.isReplaced(register)) yield register;
+    for (const register of this.#changes.values()) if (!this.isReplaced(register)) yield register;
   }
 
   /** Returns the keys whose accepted value hasn't reached the store. */
@@ -172,15 +169,14 @@ export class Registers {
   /** @param mayTakeOffer false if this voter must decline an offer */
   take(step: VoteStep, mayTakeOffer = true): StepResult {
     const { kind, key, ballot } = step;
-    const node = this.#registers.get(key);
-    const register = node?.value;
+    const register = this.#registers.get(key);
     if (kind === 'look') return this.#tell(step, register);
     const promised = register?.promised ?? this.#floor;
     const order = compareVersions(ballot, promised);
     if (kind === 'offer' && order <= 0) return this.#mayHaveTaken(ballot) ? { kind: 'refused', promised } : DECLINED;
     if (order < 0) return this.#refuse(register);
-    if (kind === 'accept') return this.#accept(step, node);
-    return kind === 'offer' ? this.#consider(step, node, mayTakeOffer) : this.#prepare(step, register);
+    if (kind === 'accept') return this.#accept(step, register);
+    return kind === 'offer' ? this.#consider(step, register, mayTakeOffer) : this.#prepare(step, register);
   }
 
   #refuse(register: Register | undefined): StepResult {
@@ -196,7 +192,7 @@ export class Registers {
 
   /** Whether proposers are competing for the key. */
   isContested(key: string): boolean {
-    const contestedMs = this.#registers.get(key)?.value.contestedMs;
+    const contestedMs = this.#registers.get(key)?.contestedMs;
     return contestedMs !== undefined && this.#clock.monotonicMs() - contestedMs < CONTESTED_MS;
   }
 
@@ -206,7 +202,7 @@ export class Registers {
    */
   moveToStore<T>({ key, version }: Entry, store: () => T): T {
     const result = store();
-    const register = this.#registers.get(key)?.value;
+    const register = this.#registers.get(key);
     if (register?.decided?.bytes === undefined || compareVersions(register.decided.version, version) !== 0)
       return result;
     if (!this.#isShared(register)) this.#uncounted(store);
@@ -224,7 +220,7 @@ export class Registers {
 
   /** Returns what this node knows about the key. */
   look(key: string): Told {
-    return this.#tell({ key }, this.#registers.get(key)?.value);
+    return this.#tell({ key }, this.#registers.get(key));
   }
 
   /**
@@ -232,11 +228,11 @@ export class Registers {
    * true.
    */
   vouch(step: VoteStep): boolean {
-    const node = this.#registers.get(step.key);
-    const hasRoom = node !== undefined || this.#hasRoomFor(step, true);
-    const isHigher = compareVersions(step.ballot, node?.value.promised ?? this.#floor) > 0;
-    if (!hasRoom || !isHigher || !this.#fits(step, node?.value)) return false;
-    this.#promise((node ?? this.#add(step.key, step.ballot)).value, step);
+    const register = this.#registers.get(step.key);
+    const hasRoom = register !== undefined || this.#hasRoomFor(step, true);
+    const isHigher = compareVersions(step.ballot, register?.promised ?? this.#floor) > 0;
+    if (!hasRoom || !isHigher || !this.#fits(step, register)) return false;
+    this.#promise(register ?? this.#add(step.key, step.ballot), step);
     return true;
   }
 
@@ -246,7 +242,7 @@ export class Registers {
    */
   commit(step: VoteStep): Decided | undefined {
     const { key, ballot, decided } = step;
-    const register = this.#registers.get(key)?.value;
+    const register = this.#registers.get(key);
     const own = isSame(register?.decided, decided) ? register?.decided : undefined;
     const whole = own ?? (decided?.bytes && withOwnExpiry(step, register?.decided));
     if (decided === undefined || whole === undefined) return undefined;
@@ -263,7 +259,7 @@ export class Registers {
    */
   mayOvertake(key: string, version: Version): boolean {
     if (version.ms < this.#clock.startMs) return true;
-    const register = this.#registers.get(key)?.value;
+    const register = this.#registers.get(key);
     if (register === undefined || compareReadings(register.highest, version) < 0) return false;
     // A decided value is also replicated as a write. That write can't be overtaken by its own decision.
     return register.decided === undefined || compareVersions(register.decided.version, version) !== 0;
@@ -275,24 +271,17 @@ export class Registers {
    */
   page(from = 0): RegisterPage {
     const records: RegisterRecord[] = [];
-    const resumed = this.#pageEnds.get(from);
-    this.#pageEnds.delete(from);
-    let node = resumed?.value.serial === from && resumed.list === this.#changes ? resumed : this.#changes.head;
-    let [last, bytes, looks] = [node, 0, 0];
-    for (; node !== undefined && looks < PAGE.records && bytes < PAGE.bytes; node = node.next) {
-      const { key, serial, accepted, decided } = node.value;
-      if (serial <= from || accepted === undefined) continue;
-      last = node;
-      looks++;
+    let [next, bytes, looks] = [from, 0, 0];
+    for (const register of this.#changes.values(from + 1)) {
+      if (looks++ === PAGE.records || bytes >= PAGE.bytes) return { records, next, isLast: false, floor: this.#floor };
+      const { key, serial, accepted, decided } = register;
+      next = serial;
       // The learner would keep a finished key until its own next sweep.
-      if (this.#retire(node.value)) continue;
+      if (this.#retire(register)) continue;
       records.push({ key, accepted, decided });
       bytes += key.length + sizeOf(decided) + (decided?.former.length ?? 0) * VERSION_BYTES;
     }
-    const next = looks > 0 && last !== undefined ? last.value.serial : from;
-    if (this.#pageEnds.size >= MAX_LEARNERS) this.#pageEnds.clear();
-    if (node !== undefined && last !== undefined) this.#pageEnds.set(next, last);
-    return { records, next, isLast: node === undefined, floor: this.#floor };
+    return { records, next, isLast: true, floor: this.#floor };
   }
 
   listChanged(longestSeconds: number): void {
@@ -309,13 +298,13 @@ export class Registers {
 
   #copy({ key, accepted, decided }: RegisterRecord): void {
     if (accepted === undefined) return;
-    const ownMs = this.#registers.get(key)?.value.steppedMs ?? Number.NEGATIVE_INFINITY;
-    const node = this.#registers.get(key) ?? this.#add(key, this.#floor);
-    if (compareVersions(accepted, node.value.accepted ?? LOWEST) <= 0) return;
-    this.#set(node, accepted, decided);
-    node.value.acceptedUnder = 0;
+    const ownMs = this.#registers.get(key)?.steppedMs ?? Number.NEGATIVE_INFINITY;
+    const register = this.#registers.get(key) ?? this.#add(key, this.#floor);
+    if (compareVersions(accepted, register.accepted ?? LOWEST) <= 0) return;
+    this.#set(register, accepted, decided);
+    register.acceptedUnder = 0;
     // Backdate the copy to the original vote. Otherwise every change of the list would delay forgetting the key.
-    node.value.steppedMs = Math.max(ownMs, node.value.steppedMs - this.#clock.sinceMs(accepted.ms));
+    register.steppedMs = Math.max(ownMs, register.steppedMs - this.#clock.sinceMs(accepted.ms));
   }
 
   stop(): void {
@@ -327,7 +316,7 @@ export class Registers {
 
   #prepare(step: VoteStep, known: Register | undefined): StepResult {
     if (known === undefined && !this.#hasRoomFor(step, step.decided !== undefined)) return { kind: 'full' };
-    const register = known ?? this.#add(step.key, step.ballot).value;
+    const register = known ?? this.#add(step.key, step.ballot);
     this.#promise(register, step);
     return this.#tell(step, register);
   }
@@ -341,21 +330,21 @@ export class Registers {
   /**
    * Takes or declines an offer. Promises its ballot either way, so that a duplicate of a declined offer is never taken.
    */
-  #consider(step: VoteStep, known: Node<Register> | undefined, mayTake: boolean): StepResult {
+  #consider(step: VoteStep, known: Register | undefined, mayTake: boolean): StepResult {
     const { key, ballot } = step;
     if (known === undefined && !this.#hasRoomFor(step, true)) {
       this.#floor = ballot;
       return DECLINED;
     }
-    const node = known ?? this.#add(key, ballot);
-    this.#promise(node.value, step);
-    if (!mayTake || !this.#fits(step, node.value)) return DECLINED;
+    const register = known ?? this.#add(key, ballot);
+    this.#promise(register, step);
+    if (!mayTake || !this.#fits(step, register)) return DECLINED;
     if (!this.#mayHaveTaken(ballot)) this.#taken.set(ballot.origin, ballot);
-    return this.#accept(step, node);
+    return this.#accept(step, register);
   }
 
   /** Whether the proposer would have made the same offer after hearing what this voter knows. */
-  #fits({ key, decided, replacesValue }: VoteStep, register: Register | undefined): boolean {
+  #fits({ key, decided, replacesValue, keepsExpiry }: VoteStep, register: Register | undefined): boolean {
     if (decided === undefined || !this.#canStore(key, decided)) return false;
     const own = register?.decided;
     if (own !== undefined && !continuesHistory(decided, own)) return false;
@@ -363,7 +352,9 @@ export class Registers {
     const newest = own === undefined || (held && compareVersions(held.version, own.version) > 0) ? held : own;
     if (newest === undefined) return true;
     const order = compareVersions(newest.version, decided.former[0] ?? LOWEST);
-    return order < 0 || (order === 0 && isLive(newest, this.#clock.nowMs()) === replacesValue);
+    if (order !== 0) return order < 0;
+    const isCut = keepsExpiry && decided.expiresAtMs + TRANSIT_MS < newest.expiresAtMs;
+    return !isCut && isLive(newest, this.#clock.nowMs()) === replacesValue;
   }
 
   #raise(register: Register, version: Version): void {
@@ -372,10 +363,10 @@ export class Registers {
     this.#clock.follow(version);
   }
 
-  #accept(step: VoteStep, known: Node<Register> | undefined): StepResult {
+  #accept(step: VoteStep, known: Register | undefined): StepResult {
     const { key, ballot } = step;
-    const decided = withOwnExpiry(step, known?.value.decided);
-    const own = isSame(known?.value.decided, decided) ? known?.value.decided : undefined;
+    const decided = withOwnExpiry(step, known?.decided);
+    const own = isSame(known?.decided, decided) ? known?.decided : undefined;
     if (!(own || this.#canStore(key, decided)) || !(known || this.#hasRoomFor(step, false))) return { kind: 'full' };
     // A repeated vote neither loses this voter's copy of the value, nor brings back one that it has dropped.
     this.#set(known ?? this.#add(key, ballot), ballot, own && decided ? withBytes(decided, own.bytes) : decided);
@@ -401,10 +392,10 @@ export class Registers {
     register.bytes = bytes;
   }
 
-  #add(key: string, promised: Ballot): Node<Register> {
-    const node = new Node<Register>({
+  #add(key: string, promised: Ballot): Register {
+    const register: Register = {
       key,
-      serial: this.#serials++,
+      serial: 0,
       promised,
       highest: LOWEST,
       accepted: undefined,
@@ -416,16 +407,14 @@ export class Registers {
       untilMs: this.#clock.nowMs(),
       unsharedMs: undefined,
       bytes: 0,
-    });
-    this.#count(node.value);
-    this.#registers.set(key, node);
-    this.#changes.pushNode(node);
+    };
+    this.#count(register);
+    this.#registers.set(key, register);
     this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
-    return node;
+    return register;
   }
 
-  #set(node: Node<Register>, ballot: Ballot, decided: Decided | undefined): void {
-    const register = node.value;
+  #set(register: Register, ballot: Ballot, decided: Decided | undefined): void {
     this.#longestSeconds = Math.max(this.#longestSeconds, decided?.holdSeconds === undefined ? 0 : decided.ttlSeconds);
     register.accepted = ballot;
     register.acceptedUnder = this.#lists;
@@ -434,8 +423,9 @@ export class Registers {
     if (compareVersions(ballot, register.promised) > 0) register.promised = ballot;
     this.#count(register);
     if (decided !== undefined) this.#raise(register, decided.version);
+    if (register.serial > 0) this.#changes.delete(register.serial);
     register.serial = this.#serials++;
-    this.#changes.pushNode(node);
+    this.#changes.set(register.serial, register);
     register.steppedMs = this.#clock.monotonicMs();
     register.untilMs = Math.max(register.untilMs, decided?.untilMs ?? 0);
     if (register.unsharedMs === undefined) this.#unshared.push(register);
@@ -546,15 +536,19 @@ export class Registers {
   };
 
   /**
-   * Whether the store's entry makes the register redundant. That requires a deletion, or the marker of expired data. It
-   * must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
+   * Whether the store's entry makes the register redundant. That requires a deletion, or data that nobody holds. The
+   * entry must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
    */
   #isSettled({ key, accepted, decided, untilMs }: Register, endedMs: number): boolean {
     const version = this.#store.lastVersion(key);
-    const hasExpired = decided?.holdSeconds === 0 && decided.expiresAtMs <= endedMs;
-    if (accepted === undefined || version === undefined || !(isDeletion(version) || hasExpired)) return false;
+    if (accepted === undefined || version === undefined) return false;
+    if (!(isDeletion(version) || decided?.holdSeconds === 0)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
-    return entry !== undefined && endOf(entry) + TRANSIT_MS >= untilMs;
+    if (entry === undefined || endOf(entry) + TRANSIT_MS < untilMs) return false;
+    if (isDeletion(version) || decided === undefined || decided.expiresAtMs <= endedMs) return true;
+    // A lower maximum TTL or a jump of the clock can make the stored copy expire early.
+    const isCut = isSame(entry, decided) && entry.expiresAtMs + TRANSIT_MS < decided.expiresAtMs;
+    return !isCut && this.mayForgetData();
   }
 
   /**
@@ -584,19 +578,19 @@ export class Registers {
   readonly #forget = (): void => {
     this.#sweep ??= this.#registers.values();
     for (let left = SWEEP_SLICE; left > 0 && this.#sweep !== undefined; left--) {
-      const node: Node<Register> | undefined = this.#sweep.next().value;
-      if (node === undefined) this.#sweep = undefined;
-      else if (this.#retire(node.value)) this.#remove(node);
+      const register: Register | undefined = this.#sweep.next().value;
+      if (register === undefined) this.#sweep = undefined;
+      else if (this.#retire(register)) this.#remove(register);
     }
     const pauseMs = this.#sweep === undefined ? FORGET_MS : 0;
     this.#forgetting = this.#registers.size > 0 ? this.#clock.setTimer(pauseMs, this.#forget) : undefined;
   };
 
-  #remove(node: Node<Register>): void {
-    const { key } = node.value;
+  #remove(register: Register): void {
+    const { key } = register;
     this.#registers.delete(key);
-    this.#changes.removeNode(node);
-    this.#count(node.value, 0);
+    this.#changes.delete(register.serial);
+    this.#count(register, 0);
     this.onForgotten?.(key);
   }
 }
@@ -631,7 +625,7 @@ function continuesHistory({ former }: Decided, own: Decided): boolean {
   return isKept(own.version) && own.former.every(isKept);
 }
 
-function isSame(a: Decided | undefined, b: Decided | undefined): boolean {
+function isSame(a: Pick<Decided, 'version'> | undefined, b: Decided | undefined): boolean {
   return a !== undefined && b !== undefined && compareVersions(a.version, b.version) === 0;
 }
 

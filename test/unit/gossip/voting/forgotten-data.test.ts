@@ -1,0 +1,74 @@
+import { expect, test } from 'vitest';
+import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
+import { CONCLUDE, Decider, RECALL } from '../../../../src/gossip/voting/deciding/decider.js';
+import { stateOf } from '../../../../src/gossip/voting/deciding/key-state.js';
+import { Registers } from '../../../../src/gossip/voting/memory/registers.js';
+import { entryOf } from '../../../../src/gossip/wire/votes.js';
+import { MemoryStore } from '../../../../src/node/store/memory-store.js';
+import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
+import { VirtualClock } from '../../../support/virtual-clock.js';
+
+const key = 'hits';
+
+/** Three voters. Each test chooses which of them get a step, and which store a value. */
+function voting() {
+  const time = new VirtualClock();
+  const clock = new ClusterClock(time);
+  const [a, b, c] = Array.from({ length: 3 }, () => {
+    const ports = { clock, metrics: new ReadableMetrics(), log: new RecordingLog() };
+    const store = new MemoryStore(ports, { maxBytes: 0 });
+    return { store, registers: new Registers({ ...ports, store }) };
+  });
+  const write = (text, { accepting = [], storing = [] }) => {
+    const [version, expiresAtMs] = [clock.version('writer'), clock.nowMs() + 3_600_000];
+    const times = { ttlSeconds: 3600, holdSeconds: 0, expiresAtMs, untilMs: expiresAtMs };
+    const decided = { version, former: [], ...times, bytes: Buffer.from(text) };
+    for (const { registers } of accepting) registers.take({ kind: 'accept', key, ballot: version, decided });
+    for (const { store } of storing) store.put(entryOf(key, decided));
+    return version;
+  };
+  const propose = (proposal, { promising, accepting }) => {
+    const ask = async (step) => ({
+      kind: 'majority',
+      told: (step.kind === 'accept' ? accepting : promising).map(({ registers }) => registers.take(step)),
+    });
+    const ports = { clock, rng: new SeededRng(1), registers: c.registers };
+    return new Decider(ports, { id: 'c', instance: 'c1' }, { ask }, 5000, () => undefined).decide(key, proposal);
+  };
+  const newestOn = (...voters) => stateOf(voters.map(({ registers }) => registers.look(key))).newest?.version;
+  return { a, b, c, write, propose, newestOn, idle: () => time.advance(16_000) };
+}
+
+test.each(
+  Object.entries({ recall: RECALL, conclusion: CONCLUDE }).flatMap(([name, proposal]) => [
+    [name, 'no vote', proposal],
+    [name, 'an older vote', proposal],
+    [name, 'an older vote and a new plain write', proposal],
+  ]),
+)('a %s that finds %s keeps a decision that one voter has forgotten', async (_, finds, proposal) => {
+  const { a, b, c, write, propose, newestOn, idle } = voting();
+  if (finds.includes('older')) write('lost', { accepting: [c] });
+  const decided = write('decided', { accepting: [a, b], storing: [a] });
+  await idle();
+  expect([a.registers.size, b.registers.size]).toEqual([0, 1]);
+  const newest = finds.includes('plain') ? write('plain', { storing: [a] }) : decided;
+  await propose(proposal, { promising: [a, c], accepting: [b, c] });
+  expect(newestOn(b, c)).toEqual(newest);
+});
+
+test('a recall of idle data leaves no register', async () => {
+  const { a, b, c, write, propose, idle } = voting();
+  const version = write('decided', { accepting: [a, b], storing: [a, b] });
+  await idle();
+  expect(await propose(RECALL, { promising: [a, c], accepting: [a, c] })).toMatchObject({ present: { version } });
+  await idle();
+  expect([a, b, c].map(({ registers }) => registers.size)).toEqual([0, 0, 0]);
+});
+
+test('a voter keeps the register of live data while a member of an earlier release may propose', async () => {
+  const { a, b, write, idle } = voting();
+  a.registers.mayForgetData = () => false;
+  write('decided', { accepting: [a, b], storing: [a, b] });
+  await idle();
+  expect([a.registers.size, b.registers.size]).toEqual([1, 0]);
+});
