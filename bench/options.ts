@@ -253,7 +253,7 @@ These also use BullMQ and etcd. handover and flood take half of --runs, and the 
   --warm-up N             Seconds of uncounted load before measuring (default ${DEFAULTS['warm-up']}, or ${TARGET_DEFAULTS['warm-up']} for the targets)
   --idle-seconds N        How long to watch idle nodes (default ${DEFAULTS['idle-seconds']})
   --keys N                Number of keys for the memory figures (default ${DEFAULTS.keys}, or ${TARGET_DEFAULTS.keys} for small and jobs without
-                          --quick). The long queue of jobs gets a tenth as many tasks
+                          --quick). The long queue of jobs gets a tenth as many tasks, and return a fifth as many counters
   --eviction-timeout N    Seconds to wait for an eviction (default 120)
   --generator NAME        Load generator: wrk, autocannon or auto. auto prefers wrk, which leaves more CPU for the nodes.
                           The targets and --rivals always use plain sockets

@@ -4,9 +4,19 @@ import type { Repram } from '../../src/client/types.js';
 import type { ClientSetup, ContentionOrder } from '../clients/orders.js';
 import { connectAll, connectRepram } from '../jobs/systems.js';
 import type { Sample } from '../measurement.js';
+import { etcdValues } from './etcd.js';
 import { connectLocks, shareLock } from './locks.js';
 import { jobPause, lockPause } from './pauses.js';
-import { AT_ONCE, bullQueue, natsQueue, onNewKeys, queueRates, repramQueue } from './rates.js';
+import {
+  AT_ONCE,
+  bullQueue,
+  type MeasuredValues,
+  natsQueue,
+  onNewKeys,
+  queueRates,
+  readRates,
+  repramQueue,
+} from './rates.js';
 
 /** `scale` is the value of `--seconds` or `--warm-up`. */
 type Turn = (scale: number) => Promise<Sample>;
@@ -14,7 +24,6 @@ type Turn = (scale: number) => Promise<Sample>;
 const CLIENTS = 8;
 /** Seconds. Writes and counters last equally long. */
 const TTL = 600;
-const VALUE = 'x'.repeat(1024);
 
 const setup = JSON.parse(process.argv[2] ?? '') as ClientSetup;
 const { system, ports } = setup;
@@ -32,6 +41,13 @@ async function rotating(turn: (client: Repram, scale: number) => Promise<Sample>
 
 function increments(client: Repram, callers: number, seconds: number): ReturnType<typeof onNewKeys> {
   return onNewKeys(callers, seconds, (key) => client.increment(key, { initialTtl: TTL }));
+}
+
+function valuesOf(client: Repram): MeasuredValues {
+  return {
+    write: (key, value) => client.put(key, value, { ttl: TTL }),
+    read: (key) => client.get(key, { quorum: true }),
+  };
 }
 
 /** Each load connects once, and returns the function that runs a turn. */
@@ -69,18 +85,12 @@ const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
       return { few, many, ratio: many / few };
     };
   },
-  reads: () =>
-    rotating(async (client, scale) => {
-      const keys: string[] = [];
-      const write = (key: string): Promise<number> => client.put(key, VALUE, { ttl: TTL }).then(() => keys.push(key));
-      let reads = 0;
-      const read = (): Promise<unknown> => client.get(keys[reads++ % keys.length] as string, { quorum: true });
-      const [writes, { rate, unknown, failed }] = [
-        await onNewKeys(AT_ONCE, scale / 2, write),
-        await onNewKeys(AT_ONCE, scale / 2, read),
-      ];
-      return { writes: writes.rate, rate, ratio: rate / writes.rate, unknown, failed: failed + writes.failed };
-    }),
+  async reads() {
+    const clients =
+      system === 'repram' ? (await connectOurs(ports.length)).map(valuesOf) : await Promise.all(ports.map(etcdValues));
+    let turns = 0;
+    return (scale) => readRates(clients[turns++ % clients.length] as MeasuredValues, scale);
+  },
   counters: () =>
     rotating(async (client, scale) => {
       const writes = await onNewKeys(AT_ONCE, scale / 2, (key) => client.put(key, '1', { ttl: TTL }));

@@ -10,6 +10,7 @@ import { redis, withRedis } from '../rivals/redis.js';
 import { SERVERS, versionOf } from '../rivals/system.js';
 import { type TargetMeasurement, warmUp } from '../rivals/targets.js';
 import { ETCD, withEtcd } from './etcd.js';
+import { idleData } from './idle-data.js';
 
 const CLIENT = [process.execPath, fileURLToPath(new URL('./client.js', import.meta.url))];
 
@@ -142,9 +143,10 @@ const PARTS: readonly Part[] = [
   {
     load: 'reads',
     title: 'Quorum reads of 1 KiB, 64 at a time',
+    rivals: [RIVALS.etcd],
     figures: [
       higher('writes', 'plain writes', '/s'),
-      higher('rate', 'quorum reads', '/s'),
+      higher('rate', 'quorum reads', '/s', '≥ 5× etcd'),
       higher('ratio', '  ÷ plain writes', '', '≥ 1'),
       ...failures(''),
     ],
@@ -185,4 +187,4 @@ const PARTS: readonly Part[] = [
   lockPausePart('kill', 'Locks when the leader or first voter is killed'),
 ];
 
-export const CONTENTION: readonly TargetMeasurement[] = PARTS.map(measurementOf);
+export const CONTENTION: readonly TargetMeasurement[] = [...PARTS.map(measurementOf), idleData];

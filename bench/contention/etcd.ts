@@ -1,11 +1,12 @@
-// etcd's servers, and a client for its lock service. The `etcd3` package lacks that service, and its own lock can't
-// wait. So this calls the service through the gRPC library that `etcd3` uses.
+// etcd's servers, and clients for its services. The `etcd3` package lacks the lock service, and its own lock can't
+// wait. So this calls the services through the gRPC library that `etcd3` uses.
 import { join } from 'node:path';
 import { withFolder } from '../../scripts/lib/folder.js';
 import { freePorts } from '../../scripts/lib/node-process.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
 import { allPass, type UsePorts } from '../clients/servers.js';
 import { SERVERS, withProcesses } from '../rivals/system.js';
+import type { MeasuredValues } from './rates.js';
 
 export const ETCD = 'etcd';
 
@@ -46,18 +47,16 @@ export async function isEtcdLeader(port: number): Promise<boolean> {
   return status.header.member_id === status.leader;
 }
 
-/** All locks of a client share one lease, as in etcd's Go client. */
-export async function etcdLocks(
-  port: number,
-  timeoutMs: number,
-): Promise<(name: string) => Promise<() => Promise<unknown>>> {
+type Call = (method: string, request: object) => Promise<object>;
+
+async function connectService(port: number, file: string, name: string, timeoutMs: number): Promise<Call> {
   const { Client, credentials } = await import('@grpc/grpc-js');
   const { load } = await import('@grpc/proto-loader');
   type Method = import('@grpc/grpc-js').MethodDefinition<object, object>;
-  const service = (await load('bench/contention/etcd-lock.proto'))['v3lockpb.Lock'] as Record<string, Method>;
+  const service = (await load(`bench/contention/${file}`))[name] as Record<string, Method>;
   const options = { 'grpc.use_local_subchannel_pool': 1, 'grpc.enable_http_proxy': 0 };
   const client = new Client(`ipv4:${LOOPBACK}:${port}`, credentials.createInsecure(), options);
-  const call = (method: string, request: object): Promise<object> =>
+  return (method, request) =>
     new Promise((resolve, reject) => {
       const { path, requestSerialize, responseDeserialize } = service[method] as Method;
       const limit = { deadline: Date.now() + timeoutMs };
@@ -65,6 +64,25 @@ export async function etcdLocks(
         answer ? resolve(answer) : reject(error),
       );
     });
+}
+
+export async function etcdValues(port: number): Promise<MeasuredValues> {
+  const call = await connectService(port, 'etcd-kv.proto', 'etcdserverpb.KV', 30_000);
+  return {
+    write: (key, value) => call('Put', { key: Buffer.from(key), value: Buffer.from(value) }),
+    async read(key) {
+      const { kvs } = (await call('Range', { key: Buffer.from(key) })) as { kvs?: readonly { value: Buffer }[] };
+      return kvs?.[0]?.value.toString();
+    },
+  };
+}
+
+/** All locks of a client share one lease, as in etcd's Go client. */
+export async function etcdLocks(
+  port: number,
+  timeoutMs: number,
+): Promise<(name: string) => Promise<() => Promise<unknown>>> {
+  const call = await connectService(port, 'etcd-lock.proto', 'v3lockpb.Lock', timeoutMs);
   const { ID: lease } = await post<{ ID: string }>(port, 'lease/grant', { TTL: 86_400 });
   return async (name) => {
     const held = await call('Lock', { name: Buffer.from(name), lease });

@@ -1,4 +1,4 @@
-// The rates of queues and of counters on new keys.
+// The rates of queues, of quorum reads and of counters on new keys.
 import { concurrently } from '../../scripts/lib/concurrently.js';
 import { eventually } from '../../scripts/lib/node-process.js';
 import { LOOPBACK } from '../../scripts/lib/raw-connection.js';
@@ -9,6 +9,7 @@ import { type JobClient, NAME, TASK } from '../jobs/systems.js';
 import type { Sample } from '../measurement.js';
 
 export const AT_ONCE = 64;
+const VALUE = 'x'.repeat(1024);
 
 export interface MeasuredQueue {
   add(): Promise<unknown>;
@@ -100,4 +101,27 @@ export async function onNewKeys(
   };
   const ms = await msOf(() => concurrently(callers, callers, run));
   return { rate: (1000 * done) / ms, unknown, failed };
+}
+
+export interface MeasuredValues {
+  write(key: string, value: string): Promise<unknown>;
+  /** Must see every confirmed write. */
+  read(key: string): Promise<unknown>;
+}
+
+/** Writes new keys for half of the time, and then reads them. */
+export async function readRates({ write, read }: MeasuredValues, seconds: number): Promise<Sample> {
+  const written: string[] = [];
+  const writes = await onNewKeys(AT_ONCE, seconds / 2, (key) => write(key, VALUE).then(() => written.push(key)));
+  let reads = 0;
+  const { rate, failed } = await onNewKeys(AT_ONCE, seconds / 2, async () => {
+    if ((await read(written[reads++ % written.length] as string)) !== VALUE) throw new Error('a value is missing');
+  });
+  return {
+    writes: writes.rate,
+    rate,
+    ratio: rate / writes.rate,
+    unknown: writes.unknown,
+    failed: failed + writes.failed,
+  };
 }

@@ -1,0 +1,69 @@
+// What idle counters cost: their memory, and the pauses when voters forget their registers and when a node returns.
+import { setTimeout as delay } from 'node:timers/promises';
+import { concurrently } from '../../scripts/lib/concurrently.js';
+import { eventually } from '../../scripts/lib/node-process.js';
+import { type KindNode, kindOf, type MixedCluster, OWN_WORD } from '../../scripts/live-wire-compat/cluster/nodes.js';
+import { msOf } from '../jobs/own-loads.js';
+import { connectRepram } from '../jobs/systems.js';
+import type { Figure, Sample } from '../measurement.js';
+import { withNodes } from '../nodes.js';
+import { SERVERS } from '../rivals/system.js';
+import type { TargetMeasurement } from '../rivals/targets.js';
+
+const TIMEOUT_MS = 600_000;
+const POLL_MS = 500;
+const EVERY_MS = 10;
+const LASTING = { initialTtl: 86_400 };
+
+const FIGURES: readonly Figure[] = [
+  { id: 'bytes', title: 'storage that one counts', unit: 'B', better: 'lower', target: '≤ 300' },
+  { id: 'sweep', title: 'slowest increment while voters forget them', unit: 'ms', better: 'lower' },
+  { id: 'pause', title: 'slowest increment while a node returns', unit: 'ms', better: 'lower', target: '≤ 150' },
+  { id: 'ready', title: '  until that node is ready', unit: 'ms', better: 'lower' },
+];
+
+async function slowestDuring(work: Promise<unknown>, call: () => Promise<unknown>): Promise<number> {
+  let slowestMs = 0;
+  const ended = work.then(() => true);
+  while (!(await Promise.race([ended, delay(EVERY_MS)]))) slowestMs = Math.max(slowestMs, await msOf(call));
+  return slowestMs;
+}
+
+async function measure(cluster: MixedCluster, count: number): Promise<Sample> {
+  const [own, , other] = cluster.nodes as [KindNode, KindNode, KindNode];
+  const untilReady = (node: KindNode): Promise<number> =>
+    eventually(() => node.isReady(), `${node.id} to be ready`, TIMEOUT_MS, POLL_MS);
+  await Promise.all(cluster.nodes.map(untilReady));
+  const client = await connectRepram([own.port], 0);
+  try {
+    await concurrently(count, 500, async (index) => void (await client.increment(`counter/${index}`, LASTING)));
+    const isSwept = async (): Promise<boolean> => (await own.metric('repram_registers')) <= 1;
+    const swept = eventually(isSwept, 'the registers to be forgotten', TIMEOUT_MS, POLL_MS);
+    const sweep = await slowestDuring(swept, () => client.increment('busy'));
+    const bytes = (await own.metric('repram_store_bytes')) / count;
+    await other.stop();
+    const ready = msOf(() => other.restart(cluster.seedsFor(other)).then(() => untilReady(other)));
+    let calls = 0;
+    const raiseIdle = async (): Promise<void> => {
+      const [key, expected] = [`counter/${calls % count}`, 2 + Math.floor(calls++ / count)];
+      if ((await client.increment(key)).value !== expected) throw new Error(`${key} has lost its count`);
+    };
+    const settled = ready.then(() => delay(3000));
+    return { bytes, sweep, pause: await slowestDuring(settled, raiseIdle), ready: await ready };
+  } finally {
+    await client.close();
+  }
+}
+
+/** Each turn needs new nodes, so it takes a third as many. */
+export const idleData: TargetMeasurement = {
+  id: 'return',
+  title: 'Idle counters',
+  rivals: [],
+  run(systems, { runs, keys }, takeTurns) {
+    const count = Math.ceil(keys / 5);
+    const run = (): Promise<Sample> => withNodes(kindOf(OWN_WORD), SERVERS, (_, cluster) => measure(cluster, count));
+    const title = `${count.toLocaleString('en')} idle counters on three nodes`;
+    return takeTurns({ id: 'return', title, figures: FIGURES, run }, systems, Math.ceil(runs / 3));
+  },
+};
