@@ -237,17 +237,36 @@ test("a voter with a lower maximum TTL doesn't end idle data for the others", as
     });
     return (await site.result(nodes[machine].core.gossip.conditional.update(key, { plan }))).entry.bytes[0];
   };
-  for (const key of ['early', 'late', 'read', 'session']) await count(1, key);
+  for (const key of ['early', 'late', 'read', 'session', 'gone']) await count(1, key);
   await site.run(16);
   await site.result(world.leave(nodes[3]));
   start(3, { minTtlSeconds: 1, maxTtlSeconds: 40 });
   await ready([3]);
   await site.run(3);
   expect(await count(3, 'early')).toBe(2);
+  const deletion = await site.result(nodes[3].change({ key: 'gone', condition: {} }));
+  expect(deletion.entry.ttlSeconds).toBeGreaterThan(3500);
   expect(await world.runUntil(() => !nodes[3].core.store.get('session'), 40_000)).toBe(true);
   expect([await count(1, 'early'), await count(3, 'late')]).toEqual([3, 2]);
   expect((await site.result(nodes[3].readOnQuorum('read'))).kind).toBe('found');
   expect((await site.result(nodes[3].change({ key: 'session', condition: {} }))).kind).toBe('deleted');
+});
+
+test('a full voter still changes and deletes idle data, within its cap', async () => {
+  const maxStorageBytes = 2 ** 20;
+  const { site, world, nodes, count, add, take } = await cluster(3, {
+    configOf: (machine) => (machine === 3 ? { maxStorageBytes } : {}),
+  });
+  expect([await count(), await add('task')]).toEqual([1, 'added']);
+  await site.run(16);
+  for (const size of [20_000, 1000, 1])
+    for (let each = 0; each < 55; each++) await site.result(nodes[1].put(newId(), Buffer.alloc(size), 3600));
+  world.kill(nodes[2]);
+  await site.run(20);
+  expect(nodes[3].core.store.capacity).toBe(0);
+  expect([await count(), await take(10)]).toEqual([2, 'leased']);
+  expect((await site.result(nodes[1].change({ key: 'hits', condition: {} }))).kind).toBe('deleted');
+  expect(nodes[3].core.store.held.bytes).toBeLessThanOrEqual(maxStorageBytes);
 });
 
 test('concurrent quorum reads of current copies share one request', async () => {

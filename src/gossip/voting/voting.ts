@@ -49,7 +49,6 @@ export class Voting {
     options: VotingOptions,
   ) {
     this.registers = new Registers(ports, options.timeoutMs, peers.self.instance);
-    this.registers.mayForgetData = () => peers.voters.allSupport('idleData');
     this.voters = new ListAdopter(
       ports,
       peers,
@@ -62,6 +61,7 @@ export class Voting {
     );
     this.changer = new ListChanger(ports, peers, client, this.voters, belonging.isFirstRun);
     this.polls = new Polls(ports.clock, peers, this.voters);
+    this.registers.mayForgetData = () => this.polls.forgetsData;
     const proposing = { clock: ports.clock, rng: ports.rng, registers: this.registers };
     this.decider = new Decider(proposing, peers.self, this.polls, options.timeoutMs, (entry, vote) =>
       this.#share(entry, vote),

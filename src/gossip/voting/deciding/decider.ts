@@ -28,7 +28,7 @@ import {
   type VoteStep,
 } from '../../wire/votes.js';
 import { REMEMBERED_MS, type Registers } from '../memory/registers.js';
-import { formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
+import { adopted, formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
 import type { PollOutcome, Polls } from './polls.js';
 import type { VoterLink } from './voter-links.js';
 
@@ -467,7 +467,8 @@ class ProposalState {
    */
   #restated(ballot: Ballot, { decided, newest, isPartlyStored }: KeyState): Decided | undefined {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
-    if (newest && isPartlyStored && !isRecent && !isShareable(newest.version)) return { ...newest, holdSeconds: 0 };
+    const isAtRisk = isPartlyStored && !isRecent && this.#polls.forgetsData;
+    if (newest && isAtRisk && !isShareable(newest.version)) return adopted(newest);
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
     return isDeleted && !needsVote(this.#proposal) ? this.#deletion(ballot, decided) : decided;
   }

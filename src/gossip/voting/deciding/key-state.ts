@@ -38,7 +38,7 @@ export function stateOf(told: readonly Told[]): KeyState {
   const decided = same.map((each) => each.decided).reduce(soonest, undefined);
   const stored = told.reduce(newestStored, undefined);
   const isOverwritten = stored !== undefined && isAfter(stored.version, decided?.version);
-  const newest = isOverwritten ? { ...stored, former: formerOf(decided) } : decided;
+  const newest = isOverwritten ? { ...stored, former: lineageOf(decided) } : decided;
   const bytes = told.find(({ held }) => held?.bytes && isSame(held.version, newest?.version))?.held?.bytes;
   const whole = newest && bytes && !newest.bytes ? { ...newest, bytes } : newest;
   return {
@@ -61,14 +61,29 @@ export function lacksBytes({ newest }: KeyState, nowMs: number): boolean {
   return newest !== undefined && newest.bytes === undefined && isLive(newest, nowMs);
 }
 
+/**
+ * Turns a stored entry into a value that voters can accept. It may be a plain write, and older plain writes must not
+ * take it for a decision that has missed them. So it names itself as its predecessor, which no decision does.
+ */
+export function adopted(stored: Decided): Decided {
+  return { ...stored, former: [stored.version, ...stored.former].slice(0, MAX_FORMER), holdSeconds: 0 };
+}
+
+function isAdopted({ version, former }: Decided): boolean {
+  return isSame(version, former[0]);
+}
+
+/** Returns the last decision's version and its predecessors. */
 export function lineageOf(decided: Decided | undefined): readonly Version[] {
-  return decided === undefined ? [] : [decided.version, ...decided.former];
+  if (decided === undefined) return [];
+  return isAdopted(decided) ? decided.former.slice(1) : [decided.version, ...decided.former];
 }
 
 /** Returns the history for the value that replaces `newest`. Only a busy key needs a long one, which costs memory. */
 export function formerOf(newest: Decided | undefined, length: number = MAX_FORMER): readonly Version[] {
   const recentMs = (newest?.version.ms ?? 0) - VOTE_TIMEOUT_MS;
-  return lineageOf(newest).filter(({ ms }, at) => at < MIN_FORMER || (at < length && ms > recentMs));
+  const versions = newest && isAdopted(newest) ? newest.former : lineageOf(newest);
+  return versions.filter(({ ms }, at) => at < MIN_FORMER || (at < length && ms > recentMs));
 }
 
 export function isSame(a: Version, b: Version | undefined): boolean {

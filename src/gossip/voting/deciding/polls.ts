@@ -237,6 +237,10 @@ export class Polls {
     return this.#peers.voters.allSupport('holds');
   }
 
+  get forgetsData(): boolean {
+    return this.#peers.voters.allSupport('idleData');
+  }
+
   /**
    * Whether this voter and one other are half of the list. Two of four voters could elect the next list with a
    * tie-breaker, without seeing an offer between the other two.

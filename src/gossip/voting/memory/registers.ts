@@ -36,6 +36,8 @@ export const REMEMBERED_MS = 10_000;
 const FORGET_MS = 5000;
 /** Registers checked before a sweep yields to the event loop. A few milliseconds of work. */
 const SWEEP_SLICE = 1000;
+/** A full voter keeps this many registers outside the storage cap, so that idle data can still be changed or deleted. */
+const MAX_SPARE = 1024;
 /** How long an accepted value may take to reach the store before `onUnshared` is called. */
 const SHARED_MS = 1000;
 /** Limits on the records and value bytes in one reply to a new voter. */
@@ -98,6 +100,8 @@ export class Registers {
   readonly #registers = new Map<string, Register>();
   /** The registers that have accepted something, by serial. */
   readonly #changes = new BTree<number, Register>(undefined, (a, b) => a - b);
+  /** The registers that were added while the store was full. Bounded by `MAX_SPARE`. */
+  readonly #spare = new Set<Register>();
   #bytes = 0;
   #floor = LOWEST;
   #serials = 1;
@@ -344,7 +348,7 @@ export class Registers {
   }
 
   /** Whether the proposer would have made the same offer after hearing what this voter knows. */
-  #fits({ key, decided, replacesValue, keepsExpiry }: VoteStep, register: Register | undefined): boolean {
+  #fits({ key, decided, replacesValue }: VoteStep, register: Register | undefined): boolean {
     if (decided === undefined || !this.#canStore(key, decided)) return false;
     const own = register?.decided;
     if (own !== undefined && !continuesHistory(decided, own)) return false;
@@ -353,7 +357,8 @@ export class Registers {
     if (newest === undefined) return true;
     const order = compareVersions(newest.version, decided.former[0] ?? LOWEST);
     if (order !== 0) return order < 0;
-    const isCut = keepsExpiry && decided.expiresAtMs + TRANSIT_MS < newest.expiresAtMs;
+    // The proposer's copy may have been cut short by a lower maximum TTL.
+    const isCut = decided.untilMs + TRANSIT_MS < newest.untilMs;
     return !isCut && isLive(newest, this.#clock.nowMs()) === replacesValue;
   }
 
@@ -382,11 +387,14 @@ export class Registers {
 
   /** @param isNewValue true if the register is for a new value, which may not use the last part of the storage */
   #hasRoomFor({ key, decided }: Pick<VoteStep, 'key' | 'decided'>, isNewValue: boolean): boolean {
-    return this.#store.hasRoomBeside(bytesOf(key, decided), isNewValue);
+    const isStored = this.#store.get(key) !== undefined;
+    if (isStored && this.#spare.size < MAX_SPARE) return true;
+    return this.#store.hasRoomBeside(bytesOf(key, decided), isNewValue && !isStored);
   }
 
   /** Updates what the register counts towards the storage cap. */
   #count(register: Register, bytes = bytesOf(register.key, register.decided)): void {
+    if (this.#spare.size > 0 && this.#spare.has(register)) return;
     this.#store.countBeside(bytes - register.bytes);
     this.#bytes += bytes - register.bytes;
     register.bytes = bytes;
@@ -408,6 +416,7 @@ export class Registers {
       unsharedMs: undefined,
       bytes: 0,
     };
+    if (this.#store.capacity < REGISTER_BYTES && this.#spare.size < MAX_SPARE) this.#spare.add(register);
     this.#count(register);
     this.#registers.set(key, register);
     this.#forgetting ??= this.#clock.setTimer(FORGET_MS, this.#forget);
@@ -591,6 +600,7 @@ export class Registers {
     this.#registers.delete(key);
     this.#changes.delete(register.serial);
     this.#count(register, 0);
+    this.#spare.delete(register);
     this.onForgotten?.(key);
   }
 }

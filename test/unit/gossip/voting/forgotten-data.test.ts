@@ -33,7 +33,10 @@ function voting() {
       told: (step.kind === 'accept' ? accepting : promising).map(({ registers }) => registers.take(step)),
     });
     const ports = { clock, rng: new SeededRng(1), registers: c.registers };
-    return new Decider(ports, { id: 'c', instance: 'c1' }, { ask }, 5000, () => undefined).decide(key, proposal);
+    return new Decider(ports, { id: 'c', instance: 'c1' }, { ask, forgetsData: true }, 5000, () => undefined).decide(
+      key,
+      proposal,
+    );
   };
   const newestOn = (...voters) => stateOf(voters.map(({ registers }) => registers.look(key))).newest?.version;
   return { a, b, c, write, propose, newestOn, idle: () => time.advance(16_000) };
@@ -54,6 +57,16 @@ test.each(
   const newest = finds.includes('plain') ? write('plain', { storing: [a] }) : decided;
   await propose(proposal, { promising: [a, c], accepting: [b, c] });
   expect(newestOn(b, c)).toEqual(newest);
+});
+
+test("a plain write that voters have accepted doesn't make older plain writes repeat", async () => {
+  const { a, b, c, write, propose, idle } = voting();
+  for (const text of ['first', 'second']) {
+    const version = write(text, { storing: [a] });
+    await propose(CONCLUDE, { promising: [a, c], accepting: [b, c] });
+    expect(await propose(CONCLUDE, { promising: [b, c], accepting: [b, c] })).toMatchObject({ version, lineage: [] });
+    await idle();
+  }
 });
 
 test('a recall of idle data leaves no register', async () => {

@@ -21,6 +21,7 @@ function smallVoter() {
     capacity: Number.POSITIVE_INFINITY,
     lastVersion: (key) => stored.get(key),
     countBeside() {},
+    get: () => undefined,
     hasRoomBeside: () => true,
   };
   const clock = new ClusterClock(time);
