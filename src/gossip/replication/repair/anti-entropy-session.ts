@@ -94,7 +94,7 @@ const PAUSE_MS = 100;
  * One anti-entropy session with a peer. Afterwards, both replicas have the newer version of every key.
  *
  * A session that stops early needs no resume state, because the next one finds the transferred entries equal and skips
- * them. Memory use is bounded by the local keys in 32 branches, one page of the peer's keys, and one batch.
+ * them. Memory use is bounded by one portion of the local keys, one page of the peer's keys, and one batch.
  */
 export class AntiEntropySession {
   readonly #clock: ClusterClock;
@@ -217,8 +217,17 @@ export class AntiEntropySession {
     const lacking = this.#options.only === 'give' ? [] : diff.lacking;
     if (lacking.length > 0 && !(await this.#copy(lacking))) return false;
     for (const leaves of this.#inPortions(diff.differing)) if (!(await this.#exchange(leaves))) return false;
-    const surplus = diff.surplus.flatMap((leaf) => inventory.entries(leaf));
-    return this.#give(surplus.filter((entry) => this.#selection.gives(entry)).map(keyOf));
+    return this.#options.only === 'take' || this.#push(diff.surplus);
+  }
+
+  /** Sends whole leaves that are empty on the peer. They may hold an eighth of the store, so it reads them in portions. */
+  async #push(leaves: readonly number[]): Promise<boolean> {
+    for (const portion of this.#inPortions(leaves)) {
+      if (portion[0] !== leaves[0]) await this.#clock.sleep(0);
+      const entries = portion.flatMap((leaf) => this.#store.inventory.entries(leaf));
+      if (!(await this.#give(entries.filter((entry) => this.#selection.gives(entry)).map(keyOf)))) return false;
+    }
+    return true;
   }
 
   /** A pull is faster, but doesn't name the entries that it leaves out. */

@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import {
   type AskReplica,
   MAX_PULLED_BYTES,
@@ -67,6 +67,15 @@ describe('an anti-entropy session', () => {
     await run();
     const { key, ttlSeconds, expiresAtMs, createdMs, version } = there.store.get('k') ?? {};
     expect(here.store.get('k')).toMatchObject({ key, ttlSeconds, expiresAtMs, createdMs, version });
+  });
+
+  it('reads only a portion of a large store before it sends to an empty peer', async () => {
+    for (let i = 0; i < 40_000; i++) here.put(`k/${i}`);
+    const reads = vi.spyOn(here.store.inventory, 'entries');
+    await run(failing((op) => op === 'give'));
+    const { length } = reads.mock.results.flatMap(({ value }) => value);
+    expect(length).toBeGreaterThan(0);
+    expect(length).toBeLessThanOrEqual(4096);
   });
 
   it('fills an empty node by pulling whole ranges, without listing keys', async () => {
