@@ -82,7 +82,7 @@ export function decodeSteps(bytes: Uint8Array): readonly VoteStep[] | undefined 
         needsOthers: input.count(MAX_LISTED_VOTERS) > 1,
         replacesValue: input.count(1) === 1,
       };
-    return { kind, key, ballot, ...(decided && { decided }), ...(withValue && { withValue }) };
+    return { kind, key, ballot, decided, withValue };
   });
 }
 
@@ -300,7 +300,5 @@ function readDecided(input: CborInput): Decided {
   const expiresAtMs = input.count(MAX_EXPIRY_MS);
   const untilMs = input.count(MAX_EXPIRY_MS);
   const bytes = readOptional(input, (from) => from.bytes(MAX_VALUE_BYTES));
-  return bytes
-    ? { version, former, ttlSeconds, expiresAtMs, untilMs, bytes }
-    : { version, former, ttlSeconds, expiresAtMs, untilMs };
+  return { version, former, ttlSeconds, holdSeconds: undefined, expiresAtMs, untilMs, bytes };
 }

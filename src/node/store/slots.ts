@@ -41,6 +41,9 @@ export class Slots {
   readonly #free: number[] = [];
   readonly #key = new EncodedKey();
   readonly #hasKey = (slot: number): boolean => this.#values.compareKey(slot, this.#key) === 0;
+  /** The last result of `find`, because a vote looks up its key several times in a row. */
+  #foundKey: string | undefined;
+  #found: number | undefined;
 
   /** The number of slots in use. */
   get size(): number {
@@ -49,7 +52,9 @@ export class Slots {
 
   /** Returns the slot of the key's entry. */
   find(key: string): number | undefined {
-    return this.#hashes.find(this.#key.take(key).hash, this.#hasKey);
+    if (key !== this.#foundKey) this.#found = this.#hashes.find(this.#key.take(key).hash, this.#hasKey);
+    this.#foundKey = key;
+    return this.#found;
   }
 
   /** Stores an entry in a free slot and returns the slot. The key must be new, and 1 to `MAX_KEY_BYTES` long. */
@@ -59,6 +64,7 @@ export class Slots {
     this.#rows.reserve(slot);
     this.#set(slot, entry, isMarker);
     this.#values.set(slot, key, entry.bytes);
+    this.#foundKey = undefined;
     this.#hashes.add(slot, key.hash);
     return slot;
   }
@@ -73,6 +79,7 @@ export class Slots {
 
   /** Frees a slot. The slot must not be in any list. */
   remove(slot: number): void {
+    this.#foundKey = undefined;
     this.#hashes.remove(slot);
     this.#values.remove(slot);
     this.#origins.release(this.#rows.int32(slot, VERSION_ORIGIN));

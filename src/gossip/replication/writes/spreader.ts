@@ -111,6 +111,7 @@ export class Spreader implements BatchListener {
   announce(message: PutMessage, lacks: (id: string) => boolean): void {
     const { members } = this.#place;
     const lacking = members.filter(({ id }) => lacks(id));
+    if (lacking.length === 0) return;
     const writes = [{ message }];
     if (lacking.length > FULL_FAN_OUT) return this.#start(writes, 0);
     this.#sendTo(lacking, writes, 0, this.#quorums.replication - 1 - (members.length - lacking.length));

@@ -478,13 +478,7 @@ export class Registers {
     // Only decided values reach the store, so a matching version proves that this one was decided.
     const isDecided = order === 0;
     const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
-    return withinLimit({
-      kind: 'told',
-      ...(accepted && { accepted }),
-      ...(decided && { decided }),
-      ...(held && { held }),
-      ...(isDecided && { isDecided }),
-    });
+    return withinLimit({ kind: 'told', accepted, decided, held, isDecided: isDecided || undefined });
   }
 
   /**
@@ -612,7 +606,8 @@ export class Registers {
 function bytesOf(key: string, decided: Decided | undefined): number {
   let bytes = REGISTER_BYTES + 2 * key.length;
   if (decided === undefined) return bytes;
-  for (const { origin } of [decided.version, ...decided.former]) bytes += VERSION_BYTES + 2 * origin.length;
+  bytes += VERSION_BYTES + 2 * decided.version.origin.length;
+  for (const { origin } of decided.former) bytes += VERSION_BYTES + 2 * origin.length;
   return bytes + (sizeOf(decided) > LARGE_VALUE_BYTES ? 0 : sizeOf(decided));
 }
 
