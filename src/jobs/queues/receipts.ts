@@ -1,7 +1,7 @@
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { NewValue } from '../../gossip/wire/conditional-change.js';
 import type { OutcomeOf } from '../calls.js';
-import { decodeTask, headOf, keptMsOf, type Task, ttlOf } from './task.js';
+import { decodeTask, hasTag, headOf, keptMsOf, type Task, ttlOf } from './task.js';
 
 // A task that is done or cancelled leaves a receipt with the outcome and the result. A deletion couldn't stand for `done`,
 // because the voters also delete an expired key when it is read. The receipt lists the last calls that added or cancelled
@@ -11,21 +11,29 @@ import { decodeTask, headOf, keptMsOf, type Task, ttlOf } from './task.js';
 const MAX_ADDS = 16;
 /** A receipt costs a voter four times as much as a deletion, and only has to outlast a client's repeats. */
 const MAX_TTL_S = 300;
-const FNV = { offsetBasis: 0xcbf29ce484222325n, prime: 0x100000001b3n } as const;
-const TAG = Buffer.from('done1 ');
+/** In halves of 32 bits, because `bigint` is several times slower. */
+const FNV = { basisHigh: 0xcbf29ce4, basisLow: 0x84222325, primeHigh: 0x100, primeLow: 0x1b3 };
 /** A later release may append fields. */
 const HEAD = /^done1 ([\w,-]+)(?: (done|cancelled) (\d{1,4}) (\d{1,10}))?(?: |$)/;
 
 /** Returns the 11 characters that stand for a request id: its 64-bit FNV-1a hash. This is part of the protocol. */
 export function markOf(requestId: string): string {
-  let hash: bigint = FNV.offsetBasis;
-  for (const byte of Buffer.from(requestId)) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * FNV.prime);
-  return Buffer.from(hash.toString(16).padStart(16, '0'), 'hex').toString('base64url');
+  let { basisHigh: high, basisLow: low } = FNV;
+  for (const byte of Buffer.from(requestId)) {
+    const mixed = (low ^ byte) >>> 0;
+    const product = mixed * FNV.primeLow;
+    high = (high * FNV.primeLow + mixed * FNV.primeHigh + Math.floor(product / 2 ** 32)) >>> 0;
+    low = product >>> 0;
+  }
+  const hash = Buffer.allocUnsafe(8);
+  hash.writeUInt32BE(high, 0);
+  hash.writeUInt32BE(low, 4);
+  return hash.toString('base64url');
 }
 
 /** Tells a receipt from a task or an error message, cheaply enough for every write. */
 export function isReceipt({ bytes }: Entry): boolean {
-  return TAG.every((byte, at) => bytes[at] === byte);
+  return hasTag(bytes, 'done1 ');
 }
 
 function addsOf({ requestId, earlierAdds }: Task): readonly string[] {
@@ -36,7 +44,7 @@ function addsOf({ requestId, earlierAdds }: Task): readonly string[] {
 export function addsIn(entry: Entry | undefined): readonly string[] {
   if (entry === undefined) return [];
   const task = decodeTask(entry);
-  return task ? addsOf(task) : (HEAD.exec(headOf(entry))?.[1]?.split(',', MAX_ADDS) ?? []);
+  return task ? addsOf(task) : (HEAD.exec(headOf(entry.bytes))?.[1]?.split(',', MAX_ADDS) ?? []);
 }
 
 export function remembers(entry: Entry | undefined, id: string): boolean {
@@ -72,7 +80,7 @@ interface Receipt {
 }
 
 export function decodeReceipt(entry: Entry | undefined): Receipt | undefined {
-  const head = entry ? headOf(entry) : '';
+  const head = entry ? headOf(entry.bytes) : '';
   const [, marks = '', state, attempts, seconds] = HEAD.exec(head) ?? [];
   if (entry === undefined || (state !== 'done' && state !== 'cancelled')) return undefined;
   const [[mark = ''], data] = [marks.split(',', 1), Buffer.from(entry.bytes.subarray(head.length + 1))];

@@ -5,7 +5,7 @@ import type { Clock, Counter, Metrics } from '../../gossip/ports/ports.js';
 import type { Store, StoreObserver } from '../../gossip/ports/store.js';
 import type { QueueStats } from '../calls.js';
 import { isReceipt } from './receipts.js';
-import { decodeTask, nameOfTask, stateOf, type TaskFacts, type TaskState } from './task.js';
+import { decodeTask, isTaskName, splitKey, stateOf, type TaskFacts, type TaskName, type TaskState } from './task.js';
 
 /** The heap that a task takes in the index besides its id, and that a queue takes. Both count towards the storage cap. */
 const TASK_BYTES = 512;
@@ -52,6 +52,11 @@ function isSuspect({ state, leaseId, failure }: IndexedTask): boolean {
 function isIsolated({ state, attempts, maxAttempts }: IndexedTask): boolean {
   const attempt = state === 'running' ? attempts : attempts + 1;
   return attempt > SHARED_ATTEMPTS || attempt >= maxAttempts;
+}
+
+/** Whether the task ends with its TTL. A worker may keep its task for longer. */
+function isIdle({ state }: IndexedTask): boolean {
+  return state === 'waiting' || state === 'delayed' || state === 'aside';
 }
 
 /** The tasks of one queue, sorted by state. Every step takes logarithmic time. */
@@ -160,7 +165,7 @@ export class QueueIndex {
     task.worker = isTaken && isSuspect(task) ? workerOf(leaseId) : undefined;
     if (task.worker !== undefined)
       this.#suspectsOf.set(task.worker, (this.#suspectsOf.get(task.worker) ?? new Set()).add(task));
-    if (!isTaken && task.state !== 'expired') this.#lasting.set(task, undefined);
+    if (isIdle(task)) this.#lasting.set(task, undefined);
     this.#counts[task.state]++;
     this.#treeOf(task)?.set(task, undefined);
     if (task.state !== 'running') return;
@@ -172,9 +177,10 @@ export class QueueIndex {
   #unlink(task: IndexedTask): void {
     const suspects = this.#suspectsOf.get(task.worker);
     if (suspects?.delete(task) && suspects.size === 0) this.#suspectsOf.delete(task.worker);
-    this.#lasting.delete(task);
+    if (isIdle(task)) this.#lasting.delete(task);
     this.#counts[task.state]--;
     this.#treeOf(task)?.delete(task);
+    if (task.state !== 'running') return;
     this.#displaced.delete(task);
     if (this.leases.get(task.leaseId) === task) this.leases.delete(task.leaseId);
   }
@@ -256,15 +262,20 @@ export class TaskIndex implements StoreObserver {
   }
 
   bytesFor(entry: Entry): number {
-    const name = nameOfTask(entry.key);
-    const queue = name && this.#queues.get(name.queue);
-    const isNew = name !== undefined && !queue?.tasks.has(name.id) && entry.bytes.byteLength > 0 && !isReceipt(entry);
-    return isNew ? bytesOf(queue, name.queue, name.id) : 0;
+    if (entry.bytes.byteLength === 0 || isReceipt(entry)) return 0;
+    const name = splitKey(entry.key);
+    return !this.#has(name) && isTaskName(name) ? bytesOf(this.#queues.get(name.queue), name.queue, name.id) : 0;
+  }
+
+  #has({ queue, id }: TaskName): boolean {
+    return this.#queues.get(queue)?.tasks.has(id) ?? false;
   }
 
   stored(entry: Entry): void {
-    const [name, task] = [nameOfTask(entry.key), decodeTask(entry)];
-    if (name === undefined || task === undefined) return this.removed(entry.key, 'deleted');
+    const task = decodeTask(entry);
+    if (task === undefined) return this.removed(entry.key, 'deleted');
+    const name = splitKey(entry.key);
+    if (!this.#has(name) && !isTaskName(name)) return;
     if (task.expiresAtMs >= entry.expiresAtMs + 1000) this.#cutUntilMs = Math.max(this.#cutUntilMs, task.expiresAtMs);
     this.set(name.queue, name.id, task);
   }
@@ -299,10 +310,10 @@ export class TaskIndex implements StoreObserver {
   }
 
   removed(key: string, why: 'expired' | 'deleted'): void {
-    const name = nameOfTask(key);
-    const queue = name && this.#queues.get(name.queue);
-    const task = name && queue?.tasks.get(name.id);
-    if (name === undefined || task === undefined || !queue?.delete(name.id)) return;
+    const name = splitKey(key);
+    const queue = this.#queues.get(name.queue);
+    const task = queue?.tasks.get(name.id);
+    if (task === undefined || !queue?.delete(name.id)) return;
     // A node that has missed a receipt gets its marker later, and the store reports that as an expiry too.
     const isDue = task.expiresAtMs <= Math.max(this.#clock.nowMs() + 1000, this.#cutUntilMs);
     if (why === 'expired' && isDue) this.#expired.inc();

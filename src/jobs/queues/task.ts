@@ -79,11 +79,20 @@ export function keyOfTask({ queue, id }: TaskName): string {
   return `${RESERVED_PREFIX}${queue}/${id}`;
 }
 
+/** Splits a reserved key without checking its parts. That is enough to look up a known task. */
+export function splitKey(key: string): TaskName {
+  const slash = key.indexOf('/', RESERVED_PREFIX.length);
+  return { queue: slash < 0 ? '' : key.slice(RESERVED_PREFIX.length, slash), id: key.slice(slash + 1) };
+}
+
+export function isTaskName({ queue, id }: TaskName): boolean {
+  return isQueueName(queue) && isTaskId(id);
+}
+
 /** Splits a reserved key. Returns `undefined` if it isn't a task's key. */
 export function nameOfTask(key: string): TaskName | undefined {
-  const slash = key.indexOf('/', RESERVED_PREFIX.length);
-  const [queue, id] = [key.slice(RESERVED_PREFIX.length, slash), key.slice(slash + 1)];
-  return slash >= 0 && isQueueName(queue) && isTaskId(id) ? { queue, id } : undefined;
+  const name = splitKey(key);
+  return isTaskName(name) ? name : undefined;
 }
 
 /** A later release may append fields. */
@@ -134,8 +143,14 @@ export function ttlOf({ expiresAtMs, leaseId, dueMs }: Task, nowMs: number): num
   return Math.max(1, Math.ceil((leftMs - 1) / 1000));
 }
 
+/** Whether a value starts with this ASCII text. */
+export function hasTag(bytes: Uint8Array, tag: string): boolean {
+  for (let at = 0; at < tag.length; at++) if (bytes[at] !== tag.charCodeAt(at)) return false;
+  return true;
+}
+
 /** Returns a value's first line, or an empty string if that is too long. */
-export function headOf({ bytes }: Entry): string {
+export function headOf(bytes: Uint8Array): string {
   const start = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.byteLength, MAX_HEAD_BYTES));
   return start.toString('latin1', 0, Math.max(0, start.indexOf(LINE_FEED)));
 }
@@ -144,7 +159,8 @@ export function headOf({ bytes }: Entry): string {
 export function decodeTask(entry: Entry | undefined): Task | undefined {
   if (entry === undefined) return undefined;
   const { bytes, createdMs } = entry;
-  const head = headOf(entry);
+  if (!hasTag(bytes, 'task1 ')) return undefined;
+  const head = headOf(bytes);
   const fields = HEAD.exec(head);
   if (fields === null) return undefined;
   const [, ms, logical, attempts, maxAttempts, ageMs, leftMs, waitMs, requestId = '', leaseId = '', earlier] = fields;
