@@ -1,5 +1,6 @@
 import { OutcomeUnknown, type Repram } from '../client/index.js';
-import { checkArguments, deleteAll, deleteKey, keyFor, readInTime, retrying, writeInTime } from './shared.js';
+import { type Patience, patienceOf } from './patience.js';
+import { checkArguments, deleteAll, deleteKey, keyFor } from './shared.js';
 
 export interface RepramStoreOptions {
   /** Each limiter needs its own prefix. Defaults to `rate-limit/`. */
@@ -20,11 +21,13 @@ export class RepramStore {
   readonly localKeys: boolean = false;
   readonly prefix: string;
   readonly #client: Repram;
+  readonly #patience: Patience;
   #windowMs = 60_000;
 
   constructor(client: Repram, options: RepramStoreOptions = {}) {
     checkArguments(client, options, ['prefix']);
     this.#client = client;
+    this.#patience = patienceOf(client);
     this.prefix = options.prefix ?? 'rate-limit/';
   }
 
@@ -33,7 +36,7 @@ export class RepramStore {
   }
 
   async get(key: string): Promise<Hits | undefined> {
-    const entry = await readInTime((signal) =>
+    const entry = await this.#patience.read((signal) =>
       this.#client.getEntry(keyFor(this.prefix, key), { quorum: true, signal }),
     );
     // A read rounds the remaining time down, but the window must be over at `resetTime`.
@@ -42,13 +45,17 @@ export class RepramStore {
 
   async increment(key: string): Promise<Hits> {
     const [name, initialTtl] = [keyFor(this.prefix, key), this.#windowMs / 1000];
-    const { value, expiresIn } = await retrying((signal) => this.#client.increment(name, { initialTtl, signal }));
+    const { value, expiresIn } = await this.#patience.change((signal) =>
+      this.#client.increment(name, { initialTtl, signal }),
+    );
     return hitsOf(value, expiresIn);
   }
 
   async decrement(key: string): Promise<void> {
     try {
-      await writeInTime((signal) => this.#client.increment(keyFor(this.prefix, key), { by: -1, limit: 0, signal }));
+      await this.#patience.changeOnce((signal) =>
+        this.#client.increment(keyFor(this.prefix, key), { by: -1, limit: 0, signal }),
+      );
     } catch (error) {
       // Don't retry: a double refund would allow more requests than the limit.
       if (!(error instanceof OutcomeUnknown)) throw error;

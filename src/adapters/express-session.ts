@@ -1,8 +1,9 @@
 import { type SessionData, Store } from 'express-session';
 import { type Decided, type Duration, type Entry, Refused, type Repram } from '../client/index.js';
 import { stopwatch } from '../client/time.js';
+import { type Patience, patienceOf } from './patience.js';
 import { type Expiry, needsRefresh, refreshInterval } from './session-refresh.js';
-import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, readInTime, retrying } from './shared.js';
+import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey } from './shared.js';
 
 export interface RepramStoreOptions {
   /** Defaults to `session/`. */
@@ -85,6 +86,7 @@ function callBack<T>(work: Promise<T>, callback: Callback<T> | undefined): void 
  */
 export class RepramStore extends Store {
   readonly #client: Repram;
+  readonly #patience: Patience;
   readonly #prefix: string;
   readonly #ttl: Duration;
   readonly #snapshots = new WeakMap<SessionData, Snapshot>();
@@ -95,6 +97,7 @@ export class RepramStore extends Store {
     super();
     checkArguments(client, options, ['prefix', 'ttl']);
     this.#client = client;
+    this.#patience = patienceOf(client);
     this.#prefix = options.prefix ?? 'session/';
     this.#ttl = options.ttl ?? DEFAULT_TTL;
   }
@@ -153,7 +156,7 @@ export class RepramStore extends Store {
   }
 
   async #read(id: string): Promise<SessionData | null> {
-    const stored = await readInTime((signal) => this.#load(this.#prefix + id, signal));
+    const stored = await this.#patience.read((signal) => this.#load(this.#prefix + id, signal));
     if (stored === undefined) return null;
     const session: SessionData = JSON.parse(stored.json);
     this.#snapshots.set(session, snapshotOf(id, session, stored));
@@ -174,9 +177,10 @@ export class RepramStore extends Store {
     const options = { ttl, hold: false };
     const created = before
       ? undefined
-      : await retrying((signal) => this.#client.create(key, json, { ...options, signal }));
+      : await this.#patience.change((signal) => this.#client.create(key, json, { ...options, signal }));
     const written =
-      created ?? (await retrying((signal) => this.#client.replace(key, json, { ...options, etag: '*', signal })));
+      created ??
+      (await this.#patience.change((signal) => this.#client.replace(key, json, { ...options, etag: '*', signal })));
     this.#snapshots.set(session, { ...now, stored: written && storedOf(written, json) });
   }
 
@@ -188,7 +192,7 @@ export class RepramStore extends Store {
     const setsCookie = askedMs !== undefined && (await maySetCookie(session));
     let known = keepsLifetime ? before.stored : undefined;
     if (known && !needsRefresh(known, setsCookie ? askedMs / 1000 : undefined)) return;
-    await retrying(async (signal) => {
+    await this.#patience.change(async (signal) => {
       for (;;) {
         const stored = known ?? (await this.#load(key, signal));
         if (stored === undefined) return;

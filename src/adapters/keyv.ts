@@ -1,14 +1,6 @@
 import { Busy, type Duration, Full, NotReachable, Refused, type Repram, TooLarge } from '../client/index.js';
-import {
-  checkArguments,
-  DEFAULT_TTL,
-  deleteAll,
-  deleteKey,
-  deleteKeys,
-  keyFor,
-  readInTime,
-  writeInTime,
-} from './shared.js';
+import { type Patience, patienceOf } from './patience.js';
+import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, deleteKeys, keyFor } from './shared.js';
 
 export interface RepramStoreOptions {
   /** Defaults to `keyv/`. */
@@ -31,12 +23,14 @@ export class RepramStore {
   /** Set by Keyv 5. Keyv 6 puts the namespace into the key. */
   namespace: string | undefined;
   readonly #client: Repram;
+  readonly #patience: Patience;
   readonly #prefix: string;
   readonly #ttl: Duration;
 
   constructor(client: Repram, options: RepramStoreOptions = {}) {
     checkArguments(client, options, ['prefix', 'ttl']);
     this.#client = client;
+    this.#patience = patienceOf(client);
     this.#prefix = options.prefix ?? 'keyv/';
     this.#ttl = options.ttl ?? DEFAULT_TTL;
   }
@@ -53,7 +47,7 @@ export class RepramStore {
   async get<Value>(key: string): Promise<Value | undefined> {
     const name = keyFor(this.#scope, key);
     try {
-      const pair = await readInTime(
+      const pair = await this.#patience.read(
         (signal) => this.#client.getJson<[string, Value]>(name, { quorum: true, signal }),
         MISS_AFTER_MS,
       );
@@ -69,7 +63,7 @@ export class RepramStore {
     const [name, json] = [keyFor(this.#scope, key), JSON.stringify([key, value])];
     const ttl = ttlMs && Number.isFinite(ttlMs) ? Math.max(1, ttlMs / 1000) : this.#ttl;
     try {
-      await writeInTime((signal) => this.#put(name, json, ttl, signal));
+      await this.#patience.put((signal) => this.#put(name, json, ttl, signal));
     } catch (error) {
       if (error instanceof Full || error instanceof TooLarge) await this.#deleteOutdated(name);
       throw error;
@@ -89,7 +83,7 @@ export class RepramStore {
 
   /** Reads first, because most refused keys are new, and a delete costs a vote. */
   async #deleteOutdated(name: string): Promise<void> {
-    if (await readInTime((signal) => this.#client.exists(name, { quorum: true, signal })))
+    if (await this.#patience.read((signal) => this.#client.exists(name, { quorum: true, signal })))
       await deleteKey(this.#client, name);
   }
 

@@ -1,14 +1,11 @@
 import { createHash } from 'node:crypto';
-import { BadUsage, NotReachable, OutcomeUnknown, type Repram } from '../client/index.js';
-import { TimeUp, within } from '../client/time.js';
+import { BadUsage, type Repram } from '../client/index.js';
 import { MAX_KEY_BYTES } from '../gossip/basics/limits.js';
+import { patienceOf } from './patience.js';
 
 /** For values without a lifetime of their own. It is the default `--max-ttl`. */
 export const DEFAULT_TTL = '1d';
 
-/** A visitor is waiting, so the client's timeout is too long. A failover takes up to 2 s. */
-const TIMEOUT_MS = 5000;
-const MAX_ATTEMPTS = 5;
 const DELETES_AT_ONCE = 64;
 
 export function checkArguments(client: Repram, options: { readonly prefix?: unknown }, known: readonly string[]): void {
@@ -29,40 +26,8 @@ export function keyFor(prefix: string, name: string): string {
   return hashed + createHash('sha256').update(key).digest('hex');
 }
 
-type Call<T> = (signal: AbortSignal) => Promise<T>;
-
-async function inTime<T>(call: Call<T>, ms: number, Failure: new (message: string) => Error): Promise<T> {
-  try {
-    return await within(ms, undefined, call);
-  } catch (error) {
-    if (!(error instanceof TimeUp)) throw error;
-    throw new Failure(`${error.message}; run 'repram-node status' to check that a majority of the nodes is up`);
-  }
-}
-
-export function readInTime<T>(call: Call<T>, ms: number = TIMEOUT_MS): Promise<T> {
-  return inTime(call, ms, NotReachable);
-}
-
-export function writeInTime<T>(call: Call<T>): Promise<T> {
-  return inTime(call, TIMEOUT_MS, OutcomeUnknown);
-}
-
-/** Repeats a write if a node fails during it. It must be safe to apply twice. All attempts share one timeout. */
-export function retrying<T>(call: Call<T>): Promise<T> {
-  return writeInTime(async (signal) => {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await call(signal);
-      } catch (error) {
-        if (!(error instanceof OutcomeUnknown) || attempt === MAX_ATTEMPTS) throw error;
-      }
-    }
-  });
-}
-
 export function deleteKey(client: Repram, key: string): Promise<boolean> {
-  return retrying((signal) => client.delete(key, { hold: false, signal }));
+  return patienceOf(client).change((signal) => client.delete(key, { hold: false, signal }));
 }
 
 export async function deleteAll(client: Repram, prefix: string): Promise<void> {

@@ -1,0 +1,81 @@
+import { NotReachable, OutcomeUnknown, type Repram } from '../client/index.js';
+import { secondsText, startTimeout } from '../client/time.js';
+
+/** A visitor is waiting, so the client's timeout is too long. A failover takes up to 2 s. */
+const SILENCE_MS = 5000;
+const MAX_ATTEMPTS = 5;
+
+type Call<T> = (signal: AbortSignal) => Promise<T>;
+
+const ofClients = new WeakMap<Repram, Patience>();
+
+/** All stores on a client share what they know about its cluster. */
+export function patienceOf(client: Repram): Patience {
+  const patience = ofClients.get(client) ?? new Patience();
+  ofClients.set(client, patience);
+  return patience;
+}
+
+/**
+ * Ends calls early if the cluster has no majority. While a majority answers other calls, a slow call is probably just
+ * queued, so only the client's timeout applies.
+ */
+export class Patience {
+  /** When a majority last answered, on the `performance.now()` clock. */
+  #answeredMs = Number.NEGATIVE_INFINITY;
+
+  /** Runs a quorum read. */
+  read<T>(call: Call<T>, silenceMs: number = SILENCE_MS): Promise<T> {
+    return this.#run(call, silenceMs, NotReachable, true);
+  }
+
+  /** Runs a plain write, which can succeed without a majority. */
+  put<T>(call: Call<T>): Promise<T> {
+    return this.#run(call, SILENCE_MS, OutcomeUnknown, false);
+  }
+
+  /** Runs a write that needs a vote. */
+  changeOnce<T>(call: Call<T>): Promise<T> {
+    return this.#run(call, SILENCE_MS, OutcomeUnknown, true);
+  }
+
+  /** Like `changeOnce`, but repeats the write if a node fails during it. It must be safe to apply twice. */
+  change<T>(call: Call<T>): Promise<T> {
+    return this.changeOnce(async (signal) => {
+      for (let attempt = 1; ; attempt++) {
+        try {
+          return await call(signal);
+        } catch (error) {
+          if (!(error instanceof OutcomeUnknown) || signal.aborted || attempt === MAX_ATTEMPTS) throw error;
+        }
+      }
+    });
+  }
+
+  async #run<T>(
+    call: Call<T>,
+    silenceMs: number,
+    Failure: new (message: string) => Error,
+    needsMajority: boolean,
+  ): Promise<T> {
+    const controller = new AbortController();
+    let knownMs = this.#answeredMs;
+    const check = (): void => {
+      if (knownMs === this.#answeredMs) return controller.abort(new Failure(silenceText(silenceMs)));
+      knownMs = this.#answeredMs;
+      cancel = startTimeout(knownMs + silenceMs - performance.now(), check);
+    };
+    let cancel = startTimeout(silenceMs, check);
+    try {
+      const result = await call(controller.signal);
+      if (needsMajority) this.#answeredMs = performance.now();
+      return result;
+    } finally {
+      cancel();
+    }
+  }
+}
+
+function silenceText(ms: number): string {
+  return `no response within ${secondsText(ms)}; run 'repram-node status' to check that a majority of the nodes is up`;
+}
