@@ -149,3 +149,6 @@ export const MAX_BATCH_BYTES: number = 64 * 1024;
 
 /** Maximum message size that a node accepts: a full batch plus one call with the largest key and body. */
 export const MAX_MESSAGE_BYTES: number = MAX_BATCH_BYTES + CALL.headBytes + 1024 + MAX_BODY_BYTES;
+
+/** Marks a WebSocket class that reaches a node in the same process. Its sockets open at once and lose nothing. */
+export const IN_PROCESS: unique symbol = Symbol.for('repram.inProcess');

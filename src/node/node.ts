@@ -1,6 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { WebSocket } from 'ws';
 import { type ConnectOptions, connect, type Repram } from '../client/index.js';
 import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
 import { RepramError } from '../gossip/basics/error.js';
@@ -25,6 +24,7 @@ import { createHttpGet } from './omega-io/list-sources.js';
 import { type ChosenAddress, chooseAddress } from './own-address.js';
 import { OwnClients } from './own-clients.js';
 import { ownFetch } from './own-fetch.js';
+import { ownSocket } from './own-socket.js';
 import { ownUrl } from './own-url.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
 import { Router } from './routes/router.js';
@@ -305,6 +305,7 @@ function assemble(
   const notes = (token: string | undefined): Repram => clientWith(false, token);
   const client = lazy(() => ownClient(false));
   const router = new Router({ ...ports, clientTokens, askNode, notes }, config, self, core, events, omega);
+  const OwnSocket = ownSocket(router.sessions);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
     started: core.gossip.belonging.released,
     get mayAccept() {
@@ -370,15 +371,6 @@ function lazy<T>(create: () => T): () => T {
     created ??= create();
     return created;
   };
-}
-
-/**
- * A WebSocket to this process. Skips certificate verification, because the certificate is for the node's public name.
- */
-class OwnSocket extends WebSocket {
-  constructor(url: string) {
-    super(url, { rejectUnauthorized: false });
-  }
 }
 
 /** Passes each upgrade to the first handler that serves its path. */

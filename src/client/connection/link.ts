@@ -56,6 +56,10 @@ export class Link {
     this.liveness.close();
   }
 
+  get isInProcess(): boolean {
+    return this.#sessions.isInProcess;
+  }
+
   isWithMajority(): Promise<boolean> {
     return this.#http.isWithMajority();
   }

@@ -230,7 +230,8 @@ export class Nodes {
 }
 
 /** Calls on queues are safe to repeat. But an earlier release could lease a task to an abandoned take when it thaws. */
-function needsCheck(call: NodeRequest, { liveness }: Link): boolean {
+function needsCheck(call: NodeRequest, { liveness, isInProcess }: Link): boolean {
+  if (isInProcess) return false;
   if (!isOnQueue(call)) return !call.isRenewal && !liveness.wasHeardWithin(STALE_MS);
   return call.job?.operation === OPERATIONS.TAKE && liveness.failover !== undefined && liveness.responses === 0;
 }

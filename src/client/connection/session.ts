@@ -1,7 +1,7 @@
 import { type Question, Questions } from '../../gossip/ports/questions.js';
 import { isArrayBuffer } from '../arguments.js';
 import { LATE_STATUS } from '../http-api.js';
-import { MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH, TIME_STATUS } from '../session-format.js';
+import { IN_PROCESS, MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH, TIME_STATUS } from '../session-format.js';
 import { every, noAnswerWithin, onAbort, platformClock, startTimeout, unlessAborted } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
 import { CHECK_MS, DROPPED_MS, type Liveness, STALE_MS, TICK_MS, type Unresponsive } from './liveness.js';
@@ -46,6 +46,7 @@ export type SessionEnd = 'unused' | 'lost' | 'refused' | 'silent';
 export class Session {
   readonly #socket: WebSocketLike;
   readonly #owner: SessionOwner;
+  readonly #isInProcess: boolean;
   /** Pending calls. Needs no limit, since each has a caller waiting for it. */
   readonly #asked = new Questions<SessionAnswer | undefined, undefined>(platformClock, {
     slackMs: TICK_MS / 2,
@@ -83,7 +84,8 @@ export class Session {
     this.#socket = new Socket(url.replace(/^http/, 'ws') + SESSION_PATH);
     this.#socket.binaryType = 'arraybuffer';
     this.#owner = owner;
-    this.#socket.onopen = () => {
+    this.#isInProcess = IN_PROCESS in Socket;
+    const opened = (): void => {
       if (token !== undefined) this.#send(-1, { operation: OPERATIONS.TOKEN, key: '', body: token });
       this.#isOpen = !this.#isOver;
       this.#unusedMs = 0;
@@ -93,6 +95,8 @@ export class Session {
       owner.opened();
       this.#endOpening(undefined);
     };
+    if (this.#isInProcess) opened();
+    else this.#socket.onopen = opened;
     this.#socket.onmessage = ({ data }: { readonly data: unknown }) => this.#receive(data);
     this.#socket.onclose = () => this.#end();
     this.#socket.onerror = () => this.#end();
@@ -121,7 +125,7 @@ export class Session {
 
   /** Whether a call can rely on the connection. If it can't, this starts a ping. */
   checkFresh(): boolean {
-    if (performance.now() - this.#heardMs < STALE_MS) return true;
+    if (this.#isInProcess || performance.now() - this.#heardMs < STALE_MS) return true;
     this.#ping();
     return false;
   }
@@ -184,7 +188,7 @@ export class Session {
     if (this.#batch.size >= MAX_BATCH_BYTES) return this.#flush();
     if (!isFirst) return;
     // Under fake timers the turn may never end. So wait for it only if an answer is due, which flushes the batch too.
-    if (this.#asked.size - this.#held.size > 1) atEndOfTurn(() => this.#flush());
+    if (!this.#isInProcess && this.#asked.size - this.#held.size > 1) atEndOfTurn(() => this.#flush());
     else void Promise.resolve().then(() => this.#flush());
   }
 
@@ -222,14 +226,19 @@ export class Session {
     return false;
   }
 
-  /** Pings a quiet connection, tells `Liveness` when a message is due, and closes an idle session. */
-  #look(): void {
+  /** Pings a quiet connection, and tells `Liveness` when a message is due. */
+  #checkConnection(): void {
     const [{ liveness }, isExpecting] = [this.#owner, this.#isExpecting];
     // Ping at the last look before the time is up, rather than the first after it.
     const quietMs = performance.now() - this.#heardMs + TICK_MS;
     if (this.#asked.size > 0 && quietMs >= (isExpecting ? CHECK_MS : liveness.pingMs)) this.#ping();
     if (isExpecting || this.#isPinging || this.#awaiting > 0) this.#endWatch ??= this.#watch();
     else this.#forgetWatch();
+  }
+
+  /** Closes an idle session. */
+  #look(): void {
+    if (!this.#isInProcess) this.#checkConnection();
     const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.#isOpen && this.#owner.isCalling());
     this.#unusedMs = isNeeded ? 0 : this.#unusedMs + TICK_MS;
     if (this.#isOpen && this.#unusedMs > IDLE_MS) this.#end('unused');

@@ -1,4 +1,4 @@
-import { BY_HTTP, MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
+import { BY_HTTP, IN_PROCESS, MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
 import { isExact } from '../ttls.js';
 import type { WebSocketClass } from '../types.js';
 import type { Attempt } from './attempt.js';
@@ -32,6 +32,8 @@ export interface SessionParts {
  * when it is idle. Long polls avoid HTTP because each would occupy a socket, and browsers allow only six.
  */
 export class Sessions {
+  /** Whether the node runs in this process. A session then costs less than one request, so every call uses one. */
+  readonly isInProcess: boolean;
   readonly #url: string;
   readonly #parts: SessionParts;
   readonly #liveness: Liveness;
@@ -49,6 +51,7 @@ export class Sessions {
 
   /** @param isCalling whether HTTP calls to the node are in flight */
   constructor(url: string, parts: SessionParts, liveness: Liveness, isCalling: () => boolean) {
+    this.isInProcess = parts.Socket !== undefined && IN_PROCESS in parts.Socket;
     this.#url = url;
     this.#parts = parts;
     this.#liveness = liveness;
@@ -125,6 +128,7 @@ export class Sessions {
   #sessionFor(call: NodeRequest): Session | undefined {
     const session = this.#sessions[0];
     if (session !== undefined) return session.isOpen && (isOnQueue(call) || session.checkFresh()) ? session : undefined;
+    if (this.isInProcess) return this.#open(0);
     const nowMs = performance.now();
     if (nowMs - this.#sinceMs > BUSY_MS) [this.#sinceMs, this.#calls] = [nowMs, 0];
     if (++this.#calls >= BUSY_CALLS) this.#open(0);

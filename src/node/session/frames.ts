@@ -5,7 +5,7 @@ import { ANSWER, CALL, CUT_OFF_BIT, hasCodeInTag, MODES, TIME_STATUS } from '../
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { PresentValue } from '../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
-import { MAX_HEAD_BYTES, writeFrameHead } from '../envelope/websocket-frame.js';
+import { MAX_HEAD_BYTES } from '../envelope/websocket-frame.js';
 import { entityTag, remainingSeconds } from '../store/entry-facts.js';
 
 /** A decoded client call. */
@@ -93,7 +93,7 @@ export interface EncodingClock {
   wallAt(ms: number): number;
 }
 
-/** Encodes responses as one WebSocket message, including the frame header, so that a single write sends it. */
+/** Encodes responses as one message. It starts after `MAX_HEAD_BYTES`, which leaves room for a frame header. */
 export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClock, isCutOff = false): Buffer {
   const nowMs = clock.nowMs();
   const setMs = clock.wallAt(nowMs) - nowMs;
@@ -106,7 +106,6 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
     bytes += ANSWER.headBytes + tag.length + (body === undefined ? 0 : body.byteLength);
   }
   const frame = Buffer.allocUnsafe(MAX_HEAD_BYTES + bytes);
-  const start = writeFrameHead(frame);
   let at = MAX_HEAD_BYTES;
   for (const [i, answer] of answers.entries()) {
     const { id, status, body } = answer;
@@ -122,7 +121,7 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
     if (body !== undefined) frame.set(body, at);
     at += bodyBytes;
   }
-  return frame.subarray(start);
+  return frame;
 }
 
 function tagOrCode({ status, code, present }: CallAnswer): string {

@@ -1,5 +1,4 @@
 import type { IncomingMessage } from 'node:http';
-import type { WebSocket } from 'ws';
 import { MAX_MESSAGE_BYTES, SESSION_PATH } from '../../client/session-format.js';
 import { type Budgets, budgetsOf } from '../../gossip/ports/budgets.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
@@ -9,6 +8,7 @@ import { type Opened, WebSocketEndpoint } from '../transport/websocket-endpoint.
 import { type CallParts, SessionCalls } from './calls.js';
 import type { DecodedCall, EncodingClock } from './frames.js';
 import { MAX_UNREAD_BYTES, Session, type SessionOwner } from './session.js';
+import { type SessionLine, SocketLine } from './session-line.js';
 
 /**
  * Maximum number of open sessions. Further clients fall back to HTTP, so using up all sessions only slows them down.
@@ -53,7 +53,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   readonly #maxUnreadBytes: number;
   readonly #counters;
   /** Bounded by `MAX_SESSIONS`. */
-  readonly #open = new Map<WebSocket, Session>();
+  readonly #open = new Set<Session>();
   /** Sessions that have responses to send. */
   #answered: Session[] = [];
 
@@ -82,12 +82,12 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
 
   /** Closes each session once its pending calls are answered, so that clients move to another node. */
   leave(): void {
-    for (const session of this.#open.values()) session.leave();
+    for (const session of this.#open) session.leave();
   }
 
   /** Ends the waits and watches of sessions whose token was revoked or narrowed. Those it no longer allows get 403. */
   endRevokedWaits(): void {
-    for (const { token, rights, onGone } of this.#open.values()) {
+    for (const { token, rights, onGone } of this.#open) {
       if (onGone.size === 0 || (rights && !this.#parts.access.isNarrowed(token, rights.holder))) continue;
       for (const end of onGone) end();
     }
@@ -128,7 +128,7 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   #limitUnread(): void {
     let all = 0;
     let most: Session | undefined;
-    for (const session of this.#open.values()) {
+    for (const session of this.#open) {
       all += session.unreadBytes;
       if (session.unreadBytes > (most?.unreadBytes ?? 0)) most = session;
     }
@@ -147,36 +147,51 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
   }
 
   protected opened({ ws, req, socket }: Opened): void {
-    const session = new Session(ws, socket, clientAddress(req, this.#trustProxy), this);
+    const session = new Session(new SocketLine(ws, socket), clientAddress(req, this.#trustProxy), this);
     socket.setTimeout(IDLE_TIMEOUT_MS, () => ws.terminate());
-    if (this.#open.size >= MAX_SESSIONS) this.#makeRoom();
-    this.#open.set(ws, session);
+    socket.on('drain', () => session.read());
+    this.#add(session);
     ws.on('error', () => this.#counters.repram_session_faults_total.inc());
-    ws.on('close', () => {
-      this.#open.delete(ws);
-      for (const end of session.onGone) end();
-    });
+    ws.on('close', () => this.closed(session));
     ws.on('message', (data, isBinary) => {
       if (isBinary) session.receive(data as Buffer);
       else session.refuse('messages must be binary');
     });
   }
 
+  /** Opens a session for a client in this process. Returns `undefined` if the client should use HTTP. */
+  openOwn(line: SessionLine): Session | undefined {
+    if (!this.mayAccept) return undefined;
+    const session = new Session(line, '127.0.0.1', this);
+    this.#add(session);
+    return session;
+  }
+
+  closed(session: Session): void {
+    this.#open.delete(session);
+    for (const end of session.onGone) end();
+  }
+
+  #add(session: Session): void {
+    if (this.#open.size >= MAX_SESSIONS) this.#makeRoom();
+    this.#open.add(session);
+  }
+
   #makeRoom(): void {
     const unused = this.#unused;
     if (unused === undefined) return;
     this.#open.delete(unused);
-    unused.terminate();
+    unused.cut();
   }
 
   /** The longest-idle session, which is closed if a new session needs room. */
-  get #unused(): WebSocket | undefined {
-    let oldest: WebSocket | undefined;
+  get #unused(): Session | undefined {
+    let oldest: Session | undefined;
     let oldestMs = awakeMs() - UNUSED_MS;
-    for (const [ws, { usedMs, isUsed }] of this.#open) {
-      if (isUsed || usedMs > oldestMs) continue;
-      oldest = ws;
-      oldestMs = usedMs;
+    for (const session of this.#open) {
+      if (session.isUsed || session.usedMs > oldestMs) continue;
+      oldest = session;
+      oldestMs = session.usedMs;
     }
     return oldest;
   }

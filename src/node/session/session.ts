@@ -1,10 +1,9 @@
-import type { Socket } from 'node:net';
-import type { WebSocket } from 'ws';
 import type { AccessRefusal } from '../http/admin-access.js';
 import type { TokenHolder } from '../http/client-tokens.js';
 import type { Deadline } from '../http/deadlines.js';
 import { awakeMs } from '../runtime/real-time.js';
 import { type CallAnswer, CallReader, type DecodedCall, type EncodingClock, encodeAnswers } from './frames.js';
+import type { SessionLine } from './session-line.js';
 
 /** Maximum number of calls in progress per session. Further calls are read as earlier ones finish. */
 export const MAX_CALLS = 1024;
@@ -39,7 +38,7 @@ export interface SessionOwner {
 }
 
 /**
- * A WebSocket over which a client makes many concurrent calls. Calls start in order and are answered as they finish.
+ * A connection over which a client makes many concurrent calls. Calls start in order and are answered as they finish.
  * Responses from the same event loop turn are batched into one message. If too many calls are in progress or too much
  * is unread, the session stops reading to apply backpressure.
  */
@@ -58,31 +57,30 @@ export class Session {
   usedMs: number = awakeMs();
   /** Callbacks that cancel pending calls when the client disconnects or loses access. Bounded by `MAX_CALLS`. */
   readonly onGone: Set<() => void> = new Set();
-  readonly #ws: WebSocket;
-  readonly #socket: Socket;
+  readonly #line: SessionLine;
   readonly #owner: SessionOwner;
   /**
    * Messages that still contain unread calls. Bounded by one socket read, because the socket is paused until they are
-   * processed.
+   * processed. For the node's own client, it is bounded by the program's calls.
    */
   readonly #messages: CallReader[] = [];
   /** Responses waiting to be sent. Bounded by `MAX_CALLS` and `MAX_UNREAD_BYTES`. */
   #answers: CallAnswer[] = [];
   #answerBytes = 0;
   #underWay = 0;
+  #isRefused = false;
 
-  constructor(ws: WebSocket, socket: Socket, address: string, owner: SessionOwner) {
-    this.#ws = ws;
-    this.#socket = socket;
+  constructor(line: SessionLine, address: string, owner: SessionOwner) {
+    this.#line = line;
     this.address = address;
     this.#owner = owner;
-    socket.on('drain', () => this.#read());
   }
 
   receive(message: Buffer): void {
+    if (this.#isRefused) return;
     this.usedMs = awakeMs();
     this.#messages.push(new CallReader(message));
-    this.#read();
+    this.read();
   }
 
   /** True while calls are in progress. A client that is waiting for a response sends nothing, but it isn't idle. */
@@ -112,32 +110,31 @@ export class Session {
     const answers = this.#answers;
     this.#answers = [];
     this.#answerBytes = 0;
-    // Write to the socket directly, because `ws` would write the frame header separately.
-    if (this.#ws.readyState === this.#ws.OPEN)
-      this.#socket.write(encodeAnswers(answers, clock, isCutOff && this.canFailOver));
-    this.#read();
+    this.#line.send(encodeAnswers(answers, clock, isCutOff && this.canFailOver));
+    this.read();
   }
 
   /** Closes the session if no calls or responses are pending. */
   leave(): void {
-    if (this.#underWay === 0 && this.#answers.length === 0) this.#ws.close(GOING_AWAY);
+    if (this.#underWay === 0 && this.#answers.length === 0) this.#line.close(GOING_AWAY);
   }
 
   /** Closes the session after a protocol violation, and discards any calls that haven't been read. */
   refuse(reason: string): void {
+    if (this.#isRefused) return;
+    this.#isRefused = true;
     this.#owner.refused();
-    this.#ws.removeAllListeners('message');
     this.#messages.length = 0;
-    this.#ws.close(POLICY, reason);
+    this.#line.close(POLICY, reason);
   }
 
   /** Response bytes that the kernel hasn't accepted yet. */
   get unreadBytes(): number {
-    return this.#socket.writableLength;
+    return this.#line.unreadBytes;
   }
 
   cut(): void {
-    this.#ws.terminate();
+    this.#line.cut();
   }
 
   get #hasCapacity(): boolean {
@@ -145,7 +142,7 @@ export class Session {
   }
 
   /** Starts queued calls while there is capacity. */
-  #read(): void {
+  read(): void {
     if (this.#messages.length === 0) return;
     for (let [message] = this.#messages; message !== undefined && this.#hasCapacity; [message] = this.#messages) {
       const call = message.next();
@@ -153,7 +150,6 @@ export class Session {
       else this.#owner.make(this, call);
       if (message.isAtEnd) this.#messages.shift();
     }
-    if (this.#messages.length > 0) this.#ws.pause();
-    else if (this.#ws.isPaused) this.#ws.resume();
+    this.#line.setPaused(this.#messages.length > 0);
   }
 }
