@@ -24,6 +24,7 @@ test.concurrent('the Python client updates values, renews claims, and copes with
   const names = [
     'test_updates.Updates',
     'test_updates.Holds',
+    'test_updates.CacheValues',
     'test_claims.Renewals',
     'test_async.Async',
     'test_forks.Forks',

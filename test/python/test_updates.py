@@ -149,3 +149,16 @@ class Holds(unittest.IsolatedAsyncioTestCase):
                 self.assertTrue(all([await call for call in calls(client)]))
         changes = [call.args[1] for call in ask.call_args_list if call.args[1].changes]
         self.assertEqual(["hold=false" in call.path for call in changes], [True] * 9)
+
+
+class CacheValues(unittest.IsolatedAsyncioTestCase):
+    async def test_put_marks_a_cache_value(self):
+        with mock.patch.object(Nodes, "ask", autospec=True, side_effect=Nodes.ask) as ask:
+            with repram.connect(URLS[0]) as client:
+                client.put("cached", 1)
+                client.put("cached", 2, cache=True)
+                self.assertRaises(repram.BadUsage, client.put, "cached", 3, cache="no")
+            async with repram.connect_async(URLS[0]) as client:
+                self.assertEqual((await client.put("cached", 4, 600, cache=True)).ttl, 600)
+        queries = [call.args[1].path.partition("?")[2] for call in ask.call_args_list]
+        self.assertEqual(queries, ["", "cache=true", "ttl=600&cache=true"])

@@ -66,9 +66,16 @@ class AsyncRepram:
         return self._calls.in_order(verb, key, lambda _: self._limited(call, key, *arguments))
 
     async def put(
-        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        value: object,
+        ttl: Optional[Duration] = None,
+        *,
+        exact_ttl: Optional[bool] = None,
+        cache: bool = False,
     ) -> Written:
-        return await self._write("write", self._calls.exactly(exact_ttl).put, key, body_of(value), lifetime(ttl))
+        put = partial(self._calls.exactly(exact_ttl).put, cache=cache)
+        return await self._write("write", put, key, body_of(value), lifetime(ttl))
 
     async def create(
         self,

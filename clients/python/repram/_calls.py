@@ -136,9 +136,19 @@ class Calls:
             turn.end()
 
     async def put(
-        self, key: str, body: bytes, asked: Optional[int], warns: bool = True, has_fallback: bool = False
+        self,
+        key: str,
+        body: bytes,
+        asked: Optional[int],
+        warns: bool = True,
+        has_fallback: bool = False,
+        cache: bool = False,
     ) -> Written:
+        if not isinstance(cache, bool):
+            raise BadUsage("option 'cache' must be True or False")
         path = path_of(key) + ("" if asked is None else f"?ttl={self.ttl_text(asked)}")
+        if cache:
+            path += ("&" if "?" in path else "?") + "cache=true"
         call = Call("PUT", path, self.open, body=self.encrypted(key, body), has_fallback=has_fallback)
         answer = told = await self.nodes.ask(call)
         if "x-original-ttl" not in answer.headers:

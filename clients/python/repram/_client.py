@@ -48,12 +48,20 @@ class Repram:
         self._calls.close()
 
     def put(
-        self, key: str, value: object, ttl: Optional[Duration] = None, *, exact_ttl: Optional[bool] = None
+        self,
+        key: str,
+        value: object,
+        ttl: Optional[Duration] = None,
+        *,
+        exact_ttl: Optional[bool] = None,
+        cache: bool = False,
     ) -> Written:
         """
         Writes a value, replacing any existing one. Strings and bytes are stored unchanged, and everything else as JSON.
+
+        With `cache=True`, raises `Full` above 80% of the storage cap, which leaves room for other data.
         """
-        return run_blocking(self._calls.exactly(exact_ttl).put(key, body_of(value), lifetime(ttl)))
+        return run_blocking(self._calls.exactly(exact_ttl).put(key, body_of(value), lifetime(ttl), cache=cache))
 
     def create(
         self,
