@@ -17,6 +17,7 @@ import { commitOf } from './release/builds.js';
 import { COMPARED } from './rivals/comparison.js';
 import { sizes } from './rivals/sizes.js';
 import { RAW_TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
+import { site } from './site/site.js';
 import { tls } from './tls.js';
 import { watchers } from './watchers.js';
 
@@ -43,6 +44,7 @@ const TARGETS: readonly TargetMeasurement[] = [
   ...CLIENT_TARGETS,
   locks,
   jobs,
+  site,
   ...CONTENTION,
   ...FAILOVER,
   ...RAW_TARGETS,
