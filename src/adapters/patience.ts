@@ -1,8 +1,10 @@
 import { NotReachable, OutcomeUnknown, type Repram } from '../client/index.js';
-import { secondsText, startTimeout } from '../client/time.js';
+import { later, secondsText } from '../client/time.js';
 
 /** A visitor is waiting, so the client's timeout is too long. A failover takes up to 2 s. */
 const SILENCE_MS = 5000;
+/** Silence is counted in timer ticks, so a process that is short of CPU doesn't blame the cluster for its own pauses. */
+const TICKS = 8;
 const MAX_ATTEMPTS = 5;
 
 type Call<T> = (signal: AbortSignal) => Promise<T>;
@@ -21,8 +23,8 @@ export function patienceOf(client: Repram): Patience {
  * queued, so only the client's timeout applies.
  */
 export class Patience {
-  /** When a majority last answered, on the `performance.now()` clock. */
-  #answeredMs = Number.NEGATIVE_INFINITY;
+  /** The number of calls that a majority has answered. */
+  #answers = 0;
 
   /** Runs a quorum read. */
   read<T>(call: Call<T>, silenceMs: number = SILENCE_MS): Promise<T> {
@@ -59,16 +61,17 @@ export class Patience {
     needsMajority: boolean,
   ): Promise<T> {
     const controller = new AbortController();
-    let knownMs = this.#answeredMs;
-    const check = (): void => {
-      if (knownMs === this.#answeredMs) return controller.abort(new Failure(silenceText(silenceMs)));
-      knownMs = this.#answeredMs;
-      cancel = startTimeout(knownMs + silenceMs - performance.now(), check);
+    let [answers, quietTicks] = [this.#answers, 0];
+    const tick = (): void => {
+      quietTicks = answers === this.#answers ? quietTicks + 1 : 0;
+      answers = this.#answers;
+      if (quietTicks < TICKS) cancel = later(silenceMs / TICKS, tick);
+      else controller.abort(new Failure(silenceText(silenceMs)));
     };
-    let cancel = startTimeout(silenceMs, check);
+    let cancel = later(silenceMs / TICKS, tick);
     try {
       const result = await call(controller.signal);
-      if (needsMajority) this.#answeredMs = performance.now();
+      if (needsMajority) this.#answers++;
       return result;
     } finally {
       cancel();
