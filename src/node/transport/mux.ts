@@ -222,8 +222,8 @@ export function dialPeer(
 }
 
 /**
- * If the oldest post has waited this many milliseconds for a response, new posts use other connections. This leaves TCP
- * enough time to retransmit one lost segment (RFC 6298 section 2.4; less in practice).
+ * If the oldest post is this many milliseconds overdue, new posts use other connections. This leaves TCP enough time to
+ * retransmit one lost segment (RFC 6298 section 2.4; less in practice).
  */
 export const PROMPT_MS = 400;
 
@@ -280,6 +280,8 @@ export class Mux {
   /** When we started waiting for the peer's next message. Infinite if no response is expected. */
   #waitingSinceMs = Number.POSITIVE_INFINITY;
   #isOver = false;
+  /** A moving average of the time that responses take. A busy peer is slow on every connection, and HTTP costs it more. */
+  #responseMs = 0;
   /** When the last post or PING was sent. */
   #usedMs = performance.now();
 
@@ -307,13 +309,13 @@ export class Mux {
   }
 
   /**
-   * Whether to send more posts over this WebSocket. False if the peer is slow to respond, or if so many posts are
+   * Whether to send more posts over this WebSocket. False if a response is unusually late, or if so many posts are
    * pending that we couldn't resend them all after a disconnect.
    */
   get takesMore(): boolean {
     const [oldest] = this.#posted.all();
     const sinceMs = Math.min(oldest?.sinceMs ?? Number.POSITIVE_INFINITY, this.#waitingSinceMs);
-    return performance.now() - sinceMs < PROMPT_MS && this.#posted.size < MAX_WAITING_MESSAGES;
+    return performance.now() - sinceMs < PROMPT_MS + 4 * this.#responseMs && this.#posted.size < MAX_WAITING_MESSAGES;
   }
 
   /** Whether no posts are pending. */
@@ -377,7 +379,10 @@ export class Mux {
   }
 
   #answered({ id, status, headers, body }: Frame): void {
-    const keepBytes = this.#posted.get(id)?.note.keepBytes ?? 0;
+    const post = this.#posted.get(id);
+    if (post === undefined) return;
+    this.#responseMs += (performance.now() - post.sinceMs - this.#responseMs) / 8;
+    const { keepBytes } = post.note;
     this.#posted.settle(id, { answer: { status, headers, body: body.byteLength <= keepBytes ? body : NO_BODY } });
   }
 
