@@ -3,6 +3,7 @@ import { describe, expect } from 'vitest';
 import { readAnswers, type SessionAnswer, type SessionCall } from '../../src/client/connection/session-frames.js';
 import { hasCodeInTag } from '../../src/client/session-format.js';
 import type { Entry } from '../../src/gossip/basics/entry.js';
+import { writeFrameHead } from '../../src/node/envelope/websocket-frame.js';
 import { type CallAnswer, CallReader, type DecodedCall, encodeAnswers } from '../../src/node/session/frames.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';
 import { encodeCalls } from '../contract/support/session-calls.js';
@@ -99,7 +100,8 @@ const answers: fc.Arbitrary<CallAnswer[]> = fc.array(
 );
 
 /** Strips the WebSocket frame header (RFC 6455 section 5.2). */
-function payloadOf(frame: Buffer): Buffer {
+function payloadOf(padded: Buffer): Buffer {
+  const frame = padded.subarray(writeFrameHead(padded));
   const short = frame[1] as number;
   const [at, bytes] =
     short < 126 ? [2, short] : short === 126 ? [4, frame.readUInt16BE(2)] : [10, Number(frame.readBigUInt64BE(2))];

@@ -1,5 +1,7 @@
-import { expect, test } from 'vitest';
+import { Socket } from 'node:net';
+import { expect, test, vi } from 'vitest';
 import { startNode, startTestNode } from '../../../src/node/index.js';
+import { MAX_CALLS } from '../../../src/node/session/session.js';
 import { silentLog as log } from '../support/test-node.js';
 
 test('a test node is ready, and disposing of it closes all its clients', async () => {
@@ -32,4 +34,29 @@ test('ready rejects if the node stops first', async () => {
   const { ready } = node;
   await node.stop();
   await expect(ready).rejects.toThrow('stopped');
+});
+
+test('node.client opens no connection, even for more calls than a session runs at once', async () => {
+  await using node = await startTestNode({ clientToken: 't'.repeat(32) });
+  using connect = vi.spyOn(Socket.prototype, 'connect');
+  const [{ client }, value] = [node, 'x'.repeat(1000)];
+  const waiting = client.wait('key');
+  await client.create('key', value);
+  expect((await waiting).text()).toBe(value);
+  expect(await client.increment('count')).toMatchObject({ value: 1 });
+  const values = await Promise.all(Array.from({ length: 2 * MAX_CALLS }, () => client.get('key')));
+  expect(new Set(values)).toEqual(new Set([value]));
+  expect(connect).not.toHaveBeenCalled();
+});
+
+test('node.client handles values that are too large for a session', async () => {
+  await using node = await startTestNode();
+  await node.client.put('key', 'x'.repeat(500_000));
+  expect(await node.client.get('key')).toHaveLength(500_000);
+});
+
+test('a loop of calls on node.client lets timers run', async () => {
+  await using node = await startTestNode();
+  const timeout = AbortSignal.timeout(10);
+  while (!timeout.aborted) await node.client.get('key');
 });

@@ -111,6 +111,19 @@ describe('posts that share a WebSocket', () => {
     expect(mux.isOpen).toBe(false);
   });
 
+  it('are overdue later if the peer has been slow before', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+    const slow = post('a');
+    vi.advanceTimersByTime(PROMPT_MS);
+    await slow;
+    peer.behave = silence;
+    void post('b');
+    vi.advanceTimersByTime(PROMPT_MS);
+    expect(mux.takesMore).toBe(true);
+    vi.advanceTimersByTime(PROMPT_MS);
+    expect(mux.takesMore).toBe(false);
+  });
+
   it('close the connection to an unresponsive peer even if each post times out much earlier', async () => {
     peer.behave = silence;
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
