@@ -36,6 +36,8 @@ import type { VoterLink } from './voter-links.js';
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
 /** An attempt that took longer has met a stall, so its duration says nothing about a rival's. */
 const MAX_RIVAL_MS = 500;
+/** The same limit on slow links. An attempt has two rounds, and each may wait for the batch before it. */
+const MAX_RIVAL_ROUND_TRIPS = 4;
 
 /**
  * The backoff grows by a millisecond for this many bytes of the value. Each attempt encodes the value again for every
@@ -179,7 +181,8 @@ export class Decider {
     const { rng, clock } = this.#ports;
     // Other proposers soon push an open attempt out of the key's history, so don't give them much time.
     const pauseMs = backoffMs(rng, isRefused && isOpen ? 0 : attempts, PAUSE);
-    const rivalMs = isRefused ? Math.min(tookMs, MAX_RIVAL_MS) * (0.5 + 1.5 * rng.next()) : 0;
+    const maxRivalMs = Math.max(MAX_RIVAL_MS, MAX_RIVAL_ROUND_TRIPS * this.#polls.roundTripMs);
+    const rivalMs = isRefused ? Math.min(tookMs, maxRivalMs) * (0.5 + 1.5 * rng.next()) : 0;
     return clock.sleep(Math.max(pauseMs, rivalMs) + Math.floor(valueBytes / PAUSE_BYTES_PER_MS));
   }
 

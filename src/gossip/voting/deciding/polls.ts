@@ -13,6 +13,10 @@ import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } fro
 
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
+/** If all voters are slow, more requests only add load. So a poll also waits this many round trips of the fastest. */
+const LATE_ROUND_TRIPS = 4;
+/** Limits what a frozen voter costs after a slow spell. */
+const MAX_LATE_MS = 500;
 
 /**
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
@@ -47,6 +51,8 @@ interface PollRules {
 /** Counts the votes for one step. For each voter that fails, it asks another. */
 class Poll implements Asking {
   readonly step: VoteStep;
+  deadline: Deadline<Poll> | undefined;
+  waitedMs = 0;
   /** The voters that have accepted the step's value. */
   readonly holders: VoterLink[];
   /** The voters, in the order in which they are asked. */
@@ -120,7 +126,7 @@ class Poll implements Asking {
     if (this.#isStuck) this.#end(this.#failure);
   }
 
-  /** Called when `LATE_MS` has passed without a result. */
+  /** Called when the result is overdue. */
   late(): void {
     for (const link of this.#pending) link.markSilent();
     this.#isLate = true;
@@ -202,7 +208,13 @@ export class Polls {
     this.#clock = clock;
     this.#peers = peers;
     this.#voters = voters;
-    this.#late = new Deadlines(clock, LATE_MS, (poll) => poll.late());
+    this.#late = new Deadlines(clock, LATE_MS, (poll) => this.#checkLate(poll));
+  }
+
+  /** The usual round trip to the fastest other voter. It is 0 until all of them have answered. */
+  get roundTripMs(): number {
+    const times = this.#links.flatMap(({ roundTripMs }) => roundTripMs ?? []);
+    return times.length === 0 ? 0 : Math.min(...times);
   }
 
   get list(): VoterList | undefined {
@@ -294,7 +306,7 @@ export class Polls {
     this.#voters.acceptor.commit(whole);
     const isSmall = bytes.byteLength <= LARGE_VALUE_BYTES;
     const told = this.#links.filter(
-      (link) => this.#isAvailable(link) && (holders.includes(link) || (isSmall && !link.isSilent)),
+      (link) => this.#isAvailable(link) && (holders.includes(link) || (isSmall && !link.isStillSilent)),
     );
     for (const link of told) link.ask({ step: holders.includes(link) ? short : whole, isOver: false, add });
     return told.map(({ voter }) => voter.id);
@@ -316,12 +328,17 @@ export class Polls {
     settle: (outcome: PollOutcome, poll: Poll) => void,
   ): void {
     const poll: Poll = new Poll(step, links, rules, (outcome) => {
-      if (deadline !== undefined) this.#late.delete(deadline);
+      if (poll.deadline !== undefined) this.#late.delete(poll.deadline);
       settle(outcome, poll);
     });
-    let deadline: Deadline<Poll> | undefined;
     poll.advance();
-    if (!poll.isOver) deadline = this.#late.add(poll);
+    if (!poll.isOver) poll.deadline = this.#late.add(poll);
+  }
+
+  #checkLate(poll: Poll): void {
+    poll.waitedMs += LATE_MS;
+    if (poll.waitedMs >= Math.min(LATE_ROUND_TRIPS * this.roundTripMs, MAX_LATE_MS)) poll.late();
+    else poll.deadline = this.#late.add(poll);
   }
 
   #linksOf(list: VoterList): readonly VoterLink[] {

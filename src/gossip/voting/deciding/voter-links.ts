@@ -50,8 +50,12 @@ export interface VoterLink {
   readonly isSelf: boolean;
   /** Whether the voter has recently answered late or not at all. */
   readonly isSilent: boolean;
+  /** Like `isSilent`, but ends with the voter's next answer. */
+  readonly isStillSilent?: boolean;
   /** How long the voter must still wait for old claims to expire, as of its last reply. */
   readonly waitMs: number;
+  /** A moving average of the time that another voter takes to answer. */
+  readonly roundTripMs?: number;
   /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
   ask(poll: Asking): void;
   /** Called if the voter is slow to answer. */
@@ -94,6 +98,7 @@ export class OwnLink implements VoterLink {
 export class RemoteLink implements VoterLink {
   readonly isSelf = false;
   waitMs = 0;
+  roundTripMs = 0;
   readonly #clock: ClusterClock;
   readonly #voters: VotersView;
   readonly #list: VoterList;
@@ -109,6 +114,7 @@ export class RemoteLink implements VoterLink {
   #committedMs = 0;
   /** Monotonic time of the last late or unanswered request. */
   #silentMs = Number.NEGATIVE_INFINITY;
+  #hasAnsweredSince = false;
 
   constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter) {
     this.#clock = clock;
@@ -121,7 +127,12 @@ export class RemoteLink implements VoterLink {
     return this.#clock.monotonicMs() - this.#silentMs < SILENT_MS;
   }
 
+  get isStillSilent(): boolean {
+    return !this.#hasAnsweredSince && this.isSilent;
+  }
+
   markSilent(): void {
+    this.#hasAnsweredSince = false;
     this.#silentMs = this.#clock.monotonicMs();
   }
 
@@ -197,6 +208,7 @@ export class RemoteLink implements VoterLink {
 
   async #request(steps: readonly VoteStep[]): Promise<readonly StepResult[]> {
     const { era, number } = this.#list;
+    const sentMs = this.#clock.monotonicMs();
     const answer = await this.#voters.ask(this.voter, { op: 'vote', era, number, steps });
     this.waitMs = answer?.waitMs ?? 0;
     if (answer === undefined) {
@@ -204,6 +216,8 @@ export class RemoteLink implements VoterLink {
       this.#voters.doubted();
       return [];
     }
+    this.#hasAnsweredSince = true;
+    this.roundTripMs += (this.#clock.monotonicMs() - sentMs - this.roundTripMs) / 4;
     const { results = [], list, clusterMs } = answer;
     if (list !== undefined) this.#voters.heard(list);
     // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused

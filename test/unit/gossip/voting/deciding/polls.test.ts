@@ -82,6 +82,22 @@ test('a stalled voter delays a poll by 50 ms', async () => {
   expect(state.outcome.kind).toBe('majority');
 });
 
+test('if all voters are slow, a poll waits longer before it asks more of them, but at most 500 ms', async () => {
+  const slow = (steps) => time.sleep(300).then(() => says(TOLD)(steps));
+  const replies = { b: slow, c: slow };
+  const { time, poll, requests } = polling(replies);
+  for (let round = 0; round < 5; round++) {
+    requests.length = 0;
+    await poll();
+    await time.run(6000);
+  }
+  expect(requests).toEqual(['b: k']);
+  Object.assign(replies, { b: stalled, c: says(TOLD) });
+  const state = await poll();
+  await time.run(500);
+  expect(state.outcome.kind).toBe('majority');
+});
+
 test('an unreachable voter is reported, and asked last for five seconds', async () => {
   const { time, view, poll, requests } = polling({ b: unreachable });
   expect([(await poll('first')).outcome.kind, view.doubts]).toEqual(['majority', 1]);
