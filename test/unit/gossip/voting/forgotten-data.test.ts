@@ -33,10 +33,13 @@ function voting() {
       told: (step.kind === 'accept' ? accepting : promising).map(({ registers }) => registers.take(step)),
     });
     const ports = { clock, rng: new SeededRng(1), registers: c.registers };
-    return new Decider(ports, { id: 'c', instance: 'c1' }, { ask, forgetsData: true }, 5000, () => undefined).decide(
-      key,
-      proposal,
-    );
+    return new Decider(
+      ports,
+      { id: 'c', instance: 'c1' },
+      { roundTripMs: 0, ask, forgetsData: true },
+      5000,
+      () => undefined,
+    ).decide(key, proposal);
   };
   const newestOn = (...voters) => stateOf(voters.map(({ registers }) => registers.look(key))).newest?.version;
   return { a, b, c, write, propose, newestOn, idle: () => time.advance(16_000) };

@@ -99,7 +99,7 @@ test('a proposer sends a large value only a few times a second', async () => {
   const decider = new Decider(
     { ...ports, registers: { look: () => ({}) } },
     { id: 'a', instance: 'a' },
-    { ask },
+    { roundTripMs: 0, ask },
     5000,
     () => undefined,
   );

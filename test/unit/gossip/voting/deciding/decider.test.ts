@@ -28,7 +28,7 @@ function deciding(answer) {
   const decider = new Decider(
     ports,
     { id: 'a', instance: 'a' },
-    { ask, offer: () => undefined },
+    { roundTripMs: 0, ask, offer: () => undefined },
     1000,
     (entry) => void announced.push(entry),
   );

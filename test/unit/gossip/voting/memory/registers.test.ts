@@ -24,7 +24,7 @@ function voterWithStore(maxBytes) {
   const decider = new Decider(
     { ...ports, registers },
     { id: 'a', instance: 'a' },
-    { ask, offer: () => undefined, list: { longestSeconds: 3600 } },
+    { roundTripMs: 0, ask, offer: () => undefined, list: { longestSeconds: 3600 } },
     5000,
     spread,
   );
@@ -102,6 +102,7 @@ test('a voter keeps its own expiry for a write that keeps the expiry, but not fo
 test('a proposer prepares again if the voter list changes before the accept phase', async () => {
   const steps = [];
   const polls = {
+    roundTripMs: 0,
     list: { number: 1 },
     offer: () => undefined,
     async ask({ kind }) {
