@@ -16,6 +16,7 @@ import {
   queueRates,
   readRates,
   repramQueue,
+  wakeUp,
 } from './rates.js';
 
 /** `scale` is the value of `--seconds` or `--warm-up`. */
@@ -36,7 +37,11 @@ function connectOurs(count: number): Promise<readonly Repram[]> {
 async function rotating(turn: (client: Repram, scale: number) => Promise<Sample>): Promise<Turn> {
   const clients = await connectOurs(ports.length);
   let turns = 0;
-  return (scale) => turn(clients[turns++ % clients.length] as Repram, scale);
+  return async (scale) => {
+    const client = clients[turns++ % clients.length] as Repram;
+    await wakeUp((key) => client.get(key));
+    return turn(client, scale);
+  };
 }
 
 function increments(client: Repram, callers: number, seconds: number): ReturnType<typeof onNewKeys> {

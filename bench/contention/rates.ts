@@ -103,6 +103,11 @@ export async function onNewKeys(
   return { rate: (1000 * done) / ms, unknown, failed };
 }
 
+/** A client closes its idle connections between its turns. This opens them again, so that the first load doesn't. */
+export function wakeUp(read: (key: string) => Promise<unknown>): Promise<unknown> {
+  return onNewKeys(1, 0.3, read);
+}
+
 export interface MeasuredValues {
   write(key: string, value: string): Promise<unknown>;
   /** Must see every confirmed write. */
@@ -112,6 +117,7 @@ export interface MeasuredValues {
 /** Writes new keys for half of the time, and then reads them. */
 export async function readRates({ write, read }: MeasuredValues, seconds: number): Promise<Sample> {
   const written: string[] = [];
+  await wakeUp(read);
   const writes = await onNewKeys(AT_ONCE, seconds / 2, (key) => write(key, VALUE).then(() => written.push(key)));
   let reads = 0;
   const { rate, failed } = await onNewKeys(AT_ONCE, seconds / 2, async () => {
