@@ -2,6 +2,8 @@ import { pause } from '../time.js';
 
 /** The usual time that an attempt gets. It is over when the client leaves a silent node. */
 const WINDOW_MS = 900;
+/** The most time that slow successes can earn. It is the nodes' default write timeout. */
+const BUSY_WINDOW_MS = 5000;
 /** Attempts that start within this time share a deadline, so a session rarely has to send one. */
 const STEP_MS = 50;
 /** How far our estimate of the cluster time may be ahead before a node refuses the attempt. */
@@ -64,6 +66,14 @@ export class Deadlines {
 
   met(tookMs: number): void {
     this.#windowMs = Math.min(this.#windowMs, windowFor(tookMs));
+  }
+
+  /**
+   * Replaces `met` for a node in this process, which the client never leaves. A slow success gives the next attempts
+   * time for several rounds of votes, because a refusal would only repeat their work.
+   */
+  metInProcess(tookMs: number): void {
+    this.#windowMs = windowFor(Math.min(4 * tookMs, BUSY_WINDOW_MS / 2));
   }
 
   /** Gives the next attempts enough time for a slow line or a busy node. Returns the pause before the next. */

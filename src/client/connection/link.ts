@@ -116,7 +116,7 @@ export class Link {
         throw error;
       });
       if (!(outcome instanceof Error)) {
-        this.#deadlines.met(performance.now() - sentMs);
+        this.#met(attempt, performance.now() - sentMs);
         return outcome;
       }
       await this.#abandon(attempt, outcome);
@@ -127,6 +127,11 @@ export class Link {
       // A timeout would turn this clear refusal into an unknown outcome.
       if (attempt.leftMs <= 1 + Math.min(tookMs, CHECK_MS)) return outcome;
     }
+  }
+
+  #met({ call }: Attempt, tookMs: number): void {
+    if (this.isInProcess && call.untilMs === undefined) this.#deadlines.metInProcess(tookMs);
+    else this.#deadlines.met(tookMs);
   }
 
   async #abandon(attempt: Attempt, fault: unknown): Promise<void> {

@@ -1,7 +1,10 @@
 import type { Entry } from '../basics/entry.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import { type Decided, isLive, type Told, VOTE_TIMEOUT_MS } from '../wire/votes.js';
+import { type Decided, isLive, type Told } from '../wire/votes.js';
+
+/** A write that is this recent may still be queued for a busy voter. */
+const IN_FLIGHT_MS = 5000;
 
 /** A key's last version, and its entry unless that has expired. */
 interface Copy {
@@ -29,7 +32,7 @@ export function confirmedCopy(
     const order = newest === undefined ? -1 : compareVersions(newest.version, version);
     // A voter that lacks an older write needs a repair.
     if (newest === undefined || order !== 0)
-      return order < 0 && entry !== undefined && clock.sinceMs(version.ms) < VOTE_TIMEOUT_MS;
+      return order < 0 && entry !== undefined && clock.sinceMs(version.ms) < IN_FLIGHT_MS;
     // Only a vote can end a value that still has its register.
     return entry !== undefined || isDeletion(version) || (newest === told.held && !isLive(newest, askedMs));
   };

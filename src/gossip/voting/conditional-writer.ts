@@ -45,7 +45,7 @@ export interface ConditionalOptions {
 }
 
 /** A change that depends on the key's current value. Its plan may run several times. A new key has no holder. */
-export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'untilMs'> {
+export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'untilMs'> {
   /** Set if the plan will probably keep the value. A read is then tried before a vote. */
   readonly isLikelyKept?: boolean;
 }
@@ -166,12 +166,12 @@ export class ConditionalWriter {
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
   async update(
     key: string,
-    { plan, ttlSeconds, isUnfenced = false, isLikelyKept, untilMs }: Update,
+    { plan, ttlSeconds, isUnfenced = false, isSmall = false, isLikelyKept, untilMs }: Update,
   ): Promise<UpdateOutcome> {
     if (!this.#changer.areThere) return this.#noVoters();
     const verdict = await this.#vote(
       key,
-      { plan, ttlSeconds, holdSeconds: 0, isUnfenced, readsValue: true, untilMs },
+      { plan, ttlSeconds, holdSeconds: 0, isUnfenced, isSmall, readsValue: true, untilMs },
       isLikelyKept,
     );
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);

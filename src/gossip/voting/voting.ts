@@ -62,6 +62,7 @@ export class Voting {
     this.changer = new ListChanger(ports, peers, client, this.voters, belonging.isFirstRun);
     this.polls = new Polls(ports.clock, peers, this.voters);
     this.registers.mayForgetData = () => this.polls.forgetsData;
+    this.voters.acceptor.roundTripMs = () => this.polls.roundTripMs;
     const proposing = { clock: ports.clock, rng: ports.rng, registers: this.registers };
     this.decider = new Decider(proposing, peers.self, this.polls, options.timeoutMs, (entry, vote) =>
       this.#share(entry, vote),

@@ -152,5 +152,14 @@ export interface RegisterPage {
 /** How long to wait for a voter's reply. */
 export const VOTE_TIMEOUT_MS = 1000;
 
+/**
+ * Extends that time for voters that are always slow. Their requests are only queued, and repeats would add to the load.
+ *
+ * @param roundTripMs at most `VOTE_TIMEOUT_MS`
+ */
+export function voteTimeoutMs(roundTripMs: number): number {
+  return Math.max(VOTE_TIMEOUT_MS, Math.ceil(4 * roundTripMs));
+}
+
 /** Copies of a value may expire this far apart because of the time in transit. Beyond that, one was cut short. */
 export const TRANSIT_MS = 1000;

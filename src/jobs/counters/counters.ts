@@ -1,5 +1,5 @@
 import type { Entry } from '../../gossip/basics/entry.js';
-import { compareVersions, type Version } from '../../gossip/basics/version.js';
+import type { Version } from '../../gossip/basics/version.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Store } from '../../gossip/ports/store.js';
 import type { ConditionalWriter } from '../../gossip/voting/conditional-writer.js';
@@ -10,9 +10,7 @@ import { type CallOf, type Count, type Increment, type JobOutcome, REFUSALS } fr
 /** A longer value is no number, so it isn't decoded. */
 const MAX_NUMBER_BYTES = 32;
 /** A counter is shared if another node has written it within this time. */
-const SHARED_MS = 250;
-/** The same for a contested counter. On slow links, writes collide although they are far apart. */
-const CONTESTED_MS = 5000;
+const SHARED_MS = 1000;
 const MAX_RACED = 1024;
 
 function numberIn(present: Entry | undefined): number | undefined {
@@ -58,8 +56,6 @@ export class Counters {
   readonly #id: string;
   /** The counters whose last write here has replaced another node's. Bounded by `MAX_RACED`. */
   readonly #raced = new Set<string>();
-  /** The counters whose last write here has failed, or has met a write that this node hadn't seen. Same bound. */
-  readonly #contested = new Set<string>();
 
   constructor(
     ports: { readonly clock: ClusterClock; readonly store: Store },
@@ -77,29 +73,24 @@ export class Counters {
     // If each winner of a race went on alone, the race would never end.
     if (version?.origin === this.#id) return this.#raced.delete(key);
     // A burst often reaches all nodes at once, and a race among many voters costs more than the hop.
-    return this.#isOthers(key, version) || (steps.length > 1 && voters > 3);
+    return this.#isOthers(version) || (steps.length > 1 && voters > 3);
   }
 
-  #isOthers(key: string, version: Version | undefined): boolean {
-    const withinMs = this.#contested.has(key) ? CONTESTED_MS : SHARED_MS;
-    return version !== undefined && version.origin !== this.#id && this.#ports.clock.sinceMs(version.ms) < withinMs;
+  #isOthers(version: Version | undefined): boolean {
+    return version !== undefined && version.origin !== this.#id && this.#ports.clock.sinceMs(version.ms) < SHARED_MS;
   }
 
   async increment({ key, steps, untilMs }: CallOf<'increment'>): Promise<JobOutcome> {
     const plan = (present: Entry | undefined): NewValue | 'keep' => planOf(present, steps);
-    const known = this.#ports.store.get(key);
-    const likely = plan(known);
+    const likely = plan(this.#ports.store.get(key));
     const ttlSeconds = likely === 'keep' || likely.ttlSeconds === KEEP_TTL ? undefined : likely.ttlSeconds;
-    const update = { plan, ttlSeconds, isUnfenced: true, isLikelyKept: likely === 'keep', untilMs };
+    const update = { plan, ttlSeconds, isUnfenced: true, isSmall: true, isLikelyKept: likely === 'keep', untilMs };
     const outcome = await this.#writer.update(key, update);
-    if (this.#contested.size >= MAX_RACED) this.#contested.clear();
-    this.#contested.add(key);
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
     // Any attempt may have won, so count from the value that the winner replaced.
     const [former, entry] = outcome.kind === 'changed' ? [outcome.former, outcome.entry] : [outcome.present];
-    if (!former || (known && compareVersions(known.version, former.version) === 0)) this.#contested.delete(key);
     if (this.#raced.size >= MAX_RACED) this.#raced.clear();
-    if (this.#isOthers(key, former?.version)) this.#raced.add(key);
+    if (this.#isOthers(former?.version)) this.#raced.add(key);
     const counts = countsOf(former, steps);
     if (counts === undefined) return { kind: 'not-a-number' };
     const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};

@@ -5,7 +5,14 @@ import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { within } from '../../ports/timers.js';
 import type { ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
 import { compareLists } from '../../wire/voter-list.js';
-import { entryOf, holdLeftMs, type StepResult, VOTE_TIMEOUT_MS, type VoteStep } from '../../wire/votes.js';
+import {
+  entryOf,
+  holdLeftMs,
+  type StepResult,
+  VOTE_TIMEOUT_MS,
+  type VoteStep,
+  voteTimeoutMs,
+} from '../../wire/votes.js';
 import type { RightToVote } from '../learning/right-to-vote.js';
 import type { ClaimsMemory } from '../memory/claims-memory.js';
 import type { Registers } from '../memory/registers.js';
@@ -28,6 +35,8 @@ interface Standing {
 export class Acceptor {
   /** Stores a decision that another node has committed. */
   onCommitted: ((entry: Entry) => void) | undefined;
+  /** Returns this node's usual round trip to the other voters. */
+  roundTripMs: () => number = () => 0;
   readonly #clock: ClusterClock;
   readonly #peers: Peers;
   readonly #registers: Registers;
@@ -77,7 +86,7 @@ export class Acceptor {
     const { voters, members } = this.#peers;
     const { list } = voters;
     const transitMs = request.clusterMs === undefined ? 0 : this.#clock.sinceMs(request.clusterMs);
-    if (transitMs > VOTE_TIMEOUT_MS) return { op: 'vote' };
+    if (transitMs > voteTimeoutMs(this.roundTripMs())) return { op: 'vote' };
     if (list === undefined || compareLists(list, request) !== 0) {
       voters.doubts.add(members.get(request.from));
       return { op: 'vote', ...(list && { list }) };

@@ -59,6 +59,8 @@ export interface Proposal {
   plan(present: Present, wasUsed?: boolean): ProposedValue;
   /** Whether `plan` needs the value's bytes, and a creation time that is never too early. */
   readonly readsValue?: true;
+  /** Set if the value is so small that voters should always send it. That saves a round if this node's copy is stale. */
+  readonly isSmall?: boolean;
   /** Set if nobody gets the new version as a fencing number. It may then share a millisecond with the last version. */
   readonly isUnfenced?: boolean;
   /** The TTL of the value that `plan` is expected to choose. */
@@ -260,7 +262,7 @@ class ProposalState {
   #above: ClockReading | undefined;
   /** How many versions a new value records. Voters take offers only while nobody competes, so an offer needs few. */
   #history = MIN_FORMER;
-  #needsValue = false;
+  #needsValue: boolean;
   /** Set once the proposal may ask for no further value. */
   #obstacle: 'full' | 'late' | undefined;
   /** The value that expired during an earlier attempt. */
@@ -272,6 +274,7 @@ class ProposalState {
     this.#polls = polls;
     this.#key = key;
     this.#proposal = proposal;
+    this.#needsValue = proposal.isSmall === true;
     this.#startMs = ports.clock.monotonicMs();
   }
 

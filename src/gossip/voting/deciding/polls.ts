@@ -5,7 +5,7 @@ import type { Peers } from '../../peers/peers.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { type Deadline, Deadlines } from '../../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
-import { electorsOf, isIn, type VoterList } from '../../wire/voter-list.js';
+import { electorsOf, isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../../wire/votes.js';
 import { withBytes } from '../../wire/votes.js';
 import { lacksBytes, stateOf } from './key-state.js';
@@ -14,9 +14,7 @@ import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } fro
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
 /** If all voters are slow, more requests only add load. So a poll also waits this many round trips of the fastest. */
-const LATE_ROUND_TRIPS = 4;
-/** Limits what a frozen voter costs after a slow spell. */
-const MAX_LATE_MS = 500;
+const LATE_ROUND_TRIPS = 3;
 
 /**
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
@@ -200,7 +198,7 @@ export class Polls {
   readonly #voters: VotersView;
   /** Running polls, which ask more voters after `LATE_MS`. Bounded by the number of decisions in progress. */
   readonly #late: Deadlines<Poll>;
-  /** One link for each voter in `#list`. */
+  /** One link for each voter in `#list`, in the order in which they are asked. */
   #links: readonly VoterLink[] = [];
   #list: VoterList | undefined;
 
@@ -213,8 +211,9 @@ export class Polls {
 
   /** The usual round trip to the fastest other voter. It is 0 until all of them have answered. */
   get roundTripMs(): number {
-    const times = this.#links.flatMap(({ roundTripMs }) => roundTripMs ?? []);
-    return times.length === 0 ? 0 : Math.min(...times);
+    let fastestMs = Number.POSITIVE_INFINITY;
+    for (const { roundTripMs = fastestMs } of this.#links) fastestMs = Math.min(fastestMs, roundTripMs);
+    return Number.isFinite(fastestMs) ? fastestMs : 0;
   }
 
   get list(): VoterList | undefined {
@@ -337,14 +336,14 @@ export class Polls {
 
   #checkLate(poll: Poll): void {
     poll.waitedMs += LATE_MS;
-    if (poll.waitedMs >= Math.min(LATE_ROUND_TRIPS * this.roundTripMs, MAX_LATE_MS)) poll.late();
+    if (poll.waitedMs >= LATE_ROUND_TRIPS * this.roundTripMs) poll.late();
     else poll.deadline = this.#late.add(poll);
   }
 
   #linksOf(list: VoterList): readonly VoterLink[] {
     if (list !== this.#list) {
       this.#list = list;
-      this.#links = list.voters.map((voter) =>
+      this.#links = orderFor(this.#peers.self.instance, list.voters).map((voter) =>
         voter.instance === this.#peers.self.instance
           ? new OwnLink(this.#voters, list, voter)
           : new RemoteLink(this.#clock, this.#voters, list, voter),
@@ -357,12 +356,21 @@ export class Polls {
 const NO_BALLOT: Ballot = { ms: 0, logical: 0, origin: 'look' };
 const NO_BYTES = new Uint8Array(0);
 
-/** Returns the voters in list order. But this node goes first, because it needs no round trip, and silent ones last. */
+/**
+ * This node goes first, because it needs no round trip. The others follow in list order. But of three voters, each asks
+ * its successor, or the first would answer for both others.
+ */
+function orderFor(own: string, voters: readonly Voter[]): readonly Voter[] {
+  const at = Math.max(
+    0,
+    voters.findIndex(({ instance }) => instance === own),
+  );
+  const end = voters.length === 3 ? voters.length : at + 1;
+  return [...voters.slice(at, end), ...voters.slice(0, at), ...voters.slice(end)];
+}
+
+/** Moves the silent voters to the end. */
 function askingOrder(links: readonly VoterLink[]): readonly VoterLink[] {
-  const [prompt, silent]: [VoterLink[], VoterLink[]] = [[], []];
-  for (const link of links) {
-    if (link.isSelf) prompt.unshift(link);
-    else (link.isSilent ? silent : prompt).push(link);
-  }
-  return silent.length === 0 ? prompt : prompt.concat(silent);
+  const silent = links.filter((link) => link.isSilent);
+  return silent.length === 0 ? links : [...links.filter((link) => !silent.includes(link)), ...silent];
 }

@@ -3,7 +3,7 @@ import type { Timer } from '../../ports/ports.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import type { QuestionOf, ReplicaAnswer } from '../../wire/requests.js';
 import type { Voter, VoterList } from '../../wire/voter-list.js';
-import { type StepResult, VOTE_TIMEOUT_MS, type VoteStep } from '../../wire/votes.js';
+import { type StepResult, VOTE_TIMEOUT_MS, type VoteStep, voteTimeoutMs } from '../../wire/votes.js';
 import type { Acceptor } from './acceptor.js';
 
 /** For this long after a voter answers late or not at all, it is asked last. */
@@ -28,7 +28,7 @@ export interface VotersView {
   readonly waitMs: number;
   readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'commit'>;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
-  ask(voter: Voter, question: QuestionOf<'vote'>): Promise<ReplicaAnswer<'vote'> | undefined>;
+  ask(voter: Voter, question: QuestionOf<'vote'>, timeoutMs: number): Promise<ReplicaAnswer<'vote'> | undefined>;
   /** Called when a voter reports a different list. */
   heard(list: VoterList): void;
   /** Called when a voter has restarted or doesn't answer. */
@@ -47,7 +47,6 @@ export interface Asking {
 /** A voter that a poll can ask: this node, or another node. */
 export interface VoterLink {
   readonly voter: Voter;
-  readonly isSelf: boolean;
   /** Whether the voter has recently answered late or not at all. */
   readonly isSilent: boolean;
   /** Like `isSilent`, but ends with the voter's next answer. */
@@ -66,7 +65,6 @@ export interface VoterLink {
 
 /** Casts this node's own votes. */
 export class OwnLink implements VoterLink {
-  readonly isSelf = true;
   readonly isSilent = false;
   readonly voter: Voter;
   readonly #voters: VotersView;
@@ -96,7 +94,6 @@ export class OwnLink implements VoterLink {
 
 /** Sends steps to one voter in batches. */
 export class RemoteLink implements VoterLink {
-  readonly isSelf = false;
   waitMs = 0;
   roundTripMs = 0;
   readonly #clock: ClusterClock;
@@ -209,7 +206,8 @@ export class RemoteLink implements VoterLink {
   async #request(steps: readonly VoteStep[]): Promise<readonly StepResult[]> {
     const { era, number } = this.#list;
     const sentMs = this.#clock.monotonicMs();
-    const answer = await this.#voters.ask(this.voter, { op: 'vote', era, number, steps });
+    const timeoutMs = voteTimeoutMs(this.roundTripMs);
+    const answer = await this.#voters.ask(this.voter, { op: 'vote', era, number, steps }, timeoutMs);
     this.waitMs = answer?.waitMs ?? 0;
     if (answer === undefined) {
       this.markSilent();
@@ -217,12 +215,13 @@ export class RemoteLink implements VoterLink {
       return [];
     }
     this.#hasAnsweredSince = true;
-    this.roundTripMs += (this.#clock.monotonicMs() - sentMs - this.roundTripMs) / 4;
+    // One pause of this process must not count for much.
+    this.roundTripMs += (Math.min(this.#clock.monotonicMs() - sentMs, VOTE_TIMEOUT_MS) - this.roundTripMs) / 4;
     const { results = [], list, clusterMs } = answer;
     if (list !== undefined) this.#voters.heard(list);
     // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused
     // since.
-    const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > VOTE_TIMEOUT_MS;
+    const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > timeoutMs;
     return results.length === steps.length && !isLate ? results : [];
   }
 }

@@ -401,10 +401,11 @@ export class ListAdopter implements VotersView, ElectorView {
   async ask<Op extends 'vote' | 'voters'>(
     voter: Voter,
     question: QuestionOf<Op>,
+    timeoutMs: number = VOTE_TIMEOUT_MS,
   ): Promise<ReplicaAnswer<Op> | undefined> {
     const member = this.#peers.members.get(voter.id);
     if (member === undefined || !this.isRunning(voter)) return undefined;
-    const outcome = await this.#client.ask<Op>(member, question, VOTE_TIMEOUT_MS);
+    const outcome = await this.#client.ask<Op>(member, question, timeoutMs);
     return outcome.kind === 'ok' && outcome.answer.instance === voter.instance ? outcome.answer : undefined;
   }
 

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { ClusterClock } from '../../../../../src/gossip/ports/cluster-clock.js';
 import { Polls } from '../../../../../src/gossip/voting/deciding/polls.js';
 import { VirtualClock } from '../../../../support/virtual-clock.js';
@@ -63,10 +63,10 @@ test("a poll ends immediately until the voters know about this node's previous l
 
 test.each([
   ['a', ['b: k']],
-  ['b', ['a: k']],
+  ['b', ['c: k']],
   ['c', ['a: k']],
   ['non-voter', ['a: k', 'b: k']],
-])('node %s asks only as many voters as a majority needs, in the order of the list', async (self, asked) => {
+])('node %s asks only as many voters as a majority needs, starting with its successor', async (self, asked) => {
   const { time, poll, requests } = polling({}, self);
   expect((await poll()).outcome).toEqual({ kind: 'majority', told: [TOLD, TOLD], holders: [] });
   await time.run(1000);
@@ -82,7 +82,7 @@ test('a stalled voter delays a poll by 50 ms', async () => {
   expect(state.outcome.kind).toBe('majority');
 });
 
-test('if all voters are slow, a poll waits longer before it asks more of them, but at most 500 ms', async () => {
+test('if all voters are slow, a poll waits three round trips before it asks more of them', async () => {
   const slow = (steps) => time.sleep(300).then(() => says(TOLD)(steps));
   const replies = { b: slow, c: slow };
   const { time, poll, requests } = polling(replies);
@@ -94,8 +94,23 @@ test('if all voters are slow, a poll waits longer before it asks more of them, b
   expect(requests).toEqual(['b: k']);
   Object.assign(replies, { b: stalled, c: says(TOLD) });
   const state = await poll();
-  await time.run(500);
+  await time.run(900);
   expect(state.outcome.kind).toBe('majority');
+});
+
+test('a voter that is always slow gets more time to answer, until it is quick again', async () => {
+  let delayMs = 900;
+  const slow = (steps) => time.sleep(delayMs).then(() => says(TOLD)(steps));
+  const { time, view, poll } = polling({ b: slow }, 'a', ['a', 'b']);
+  const ask = vi.spyOn(view, 'ask');
+  const timeoutAfter = async (rounds) => {
+    for (let round = 0; round < rounds; round++) await poll().then(() => time.run(1000));
+    return ask.mock.lastCall[2];
+  };
+  expect(await timeoutAfter(2)).toBe(1000);
+  expect(await timeoutAfter(10)).toBeGreaterThan(3000);
+  delayMs = 1;
+  expect(await timeoutAfter(10)).toBe(1000);
 });
 
 test('an unreachable voter is reported, and asked last for five seconds', async () => {

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { Deadlines } from '../../../src/client/connection/deadlines.js';
+
+test.each([
+  [[10], 900],
+  [[250], 2000],
+  [[30_000], 5000],
+  [[30_000, 10], 900],
+])('after changes that took %j ms on a node in this process, an attempt gets %i ms', (durations, windowMs) => {
+  const deadlines = new Deadlines(false);
+  for (const tookMs of durations) deadlines.metInProcess(tookMs);
+  const [fromMs, untilMs] = deadlines.next(0, 60_000).text.split('-').map(Number);
+  // A span starts a second early, in case the client's clock is ahead.
+  expect(untilMs - fromMs).toBe(1000 + windowMs);
+});
