@@ -2,8 +2,8 @@ import { pause } from '../time.js';
 
 /** The usual time that an attempt gets. It is over when the client leaves a silent node. */
 const WINDOW_MS = 900;
-/** The most time that slow successes can earn. It is the nodes' default write timeout. */
-const BUSY_WINDOW_MS = 5000;
+/** The maximum window after a slow success. It leaves the stores time for a retry within their 5 s. */
+const BUSY_WINDOW_MS = 3500;
 /** Attempts that start within this time share a deadline, so a session rarely has to send one. */
 const STEP_MS = 50;
 /** How far our estimate of the cluster time may be ahead before a node refuses the attempt. */

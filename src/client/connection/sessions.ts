@@ -51,7 +51,7 @@ export class Sessions {
 
   /** @param isCalling whether HTTP calls to the node are in flight */
   constructor(url: string, parts: SessionParts, liveness: Liveness, isCalling: () => boolean) {
-    this.isInProcess = parts.Socket !== undefined && IN_PROCESS in parts.Socket;
+    this.isInProcess = parts.Socket !== undefined && IN_PROCESS in parts.Socket && !mustUseFetch();
     this.#url = url;
     this.#parts = parts;
     this.#liveness = liveness;

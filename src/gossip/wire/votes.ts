@@ -153,7 +153,7 @@ export interface RegisterPage {
 export const VOTE_TIMEOUT_MS = 1000;
 
 /**
- * Extends that time for voters that are always slow. Their requests are only queued, and repeats would add to the load.
+ * Returns the vote timeout, which grows for slow voters. Their requests are only queued, and repeats would add to the load.
  *
  * @param roundTripMs at most `VOTE_TIMEOUT_MS`
  */
@@ -161,5 +161,5 @@ export function voteTimeoutMs(roundTripMs: number): number {
   return Math.max(VOTE_TIMEOUT_MS, Math.ceil(4 * roundTripMs));
 }
 
-/** Copies of a value may expire this far apart because of the time in transit. Beyond that, one was cut short. */
+/** Copies of a value may expire this far apart because of the time in transit. A larger gap means a shortened TTL. */
 export const TRANSIT_MS = 1000;

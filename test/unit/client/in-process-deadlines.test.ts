@@ -4,7 +4,7 @@ import { Deadlines } from '../../../src/client/connection/deadlines.js';
 test.each([
   [[10], 900],
   [[250], 2000],
-  [[30_000], 5000],
+  [[30_000], 3500],
   [[30_000, 10], 900],
 ])('after changes that took %j ms on a node in this process, an attempt gets %i ms', (durations, windowMs) => {
   const deadlines = new Deadlines(false);

@@ -36,7 +36,7 @@ import type { VoterLink } from './voter-links.js';
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
 /** An attempt that took longer has met a stall, so its duration says nothing about a rival's. */
 const MAX_RIVAL_MS = 500;
-/** The same limit on slow links. An attempt has two rounds, and each may wait for the batch before it. */
+/** The limit on slow links, in round trips. An attempt has two rounds, and each may wait for the batch before it. */
 const MAX_RIVAL_ROUND_TRIPS = 4;
 
 /**

@@ -13,7 +13,7 @@ import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } fro
 
 /** If a poll has no majority after this long, it asks all remaining voters too. */
 const LATE_MS = 50;
-/** If all voters are slow, more requests only add load. So a poll also waits this many round trips of the fastest. */
+/** If all voters are slow, more requests only add load. So a poll also waits this many round trips to the fastest. */
 const LATE_ROUND_TRIPS = 3;
 
 /**
@@ -357,8 +357,8 @@ const NO_BALLOT: Ballot = { ms: 0, logical: 0, origin: 'look' };
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * This node goes first, because it needs no round trip. The others follow in list order. But of three voters, each asks
- * its successor, or the first would answer for both others.
+ * This node goes first, because it needs no round trip. The others follow in list order. With three voters, each asks
+ * the next one, which spreads the load evenly.
  */
 function orderFor(own: string, voters: readonly Voter[]): readonly Voter[] {
   const at = Math.max(

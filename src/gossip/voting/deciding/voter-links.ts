@@ -8,6 +8,8 @@ import type { Acceptor } from './acceptor.js';
 
 /** For this long after a voter answers late or not at all, it is asked last. */
 const SILENT_MS = 5000;
+/** A voter's average round trip lasts this long without a new sample. An old slow spell must not delay a failover. */
+const AVERAGE_MS = 10_000;
 /**
  * Limits on the steps and value bytes per request, since larger messages need their own connection. The last step may
  * exceed `bytes`.
@@ -95,7 +97,6 @@ export class OwnLink implements VoterLink {
 /** Sends steps to one voter in batches. */
 export class RemoteLink implements VoterLink {
   waitMs = 0;
-  roundTripMs = 0;
   readonly #clock: ClusterClock;
   readonly #voters: VotersView;
   readonly #list: VoterList;
@@ -112,6 +113,8 @@ export class RemoteLink implements VoterLink {
   /** Monotonic time of the last late or unanswered request. */
   #silentMs = Number.NEGATIVE_INFINITY;
   #hasAnsweredSince = false;
+  #answeredMs = 0;
+  #averageMs = 0;
 
   constructor(clock: ClusterClock, voters: VotersView, list: VoterList, voter: Voter) {
     this.#clock = clock;
@@ -122,6 +125,10 @@ export class RemoteLink implements VoterLink {
 
   get isSilent(): boolean {
     return this.#clock.monotonicMs() - this.#silentMs < SILENT_MS;
+  }
+
+  get roundTripMs(): number {
+    return this.#clock.monotonicMs() - this.#answeredMs < AVERAGE_MS ? this.#averageMs : 0;
   }
 
   get isStillSilent(): boolean {
@@ -215,8 +222,9 @@ export class RemoteLink implements VoterLink {
       return [];
     }
     this.#hasAnsweredSince = true;
-    // One pause of this process must not count for much.
-    this.roundTripMs += (Math.min(this.#clock.monotonicMs() - sentMs, VOTE_TIMEOUT_MS) - this.roundTripMs) / 4;
+    // Cap the sample, so that one pause doesn't skew the average.
+    this.#averageMs = (3 * this.roundTripMs + Math.min(this.#clock.monotonicMs() - sentMs, VOTE_TIMEOUT_MS)) / 4;
+    this.#answeredMs = this.#clock.monotonicMs();
     const { results = [], list, clusterMs } = answer;
     if (list !== undefined) this.#voters.heard(list);
     // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused

@@ -19,7 +19,9 @@ import {
   type StepResult,
   type Told,
   TRANSIT_MS,
+  VOTE_TIMEOUT_MS,
   type VoteStep,
+  voteTimeoutMs,
   withBytes,
 } from '../../wire/votes.js';
 
@@ -36,6 +38,8 @@ export const REMEMBERED_MS = 10_000;
 const FORGET_MS = 5000;
 /** Registers checked before a sweep yields to the event loop. A few milliseconds of work. */
 const SWEEP_SLICE = 1000;
+/** A vote may arrive this late. The expiry in its register is then that much later than in the store. */
+const LATE_VOTE_MS = voteTimeoutMs(VOTE_TIMEOUT_MS);
 /** A full voter keeps this many registers outside the storage cap, so that idle data can still be changed or deleted. */
 const MAX_SPARE = 1024;
 /** How long an accepted value may take to reach the store before `onUnshared` is called. */
@@ -96,7 +100,7 @@ export class Registers {
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #idleMs: number;
-  /** One register per key. Bounded by the storage cap. */
+  /** One register per key. Bounded by the storage cap plus `MAX_SPARE`. */
   readonly #registers = new Map<string, Register>();
   /** The registers that have accepted something, by serial. */
   readonly #changes = new BTree<number, Register>(undefined, (a, b) => a - b);
@@ -547,10 +551,10 @@ export class Registers {
     if (accepted === undefined || version === undefined) return false;
     if (!(isDeletion(version) || decided?.holdSeconds === 0)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
-    if (entry === undefined || endOf(entry) + TRANSIT_MS < untilMs) return false;
+    if (entry === undefined || endOf(entry) + (isDeletion(version) ? TRANSIT_MS : LATE_VOTE_MS) < untilMs) return false;
     if (isDeletion(version) || decided === undefined || decided.expiresAtMs <= endedMs) return true;
     // A lower maximum TTL or a jump of the clock can make the stored copy expire early.
-    const isCut = isSame(entry, decided) && entry.expiresAtMs + TRANSIT_MS < decided.expiresAtMs;
+    const isCut = isSame(entry, decided) && entry.expiresAtMs + LATE_VOTE_MS < decided.expiresAtMs;
     return !isCut && this.mayForgetData();
   }
 
@@ -579,6 +583,7 @@ export class Registers {
   }
 
   readonly #forget = (): void => {
+    this.#freeSpares();
     this.#sweep ??= this.#registers.values();
     for (let left = SWEEP_SLICE; left > 0 && this.#sweep !== undefined; left--) {
       const register: Register | undefined = this.#sweep.next().value;
@@ -588,6 +593,15 @@ export class Registers {
     const pauseMs = this.#sweep === undefined ? FORGET_MS : 0;
     this.#forgetting = this.#registers.size > 0 ? this.#clock.setTimer(pauseMs, this.#forget) : undefined;
   };
+
+  /** Counts spare registers towards the storage cap again once there is room, because some last for a long time. */
+  #freeSpares(): void {
+    for (const register of this.#spare) {
+      if (this.#store.capacity < bytesOf(register.key, register.decided)) return;
+      this.#spare.delete(register);
+      this.#count(register);
+    }
+  }
 
   #remove(register: Register): void {
     const { key } = register;

@@ -19,12 +19,12 @@ function voting() {
     const store = new MemoryStore(ports, { maxBytes: 0 });
     return { store, registers: new Registers({ ...ports, store }) };
   });
-  const write = (text, { accepting = [], storing = [] }) => {
+  const write = (text, { accepting = [], storing = [], earlyMs = 0 }) => {
     const [version, expiresAtMs] = [clock.version('writer'), clock.nowMs() + 3_600_000];
     const times = { ttlSeconds: 3600, holdSeconds: 0, expiresAtMs, untilMs: expiresAtMs };
     const decided = { version, former: [], ...times, bytes: Buffer.from(text) };
     for (const { registers } of accepting) registers.take({ kind: 'accept', key, ballot: version, decided });
-    for (const { store } of storing) store.put(entryOf(key, decided));
+    for (const { store } of storing) store.put(entryOf(key, { ...decided, expiresAtMs: expiresAtMs - earlyMs }));
     return version;
   };
   const propose = (proposal, { promising, accepting }) => {
@@ -70,6 +70,16 @@ test("a plain write that voters have accepted doesn't make older plain writes re
     expect(await propose(CONCLUDE, { promising: [b, c], accepting: [b, c] })).toMatchObject({ version, lineage: [] });
     await idle();
   }
+});
+
+test.each([
+  ['forgets a vote that arrived 3 s late', 3000, 0],
+  ['keeps the register if its copy ends a minute early', 60_000, 1],
+])('a voter %s', async (_, earlyMs, size) => {
+  const { a, b, write, idle } = voting();
+  write('decided', { accepting: [a, b], storing: [a], earlyMs });
+  await idle();
+  expect(a.registers.size).toBe(size);
 });
 
 test('a recall of idle data leaves no register', async () => {

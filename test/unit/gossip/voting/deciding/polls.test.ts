@@ -86,10 +86,10 @@ test('if all voters are slow, a poll waits three round trips before it asks more
   const slow = (steps) => time.sleep(300).then(() => says(TOLD)(steps));
   const replies = { b: slow, c: slow };
   const { time, poll, requests } = polling(replies);
-  for (let round = 0; round < 5; round++) {
+  for (let round = 0; round < 9; round++) {
     requests.length = 0;
     await poll();
-    await time.run(6000);
+    await time.run(1000);
   }
   expect(requests).toEqual(['b: k']);
   Object.assign(replies, { b: stalled, c: says(TOLD) });
@@ -98,7 +98,7 @@ test('if all voters are slow, a poll waits three round trips before it asks more
   expect(state.outcome.kind).toBe('majority');
 });
 
-test('a voter that is always slow gets more time to answer, until it is quick again', async () => {
+test('a voter that is always slow gets more time to answer, until it is quick or idle', async () => {
   let delayMs = 900;
   const slow = (steps) => time.sleep(delayMs).then(() => says(TOLD)(steps));
   const { time, view, poll } = polling({ b: slow }, 'a', ['a', 'b']);
@@ -108,6 +108,9 @@ test('a voter that is always slow gets more time to answer, until it is quick ag
     return ask.mock.lastCall[2];
   };
   expect(await timeoutAfter(2)).toBe(1000);
+  expect(await timeoutAfter(10)).toBeGreaterThan(3000);
+  await time.run(10_000);
+  expect(await timeoutAfter(1)).toBe(1000);
   expect(await timeoutAfter(10)).toBeGreaterThan(3000);
   delayMs = 1;
   expect(await timeoutAfter(10)).toBe(1000);
