@@ -82,7 +82,7 @@ export function decodeSteps(bytes: Uint8Array): readonly VoteStep[] | undefined 
         needsOthers: input.count(MAX_LISTED_VOTERS) > 1,
         replacesValue: input.count(1) === 1,
       };
-    return { kind, key, ballot, decided, withValue };
+    return { kind, key, ballot, decided, withValue: withValue || undefined };
   });
 }
 
