@@ -134,7 +134,7 @@ describe('a plain write that overlaps a conditional write', () => {
     site.world.network.setBase({ delay: { kind: 'uniform', minMs: 0.5, maxMs: 5 } });
     const rng = site.world.fork('races');
     const outcomes = new Set<string>();
-    for (let round = 0; round < 40; round++) {
+    for (let round = 0; round < 80; round++) {
       const [plainly, conditionally] = [writers, nodes].map((some) => pick(rng, some)) as [SimNode, SimNode];
       const key = `${plainly.id}-${round}`;
       const first = await site.result(write(conditionally, key, 'first'));
