@@ -263,8 +263,8 @@ class ProposalState {
   /** How many versions a new value records. Voters take offers only while nobody competes, so an offer needs few. */
   #history = MIN_FORMER;
   #needsValue: boolean;
-  /** Set once the proposal may ask for no further value. */
-  #obstacle: 'full' | 'late' | undefined;
+  /** Set once the proposal may ask for no further value. It becomes the result, unless an earlier attempt has won. */
+  #obstacle: ProposalResult | undefined;
   /** The value that expired during an earlier attempt. */
   #expired: Version | undefined;
 
@@ -379,7 +379,7 @@ class ProposalState {
     const plan = this.#obstacle ? 'keep' : this.#proposal.plan(present, newest !== undefined);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, state, present);
     if (!this.#ports.clock.isPast(this.#proposal.untilMs)) return this.#change(ballot, newest, present, plan);
-    this.#obstacle = 'late';
+    this.#obstacle = { kind: 'late' };
     return this.#keep(ballot, state, present);
   }
 
@@ -448,9 +448,7 @@ class ProposalState {
     const isCertain = isOverwritten || (isAgreed && !hasEnded);
     const gone = hasEnded && !isOverwritten && !isConcluding ? this.#deletion(ballot, decided) : undefined;
     const version = gone?.version ?? newest?.version;
-    const verdict: ProposalResult = this.#obstacle
-      ? { kind: this.#obstacle }
-      : { kind: 'kept', present, version, lineage: lineageOf(decided) };
+    const verdict: ProposalResult = this.#obstacle ?? { kind: 'kept', present, version, lineage: lineageOf(decided) };
     if (isCertain && !this.#mustVote(state)) return verdict;
     if (gone === undefined) return (await this.#finish(ballot, this.#restated(ballot, state))) ?? verdict;
     // This deletion isn't announced, because watchers would take the expiry for a delete.
@@ -516,14 +514,14 @@ class ProposalState {
     if (isLow || isShareable(ballot)) return 'at-once';
     const step = this.#acceptStep(ballot, newest, plan);
     const { decided, keepsExpiry } = step;
-    if (this.#isTooLong(step))
-      return this.isOpen
-        ? { kind: 'unknown' }
-        : { kind: 'too-long', seconds: decided.holdSeconds ?? decided.ttlSeconds };
+    if (this.#isTooLong(step)) {
+      this.#obstacle = { kind: 'too-long', seconds: decided.holdSeconds ?? decided.ttlSeconds };
+      return this.isOpen ? 'at-once' : this.#obstacle;
+    }
     this.#asked.push({ decided, former: present });
     const votes = await this.#accept(ballot, decided, keepsExpiry);
     if (votes.kind === 'majority') return this.#win(step, present, votes.holders);
-    if (votes.kind === 'full') this.#obstacle = 'full';
+    if (votes.kind === 'full') this.#obstacle = { kind: 'full' };
     return votes.kind;
   }
 
