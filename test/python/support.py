@@ -33,6 +33,16 @@ SECRET, OTHER_SECRET = (vector["secret"] for vector in VECTORS["secrets"])
 ODD = "a/b ?#%&+=;:@'\"\\<>\r\n\t\x85\u2028é😀"
 
 
+@contextmanager
+def dials_of(client, **how):
+    """Yields a mock that sees only the connections that this client opens for its calls, and no health check."""
+    connections = client._calls.nodes.connections
+    spy = mock.AsyncMock(**{"side_effect": connections.dial, **how})
+    with mock.patch.object(client._calls.nodes, "responds", return_value=False):
+        with mock.patch.object(connections, "dial", spy):
+            yield spy
+
+
 class Silent(BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass

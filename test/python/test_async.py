@@ -3,7 +3,6 @@
 import asyncio
 import os
 import pickle
-import socket
 import threading
 import time
 import unittest
@@ -11,7 +10,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import URLS, calls_ended, increment, run_program, served, way_to_node
+from support import URLS, calls_ended, dials_of, increment, run_program, served, way_to_node
 
 
 class Async(unittest.IsolatedAsyncioTestCase):
@@ -93,7 +92,7 @@ class Async(unittest.IsolatedAsyncioTestCase):
         client = connect_async(URLS[0])
         self.addAsyncCleanup(client.close)
         await client.put("async many", "x")
-        with mock.patch("socket.socket", wraps=socket.socket) as sockets, mock.patch("threading.Thread") as threads:
+        with dials_of(client) as sockets, mock.patch("threading.Thread") as threads:
             values = await asyncio.gather(*(client.get("async many") for _ in range(300)))
         self.assertEqual(values, ["x"] * 300)
         self.assertLessEqual(sockets.call_count, repram._pool.MAX_CALLS)

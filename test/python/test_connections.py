@@ -10,7 +10,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import URLS, Silent, get_async, get_blocking, raw_proxy, relay, served, stand_in
+from support import URLS, Silent, dials_of, get_async, get_blocking, raw_proxy, relay, served, stand_in
 
 
 class RateLimits(unittest.TestCase):
@@ -95,7 +95,7 @@ class Connections(unittest.TestCase):
 
     def test_reuses_connections_without_poll(self):
         with mock.patch.object(repram._http, "select", object()), connect(URLS[0]) as client:
-            with mock.patch("socket.socket", wraps=socket.socket) as sockets:
+            with dials_of(client) as sockets:
                 self.assertEqual([client.get("nothing") for _ in range(3)], [None] * 3)
         self.assertEqual(sockets.call_count, 1)
 

@@ -14,7 +14,19 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import ODD, URLS, Silent, raw_proxy, relay, run_program, served, sessions_only, stand_in, wait_in_session
+from support import (
+    ODD,
+    URLS,
+    Silent,
+    dials_of,
+    raw_proxy,
+    relay,
+    run_program,
+    served,
+    sessions_only,
+    stand_in,
+    wait_in_session,
+)
 
 
 @contextmanager
@@ -132,10 +144,22 @@ class Waits(unittest.TestCase):
         ):
             known.get("nothing")
             for wait, _ in waits_of(self.other):
-                refusals = [ConnectionRefusedError(), ConnectionRefusedError(), *[repram.Refused("retried", 400)] * 9]
-                with mock.patch("repram._pool.dial", side_effect=refusals):
-                    self.assertRaises(repram.NotReachable, wait, connect(URLS[0]))
+                refused = repram._pool.unreachable(URLS[0], ConnectionRefusedError(), False)
+                errors = [refused, *[repram.Refused("retried", 400)] * 9]
+                with connect(URLS[0]) as new, dials_of(new, side_effect=errors):
+                    self.assertRaises(repram.NotReachable, wait, new)
+                with dials_of(known, side_effect=errors):
                     self.assertRaisesRegex(repram.Refused, "retried", wait, known)
+
+    def test_a_closed_client_sends_no_health_checks(self):
+        with connect(URLS[0]) as client:
+            nodes = client._calls.nodes
+        with (
+            mock.patch.object(nodes, "responds", return_value=False) as responds,
+            mock.patch("repram._liveness.in_background", lambda run: run()),
+        ):
+            nodes.liveness[URLS[0]].suspect()
+        responds.assert_not_called()
 
     def test_the_last_error_is_raised_at_the_deadline(self):
         with served(stand_in(lambda *_: (504, {}, "no quorum"))) as url:

@@ -38,6 +38,8 @@ class Cluster(Protocol):
     urls: Tuple[str, ...]
     can_fail_over: bool
 
+    @property
+    def is_closed(self) -> bool: ...
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool: ...
     def move(self, silent: str, responding: str) -> None: ...
 
@@ -123,7 +125,7 @@ class Liveness:
                     responding.append(url)
                 news.set()
 
-        while self.heard_at == heard_at and now() < self._needed_at + LEAVE + TICK:
+        while self.heard_at == heard_at and now() < self._needed_at + LEAVE + TICK and not cluster.is_closed:
             if responding:
                 cluster.move(self._url, responding[0])
                 responding.clear()

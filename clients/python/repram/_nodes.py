@@ -166,6 +166,10 @@ class Nodes:
             self._prefer(responding)
         self.avoid(silent)
 
+    @property
+    def is_closed(self) -> bool:
+        return not self.connections.end.alive
+
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool:
         """Sends a health check, and blocks until it ends."""
         call = Call("GET", "/v1/health", limits)
