@@ -8,7 +8,7 @@ import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey } from './shared.js';
 export interface RepramStoreOptions {
   /** Defaults to `session/`. */
   readonly prefix?: string | undefined;
-  /** How long an unused session lasts if its cookie has no `maxAge`. Defaults to one day. */
+  /** The TTL of a session whose cookie has no `maxAge`. Defaults to one day. */
   readonly ttl?: Duration | undefined;
 }
 
@@ -90,7 +90,7 @@ export class RepramStore extends Store {
   readonly #prefix: string;
   readonly #ttl: Duration;
   readonly #snapshots = new WeakMap<SessionData, Snapshot>();
-  /** The lowest TTL that was above `--max-ttl`. */
+  /** The lowest exact TTL that a node has refused, usually because of `--max-ttl`. */
   #refusedTtl = Number.POSITIVE_INFINITY;
 
   constructor(client: Repram, options: RepramStoreOptions = {}) {
@@ -208,7 +208,7 @@ export class RepramStore extends Store {
     });
   }
 
-  /** A rolling cookie moves on until the next refresh, so add that time if `--max-ttl` allows it. */
+  /** Each response extends a rolling cookie, so add the refresh interval to the TTL if `--max-ttl` allows it. */
   async #extend(write: Write, lifetimeMs: number | undefined, setsCookie: boolean): Promise<Decided | undefined> {
     const seconds = Math.ceil((lifetimeMs ?? 0) / 1000);
     const ttl = seconds + refreshInterval(seconds);

@@ -1,4 +1,13 @@
-import { Busy, type Duration, Full, NotReachable, Refused, type Repram, TooLarge } from '../client/index.js';
+import {
+  Busy,
+  type Duration,
+  Full,
+  NotReachable,
+  Refused,
+  type Repram,
+  TooLarge,
+  type Written,
+} from '../client/index.js';
 import { type Patience, patienceOf } from './patience.js';
 import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, deleteKeys, keyFor } from './shared.js';
 
@@ -54,6 +63,7 @@ export class RepramStore {
       return pair?.[1];
     } catch (error) {
       if (error instanceof NotReachable || error instanceof Busy) return undefined;
+      if (error instanceof Refused && error.code === 'proxy_failed') return undefined;
       throw error;
     }
   }
@@ -71,13 +81,13 @@ export class RepramStore {
     return true;
   }
 
-  async #put(name: string, json: string, ttl: Duration, signal: AbortSignal): Promise<void> {
+  async #put(name: string, json: string, ttl: Duration, signal: AbortSignal): Promise<Written> {
     try {
-      await this.#client.put(name, json, { ttl, exactTtl: true, cache: true, signal });
+      return await this.#client.put(name, json, { ttl, exactTtl: true, cache: true, signal });
     } catch (error) {
       if (!(error instanceof Refused) || error.status !== 400) throw error;
       // Keyv 5 hides errors by default. So accept the node's limit, which makes the client warn.
-      await this.#client.put(name, json, { ttl, cache: true, signal });
+      return this.#client.put(name, json, { ttl, cache: true, signal });
     }
   }
 

@@ -1,8 +1,8 @@
-import { NotReachable, OutcomeUnknown, type Repram } from '../client/index.js';
+import { NotReachable, OutcomeUnknown, type Repram, type Written } from '../client/index.js';
 import { later, secondsText } from '../client/time.js';
 
-/** A visitor is waiting, so the client's timeout is too long. A failover takes up to 2 s. */
-const SILENCE_MS = 5000;
+/** A visitor can't wait for the client's timeout. A cut-off node may hold a write for 5 s, and a failover takes 2 s. */
+const SILENCE_MS = 7000;
 /** Silence is counted in timer ticks, so a process that is short of CPU doesn't blame the cluster for its own pauses. */
 const TICKS = 8;
 const MAX_ATTEMPTS = 5;
@@ -28,20 +28,20 @@ export class Patience {
 
   /** Runs a quorum read. */
   read<T>(call: Call<T>, silenceMs: number = SILENCE_MS): Promise<T> {
-    return this.#run(call, silenceMs, NotReachable, true);
+    return this.#run(call, silenceMs, NotReachable);
   }
 
   /** Runs a plain write, which can succeed without a majority. */
-  put<T>(call: Call<T>): Promise<T> {
-    return this.#run(call, SILENCE_MS, OutcomeUnknown, false);
+  put(call: Call<Written>): Promise<Written> {
+    return this.#run(call, SILENCE_MS, OutcomeUnknown, ({ quorum }) => quorum);
   }
 
   /** Runs a write that needs a vote. */
   changeOnce<T>(call: Call<T>): Promise<T> {
-    return this.#run(call, SILENCE_MS, OutcomeUnknown, true);
+    return this.#run(call, SILENCE_MS, OutcomeUnknown);
   }
 
-  /** Like `changeOnce`, but repeats the write if a node fails during it. It must be safe to apply twice. */
+  /** Like `changeOnce`, but retries after an unknown outcome. The write may be applied twice. */
   change<T>(call: Call<T>): Promise<T> {
     return this.changeOnce(async (signal) => {
       for (let attempt = 1; ; attempt++) {
@@ -58,7 +58,7 @@ export class Patience {
     call: Call<T>,
     silenceMs: number,
     Failure: new (message: string) => Error,
-    needsMajority: boolean,
+    isFromMajority: (result: T) => boolean = () => true,
   ): Promise<T> {
     const controller = new AbortController();
     let [answers, quietTicks] = [this.#answers, 0];
@@ -71,7 +71,7 @@ export class Patience {
     let cancel = later(silenceMs / TICKS, tick);
     try {
       const result = await call(controller.signal);
-      if (needsMajority) this.#answers++;
+      if (isFromMajority(result)) this.#answers++;
       return result;
     } finally {
       cancel();
@@ -80,5 +80,5 @@ export class Patience {
 }
 
 function silenceText(ms: number): string {
-  return `no response within ${secondsText(ms)}; run 'repram-node status' to check that a majority of the nodes is up`;
+  return `the call did not succeed within ${secondsText(ms)}; the nodes may be down, blocked or rate limiting this client; run 'repram-node status'`;
 }

@@ -188,6 +188,6 @@ test('while the nodes are unavailable, the cache misses and the other stores tim
   ];
   await Promise.all([
     expect(new CacheStore(repram).get('a')).resolves.toBeUndefined(),
-    ...calls.map((call) => expect(call).rejects.toThrow('within 5 s')),
+    ...calls.map((call) => expect(call).rejects.toThrow('within 7 s')),
   ]);
 });
