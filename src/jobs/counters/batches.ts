@@ -44,13 +44,14 @@ export class Batches {
     this.#next.delete(key);
   }
 
-  /** A batch has the earliest deadline of its calls. If it misses that, it runs again with those that have time for it. */
+  /** A batch uses the earliest deadline of its calls. If it is late, it retries the calls that still have time. */
   async #decide(key: string, waiting: readonly Waiting[], goOn: () => void): Promise<void> {
     let batch = this.#withoutLate(waiting, this.#clock.clusterMs() - 1);
     while (batch.length > 0) {
       const [call, startMs] = [merged(key, batch), this.#clock.monotonicMs()];
       const outcome = await this.#run(call, goOn);
-      if (outcome.kind !== 'late' || call.untilMs === undefined) {
+      const isLate = outcome.kind === 'late' || (outcome.kind === 'declined' && this.#clock.isPast(call.untilMs));
+      if (!isLate || call.untilMs === undefined) {
         this.#answer(batch, outcome);
         break;
       }

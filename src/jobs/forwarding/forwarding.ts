@@ -21,7 +21,7 @@ import type { Coordinator } from './coordinator.js';
 import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js';
 
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
-/** The time that an attempt gets if it needs more than one vote nearby. */
+/** The time limit for a `clear`, and for an attempt through the parent. */
 const LONG_WINDOW_MS = 1000;
 
 /** After an attempt with an unknown outcome, these outcomes no longer prove that nothing has changed. */

@@ -9,7 +9,7 @@ import { decodeTask, hasTag, headOf, keptMsOf, type Task, ttlOf } from './task.j
 
 /** Keeps a receipt without a result smaller than any task, so that a full node can store it. */
 const MAX_ADDS = 16;
-/** A receipt costs a voter four times as much as a deletion, and only has to outlast a client's repeats. */
+/** Without a result, a receipt only has to outlast a client's retries. */
 const MAX_TTL_S = 300;
 /** In halves of 32 bits, because `bigint` is several times slower. */
 const FNV = { basisHigh: 0xcbf29ce4, basisLow: 0x84222325, primeHigh: 0x100, primeLow: 0x1b3 };

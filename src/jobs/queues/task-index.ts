@@ -10,7 +10,7 @@ import { decodeTask, isTaskName, splitKey, stateOf, type TaskFacts, type TaskNam
 /** The heap that a task takes in the index besides its id, and that a queue takes. Both count towards the storage cap. */
 const TASK_BYTES = 512;
 const QUEUE_BYTES = 2048;
-/** Two deaths often have another cause, such as a deploy. Three still leave a spare attempt of the default five. */
+/** Suspect tasks may share a worker for this many attempts, because a deploy can also kill a worker twice. */
 const SHARED_ATTEMPTS = 3;
 
 export type IndexedStore = Pick<Store, 'countBeside'> & { readonly isFull: boolean };
@@ -72,7 +72,7 @@ export class QueueIndex {
   /** The running and reserved suspects by worker. No set is empty. */
   readonly #suspectsOf = new Map<string | undefined, Set<IndexedTask>>();
   /** The idle tasks by expiry. Their keys outlive them, so the store reports their expiry too late. */
-  readonly #lasting = new BTree<IndexedTask, undefined>(
+  readonly #byExpiry = new BTree<IndexedTask, undefined>(
     undefined,
     (a, b) => a.expiresAtMs - b.expiresAtMs || byOrder(a, b),
   );
@@ -136,7 +136,7 @@ export class QueueIndex {
   advance(nowMs: number): void {
     for (let task = this.#timed.minKey(); task && task.dueMs <= nowMs; task = this.#timed.minKey())
       this.#move(task, stateOf(task, nowMs));
-    for (let task = this.#lasting.minKey(); task && task.expiresAtMs <= nowMs; task = this.#lasting.minKey())
+    for (let task = this.#byExpiry.minKey(); task && task.expiresAtMs <= nowMs; task = this.#byExpiry.minKey())
       this.#move(task, 'expired');
   }
 
@@ -165,7 +165,7 @@ export class QueueIndex {
     task.worker = isTaken && isSuspect(task) ? workerOf(leaseId) : undefined;
     if (task.worker !== undefined)
       this.#suspectsOf.set(task.worker, (this.#suspectsOf.get(task.worker) ?? new Set()).add(task));
-    if (isIdle(task)) this.#lasting.set(task, undefined);
+    if (isIdle(task)) this.#byExpiry.set(task, undefined);
     this.#counts[task.state]++;
     this.#treeOf(task)?.set(task, undefined);
     if (task.state !== 'running') return;
@@ -177,7 +177,7 @@ export class QueueIndex {
   #unlink(task: IndexedTask): void {
     const suspects = this.#suspectsOf.get(task.worker);
     if (suspects?.delete(task) && suspects.size === 0) this.#suspectsOf.delete(task.worker);
-    if (isIdle(task)) this.#lasting.delete(task);
+    if (isIdle(task)) this.#byExpiry.delete(task);
     this.#counts[task.state]--;
     this.#treeOf(task)?.delete(task);
     if (task.state !== 'running') return;

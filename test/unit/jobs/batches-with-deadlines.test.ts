@@ -18,3 +18,15 @@ test('a backlog of increments with close deadlines loses one round, and not all 
   expect(outcomes.map(({ kind }) => kind)).toEqual([...Array(16).fill('late'), ...Array(75).fill('counted')]);
   expect(nowMs).toBe(100);
 });
+
+test("one call's deadline doesn't end the wait for a parent for the rest of its batch", async () => {
+  let nowMs = 0;
+  const clock = { clusterMs: () => nowMs, monotonicMs: () => nowMs, isPast: (ms) => ms < nowMs } as ClusterClock;
+  const batches = new Batches(clock, async ({ untilMs }) => {
+    nowMs += 50;
+    return untilMs ? { kind: 'declined', why: 'no parent' } : { kind: 'counted', counts: [{ value: 1 }], leftMs: 1 };
+  });
+  const steps = [{ by: 1, ttlSeconds: 1 }];
+  const calls = [20, undefined].map((untilMs) => batches.add({ kind: 'increment', key: 'k', steps, untilMs }));
+  expect(await Promise.all(calls)).toMatchObject([{ kind: 'late' }, { kind: 'counted' }]);
+});

@@ -34,7 +34,7 @@ import type { VoterLink } from './voter-links.js';
 
 /** Backoff between attempts, since other proposers may be competing for the key. */
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
-/** An attempt that took longer has met a stall, so its duration says nothing about a rival's. */
+/** Caps the wait for a rival. A longer attempt was stalled, so it doesn't show how long the rival needs. */
 const MAX_RIVAL_MS = 500;
 /** The limit on slow links, in round trips. An attempt has two rounds, and each may wait for the batch before it. */
 const MAX_RIVAL_ROUND_TRIPS = 4;

@@ -196,7 +196,7 @@ export class Polls {
   readonly #clock: ClusterClock;
   readonly #peers: Peers;
   readonly #voters: VotersView;
-  /** Running polls, which ask more voters after `LATE_MS`. Bounded by the number of decisions in progress. */
+  /** Running polls, checked every `LATE_MS`. Bounded by the number of decisions in progress. */
   readonly #late: Deadlines<Poll>;
   /** One link for each voter in `#list`, in the order in which they are asked. */
   #links: readonly VoterLink[] = [];
@@ -209,10 +209,12 @@ export class Polls {
     this.#late = new Deadlines(clock, LATE_MS, (poll) => this.#checkLate(poll));
   }
 
-  /** The usual round trip to the fastest other voter. It is 0 until all of them have answered. */
+  /** The usual round trip to the fastest other voter. It is 0 while a voter that may be faster is unmeasured. */
   get roundTripMs(): number {
     let fastestMs = Number.POSITIVE_INFINITY;
-    for (const { roundTripMs = fastestMs } of this.#links) fastestMs = Math.min(fastestMs, roundTripMs);
+    for (const { roundTripMs = fastestMs, isStillSilent } of this.#links) {
+      if (roundTripMs > 0 || !isStillSilent) fastestMs = Math.min(fastestMs, roundTripMs);
+    }
     return Number.isFinite(fastestMs) ? fastestMs : 0;
   }
 

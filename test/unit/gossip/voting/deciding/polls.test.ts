@@ -98,6 +98,15 @@ test('if all voters are slow, a poll waits three round trips before it asks more
   expect(state.outcome.kind).toBe('majority');
 });
 
+test("a dead voter doesn't hide that the other is slow", async () => {
+  const { time, poll, polls } = polling({
+    b: unreachable,
+    c: (steps) => time.sleep(300).then(() => says(TOLD)(steps)),
+  });
+  for (let round = 0; round < 9; round++) await poll().then(() => time.run(1000));
+  expect(polls.roundTripMs).toBeGreaterThan(200);
+});
+
 test('a voter that is always slow gets more time to answer, until it is quick or idle', async () => {
   let delayMs = 900;
   const slow = (steps) => time.sleep(delayMs).then(() => says(TOLD)(steps));
