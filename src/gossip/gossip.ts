@@ -14,7 +14,7 @@ import { Peers } from './peers/peers.js';
 import { isForeign, refute, type Self, selfInfo } from './peers/self.js';
 import { countMessages, type MessageCounters, SEND_TIMEOUT_MS } from './peers/sender.js';
 import type { Serving } from './peers/serving.js';
-import { tombstoneFor } from './peers/tombstones.js';
+import { finalTombstone, tombstoneFor } from './peers/tombstones.js';
 import type { VoterTable } from './peers/voter-table.js';
 import type { EventQueue } from './ports/event-queue.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
@@ -287,6 +287,15 @@ export class Gossip {
     this.members.remove(tombstone);
     this.#membership.updateSender.removed(tombstone);
     return tombstone;
+  }
+
+  /** Replaces an automatic removal with one that the removed process can't undo. */
+  makeRemovalFinal(memberId: string): void {
+    const automatic = this.members.tombstones.get(memberId);
+    if (!automatic?.isAutomatic) return;
+    const tombstone = finalTombstone(automatic, this.#ports.clock.nowMs(), this.#peers.self.id);
+    this.members.remove(tombstone);
+    this.#membership.updateSender.removed(tombstone);
   }
 
   /**

@@ -28,7 +28,7 @@ export class RootWatch {
   }
 
   /**
-   * Looks for a newer list if a root has announced one, or if the owner has a reason to publish one. While most roots
+   * Looks for a newer list if a root has announced one, or if roots are down. While most roots
    * run, only they look, and the other nodes hear of the list from them.
    */
   refreshIfDoubtful(): void {

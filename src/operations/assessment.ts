@@ -404,7 +404,7 @@ function adviceOnUnable(nodes: readonly NodeFacts[]): string | undefined {
   const unable = nodes.find((node) => isUnable(node) && node.answer?.waiting === undefined);
   return (
     unable &&
-    `a voter first copies the data of the previous voters; if that doesn't end, ask ${unable.id} for its status`
+    `a new voter must first copy the previous voters' data; if this takes too long, check the status of ${unable.id}`
   );
 }
 

@@ -13,8 +13,8 @@ import { lostMembers, type Operations } from './operations.js';
 
 const TICK_MS = 1000;
 /**
- * The longest wait after this node was alone. When a partition ends, the members return one by one, and the first must
- * not cause the removal of the others.
+ * How long a node that was alone waits for more members. After a partition they return one by one, and the late ones
+ * must not be removed.
  */
 const COMPANY_MS = 30_000;
 /** Minimum time between two attempts. */

@@ -155,16 +155,20 @@ export class ClusterOperations implements Operations {
     const known = gossip.operations.get(removalIdOf(id, options));
     if (known?.state === 'running') return { kind: 'accepted', operation: known };
     const { members } = gossip;
-    const isKnown = members.get(id) !== undefined || members.tombstones.get(id) !== undefined;
-    const lost = isKnown ? [] : await this.#lost();
+    const lost = members.get(id) === undefined ? await this.#lost() : [];
     const member = members.get(id) ?? lost.find((other) => other.id === id);
-    if (member === undefined || member.state === 'removed') {
-      if (known?.state === 'failed') return this.#beginRemoval(id, options);
-      return { kind: members.tombstones.get(id) === undefined ? 'unknown' : 'already-removed' };
-    }
+    if (member === undefined || member.state === 'removed') return this.#removeAgain(id, options, known);
     const finding = isLive(member) ? await gossip.presence.find(member, LIVES_MS) : undefined;
     const objection = force ? undefined : await this.#objection(member, finding, lost, isReplaced);
     return objection ?? this.#beginRemoval(id, options, finding, member);
+  }
+
+  /** Repeats a removal that failed, or makes an automatic removal final. */
+  #removeAgain(id: string, options: RemovalOptions, known: Operation | undefined): RemovalAnswer {
+    const tombstone = this.#parts.gossip.members.tombstones.get(id);
+    const makesFinal = tombstone?.isAutomatic && options.force && !options.isAutomatic;
+    if (known?.state === 'failed' || makesFinal) return this.#beginRemoval(id, options);
+    return { kind: tombstone === undefined ? 'unknown' : 'already-removed' };
   }
 
   all(): readonly Operation[] {
@@ -372,7 +376,7 @@ export function lostMembers(
   );
   for (const info of [...answers.flatMap((answer) => answer?.dead ?? []), ...listed]) {
     const isKnown = info.id === self.id || members.get(info.id) !== undefined;
-    if (isKnown || members.tombstones.get(info.id) !== undefined) continue;
+    if (isKnown || members.tombstones.bars(info)) continue;
     lost.set(info.id, { ...newMember(info, 'hearsay', Number.NEGATIVE_INFINITY), state: 'dead', verified: true });
   }
   return [...lost.values()];

@@ -115,6 +115,7 @@ export class Removal {
   async #tell(): Promise<StepResult> {
     const { gossip } = this.#parts;
     this.#keptBefore = gossip.older.hints.keptFor(this.#id);
+    if (this.#isBarred && this.#isForced && !this.#isAutomatic) gossip.makeRemovalFinal(this.#id);
     const tombstone = this.#isBarred
       ? gossip.members.tombstones.get(this.#id)
       : gossip.remove(this.#id, this.#member, this.#isAutomatic);

@@ -1,7 +1,7 @@
 import { formatHostPort, sameHostPort } from '../gossip/basics/address.js';
 import { RETURN_MS } from '../gossip/belonging/belonging.js';
 import type { Operation } from '../gossip/wire/message.js';
-import { votersFor } from '../gossip/wire/voter-list.js';
+import { MIN_TOLERANT_VOTERS, votersFor } from '../gossip/wire/voter-list.js';
 import { assess, withoutDeparted } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
@@ -114,7 +114,9 @@ function votersObjection({ id, enclave, answer }: NodeReport, here: readonly Nod
   const reporting = here.filter((node) => node.enclave === enclave && node.answer?.voters !== undefined);
   const votes = ({ answer: other }: NodeReport): boolean => other?.voters?.list === list && other.voters.canVote;
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
-  const isForRoots = reporting.every((node) => node.isRoot || !running.includes(node.id));
+  const isForRoots =
+    reporting.filter((node) => node.isRoot).length >= MIN_TOLERANT_VOTERS &&
+    reporting.every((node) => node.isRoot || !running.includes(node.id));
   const spares = reporting.filter((node) => !running.includes(node.id) && (node.isRoot || !isForRoots));
   // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
   const isMixed = here.some((node) => node.enclave === enclave && node.isEarlier);

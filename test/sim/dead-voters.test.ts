@@ -143,3 +143,21 @@ describe('an automatic removal is undone', () => {
     expect(site.clusters).toEqual(['n1 n2 n3 n4 n5 n6 n7']);
   });
 });
+
+test('a forced removal makes an automatic one final', async () => {
+  const { site, first } = await cluster(5, AUTOMATIC);
+  site.cut([1, 2]);
+  await site.run(100);
+  const answers = [false, true].map((force) => first.core.operations.remove('n5', { force }));
+  await site.run(10);
+  expect(await Promise.all(answers)).toMatchObject([{ kind: 'already-removed' }, { kind: 'accepted' }]);
+  site.heal();
+  await site.run(120);
+  expect(
+    first.core.gossip.members
+      .live()
+      .map(({ id }) => id)
+      .sort(),
+  ).toEqual(['n2', 'n3', 'n4']);
+  expect(await site.calls(first)).toEqual(ALL_WORK);
+});

@@ -141,8 +141,9 @@ function awaitedVoters(
   const nodes = voters.nodesOf(electors);
   // The tie-breaker counts if it is back, but it may have stopped for good.
   return electors
-    .map(({ id, address }, at) => ({ id, address, isBack: isAlive(nodes[at]) }))
-    .filter((voter, at) => voter.isBack || (at < list.voters.length && !voters.isWrittenOff(voter)));
+    .map((voter, at) => ({ ...voter, isBack: isAlive(nodes[at]) }))
+    .filter((voter, at) => voter.isBack || (at < list.voters.length && !voters.isWrittenOff(voter)))
+    .map(({ id, address, isBack }) => ({ id, address, isBack }));
 }
 
 function awaitedMembers({ self, members, book }: StartFacts, remembered: ClusterRecord): readonly Awaited[] {

@@ -21,7 +21,7 @@ type Removal = Extract<MembershipUpdate, { readonly tombstone: Tombstone }>;
  * process replies that this node was removed too. The node then undoes the removals that only one half made, and the
  * halves rejoin as they would after any partition.
  *
- * An automatic removal needs less: any sign that the removed process is running undoes it. No operator would restart
+ * An automatic removal is undone by any sign that the removed process is running. No operator would restart
  * that process, and it may belong to the majority.
  */
 export class Reunion {
@@ -78,7 +78,7 @@ export class Reunion {
     this.#tell(speaker.id, restored);
   }
 
-  /** Undoes an automatic removal that bars this process, or a member that is alive. Returns true if it did. */
+  /** Undoes an automatic removal of this process or of a live member. Returns true if the removal must be ignored. */
   refutes(tombstone: Tombstone): boolean {
     const { self, members } = this.#peers;
     const member = members.get(tombstone.id);

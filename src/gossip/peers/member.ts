@@ -7,7 +7,7 @@ import { type Feature, hasFeature } from '../wire/protocol.js';
  * - `suspect`: its last probe failed, or another member reports a failed probe.
  * - `dead`: evicted. It stays in the table, because an eviction doesn't shrink the quorum.
  * - `left`: it announced that it was leaving, or another node took over its address. Its copies are gone permanently.
- * - `removed`: an operator removed it, and a tombstone bars it.
+ * - `removed`: it was removed, and a tombstone bars it.
  */
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left' | 'removed';
 
@@ -162,7 +162,7 @@ export function memberInfo(member: Member): NodeInfo {
  * - `relisted`: the member became a root, or is no longer one. No state change.
  * - `evicted`: the member was marked dead.
  * - `left`: the member announced that it was leaving, or another node took over its address.
- * - `removed`: an operator removed the member.
+ * - `removed`: the member was removed.
  * - `verified`: a known node has sent a message and answered a request for the first time.
  * - `spoke`: a dead member sent a message. No state change yet.
  * - `mentioned`: another node reports a dead member as alive. No state change yet.

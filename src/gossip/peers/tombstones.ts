@@ -160,7 +160,7 @@ export function bars(
   );
 }
 
-/** Creates the tombstone for a member that an operator removed through node `by`. */
+/** Creates the tombstone for a member that node `by` removes. */
 export function tombstoneFor(member: Member, removedAtMs: number, by: string): Tombstone {
   return {
     id: member.id,
@@ -174,6 +174,13 @@ export function tombstoneFor(member: Member, removedAtMs: number, by: string): T
     leftMs: REMOVAL_MEMORY_MS,
     by,
   };
+}
+
+/** Creates a tombstone that outranks an automatic one. */
+export function finalTombstone({ isAutomatic: _, ...former }: Tombstone, removedAtMs: number, by: string): Tombstone {
+  const incarnation = Math.max(former.incarnation + 1, removedAtMs);
+  const leftMs = REMOVAL_MEMORY_MS;
+  return { ...former, incarnation, removedAtMs, expiresAtMs: removedAtMs + leftMs, leftMs, by };
 }
 
 /**

@@ -16,6 +16,7 @@ import {
 import { countsForQuorum, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
+import { bars } from './tombstones.js';
 
 /** A node that counts towards a majority: this node, a member, or `undefined` if the member table doesn't have it. */
 export type Counted = 'self' | Member | undefined;
@@ -149,12 +150,13 @@ export class VoterTable {
     return this.#members.enclavePeers().find(isThere) ?? member;
   }
 
-  /** Whether the node was removed, or the healer has replaced it. It then doesn't count, even without a majority. */
-  isWrittenOff({ id }: Pick<Voter, 'id'>): boolean {
-    const member = this.#members.get(id);
+  /** Whether the voter was removed, or the healer has replaced it. It then doesn't count, even without a majority. */
+  isWrittenOff(voter: Pick<Voter, 'id' | 'instance' | 'incarnation'>): boolean {
+    const { id } = voter;
+    const [member, tombstone] = [this.#members.get(id), this.#members.tombstones.get(id)];
     if (id === this.#self.id || isUp(member)) return false;
-    const isRemoved =
-      member === undefined ? this.#members.tombstones.get(id) !== undefined : member.state === 'removed';
+    // A tombstone stays after the node has rejoined as a new process.
+    const isRemoved = member ? member.state === 'removed' : tombstone !== undefined && bars(tombstone, voter);
     return isRemoved || this.replaced.includes(id);
   }
 

@@ -17,7 +17,7 @@ import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from '
  *   address, which then attach to a listed node.
  * - `self`: the joiner is this node, which has itself as a seed.
  * - `id-taken`: the joiner has the id of this node, or of a member that is still running.
- * - `refused`: the member table is full, the joiner claims this node's address, or an operator removed the joiner.
+ * - `refused`: the member table is full, the joiner claims this node's address, or the joiner was removed.
  * - `foreign`: the joiner belongs to another cluster. `cluster` is this node's cluster name.
  * - `uninvited`: the joiner is unknown and has no valid join token. `why` gives the reason.
  * - `busy`: too many dial-backs are in progress, or this node's own id is taken. A dial-back can't be skipped, because

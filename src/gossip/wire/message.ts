@@ -151,8 +151,8 @@ export interface OperationUpdate {
  * - `suspect`, `dead`: the node `by` got no answer to a probe, or has marked the node dead.
  * - `heard`: the last known sign of life from a suspect.
  * - `left`: the node announced that it is leaving.
- * - `removed`: an operator removed the node.
- * - `restored`: a removal was undone because two halves of the cluster had removed each other.
+ * - `removed`: the node was removed.
+ * - `restored`: a removal was undone, because it was automatic or two halves of the cluster had removed each other.
  * - `task`: the current state of an operation.
  */
 export type MembershipUpdate =

@@ -46,7 +46,7 @@ export interface WriterOptions {
  * - `pending`: this node has the value, but a quorum wasn't reached in time or is impossible.
  * - `full`: the store has no room. Nothing was written.
  * - `overloaded`: too many writes, or too many bytes, are pending. Nothing was written.
- * - `late`: the deadline passed before the write got a version that stands. The client should send it again.
+ * - `late`: the deadline passed before the write took effect. The client should send it again.
  */
 export type WriteOutcome = 'quorum' | 'pending' | 'full' | 'overloaded' | 'late';
 

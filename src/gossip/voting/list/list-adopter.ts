@@ -206,7 +206,7 @@ export class ListAdopter implements VotersView, ElectorView {
     // This node now has the voter's id or address, so the voter must have exited. Don't compare incarnations, because
     // the old one may be higher if the clock was ahead.
     if (id === self.id || address === this.#address) return true;
-    if (this.#peers.voters.isWrittenOff({ id })) return true;
+    if (this.#peers.voters.isWrittenOff({ id, instance, incarnation })) return true;
     const member = members.get(id);
     const known = member?.extension;
     const isReplaced = known !== undefined && known.instance !== instance;

@@ -101,6 +101,12 @@ test('only removed voters and managers that the healer has replaced are written 
   expect(choice.writtenOff(listOf('abcdef')).map(({ id }) => id)).toEqual(['c', 'd']);
 });
 
+test('a tombstone writes off the removed process, but not a later one with the same id', () => {
+  const { choice, members } = choosing({});
+  members.tombstones.set('b', processOf('b')).set('c', { instance: 'earlier', incarnation: 1 });
+  expect(choice.writtenOff(listOf('abc')).map(({ id }) => id)).toEqual(['b']);
+});
+
 describe('a leaving node', () => {
   test.each([
     ['gives its seat to a spare node', 'abc', healthy('bcd'), 'bcd'],
