@@ -38,7 +38,7 @@ import { GroupRoutes } from './admin/group-routes.js';
 import { InvitationRoutes } from './admin/invitation-routes.js';
 import { MigrationRoutes } from './admin/migration-routes.js';
 import { RolloutRoutes } from './admin/rollout-routes.js';
-import { CallCounts, NO_RESPONSE } from './calls/call-counts.js';
+import { CallCounts, countedStatusOf } from './calls/call-counts.js';
 import { ClientAccess } from './calls/client-access.js';
 import { JOB_BY_PATH } from './calls/job-calls.js';
 import {
@@ -251,8 +251,7 @@ export class Router {
     if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
     if (target === undefined) return this.#refuse(req, res, 'Bad request target');
     const meant = meantBy(req, target);
-    const count = (): void =>
-      this.#counts.countRequest(req.method ?? '', meant.path, res.headersSent ? res.statusCode : NO_RESPONSE);
+    const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, countedStatusOf(res));
     this.#dispatch(req, res, meant).then(count, (error: unknown) => {
       logFailure(this.#log, req, error);
       replyText(req, res, 500, 'Internal error');

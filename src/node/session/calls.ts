@@ -83,10 +83,10 @@ export class SessionCalls {
 
   /** Catches errors, so that they fail the call instead of crashing the process. */
   make(session: Session, call: DecodedCall): void {
+    session.canFailOver ||= call.canFailOver;
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
     if (call.operation === OPERATIONS.DEADLINE) return this.#takeDeadline(session, call);
     this.#counters.repram_session_calls_total.inc();
-    session.canFailOver ||= call.canFailOver;
     try {
       const declared = CALL_BY_CODE.get(call.operation) ?? JOB_BY_CODE.get(call.operation);
       const refusal = this.#refusalOf(session, call, declared);
@@ -353,10 +353,11 @@ function changeIn({ body, isInLine, isData }: DecodedCall, { takesValue }: Chang
 
 function changeAnswer(
   id: number,
-  { status, code, text, decided, present, retryAfter = 1 }: ChangeAnswer,
+  { status, code, text, decided, present, countedAs, retryAfter = 1 }: ChangeAnswer,
   entry: Entry | undefined,
 ): CallAnswer {
-  if (status >= 300) return { ...refuse({ id }, status, text, status === 503 ? retryAfter : 0), code, present };
+  if (status >= 300)
+    return { ...refuse({ id }, status, text, status === 503 ? retryAfter : 0), code, present, countedAs };
   return decided === undefined
     ? { id, status, entry }
     : { id, status, entry, body: Buffer.from(String(decided.version.ms)) };

@@ -74,6 +74,8 @@ function keyIn(message: Buffer, start: number, end: number): string | undefined 
 export interface CallAnswer {
   readonly id: number;
   readonly status: number;
+  /** Replaces `status` in the metrics. */
+  readonly countedAs?: number | undefined;
   /** Without it, a refusal gets the default code of its status. */
   readonly code?: RefusalCode | undefined;
   /** The value that was read or written. */

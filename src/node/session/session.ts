@@ -99,7 +99,7 @@ export class Session {
   }
 
   answer(operation: number, answer: CallAnswer): void {
-    this.#owner.count(operation, answer.status);
+    this.#owner.count(operation, answer.countedAs ?? answer.status);
     if (this.#answers.length === 0) this.#owner.answered(this);
     this.#answers.push(answer);
     this.#answerBytes += answer.body?.byteLength ?? 0;

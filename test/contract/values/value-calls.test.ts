@@ -15,6 +15,7 @@ import { JOB_CALLS } from '../../../src/node/routes/calls/job-calls.js';
 import { isJobPath, isSharedPath } from '../../../src/node/routes/calls/paths.js';
 import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from '../../../src/node/routes/calls/value-calls.js';
 import { PlainRoutes } from '../../../src/node/routes/data/data-routes.js';
+import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { requestText } from '../hostile/input.js';
 import { ask } from '../support/ask.js';
 import { RawConnection, statusOf } from '../support/raw-connection.js';
@@ -22,6 +23,7 @@ import { encodeCalls, openSession } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
 
 const TOKENS = { read: 'token-of-the-reader', write: 'token-of-the-writer' } as const;
+const BEARER = `Authorization: Bearer ${TOKENS.write}`;
 const CALLS: readonly ValueCall[] = Object.values(VALUE_CALLS);
 
 let directory = '';
@@ -139,6 +141,32 @@ test.each([
   const statuses = [];
   const counted = await countedDuring(async () => statuses.push(await send(undefined), await send(TOKENS.write)));
   expect(counted.sort()).toEqual(statuses.map((status) => `${name} ${OUTCOMES[status]}`).sort());
+});
+
+test('a full cache has its own outcome in the fast lane, the router and sessions', async () => {
+  vi.spyOn(MemoryStore.prototype, 'hasRoomForCache').mockReturnValue(false);
+  onTestFinished(() => void vi.restoreAllMocks());
+  const { ws, answers } = await openSession(node.port);
+  onTestFinished(() => ws.close());
+  const counted = await countedDuring(async () => {
+    for (const headers of [[], ['X-Unusual: 1']]) {
+      const raw = await RawConnection.open(node.port);
+      onTestFinished(() => raw.close());
+      raw.send(requestText('PUT', '/v1/data/k?cache=true', ['Content-Length: 1', BEARER, ...headers], 'x'));
+      expect(Number(statusOf(await raw.answer()))).toBe(507);
+    }
+    ws.send(encodeCalls([[0, { operation: OPERATIONS.TOKEN, key: '', body: TOKENS.write }]]));
+    ws.send(encodeCalls([[1, { operation: OPERATIONS.PUT, key: 'k', body: 'x', isCache: true }]]));
+    await new Promise((resolve) => ws.once('message', resolve));
+    expect(answers.get(1)?.status).toBe(507);
+  });
+  expect(counted).toEqual(Array(3).fill('put cache_full'));
+});
+
+test.each(['false', 'banana'])('in_line with hold=%s is rejected', async (hold) => {
+  const request = { headers: [BEARER, 'If-None-Match: *'], body: 'x' };
+  const { status, body } = await ask(node.port, 'PUT', `/v1/data/k?in_line=true&hold=${hold}`, request);
+  expect([status, String(body)]).toEqual([400, expect.stringContaining('hold')]);
 });
 
 async function callTool(name: string, args: object, token: string): Promise<string> {

@@ -1,15 +1,27 @@
+import type { ServerResponse } from 'node:http';
 import { DATA_PREFIX } from '../../../client/http-api.js';
 import type { Counter, Metrics } from '../../../gossip/ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { JOB_CALLS, type JobRoute, jobAt } from './job-calls.js';
 import { KEYS_PATH, MCP_PATH, QUEUES_PATH, READ_PATH, WATCH_PATH } from './paths.js';
-import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from './value-calls.js';
+import { CACHE_REFUSAL, CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from './value-calls.js';
 
 const METRIC = 'repram_calls_total';
 const HELP = 'Client calls to this node, by call and outcome.';
 
 /** Stands for the status of a request whose client left before the response. */
-export const NO_RESPONSE = 0;
+const NO_RESPONSE = 0;
+
+const replacedStatuses = new WeakMap<ServerResponse, number>();
+
+/** Replaces a response's status in the metrics. */
+export function countAs(res: ServerResponse, status: number): void {
+  replacedStatuses.set(res, status);
+}
+
+export function countedStatusOf(res: ServerResponse): number {
+  return res.headersSent ? (replacedStatuses.get(res) ?? res.statusCode) : NO_RESPONSE;
+}
 
 const OUTCOMES = {
   ok: [200, 201, 304],
@@ -21,6 +33,7 @@ const OUTCOMES = {
   limited: [429],
   late: [408],
   abandoned: [NO_RESPONSE],
+  cache_full: [CACHE_REFUSAL],
   full: [507],
   unavailable: [501, 503],
   unknown: [504],

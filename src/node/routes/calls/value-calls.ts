@@ -18,7 +18,13 @@ export type Ttl = NewValue['ttlSeconds'];
 export type CallCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs'>;
 
 const OTHERS_WAIT: ChangeAnswer = refusedChange('condition_failed', 'Precondition failed: other claims are waiting');
-const CACHE_FULL: ChangeAnswer = refusedChange('storage_full', 'Node storage capacity for cache values exceeded');
+
+/** Replaces 507 in the metrics, because a full cache is normal and must not raise an alert. */
+export const CACHE_REFUSAL = 1;
+const CACHE_FULL: ChangeAnswer = {
+  ...refusedChange('storage_full', 'Node storage capacity for cache values exceeded'),
+  countedAs: CACHE_REFUSAL,
+};
 
 interface Call {
   /** The HTTP method on `/v1/data/{key}`. */
@@ -142,7 +148,7 @@ export const VALUE_CALLS = {
   },
 } as const satisfies Record<string, ValueCall>;
 
-/** A put with `cache=true`. Only the node that receives it checks the lower mark, so replicas never diverge over it. */
+/** A put with `cache=true`. Only the receiving node checks the cache limit, so replicas don't diverge. */
 export const CACHE_PUT: ChangeCall = {
   ...VALUE_CALLS.put,
   run: (core, key, value, ...rest) =>

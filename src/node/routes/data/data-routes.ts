@@ -57,7 +57,7 @@ import {
 } from '../../http/request-target.js';
 import { entityTag, hasNews, isoTime, remainingSeconds } from '../../store/entry-facts.js';
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
-import type { CallCounts } from '../calls/call-counts.js';
+import { type CallCounts, countAs } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
 import { readTtl } from '../calls/ttls.js';
 import { CACHE_PUT, CALL_BY_METHOD, type ChangeCall, type ReadCall, type Ttl } from '../calls/value-calls.js';
@@ -174,11 +174,10 @@ export class DataRoutes {
     const refusal = refusalOfChange(req.headers);
     if (refusal !== undefined) return replyRefusal(req, res, refusal.code, refusal.text);
     const asked = conditionOf(req.headers);
-    const condition = asked.ok ? withOptions(call, asked.value, target.query) : asked;
-    if (!condition.ok) return this.#refuse(req, res, condition.detail ?? 'Invalid condition');
-    const ttl = ttlIn(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), condition.value);
-    if (!ttl.ok) return this.#refuse(req, res, ttl.detail ?? 'Invalid ttl');
-    return this.writes.during(() => this.#change(req, res, call, key, ttl.value, condition.value, target.query));
+    if (!asked.ok) return this.#refuse(req, res, asked.detail ?? 'Invalid condition');
+    const change = parseChange(call, this.#core.ttl, target.query, String(req.headers[TTL_FIELD] ?? ''), asked.value);
+    if (!change.ok) return this.#refuse(req, res, change.detail ?? 'Invalid query');
+    return this.writes.during(() => this.#change(req, res, key, change.value, target.query));
   }
 
   #refuse(req: IncomingMessage, res: ServerResponse, fault: string): void {
@@ -286,16 +285,12 @@ export class DataRoutes {
   async #change(
     req: IncomingMessage,
     res: ServerResponse,
-    call: ChangeCall,
     key: string,
-    ttl: Ttl,
-    condition: Condition | undefined,
+    { call, ttl, condition }: ParsedChange,
     query: string,
   ): Promise<void> {
     const deadline = parseDeadline(req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0]);
     if (!deadline.ok) return this.#refuse(req, res, deadline.detail ?? 'Invalid deadline');
-    const variant = variantOf(call, query);
-    if (!variant.ok) return this.#refuse(req, res, variant.detail ?? 'Invalid cache');
     let value = NO_VALUE;
     if (call.takesValue) {
       const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
@@ -305,9 +300,11 @@ export class DataRoutes {
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start(variant.value, key, value, ttl, condition, deadline.value, undefined, (answer, written) =>
-        answer.status === 500 ? reject(answer.error) : resolve(this.replyTo(answer, written, deadline.value)),
-      );
+      this.changes.start(call, key, value, ttl, condition, deadline.value, undefined, (answer, written) => {
+        if (answer.status === 500) return reject(answer.error);
+        if (answer.countedAs !== undefined) countAs(res, answer.countedAs);
+        resolve(this.replyTo(answer, written, deadline.value));
+      });
     });
     // A write may have waited for its quorum until the node found that it is cut off.
     if (call.takesValue) markCutOff(res, this.#core.tree.isCutOff);
@@ -341,14 +338,37 @@ export function replyToBadBody(req: IncomingMessage, res: ServerResponse, reason
   if (reason === 'slow') replyText(req, res, 408, 'Request body arrived too slowly', CLOSE);
 }
 
+interface ParsedChange {
+  readonly call: ChangeCall;
+  readonly ttl: Ttl;
+  readonly condition: Condition | undefined;
+}
+
+/** Parses the options of a change, for both the router and the fast lane. */
+function parseChange(
+  call: ChangeCall,
+  range: TtlRange,
+  query: string,
+  ttlField: string,
+  asked: Condition | undefined,
+): Parsed<ParsedChange> {
+  const condition = withOptions(call, asked, query);
+  if (!condition.ok) return condition;
+  const ttl = ttlIn(call, range, query, ttlField, condition.value);
+  if (!ttl.ok) return ttl;
+  const variant = variantOf(call, query);
+  return variant.ok ? accept({ call: variant.value, ttl: ttl.value, condition: condition.value }) : variant;
+}
+
 /** Adds what the query says about the condition. A plain write has none, and never holds its key. */
 function withOptions(call: ChangeCall, condition: Condition | undefined, query: string): Parsed<Condition | undefined> {
+  if (condition === undefined && call.takesValue) return accept(condition);
+  const hold = encodedValuesIn(query, 'hold').length === 0 ? accept(true) : flagIn(query, 'hold', 'true');
+  if (!hold.ok) return hold;
   const isCreation = condition?.ifNoneMatch === '*' && condition.ifMatch === undefined;
-  if (isCreation && query.split('&').includes('in_line=true')) return accept(IF_FIRST_IN_LINE);
-  if ((condition === undefined && call.takesValue) || encodedValuesIn(query, 'hold').length === 0)
-    return accept(condition);
-  const hold = flagIn(query, 'hold', 'true');
-  return hold.ok ? accept({ ...condition, isData: !hold.value }) : hold;
+  if (isCreation && query.split('&').includes('in_line=true'))
+    return hold.value ? accept(IF_FIRST_IN_LINE) : refuse('in_line and hold=false cannot be used together');
+  return accept(hold.value ? condition : { ...condition, isData: true });
 }
 
 function variantOf(call: ChangeCall, query: string): Parsed<ChangeCall> {
@@ -458,27 +478,16 @@ export class PlainRoutes implements PlainHandler {
   ): boolean {
     const { access, admission, data } = this.#parts;
     const { fields, token } = request;
-    const ttl = ttlIn(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
-    const condition = withOptions(call, fields.condition, query);
-    const variant = variantOf(call, query);
-    if (!ttl.ok || !condition.ok || !variant.ok || query.includes('deadline=') || !admission.admitsPlain(socket))
-      return false;
+    const change = parseChange(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
+    if (!change.ok || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
+    const { call: variant, ttl, condition } = change.value;
     access.follow(socket, token, socket);
-    data.changes.start(
-      variant.value,
-      key,
-      body,
-      ttl.value,
-      condition.value,
-      fields.deadline,
-      undefined,
-      (answer, written) => {
-        access.unfollow(socket);
-        if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
-        this.#parts.counts.count(call, answer.status);
-        onAnswer(this.#marked(data.replyTo(answer, written, fields.deadline)));
-      },
-    );
+    data.changes.start(variant, key, body, ttl, condition, fields.deadline, undefined, (answer, written) => {
+      access.unfollow(socket);
+      if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
+      this.#parts.counts.count(call, answer.countedAs ?? answer.status);
+      onAnswer(this.#marked(data.replyTo(answer, written, fields.deadline)));
+    });
     return true;
   }
 }
