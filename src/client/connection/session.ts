@@ -134,10 +134,11 @@ export class Session {
     this.#end('unused');
   }
 
-  setDeadline(text: string | undefined): void {
+  /** Also sends `canFailOver`, because a change may need its mode for another option. */
+  setDeadline(text: string | undefined, canFailOver: boolean): void {
     if (text === undefined || this.#deadline === false || text === this.#deadline) return;
     this.#deadline = text;
-    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: text });
+    this.#send(PING_ID, { operation: OPERATIONS.DEADLINE, key: '', body: text, canFailOver });
   }
 
   get canHoldMore(): boolean {
@@ -236,7 +237,7 @@ export class Session {
     else this.#forgetWatch();
   }
 
-  /** Closes an idle session. */
+  /** Checks the connection, and closes the session if it is idle. */
   #look(): void {
     if (!this.#isInProcess) this.#checkConnection();
     const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.#isOpen && this.#owner.isCalling());

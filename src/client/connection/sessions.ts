@@ -101,7 +101,7 @@ export class Sessions {
     const { call } = attempt;
     const sent = session && sessionCallOf(call, this.#url, this.#parts.canFailOver);
     if (session === undefined || sent === undefined) return undefined;
-    session.setDeadline(attempt.stamp());
+    session.setDeadline(attempt.stamp(), this.#parts.canFailOver);
     const answer = session.ask(sent, attempt.leftMs, call.signal);
     return isSentOnce(call) ? answer.then(unlessClosed) : answer;
   }

@@ -38,6 +38,15 @@ test('a session is marked only after its client has said that it can fail over',
   ws.close();
 });
 
+test('a deadline can say that the client can fail over', async () => {
+  const { ws, answers } = await openSession(minority.port);
+  ws.send(encodeCalls([[0, { operation: OPERATIONS.DEADLINE, key: '', body: '0-1', canFailOver: true }]]));
+  ws.send(encodeCalls([[1, { operation: OPERATIONS.PUT, key: 'k', body: 'x', isCache: true }]]));
+  while (!answers.has(1)) await once(ws, 'message');
+  expect(answers.get(1)?.isCutOff).toBe(true);
+  ws.close();
+});
+
 test('a watch gets a cut-off event only if it asks for one', async () => {
   const kindsWith = async (query: string) => {
     const reader = (await fetch(`${minority.url}/v1/watch${query}`)).body?.getReader();

@@ -1,10 +1,12 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
+import { CALL, MODES, OPERATIONS } from '../../../../src/client/session-format.js';
 import { answerWith, asked, hang, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
 
-function start(opens = true) {
+function start(opens = true, urls = ['a']) {
+  const sent: Uint8Array[] = [];
   const sockets: object[] = [];
   class SilentSocket {
     onopen = () => {};
@@ -12,17 +14,19 @@ function start(opens = true) {
       sockets.push(this);
       if (opens) queueMicrotask(() => this.onopen());
     }
-    send() {}
+    send(message: Uint8Array) {
+      sent.push(message);
+    }
     close() {}
   }
   answerWith((call) => (call.path.includes('wait=') ? hang(call) : new Response(null, { status: 404 })));
-  const client = connect('a', { WebSocket: SilentSocket as never });
+  const client = connect(urls, { WebSocket: SilentSocket as never });
   onTestFinished(() => client.close());
   const watch = (count: number, signal?: AbortSignal) => {
     for (let i = 0; i < count; i++) client.watch('', { signal }).next().catch(String);
     return vi.advanceTimersByTimeAsync(1);
   };
-  return { client, sockets, watch };
+  return { client, sent, sockets, watch };
 }
 
 test('aborted long polls count toward the limit of a session, because the node still holds them', async () => {
@@ -45,4 +49,15 @@ test('a wait ends on time although its session never opens', async () => {
   void start(false).client.wait('k', { for: 1 }).then(ended);
   await vi.advanceTimersByTimeAsync(1000);
   expect(ended).toHaveBeenCalledWith(undefined);
+});
+
+test('the deadline of a cache write says that the client can fail over', async () => {
+  const { client, sent, watch } = start(true, ['a', 'b']);
+  await watch(1);
+  client.put('k', 'x', { cache: true }).catch(String);
+  await vi.advanceTimersByTimeAsync(1);
+  expect(sent.map((bytes) => [bytes[CALL.operation], bytes[CALL.mode]])).toContainEqual([
+    OPERATIONS.DEADLINE,
+    MODES.FAILOVER,
+  ]);
 });
