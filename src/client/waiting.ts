@@ -7,6 +7,9 @@ import { pause } from './time.js';
 /** Minimum interval between polls. A poll ends at once if it fails, finds no connection, or reaches an older node. */
 export const ROUND_MS = 1000;
 
+/** A proxy that rejects our credentials will keep rejecting them. */
+const DENIALS: readonly number[] = [401, 403, 407];
+
 /** A poll returns this if it has learned something, and the next should follow at once. */
 export const AGAIN: unique symbol = Symbol('again');
 
@@ -38,7 +41,7 @@ export class Wait {
     return performance.now() >= this.#limit.endMs;
   }
 
-  /** If so, the next poll doesn't wait. Its answer tells a wait that can't start from a node that fails later. */
+  /** If true, the next poll doesn't wait, so a wrong URL or an unsuitable node fails quickly. */
   get #isUnproven(): boolean {
     const { endMs, throwsAll } = this.#limit;
     return !this.#nodes.hasAnswered || !(this.#isAccepted || throwsAll || Number.isFinite(endMs));
@@ -80,6 +83,7 @@ export class Wait {
   survives(error: unknown): boolean {
     const { endMs, signal, throwsAll } = this.#limit;
     if (throwsAll || signal?.aborted || this.isOver || !isPassing(error) || isOutdated(error)) return false;
+    if (error instanceof Refused && DENIALS.includes(error.status)) return false;
     if (isBlock(error)) return !blocksUntil(error, endMs);
     return this.#isAccepted || this.#mayStartAfter(error as ClientError);
   }

@@ -420,3 +420,12 @@ test("calls reject with the signal's reason on abort", async () => {
   await Promise.all(ends);
   expect(vi.getTimerCount()).toBe(0);
 });
+
+test.each([401, 403, 407])('a waiting take fails when a proxy starts to answer %i', async (status) => {
+  const answers = [Response.json({ task: null }, { headers: { 'x-repram-node': '1.0.0' } })];
+  const fetch = async () => answers.shift() ?? new Response('no', { status });
+  const failed = vi.fn();
+  connect('a', { fetch }).queue('q').take({ wait: '1h' }).catch(failed);
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(failed.mock.calls).toMatchObject([[{ status, code: 'not_a_node' }]]);
+});
