@@ -64,7 +64,7 @@ export type TransientChange =
 
 /** Calls on counters and queues wait at most this many milliseconds for the `coordinatorProbe`. */
 const PROBE_MS = 500;
-/** The time that a change gets if its client set no deadline. It is over when this node leaves a quiet parent. */
+/** The deadline of a change whose client set none, in milliseconds. */
 const CHANGE_MS = 1000;
 const SWEEP_PERIOD_MS = 10_000;
 /** How often `settled` checks the outbox, in milliseconds. */
@@ -250,9 +250,13 @@ export class Transient implements Uplink, AttachmentListener {
     if (parent === undefined || !this.#isAskable(parent.info)) return undefined;
     const { id: from, enclave } = this.#self;
     const body = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
-    const answer = await this.#ask(parent, body, this.#options.writeTimeoutMs || SEND_TIMEOUT_MS);
+    const answer = await this.#ask(parent, body, this.#timeoutMs);
     const isInterrupted = answer.status === 'unreached' && parent !== this.#attachment.parent;
     return isInterrupted && mayRepeat ? this.#askToRead(question, false) : answer;
+  }
+
+  get #timeoutMs(): number {
+    return this.#options.writeTimeoutMs || SEND_TIMEOUT_MS;
   }
 
   #ask(parent: Parent, request: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
@@ -266,26 +270,38 @@ export class Transient implements Uplink, AttachmentListener {
    * one here, so that a parent that thaws can't apply it after the client has moved on.
    */
   async change(change: ConditionalChange): Promise<ChangeOutcome> {
-    const [{ clock }, timeoutMs] = [this.#ports, this.#options.writeTimeoutMs || SEND_TIMEOUT_MS];
     if (this.#attachment.handover) await this.#attachment.handover;
     if (change.untilMs !== undefined || !hasFeature(this.#parentProtocol, 'deadlines')) return this.#forward(change);
-    const uploadMs = (change.value?.bytes.byteLength ?? 0) / SLOWEST_BYTES_PER_MS;
-    const untilMs = clock.clusterMs() + Math.ceil(CHANGE_MS + uploadMs);
-    const outcome = await this.#forward({ ...change, untilMs });
+    const outcome = await this.#forwardWithin(change, CHANGE_MS);
+    // The parent responds, so the line or the vote is just slow.
+    return outcome.kind === 'late' ? this.#forwardWithin(change, 2 * this.#timeoutMs) : outcome;
+  }
+
+  /**
+   * Allows `windowMs` plus the upload time, and reports an unknown outcome only after that deadline. It waits for at
+   * most one write timeout of the upload time, so a large value can still be applied later.
+   */
+  async #forwardWithin(change: ConditionalChange, windowMs: number): Promise<ChangeOutcome> {
+    const { clock } = this.#ports;
+    const uploadMs = Math.ceil((change.value?.bytes.byteLength ?? 0) / SLOWEST_BYTES_PER_MS);
+    const endMs = clock.clusterMs() + windowMs;
+    const outcome = await this.#forward({ ...change, untilMs: endMs + uploadMs });
+    // A timer can fire a millisecond early.
     if (outcome.kind === 'unknown')
-      await clock.sleep(Math.min(Math.max(0, untilMs + 2 - clock.clusterMs()), timeoutMs));
-    // The parent responds, so the line or the vote is just slow. The client asked for no deadline.
-    return outcome.kind === 'late' ? this.#forward(change) : outcome;
+      await clock.sleep(Math.max(0, endMs + Math.min(uploadMs, this.#timeoutMs) + 2 - clock.clusterMs()));
+    return outcome;
   }
 
   async #forward(change: ConditionalChange): Promise<ChangeOutcome> {
+    // The deadline may have passed during a handover, and an earlier release wouldn't check it.
+    if (this.#ports.clock.isPast(change.untilMs)) return { kind: 'late' };
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
     }
     const { id: from, enclave } = this.#self;
     const request = encodeReplicaRequest({ op: 'change', ...change, from, enclave, ...this.#ports.clock.sent() });
-    const answer = await this.#ask(parent, request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
+    const answer = await this.#ask(parent, request, 2 * this.#timeoutMs);
     if (answer.status === 'overloaded') return { kind: 'overloaded' };
     if (answer.status === 'refused') {
       const hint = change.value?.ttlSeconds === KEEP_TTL ? "; earlier releases don't support ttl=keep" : '';
@@ -302,12 +318,13 @@ export class Transient implements Uplink, AttachmentListener {
     if (!this.#isAskable(parent.info)) return 'unsupported';
     if (needs !== undefined && !hasFeature(this.#parentProtocol, needs)) return 'outdated';
     const { id: from, enclave } = this.#self;
+    const [{ untilMs }, knowsDeadlines] = [question.call, hasFeature(this.#parentProtocol, 'deadlines')];
+    // The call expired while it waited for a parent, and this parent would still run it.
+    if (!knowsDeadlines && typeof untilMs === 'number' && this.#ports.clock.isPast(untilMs)) return 'detached';
     // An earlier release would pass the deadline on, and then not understand its coordinator's answer.
-    const call = hasFeature(this.#parentProtocol, 'deadlines')
-      ? question.call
-      : { ...question.call, untilMs: undefined };
+    const call = knowsDeadlines ? question.call : { ...question.call, untilMs: undefined };
     const request = encodeReplicaRequest({ ...question, call, from, enclave, ...this.#ports.clock.sent() });
-    const { status, body } = await this.#ask(parent, request, 2 * (this.#options.writeTimeoutMs || SEND_TIMEOUT_MS));
+    const { status, body } = await this.#ask(parent, request, 2 * this.#timeoutMs);
     if (status === 'overloaded') return status;
     return status === 'refused' ? 'unsupported' : (this.#decode(body, 'job') ?? 'unknown');
   }

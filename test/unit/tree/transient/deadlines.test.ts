@@ -1,0 +1,37 @@
+import { expect, test, vi } from 'vitest';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
+import { encodeReplicaAnswer } from '../../../../src/gossip/wire/replica-codec.js';
+import { TransientBench } from '../../../support/transient-bench.js';
+import { settle } from '../../../support/virtual-clock.js';
+
+const DELETION = { key: 'k', condition: {} };
+
+test('the repeat of a late change has a deadline, and is unknown only after it', async () => {
+  const bench = new TransientBench(['a']);
+  const [a, ended, sentMs] = [bench.at('a'), vi.fn(), bench.clock.nowMs()];
+  const welcome = a.welcome();
+  a.welcome = () => ({ ...welcome, extension: { ...welcome.extension, protocol: PROTOCOL } });
+  await bench.start();
+  void bench.transient.change(DELETION).then(ended);
+  const sender = { from: 'a', instance: a.instance, sentMs, clusterMs: sentMs };
+  const body = encodeReplicaAnswer({ op: 'change', outcome: { kind: 'late' }, ...sender });
+  a.say({ type: 'answer', id: a.got('ask').at(-1).id, status: 'ok', body });
+  await settle();
+  const changes = a.questions.filter(({ op }) => op === 'change');
+  expect(changes.map(({ untilMs }) => untilMs - sentMs)).toEqual([1000, 10_000]);
+  a.link.end();
+  await bench.clock.run(10_000);
+  expect(ended).not.toHaveBeenCalled();
+  await bench.clock.run(10);
+  expect(ended).toHaveBeenCalledWith({ kind: 'unknown' });
+});
+
+test('an expired call is not sent to a parent that ignores deadlines', async () => {
+  const bench = new TransientBench(['a']);
+  const a = bench.at('a');
+  await bench.start();
+  const untilMs = bench.clock.nowMs() - 1;
+  expect(await bench.transient.change({ ...DELETION, untilMs })).toEqual({ kind: 'late' });
+  expect(await bench.transient.job({ op: 'job', call: { kind: 'increment', untilMs } })).toBe('detached');
+  expect(a.got('ask').filter(({ kind }) => kind === 'read')).toEqual([]);
+});
