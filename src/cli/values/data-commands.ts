@@ -84,7 +84,7 @@ export async function runWait(io: CliIo, key: string, flags: WaitFlags): Promise
     const why = flags.timeout
       ? `timed out after ${flags.timeout / 1000} s waiting for key ${quoted(key)}`
       : `key ${quoted(key)} not found`;
-    throw new RepramError('NOT_FOUND', why);
+    throw new RepramError('NOT_FOUND', why, { meta: { code: flags.timeout ? 'timed_out' : 'no_value' } });
   }
   if (entry.encrypted && !secret) throw secretNeeded(key);
   await show(io, entry, flags);

@@ -1,9 +1,9 @@
 import { readableBytes } from '../../client/entry.js';
-import { secretNeeded } from '../../client/errors.js';
+import { hasCode, secretNeeded } from '../../client/errors.js';
 import { isEncrypted } from '../../client/http-api.js';
 import type { Entry, QueueStats, SetAsideTask, TaskStatus } from '../../client/types.js';
 import { RepramError } from '../../gossip/basics/error.js';
-import { printable, quoted, reasonOf } from '../../node/text.js';
+import { printable, quoted } from '../../node/text.js';
 import { type ClientFlags, print as printTable } from '../client-options.js';
 import { clusterClient } from '../cluster-client.js';
 import { EXIT } from '../errors.js';
@@ -165,9 +165,10 @@ export async function runWaitForTask(io: CliIo, name: string, id: string, flags:
   const queue = (await clusterClient(io, flags)).queue(name);
   const task = await queue.wait(id, { for: flags.for && flags.for / 1000 }).catch((error: unknown) => {
     // The client's message names its own option.
-    throw reasonOf(error).includes('resultTtl') ? noTask(name, id) : error;
+    throw hasCode(error, 'task_not_found') ? noTask(name, id) : error;
   });
-  if (task === undefined) throw new RepramError('NOT_FOUND', `task ${quoted(id)} has not ended yet`);
+  if (task === undefined)
+    throw new RepramError('NOT_FOUND', `task ${quoted(id)} has not ended yet`, { meta: { code: 'timed_out' } });
   const bytes = task.result?.bytes() ?? new Uint8Array(0);
   if (isEncrypted(bytes)) throw secretNeeded(`${name}/${id}`);
   await print(io, flags, outcomeOf(task), bytes);

@@ -16,3 +16,14 @@ test.each([
     stderr: `${stderr}{"code":"${code}"}\n`,
   });
 });
+
+test.each([
+  ['wait k --timeout 1s', 'timed_out'],
+  ['wait k --timeout 0', 'no_value'],
+  ['queue wait q t --for 1s', 'timed_out'],
+])('%s reports %s if nothing comes', async (command, code) => {
+  const wait = async () => undefined;
+  const world = { answer: () => answer(200, '{}'), client: { wait, queue: () => ({ wait }) } };
+  const ran = await run(world, ...command.split(' '), '--json');
+  expect([ran.code, ran.stderr.split('\n').at(-2)]).toEqual([1, JSON.stringify({ code })]);
+});
