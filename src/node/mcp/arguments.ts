@@ -1,4 +1,5 @@
 // Models and their frameworks often send an argument in another form than the schema asks for.
+import { BadUsage } from '../../client/errors.js';
 import { isPlaceholder } from './placeholders.js';
 
 const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
@@ -39,5 +40,5 @@ export function versionOf(name: string, given: string | undefined): string | und
   const [, tag] = TAG.exec(text) ?? [];
   if (tag !== undefined) return `"${tag}"`;
   if (OTHER.test(text)) return text;
-  throw new Error(`${name} must be the version from an earlier result, or empty; got ${JSON.stringify(given)}`);
+  throw new BadUsage(`${name} must be the version from an earlier result, or empty; got ${JSON.stringify(given)}`);
 }

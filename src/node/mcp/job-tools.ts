@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { z } from 'zod';
 import { delayText } from '../../client/arguments.js';
 import { readableBytes } from '../../client/entry.js';
-import { hasCode } from '../../client/errors.js';
+import { BadUsage, hasCode } from '../../client/errors.js';
 import { DEFAULT_TTL_SECONDS, MAX_WAIT_SECONDS } from '../../client/http-api.js';
 import type { Queue, QueueStats, TaskContent } from '../../client/index.js';
 import type { Finish } from '../../client/jobs/endings.js';
@@ -159,11 +159,11 @@ const finishTask = tool(
   },
   async (args, { notes, signal }) => {
     const conflict = CONFLICTS.find((names) => names.every((name) => args[name]));
-    if (conflict) throw new Error(`${conflict.join(' and ')} cannot be used together`);
+    if (conflict) throw new BadUsage(`${conflict.join(' and ')} cannot be used together`);
     const { queue, id, lease_id: leaseId, result, error, retry, postpone, set_aside: setAside, delay_seconds } = args;
     const verdict = retry || setAside || error !== undefined ? 'RETRY' : 'DONE';
     const as = postpone ? 'POSTPONE' : verdict;
-    if (delay_seconds > 0 && as === 'DONE') throw new Error('delay_seconds requires retry or postpone');
+    if (delay_seconds > 0 && as === 'DONE') throw new BadUsage('delay_seconds requires retry or postpone');
     const delay = as === 'DONE' ? undefined : delayText('delay_seconds', delay_seconds);
     return endingOf(await notes.queue(queue).finish({ as, id, leaseId, delay, result, error, setAside, signal }));
   },

@@ -1,6 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { ClientError, NotReadable, withCode } from '../../client/errors.js';
+import { BadUsage, ClientError, NotReadable, withCode } from '../../client/errors.js';
 import type { Decided, Entry } from '../../client/index.js';
 import {
   DEFAULT_LEASE_S,
@@ -36,7 +36,7 @@ interface Terms {
 
 function lockOf(key: string, lockId: string = randomUUID()): Lock {
   const [, id, since] = LOCK_ID.exec(lockId) ?? [];
-  if (id === undefined) throw new Error('lock_id must come from repram_lock. Leave it empty in your first call');
+  if (id === undefined) throw new BadUsage('lock_id must come from repram_lock. Leave it empty in your first call');
   const mark = `agent ${createHash('sha256').update(id).digest('hex').slice(0, 32)}`;
   return { key, id, mark, sinceMs: Math.min(Number(since ?? Date.now()), Date.now()) };
 }

@@ -153,14 +153,17 @@ function reportRejection(
   cancelled: AbortSignal,
 ): void {
   if ([cancelled, stopping, abandoned].some((signal) => signal?.aborted)) return;
-  if (error instanceof BadUsage || !(error instanceof ClientError)) onRejected?.(refusal === undefined ? 400 : 403);
+  if (refusal !== undefined) onRejected?.(403);
+  else if (error instanceof BadUsage || error instanceof z.ZodError) onRejected?.(400);
+  else if (!(error instanceof ClientError)) onRejected?.(500);
 }
 
 function codeOf({ stopping, abandoned }: NotesAccess, error: unknown, refusal: string | undefined): ErrorCode {
   if (error instanceof ClientError) return error.code;
   // A `RepramError` means that the server's own node didn't start.
   if (error instanceof RepramError || error === stopping?.reason || error === abandoned?.reason) return 'unavailable';
-  return refusal === undefined ? 'bad_usage' : 'forbidden';
+  if (refusal !== undefined) return 'forbidden';
+  return error instanceof z.ZodError ? 'bad_usage' : 'internal_error';
 }
 
 function faultOf(error: unknown): string {

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import type { Client } from '../../client/client.js';
+import { BadUsage } from '../../client/errors.js';
 import { didYouMean } from '../config/similar-names.js';
 import { converted } from './arguments.js';
 import { isPlaceholder } from './placeholders.js';
@@ -70,7 +71,7 @@ export function tool<Shape extends z.ZodRawShape>(
     const unknown = Object.keys(args).find((name) => !names.includes(name));
     if (unknown === undefined) return schema.parse(args);
     const hint = didYouMean(unknown, names) || `; valid arguments: ${names.join(', ')}`;
-    throw new TypeError(`unknown argument ${unknown}${hint}`);
+    throw new BadUsage(`unknown argument ${unknown}${hint}`);
   };
   return {
     description,

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { Refused, SecretNeeded } from '../../client/errors.js';
+import { BadUsage, Refused, SecretNeeded } from '../../client/errors.js';
 import { DEFAULT_TTL_SECONDS, isEncrypted, MAX_WAIT_SECONDS, SECRET_VARIABLE } from '../../client/http-api.js';
 import type { Decided, Entry } from '../../client/index.js';
 import { versionOf } from './arguments.js';
@@ -108,14 +108,14 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
       { notes, signal, keyPrefix },
     ) => {
       const etag = versionOf('only_if_version', only_if_version);
-      if (keep_expiry && etag === undefined) throw new Error('keep_expiry requires only_if_version');
-      if (given === undefined && etag !== undefined) throw new Error('only_if_version requires key');
+      if (keep_expiry && etag === undefined) throw new BadUsage('keep_expiry requires only_if_version');
+      if (given === undefined && etag !== undefined) throw new BadUsage('only_if_version requires key');
       const key = given ?? (await newKey(keyPrefix));
       // The string "0" is not a placeholder, but is converted to 0.
       const asked = Math.ceil(ttl_seconds) || DEFAULT_TTL_SECONDS;
       const options = { ttl: asked, exactTtl: exact_ttl, signal };
       if (only_if_absent && etag !== undefined)
-        throw new Error('only_if_absent and only_if_version cannot be used together');
+        throw new BadUsage('only_if_absent and only_if_version cannot be used together');
       if (only_if_absent)
         return outcomeOf(await notes.create(key, data, options), asked, 'the key already has a value');
       if (etag !== undefined) {
@@ -192,9 +192,10 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     async ({ key, prefix: given, after, timeout_seconds }, { notes, signal }) => {
       // An empty prefix matches every key, but next to a key it is a placeholder.
       const prefix = key !== undefined && given === '' ? undefined : given;
-      if ((key === undefined) === (prefix === undefined)) throw new Error('specify either key or prefix, but not both');
+      if ((key === undefined) === (prefix === undefined))
+        throw new BadUsage('specify either key or prefix, but not both');
       if (prefix !== undefined && after !== undefined)
-        throw new Error('after can only be used with key; with prefix, delete the notes you have read instead');
+        throw new BadUsage('after can only be used with key; with prefix, delete the notes you have read instead');
       if (prefix !== undefined) {
         return firstUnder(prefix, timeout_seconds, { notes, signal });
       }

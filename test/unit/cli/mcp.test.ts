@@ -162,6 +162,11 @@ describe('the tools', () => {
     expect(await ask(name, args)).toEqual({ isError: true, error, code: 'bad_usage' });
   });
 
+  test('report an unexpected error as internal', async () => {
+    const ask = await agentOf({ put: vi.fn().mockRejectedValue(new TypeError('broken')) });
+    expect(await ask('repram_store', { data: 'x', key: 'k' })).toMatchObject({ code: 'internal_error' });
+  });
+
   test('have a short list, without schema keywords that some models reject', async () => {
     const [here, there] = InMemoryTransport.createLinkedPair();
     const client = new Client({ name: 'test', version: '1' });
