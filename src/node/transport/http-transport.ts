@@ -209,13 +209,13 @@ export class HttpTransport implements Transport {
       return { kind: 'turned-away', reason: quoted(Buffer.from(result.answer.body).toString()) };
     if (status !== 200) return { kind: 'failed', reason: `status ${status}`, status };
     const outcome = this.#welcomeIn(seed, result.answer);
-    if (request.address === 'localhost' && isLoopback(seed.host)) this.#keepOnLoopback(seed, outcome);
+    if (isLoopback(request.address) && isLoopback(seed.host)) this.#keepOnLoopback(seed, outcome);
     return outcome;
   }
 
   /**
-   * A first node advertises its network address. Local nodes that found it on loopback keep dialing it there, so their
-   * cluster survives if a laptop changes networks.
+   * A node without seeds advertises its network address. Local nodes that found it on loopback keep dialing it there,
+   * so their cluster survives if a laptop changes networks.
    */
   #keepOnLoopback(seed: Seed, outcome: BootstrapOutcome): void {
     const answerer = answererOf(outcome);
