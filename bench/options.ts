@@ -231,7 +231,7 @@ First come the targets: ${TARGETS.map(({ id }) => id).join(', ')}. They run besi
 installed. python needs redis-py (set PYTHON to pick the interpreter), and token, scope and https need wrk. The other measurements follow. A ratio is the median of the ratios within each round.
 sizes and warming run only if named, and have the same defaults as the targets.
 --only ${ALL_CONTENTION} selects ${CONTENTION.map(({ id }) => id).join(', ')}.
-These also use BullMQ and etcd. handover and flood take half of --runs, and the last three take a third.
+These also use BullMQ and etcd. handover and flood take half of --runs. stall, freeze, kill and return take a third.
 --only ${ALL_FAILOVER} selects ${FAILOVER.map(({ id }) => id).join(', ')}. They take a third of --runs, and print MISS if any run misses a target.
 
   --against REVISION      Build this git revision, and compare idle nodes, reads, writes, locks, counters and queues.

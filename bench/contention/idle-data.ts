@@ -16,7 +16,7 @@ const EVERY_MS = 10;
 const LASTING = { initialTtl: 86_400 };
 
 const FIGURES: readonly Figure[] = [
-  { id: 'bytes', title: 'storage that one counts', unit: 'B', better: 'lower', target: '≤ 300' },
+  { id: 'bytes', title: 'storage per counter', unit: 'B', better: 'lower', target: '≤ 300' },
   { id: 'sweep', title: 'slowest increment while voters forget them', unit: 'ms', better: 'lower' },
   { id: 'pause', title: 'slowest increment while a node returns', unit: 'ms', better: 'lower', target: '≤ 150' },
   { id: 'ready', title: '  until that node is ready', unit: 'ms', better: 'lower' },
@@ -55,7 +55,7 @@ async function measure(cluster: MixedCluster, count: number): Promise<Sample> {
   }
 }
 
-/** Each turn needs new nodes, so it takes a third as many. */
+/** Each run needs new nodes, so this does a third of `--runs`. */
 export const idleData: TargetMeasurement = {
   id: 'return',
   title: 'Idle counters',

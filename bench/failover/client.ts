@@ -80,7 +80,7 @@ function endPause(kind: string): void {
   pausedSince.delete(kind);
 }
 
-/** The failure ends the rest, so every kind meets it at once. */
+/** The failure interrupts the pause between calls, so every kind of call hits it at once. */
 async function repeat(kind: string, step: Step, own: Repram): Promise<never> {
   for (let count = 0; ; count++) {
     const interruptions = failure.signal.aborted ? [] : [failed];

@@ -43,8 +43,8 @@ export const CALL = {
  *
  * `EXACT_PUT` and `EXACT_CHANGE` are a `PUT` and a `CHANGE` with an exact TTL. Earlier releases return 400.
  *
- * The body of `DEADLINE` is that of `DEADLINE_HEADER`. It applies to all later changes, and is answered with
- * `TIME_STATUS`. Earlier releases return 400.
+ * The body of `DEADLINE` has the same format as `DEADLINE_HEADER`. It applies to all later changes, and is answered
+ * with `TIME_STATUS`. Earlier releases return 400.
  *
  * The other operations are the calls on counters and queues. The key is the counter's key or the queue's name. The body
  * is the query string of the HTTP call, followed by a line feed and the HTTP body if there is one. The answer has the

@@ -37,7 +37,7 @@ export class Place {
     this.#url = undefined;
   }
 
-  /** @param leastMs a wait of 0 leaves the line */
+  /** @param leastMs the minimum wait. Pass 0 to leave the line */
   #request(leastMs: number): NodeRequest {
     const query = (url: string, waitMs: number): string => {
       this.#url = url;

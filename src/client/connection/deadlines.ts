@@ -1,6 +1,6 @@
 import { pause } from '../time.js';
 
-/** The usual time that an attempt gets. It is over when the client leaves a silent node. */
+/** The default length of an attempt's deadline. It is below `LEAVE_MS`, so a failover rarely waits for it. */
 const WINDOW_MS = 900;
 /** The maximum window after a slow success. It leaves the stores time for a retry within their 5 s. */
 const BUSY_WINDOW_MS = 3500;
@@ -8,7 +8,7 @@ const BUSY_WINDOW_MS = 3500;
 const STEP_MS = 50;
 /** How far our estimate of the cluster time may be ahead before a node refuses the attempt. */
 const TOLERANCE_MS = 1000;
-/** An unanswered attempt that lies further in the future had a wrong clock, and isn't waited for. */
+/** If an unanswered attempt's deadline is further ahead than this, our clock was wrong, so we don't wait for it. */
 const MAX_AHEAD_MS = 10_000;
 /** A body of this size needs no extra time. */
 const SMALL_BYTES = 16 * 1024;

@@ -39,9 +39,11 @@ export class Unresponsive extends TimeUp {
 export interface OpenCall {
   /** How long the node may hold it before a response is due. */
   readonly waitsMs?: number;
-  /** The other nodes have failed this call, so it doesn't leave for them. */
+  /** Don't fail over, because the call has already failed on the other nodes. */
   readonly stays?: boolean;
-  /** It waits for a socket, and ends with the calls ahead. Sending it then would only make its outcome unknown. */
+  /**
+   * The call is waiting for a socket. It fails with the calls ahead, because sending it would make its outcome unknown.
+   */
   readonly isUnsent?: boolean;
   /** Replaces `DROPPED_MS`. */
   readonly droppedMs?: number;

@@ -101,8 +101,8 @@ export function withFailover(path: string, canFailOver: boolean): string {
 
 export function isExpected({ method, value, job }: NodeRequest, status: number): boolean {
   if (job !== undefined) return EXPECTED_OF_JOB.includes(status);
-  const isChange = method === 'PUT' && value?.condition !== undefined;
-  return (isChange ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
+  const isConditional = method === 'PUT' && value?.condition !== undefined;
+  return (isConditional ? EXPECTED_OF_CHANGE : (EXPECTED[method] as readonly number[])).includes(status);
 }
 
 export function withQuery(path: string, query: string | undefined): string {

@@ -250,12 +250,15 @@ function mayTryOthers(call: NodeRequest, fault: Error): boolean {
   return isPassing(fault) || (needsUpgrade(fault) && !call.hasFallback);
 }
 
-/** Splits the remaining time so that one slow node can't use all of it. A wait has its next poll for that. */
+/**
+ * Splits the remaining time so that one slow node can't use all of it. A long poll gets all of it, because the next
+ * poll can try another node.
+ */
 function shareOf({ untilMs }: NodeRequest, leftMs: number, queue: Queue): number {
   return untilMs === undefined ? leftMs / (queue.length + 1) : leftMs;
 }
 
-/** A long poll lasts long enough for the other nodes to return. */
+/** Whether all other nodes have failed. Never true for a long poll, because they may recover while it waits. */
 function isLastResort({ untilMs }: NodeRequest, queue: Queue, faults: ReadonlyMap<string, Error>): boolean {
   return queue.length === 0 && faults.size > 0 && untilMs === undefined;
 }

@@ -17,7 +17,7 @@ export function mustUseFetch(): boolean {
   return NEXT_PATCH in globalThis;
 }
 
-/** Whether a request header needs the node's consent, as in browsers. */
+/** Whether CORS restricts request headers, as in browsers. */
 export function hasCors(): boolean {
   return 'origin' in globalThis;
 }

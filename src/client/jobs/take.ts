@@ -144,7 +144,7 @@ export class Take {
     }
   }
 
-  /** Returns an error that more waiting won't cure. */
+  /** Returns `Busy` instead of throwing it, so that `Wait` doesn't retry. */
   async #poll(untilMs: number | undefined): Promise<Taken | Busy | typeof AGAIN | undefined> {
     const task = this.#brought === undefined ? await this.#ask(untilMs) : this.#brought;
     this.#brought = undefined;

@@ -103,7 +103,7 @@ export function encodedValuesIn(query: string, name: string): string[] {
   return fields.map((field) => field.slice(name.length + 1).replaceAll('+', '%20'));
 }
 
-/** Parses a boolean query parameter, which defaults to false. */
+/** Parses a boolean query parameter. */
 export function flagIn(query: string, name: string, byDefault = 'false'): Parsed<boolean> {
   const text = parameterIn(new URLSearchParams(query), name) ?? byDefault;
   if (text === 'true' || text === 'false') return accept(text === 'true');

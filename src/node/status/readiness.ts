@@ -47,8 +47,8 @@ function ownChecks(core: DataPlane): readonly ReadinessCheck[] {
 }
 
 /**
- * Says why the node itself is not ready, if it isn't. A missing majority is left
- * out: the assessment reports it for the whole cluster, and healing must not wait for it.
+ * Says why the node itself is not ready, if it isn't. A missing majority is left out: the assessment reports it for
+ * the whole cluster, and healing must not wait for it.
  */
 export function waitingOf(core: DataPlane): { readonly waiting?: string } {
   const { failed } = reportOf(ownChecks(core));

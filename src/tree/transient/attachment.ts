@@ -42,11 +42,11 @@ export const SPREAD_MS = 500;
 export const BRIEF_MS = 1000;
 /** The next search is delayed after more than this many brief attachments in a row. */
 export const MAX_BRIEF = 2;
-/** A parent on a fast line has never worked if it is quiet within this many milliseconds of its welcome. */
+/** A move was futile if the new parent goes quiet within this many milliseconds. A slow line gets longer. */
 const QUIET_FROM_START_MS = 2000;
-/** A line that made moves futile is trusted again after this many milliseconds without going quiet. */
+/** The count of futile moves is reset after this many milliseconds without a quiet parent. */
 const STEADY_MS = 60_000;
-/** New calls wait for the next parent during the first this many milliseconds of a search. */
+/** How long new calls wait for the next parent, in milliseconds from the start of a search. */
 export const HANDOVER_MS = 1000;
 
 /**

@@ -26,9 +26,9 @@ export interface UpstreamListener {
 
 const NO_LISTENER: UpstreamListener = { frame: () => undefined, fault: () => undefined, closed: () => undefined };
 
-/** A ping follows every this many bytes, so that pongs keep arriving while a backlog crosses a slow line. */
+/** Bytes between pings. Pongs then keep arriving while a backlog crosses a slow line. */
 const PING_EVERY_BYTES = 4096;
-/** A longer frame gets enough time for a line of 32 kbit/s. */
+/** The slowest upload that we allow time for: 32 kbit/s. */
 export const SLOWEST_BYTES_PER_MS = 4;
 /** More long frames than fit in the send buffers. Only a parent that ignores pings reaches this limit. */
 const MAX_LONG_FRAMES = 4096;
