@@ -26,6 +26,8 @@ FOLDER = Path(__file__).parents[2] / "clients" / "python"
 NODES = json.loads(os.environ["NODES"])
 URLS = [node["url"] for node in NODES]
 
+HEALTH = "/v1/health"
+
 VECTORS = json.loads((Path(__file__).parents[1] / "compat" / "encrypted-values-v1.json").read_bytes())
 SECRET, OTHER_SECRET = (vector["secret"] for vector in VECTORS["secrets"])
 
@@ -103,19 +105,28 @@ def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda 
     """
     Returns a handler that forwards to the first node, and drops the response if `loses(method)` is true. `path` and
     `etag` rewrite what passes through.
+
+    A busy machine must not change what a test sees. So health checks skip `loses` and `path`, and changes lose their
+    deadline, because a missed deadline would repeat them.
     """
 
     class Way(Silent):
         protocol_version = "HTTP/1.1"
 
+        def handle(self):
+            with suppress(OSError):
+                super().handle()
+
         def forward(self):
+            is_call = self.path != HEALTH
+            del self.headers["X-REPRAM-Deadline"]
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
             node = http.client.HTTPConnection(URLS[0][len("http://") :])
-            node.request(self.command, path(self.path), body, dict(self.headers))
+            node.request(self.command, path(self.path) if is_call else HEALTH, body, dict(self.headers))
             answer = node.getresponse()
             content = answer.read()
             node.close()
-            if loses(self.command):
+            if is_call and loses(self.command):
                 self.close_connection = True
                 return
             self.send_response_only(answer.status)
@@ -130,12 +141,15 @@ def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda 
 
 
 def stand_in(respond):
-    """Returns a handler that looks like a node. `respond(method, path)` returns the status, headers and body."""
+    """
+    Returns a handler that looks like a healthy node. `respond(method, path)` returns the status, headers and body.
+    It doesn't see health checks, because any slow response causes one.
+    """
 
     class StandIn(Silent):
         def answer(self):
             self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            status, headers, body = respond(self.command, self.path)
+            status, headers, body = (200, {}, "") if self.path == HEALTH else respond(self.command, self.path)
             with suppress(OSError):
                 self.send_response(status)
                 for name, value in {"X-REPRAM-Node": "1", "Content-Length": len(body), **headers}.items():
@@ -166,7 +180,7 @@ def increment(entry):
 
 def refusing(status, words="No"):
     """Returns a handler for a healthy node that rejects every call."""
-    return stand_in(lambda _, path: (200, {}, "") if path == "/v1/health" else (status, {}, words))
+    return stand_in(lambda *_: (status, {}, words))
 
 
 EMPTY = repram.QueueStats(0, 0, 0, 0, None)

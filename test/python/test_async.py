@@ -88,15 +88,23 @@ class Async(unittest.IsolatedAsyncioTestCase):
             copy = pickle.loads(pickle.dumps(error))
             self.assertEqual((type(copy), str(copy), vars(copy)), (kind, "why", vars(error)))
 
+    @mock.patch("repram._pool._OVERDUE", 60)
     async def test_many_calls_share_a_few_sockets_and_need_no_thread(self):
         client = connect_async(URLS[0])
         self.addAsyncCleanup(client.close)
         await client.put("async many", "x")
-        with dials_of(client) as sockets, mock.patch("threading.Thread") as threads:
+        starters = []
+        with (
+            dials_of(client) as sockets,
+            # On a busy machine, health checks do need threads.
+            mock.patch.object(client._calls.nodes.liveness[URLS[0]], "suspect"),
+            mock.patch("threading.Thread.start", lambda _: starters.append(threading.get_ident())),
+            mock.patch("_thread.start_new_thread", lambda *_: starters.append(threading.get_ident())),
+        ):
             values = await asyncio.gather(*(client.get("async many") for _ in range(300)))
         self.assertEqual(values, ["x"] * 300)
         self.assertLessEqual(sockets.call_count, repram._pool.MAX_CALLS)
-        threads.assert_not_called()
+        self.assertNotIn(threading.get_ident(), starters)
 
     async def test_reads_and_writes_a_large_value(self):
         value = os.urandom(3_000_000)

@@ -8,12 +8,12 @@ import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import NODES, URLS, raw_proxy, served, stand_in
+from support import NODES, URLS, raw_proxy, run_program, served, stand_in
 
 
 class CutOff(unittest.TestCase):
@@ -29,6 +29,7 @@ class CutOff(unittest.TestCase):
         connect(URLS).create("py-created", "x")
         self.assertEqual([connect(url).get("py-created") for url in URLS], [None, "x"])
 
+    @mock.patch("repram._liveness.LEAVE", 20)
     def test_stays_and_rests_if_no_node_is_better(self):
         asked = []
         with served(stand_in(lambda _, path: asked.append(path) or (200, {"X-REPRAM-Cut-Off": "true"}, ""))) as other:
@@ -39,9 +40,7 @@ class CutOff(unittest.TestCase):
     def test_renews_a_claim_on_another_node_if_its_node_gets_no_majority(self):
         majority, over = connect(URLS[1]), threading.Event()
 
-        def respond(method, path):
-            if path == "/v1/health":
-                return 200, {}, ""
+        def respond(*_):
             over.wait()
             return 503, {}, ""
 
@@ -125,6 +124,7 @@ class HungNode(unittest.TestCase):
         with ThreadPoolExecutor() as threads:
             list(threads.map(use, calls))
 
+    @mock.patch("repram._liveness._LINGER", 30)
     def test_one_call_with_a_short_deadline_moves_the_client(self):
         def cancelled(call):
             return connect_async, lambda client: asyncio.run(asyncio.wait_for(call(client), 0.05))
@@ -136,10 +136,10 @@ class HungNode(unittest.TestCase):
         def use(make, call):
             client, moved = make([URLS[2], silent, URLS[0]]), threading.Event()
             nodes = client._calls.nodes
-            with mock.patch.object(nodes, "avoid", lambda _: moved.set()):
+            with closing(client._calls), mock.patch.object(nodes, "avoid", lambda _: moved.set()):
                 with suppress(asyncio.TimeoutError, repram.OutcomeUnknown, repram.NotReachable):
                     call(client)
-                self.assertTrue(moved.wait(10))
+                self.assertTrue(moved.wait(30))
             self.assertEqual(nodes.urls[0], URLS[0])
 
         cases = (
@@ -153,6 +153,20 @@ class HungNode(unittest.TestCase):
         with served(raw_proxy(None, [])) as silent, ThreadPoolExecutor(len(cases)) as threads:
             list(threads.map(lambda case: use(*case), cases))
         self.assertIsNone(connect(URLS[0]).get("deadline"))
+
+    def test_fails_over_in_an_exit_handler(self):
+        program = f"""if True:
+            import atexit
+
+            @atexit.register
+            def read():
+                # Some versions of Python start no threads at exit, so they can't send health checks.
+                print(client.get("nothing") if repram._io.in_background(int) else None)
+
+            import repram
+            client = repram.connect({[URLS[2], URLS[0]]}, timeout=600)
+        """
+        self.assertEqual(run_program(program), "None\n")
 
     def test_first_take_does_not_wait_on_it(self):
         connect(URLS[0]).queue("first-take").add("x")

@@ -246,7 +246,7 @@ class Values(unittest.TestCase):
         answers = [(400, {}, "asked again"), (503, {"Retry-After": "3600"}, "this key is blocked for 60 min")] * 3
 
         def respond(method, path):
-            if "/health" in path or "/release" in path:
+            if "/release" in path:
                 return 200, {}, "{}"
             if "/turn" in path:
                 return 200, {}, '{"turn": true}'

@@ -26,6 +26,7 @@ from support import (
     sessions_only,
     stand_in,
     wait_in_session,
+    way_to_node,
 )
 
 
@@ -130,12 +131,65 @@ class Waits(unittest.TestCase):
         done = json.dumps({"task": {"id": "a", "state": "done", "attempts": 1}})
         for wait in (lambda client: client.wait("a"), lambda client: client.queue("q").wait("a", timeout=None)):
             statuses = [200, 503, 504]
-
-            def respond(_, path, statuses=statuses):
-                return 200 if path == "/v1/health" else statuses.pop(), {}, done
-
-            with served(stand_in(respond)) as url:
+            with served(stand_in(lambda *_, statuses=statuses: (statuses.pop(), {}, done))) as url:
                 self.assertTrue(wait(connect(url)))
+
+    def test_a_wait_fails_if_a_proxy_starts_to_deny_access(self):
+        for status in (401, 403, 407):
+
+            class Gateway(way_to_node()):
+                denial = status
+
+                def do_POST(self):
+                    if self.path.endswith("&wait=0ms") or "wait=" not in self.path:
+                        return self.forward()
+                    self.send_error(self.denial)
+
+            with served(Gateway) as url, connect(url) as client:
+                with mock.patch("repram._waiting.Wait.pause_until", side_effect=AssertionError("retried")):
+                    self.assertRaisesRegex(repram.Refused, f"returned {status}", client.queue("denied").take, wait=50)
+
+    @mock.patch("repram._waiting.MAX_CALLS", 2)
+    def test_slow_takes_do_not_hold_up_a_wait_for_a_value(self):
+        taking, over = threading.Event(), threading.Event()
+
+        def respond(method, _):
+            if method == "POST":
+                taking.set()
+                over.wait(60)
+            return 200, {}, '{"task": null}'
+
+        with served(stand_in(respond)) as url, connect(url, timeout=600) as client, ThreadPoolExecutor() as threads:
+            threads.submit(client.queue("slow").take, wait=0)
+            try:
+                self.assertTrue(taking.wait(60))
+                self.assertIsNotNone(client.wait("a", 10))
+            finally:
+                over.set()
+
+    def test_an_inquiry_outlasts_a_stall_and_waits_for_a_slow_node(self):
+        # This runs in its own process because it replaces the clock.
+        program = f"""if True:
+            import threading, repram
+            from repram import _clock, _liveness
+            time, stalls, checks = 0, [60], []
+
+            def wait(_, seconds):
+                global time
+                time += stalls.pop() if stalls else max(seconds, 0.001)
+                while checks and time >= checks[0][0]:
+                    checks.pop(0)[1]()
+
+            threading.Event.wait = wait
+            _clock.now = _liveness.now = lambda: time
+            _liveness.in_background = lambda run: checks.append((time + 1.5, run))
+            nodes = repram.connect({URLS[:2]})._calls.nodes
+            nodes.responds = lambda url, *_, **__: url == "{URLS[1]}"
+            nodes.liveness["{URLS[0]}"].suspect()
+            checks.pop()[1]()
+            print(nodes.urls[0])
+        """
+        self.assertEqual(run_program(program).strip(), URLS[1])
 
     def test_only_a_new_client_fails_fast(self):
         with (

@@ -92,7 +92,7 @@ class Calls:
             renewal.over.set()
         for renewal in renewals:
             renewal.join()
-        self.nodes.connections.end()
+        self.nodes.close()
 
     def line(self, purpose: str, key: str = "", size: int = 1) -> Line:
         name = (self.open.io.owner(), purpose, key)

@@ -7,7 +7,7 @@ from typing import NamedTuple, Optional, Set
 
 from ._clock import now
 
-# The usual time that an attempt gets, in seconds. It is over when the client leaves a silent node.
+# An attempt's usual deadline, in seconds. It is below `LEAVE`, so it has passed before a failover.
 _WINDOW = 0.9
 
 # How far our estimate of the cluster time may be ahead before a node refuses the attempt.

@@ -17,13 +17,16 @@ from ._io import POLL, TICK, Limits, in_background
 _PING = 0.5
 _PING_ALONE = 5
 
-# These count from when a response became due: check the node's health, leave it for another, fail its calls.
+# Seconds after a response was due until we send a health check, fail over, and fail the calls.
 CHECK = 0.5
 LEAVE = 1
 FAIL = 10
 
 # The interval between health checks doubles up to this many seconds.
 _RECHECK = 2
+
+# An inquiry continues for this many seconds after a call last needed it, so that a slow node has time to respond.
+_LINGER = 3
 
 
 class Unresponsive(TimeUp):
@@ -37,9 +40,8 @@ class Unresponsive(TimeUp):
 class Cluster(Protocol):
     urls: Tuple[str, ...]
     can_fail_over: bool
+    is_closed: bool
 
-    @property
-    def is_closed(self) -> bool: ...
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool: ...
     def move(self, silent: str, responding: str) -> None: ...
 
@@ -125,7 +127,8 @@ class Liveness:
                     responding.append(url)
                 news.set()
 
-        while self.heard_at == heard_at and now() < self._needed_at + LEAVE + TICK and not cluster.is_closed:
+        needed_at, end = self._needed_at, clock.now() + _LINGER
+        while self.heard_at == heard_at and clock.now() < end and not cluster.is_closed:
             if responding:
                 cluster.move(self._url, responding[0])
                 responding.clear()
@@ -140,3 +143,5 @@ class Liveness:
             news.wait(min(POLL, max(0, due + next_check - began)))
             news.clear()
             clock.waited(began, POLL)
+            if self._needed_at != needed_at:
+                needed_at, end = self._needed_at, clock.now() + _LINGER

@@ -111,6 +111,8 @@ class Nodes:
         }
         # Whether a node has ever responded, which shows that the URLs are right.
         self.has_answered = False
+        # `connections.end` can't tell us this: it also runs at exit, when `atexit` handlers may still make calls.
+        self.is_closed = False
         # The URLs that take fragile keys only in the path, each with the probe that passed. At most two per node.
         self._path_only: Set[Tuple[str, str]] = set()
         # Ends the query string of a wait or a watch. It asks the node to tell us early if it is cut off.
@@ -166,9 +168,9 @@ class Nodes:
             self._prefer(responding)
         self.avoid(silent)
 
-    @property
-    def is_closed(self) -> bool:
-        return not self.connections.end.alive
+    def close(self) -> None:
+        self.is_closed = True
+        self.connections.end()
 
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool:
         """Sends a health check, and blocks until it ends."""
@@ -188,7 +190,7 @@ class Nodes:
         node = attempt.liveness
         has_timed_out = isinstance(error.__cause__, TimeUp) and not isinstance(error.__cause__, Unresponsive)
         is_unclear = has_timed_out or not isinstance(error, NotReachable)
-        if is_unclear and self.can_fail_over and self.connections.end.alive and node and node.heard_at < attempt.began:
+        if is_unclear and self.can_fail_over and not self.is_closed and node and node.heard_at < attempt.began:
             node.suspect()
 
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:

@@ -30,7 +30,7 @@ _GRACE = 2
 # A take fails once this many leases have run out on their way to us. Each may have cost a task an attempt.
 _MAX_LATE = 2
 
-# How many of a client's takes wait on the nodes for one queue. The others can't miss a task, so they wait their turn.
+# Maximum number of a client's takes that poll one queue. Further takes wait locally, since tasks stay queued.
 _POLLERS = 32
 
 # The delay after a failure starts at one second, and doubles with each attempt up to this many seconds.

@@ -37,6 +37,9 @@ _MAX_POLLS = 64
 # This many of them are reserved for claims and takes, which use no sessions.
 _RESERVED = 16
 
+# A proxy denies access with these statuses. Another URL may work, but waiting won't help.
+_DENIED = (401, 403, 407)
+
 
 class Next(enum.Enum):
     NOW = enum.auto()
@@ -62,7 +65,7 @@ class Wait:
         """
         backoff = AGAIN
         while True:
-            # An answer to a poll that doesn't wait tells a wait that can't start from a node that fails later.
+            # If the wait may be unable to start, its first poll doesn't wait. After an answer, errors are retried.
             is_proven = self.is_accepted or self._fails_fast or self.end < inf
             began, is_new = now(), not (is_proven and self._calls.nodes.has_answered)
             try:
@@ -87,6 +90,8 @@ class Wait:
         left = self.end - now()
         if left <= 0 or not is_passing(error) or error.code == "cluster_outdated" or blocks_for(error, left):
             return False
+        if isinstance(error, Refused) and error.status in _DENIED:
+            return False
         if self.is_accepted or is_block(error):
             return True
         if self._fails_fast:
@@ -103,11 +108,13 @@ class Wait:
         await self.limits.pause(min(moment, self.end) - now(), TICK)
 
     async def ask(self, call: Call, seconds: float) -> Answer:
-        """Sends a long poll. If that isn't possible, asks without waiting: in a queue, it could miss its result."""
+        """Sends a long poll. If no connection is free, sends a short poll, since a queued call could miss news."""
         answer = await self.hold(call, seconds, self.end + OVERRUN)
         if answer is None and seconds > 0 and now() >= self.end + OVERRUN:
             raise NotReachable("no node responded in time")
-        return await self.briefly(lambda: self._calls.nodes.ask(call)) if answer is None else answer
+        # A take can be slow because it needs a vote, so it must not hold up reads.
+        kind = "attempts" if call.has_deadline else "short polls"
+        return await self.briefly(lambda: self._calls.nodes.ask(call), kind) if answer is None else answer
 
     async def hold(self, call: Call, seconds: float, cut_at: float) -> Optional[Answer]:
         """Lets a node hold the call. Returns `None` if no connection is free, or if there is no answer at `cut_at`."""
