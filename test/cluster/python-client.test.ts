@@ -1,10 +1,12 @@
-import { afterAll, beforeAll, test } from 'vitest';
+import { afterAll, beforeAll, test, vi } from 'vitest';
 import { isPythonUsable, NO_PYTHON, pythonSucceeds } from '../../scripts/lib/python.mjs';
 import { startDivided } from '../contract/support/divided-nodes.js';
 import { startTestNode } from '../contract/support/test-node.js';
 import { Certificates } from '../support/certificates.js';
 import { ProcessCluster } from '../support/process-cluster.js';
-import { runPythonTests } from '../support/python-tests.js';
+import { PYTHON_TESTS_MS, runPythonTests } from '../support/python-tests.js';
+
+vi.setConfig({ testTimeout: PYTHON_TESTS_MS });
 
 const TOKEN = 'token-of-the-python-client';
 

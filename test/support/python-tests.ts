@@ -10,6 +10,12 @@ const PYTHONPATH = [resolve('clients/python'), resolve('test/python')].join(deli
 /** Many interpreters that start at once leave the nodes too little CPU time to renew short claims. */
 const interpreters = new Slots(3);
 
+/** With `-X dev`, this signal makes a hung interpreter print the stacks of all its threads. */
+const KILL_IF_HUNG = { timeout: 120_000, killSignal: 'SIGABRT' } as const;
+
+/** The timeout for tests that call `runPythonTests`. It includes the wait for a free interpreter. */
+export const PYTHON_TESTS_MS = 600_000;
+
 interface TestedNode {
   readonly url: string;
   /** Set if the test may stop the node's process. */
@@ -23,11 +29,15 @@ export async function runPythonTests(
   env: NodeJS.ProcessEnv = {},
 ): Promise<void> {
   const NODES = JSON.stringify(nodes.map(({ url, pid }) => ({ url, pid })));
-  const options = { env: { PATH: process.env['PATH'], PYTHONPATH, PYTHONDONTWRITEBYTECODE: '1', ...env, NODES } };
+  const options = {
+    ...KILL_IF_HUNG,
+    env: { PATH: process.env['PATH'], PYTHONPATH, PYTHONDONTWRITEBYTECODE: '1', ...env, NODES },
+  };
   await interpreters.wait(PYTHON, undefined);
   try {
     const { stderr } = await promisify(execFile)(PYTHON, ['-X', 'dev', '-m', 'unittest', name], options);
-    expect(stderr).toMatch(/\nOK\n$/);
+    // A background thread may print after the result.
+    expect(stderr).toMatch(/^OK$/m);
   } finally {
     interpreters.release(PYTHON);
   }

@@ -1,9 +1,11 @@
 // A sample for `npm test`. The file of the same name in test/cluster runs the Python client's other tests.
-import { onTestFinished, test } from 'vitest';
+import { onTestFinished, test, vi } from 'vitest';
 import { isPythonUsable, NO_PYTHON } from '../../../scripts/lib/python.mjs';
 import { ERROR_CODES } from '../../../src/client/index.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
-import { runPythonTests } from '../../support/python-tests.js';
+import { PYTHON_TESTS_MS, runPythonTests } from '../../support/python-tests.js';
+
+vi.setConfig({ testTimeout: PYTHON_TESTS_MS });
 
 test('the Python client reads, writes, waits, watches, claims and has the same error codes', async ({ skip }) => {
   skip(!isPythonUsable(), NO_PYTHON);

@@ -17,7 +17,7 @@ export class OpenNetwork {
   readonly journal: string[] = [];
   /** The latest process of each root on the newest list. */
   roots: readonly SimNode[] = [];
-  /** The nodes that needn't serve now, because they can't reach most roots or have only just been able to. */
+  /** Nodes that may fail writes, because they are cut off from most roots or have just reconnected. */
   excused: readonly SimNode[] | 'all' = 'all';
   readonly #config: Partial<SimConfig>;
   readonly #rootsHaveDisks: boolean;
