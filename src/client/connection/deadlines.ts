@@ -2,7 +2,7 @@ import { pause } from '../time.js';
 
 /** The default length of an attempt's deadline. It is below `LEAVE_MS`, so a failover rarely waits for it. */
 const WINDOW_MS = 900;
-/** The maximum window after a slow success. It leaves the stores time for a retry within their 5 s. */
+/** The maximum window after a slow success. It leaves the stores time for a retry within their 7 s. */
 const BUSY_WINDOW_MS = 3500;
 /** Attempts that start within this time share a deadline, so a session rarely has to send one. */
 const STEP_MS = 50;
