@@ -1,6 +1,7 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DROP_AFTER_MS } from '../../src/gossip/voting/list/candidate-picker.js';
 import { SimDisk, type SimNode } from './world/node.js';
+import { NodeLog } from './world/node-log.js';
 import { ALL_WORK, NONE_WORK, OperatedSite } from './world/operated-site.js';
 import { isReady } from './world/site.js';
 
@@ -160,4 +161,24 @@ test('a forced removal makes an automatic one final', async () => {
       .sort(),
   ).toEqual(['n2', 'n3', 'n4']);
   expect(await site.calls(first)).toEqual(ALL_WORK);
+});
+
+test('the log reports a changed voter list only if other nodes vote', async () => {
+  const { site, first, others } = await cluster(3);
+  const info = vi.spyOn(NodeLog.prototype, 'info');
+  onTestFinished(() => info.mockRestore());
+  const count = (text) => info.mock.calls.filter(([message]) => message === text).length;
+  const { number } = first.core.gossip.voterTable.list;
+  const value = { bytes: new Uint8Array(1), ttlSeconds: 80_000 };
+  void first.core.gossip.conditional.make({ key: 'raises the TTL limit', condition: { ifNoneMatch: '*' }, value });
+  await site.run(5);
+  expect(first.core.gossip.voterTable.list.number).toBeGreaterThan(number);
+  expect(count('voter list changed')).toBe(0);
+  site.world.kill(others[0]);
+  site.restart(others[0]);
+  await site.run(20);
+  expect(count('restarted voters have rejoined')).toBeGreaterThanOrEqual(2);
+  info.mockClear();
+  await site.stop(others[1]);
+  expect(count('voter list changed')).toBeGreaterThanOrEqual(2);
 });

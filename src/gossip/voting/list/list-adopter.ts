@@ -280,7 +280,8 @@ export class ListAdopter implements VotersView, ElectorView {
   }
 
   #setList(list: VoterList): void {
-    if (isIn(this.list?.voters ?? [], this.#peers.self)) this.#seatedMs = this.#ports.clock.monotonicMs();
+    const before = this.list?.voters ?? [];
+    if (isIn(before, this.#peers.self)) this.#seatedMs = this.#ports.clock.monotonicMs();
     this.#peers.voters.set(list);
     // The message that brought the list also advanced the clock to the old list's last ballots. Advance it once more,
     // so that the new list's ballots are higher.
@@ -292,8 +293,7 @@ export class ListAdopter implements VotersView, ElectorView {
     for (const instance of this.#gone) {
       if (!isIn([...list.voters, ...list.former], { instance })) this.#gone.delete(instance);
     }
-    const voters = list.voters.map(({ id }) => id).join(', ');
-    this.#ports.log.info('voter list changed', { number: list.number, voters });
+    logList(this.#ports.log, before, list);
   }
 
   /** What this node tells another node about the list. */
@@ -509,4 +509,15 @@ export class ListAdopter implements VotersView, ElectorView {
     };
     return holdsForMajority(await Promise.all(list.voters.map(tell)), (isTold) => isTold);
   }
+}
+
+/** A new list often has the same voters, for example because it only changes the TTL limit. */
+function logList(log: GossipPorts['log'], before: readonly Voter[], { number, voters }: VoterList): void {
+  const idsOf = (some: readonly Voter[]): string => some.map(({ id }) => id).join(', ');
+  const fields = { number, voters: idsOf(voters) };
+  const added = voters.filter((voter) => !isIn(before, voter));
+  const isSame = voters.length === before.length && added.every(({ id }) => before.some((voter) => voter.id === id));
+  if (!isSame) log.info('voter list changed', fields);
+  else if (added.length > 0) log.info('restarted voters have rejoined', { ...fields, restarted: idsOf(added) });
+  else log.debug('voter list renewed with the same voters', fields);
 }
