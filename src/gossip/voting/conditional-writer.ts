@@ -152,9 +152,7 @@ export class ConditionalWriter {
     }
     this.#pending++;
     try {
-      let outcome = await (this.#uplink ? this.#askUplink(this.#uplink, change) : this.#decide(change));
-      if (this.#uplink === undefined && passesBlock(change, outcome))
-        outcome = (await this.onErase?.(change)) ?? outcome;
+      const outcome = await (this.#uplink ? this.#askUplink(this.#uplink, change) : this.#decideOrErase(change));
       this.#outcomes[outcome.kind].inc();
       return outcome;
     } finally {
@@ -237,6 +235,11 @@ export class ConditionalWriter {
     const outcome = await uplink.change(change);
     if ('entry' in outcome) this.#ports.store.put(outcome.entry);
     return outcome;
+  }
+
+  async #decideOrErase(change: ConditionalChange): Promise<ChangeOutcome> {
+    const outcome = await this.#decide(change);
+    return passesBlock(change, outcome) ? ((await this.onErase?.(change)) ?? outcome) : outcome;
   }
 
   async #decide({ key, condition, value, untilMs }: ConditionalChange): Promise<ChangeOutcome> {

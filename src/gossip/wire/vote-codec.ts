@@ -36,7 +36,15 @@ import {
 } from './vote-rows.js';
 import type { Era, ListName, VoterList } from './voter-list.js';
 import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } from './voter-list-codec.js';
-import { type Ballot, type Decided, type RegisterPage, readScope, type StepResult, type VoteStep } from './votes.js';
+import {
+  type Ballot,
+  type Decided,
+  LOWEST,
+  type RegisterPage,
+  readScope,
+  type StepResult,
+  type VoteStep,
+} from './votes.js';
 
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
 export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpCodec<Op> } = {
@@ -155,7 +163,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     readQuestion: (fields) => ({
       op: 'succeed',
       after: readListName(fields),
-      ballot: fields.certain('ballot', readVersion) ?? NO_BALLOT,
+      ballot: fields.certain('ballot', readVersion) ?? LOWEST,
       ...present({
         next: fields.parsed('next', readVoterList),
         longestSeconds: fields.parsed('ttl', upTo(MAX_WIRE_TTL_S)),
@@ -222,7 +230,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       } as const;
       if (!fields.has('data')) return reply;
       const records = readRows(fields, decodeRecords);
-      const floor = fields.certain('floor', readBallot) ?? NO_BALLOT;
+      const floor = fields.certain('floor', readBallot) ?? LOWEST;
       const next = fields.count('next', Number.MAX_SAFE_INTEGER);
       const offers = fields.parsed('offers', rowsOf(decodeOffers));
       return { ...reply, page: { records, ...present({ offers }), floor, next, isLast: fields.flag('last') } };
@@ -281,7 +289,6 @@ function readRows<Row extends VoteRow>(
   return fields.parsed('more', complete) ?? rows;
 }
 
-const NO_BALLOT: Ballot = { ms: 0, logical: 0, origin: '' };
 const NO_ERA: Era = { losses: 0, sinceMs: 0, by: '' };
 const NO_LIST: VoterList = { era: NO_ERA, number: 0, voters: [], former: [], longestSeconds: 0 };
 
@@ -332,7 +339,7 @@ function movedOutcome(outcome: ChangeOutcome, byMs: number): ChangeOutcome {
 
 /** Reads a ballot. Unlike a version, the lowest ballot has an empty origin. */
 function readBallot(value: unknown): Ballot | undefined {
-  if (Array.isArray(value) && value[0] === 0 && value[1] === 0 && value[2] === '') return NO_BALLOT;
+  if (Array.isArray(value) && value[0] === 0 && value[1] === 0 && value[2] === '') return LOWEST;
   return readVersion(value);
 }
 

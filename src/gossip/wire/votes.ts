@@ -4,6 +4,15 @@ import { isDeletion, type Version } from '../basics/version.js';
 /** Identifies and orders an attempt to decide a key. It consists of a cluster time and the proposer's instance. */
 export type Ballot = Version;
 
+/** Sorts before every ballot and version. */
+export const LOWEST: Ballot = { ms: 0, logical: 0, origin: '' };
+
+/** A `look` has no ballot of its own, but the wire format requires one with an origin. */
+export function lookAt(key: string): VoteStep {
+  return { kind: 'look', key, ballot: LOOK };
+}
+const LOOK: Ballot = { ...LOWEST, origin: 'look' };
+
 /**
  * Appended to a ballot's origin if the proposer won't create a new version. A separate field isn't an option, because
  * earlier releases would reject it.

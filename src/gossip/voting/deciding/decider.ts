@@ -21,13 +21,16 @@ import {
   entryOf,
   holdLeftMs,
   isLive,
+  LOWEST,
+  lookAt,
   MAX_FORMER,
   MIN_FORMER,
   NO_CHANGE_SUFFIX,
   type Told,
   type VoteStep,
 } from '../../wire/votes.js';
-import { REMEMBERED_MS, type Registers } from '../memory/registers.js';
+import type { Registers } from '../memory/registers.js';
+import { REMEMBERED_MS } from '../memory/retention.js';
 import { adopted, formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
 import type { PollOutcome, Polls } from './polls.js';
 import type { VoterLink } from './voter-links.js';
@@ -223,7 +226,7 @@ export class Decider {
   async look(key: string, isRead = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
     const { clock } = this.#ports;
     const askedMs = clock.nowMs();
-    const outcome = await this.#polls.ask({ kind: 'look', key, ballot: LOWEST }, isRead);
+    const outcome = await this.#polls.ask(lookAt(key), isRead);
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed, newest } = stateOf(outcome.told);
     if (expiresBetween(newest, askedMs, clock.nowMs())) return undefined;
@@ -231,8 +234,6 @@ export class Decider {
     return newest !== decided || (isAgreed && !hasEnded) ? { decided, newest } : undefined;
   }
 }
-
-const LOWEST: Ballot = { ms: 0, logical: 0, origin: 'look' };
 
 /** Why another attempt is needed. `at-once` means retry without backoff. */
 type Again = PollOutcome['kind'] | 'at-once';
@@ -388,7 +389,7 @@ class ProposalState {
    * instead, no earlier attempt can succeed anymore, and the proposal is no longer open.
    */
   async lookForOwn(): Promise<ProposalResult | undefined> {
-    const outcome = await this.#polls.ask({ kind: 'look', key: this.#key, ballot: LOWEST });
+    const outcome = await this.#polls.ask(lookAt(this.#key));
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed } = stateOf(outcome.told);
     if (decided === undefined || !isAgreed) return undefined;

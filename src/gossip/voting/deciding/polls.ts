@@ -7,7 +7,7 @@ import { type Deadline, Deadlines } from '../../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { electorsOf, isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../../wire/votes.js';
-import { withBytes } from '../../wire/votes.js';
+import { lookAt, withBytes } from '../../wire/votes.js';
 import { lacksBytes, stateOf } from './key-state.js';
 import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } from './voter-links.js';
 
@@ -238,7 +238,7 @@ export class Polls {
 
   /** Returns what a majority knows about the key, or `undefined` if voters are blocked or there is no usable list. */
   async look(key: string): Promise<readonly Told[] | 'silent' | undefined> {
-    const outcome = await this.ask({ kind: 'look', key, ballot: NO_BALLOT });
+    const outcome = await this.ask(lookAt(key));
     if (outcome.kind === 'majority') return outcome.told;
     return outcome.kind === 'silent' ? outcome.kind : undefined;
   }
@@ -355,7 +355,6 @@ export class Polls {
   }
 }
 
-const NO_BALLOT: Ballot = { ms: 0, logical: 0, origin: 'look' };
 const NO_BYTES = new Uint8Array(0);
 
 /**

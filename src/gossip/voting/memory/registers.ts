@@ -1,5 +1,5 @@
 import { BTree } from '../../basics/btree.js';
-import { type Entry, endOf } from '../../basics/entry.js';
+import type { Entry } from '../../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { compareReadings, compareVersions, isDeletion, isShareable, type Version } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
@@ -13,33 +13,25 @@ import {
   type Decided,
   INHERITED_MARK,
   isLive,
+  LOWEST,
   MIN_FORMER,
   NO_CHANGE_SUFFIX,
   type RegisterRecord,
   type StepResult,
   type Told,
   TRANSIT_MS,
-  VOTE_TIMEOUT_MS,
   type VoteStep,
-  voteTimeoutMs,
   withBytes,
 } from '../../wire/votes.js';
+import { Retention } from './retention.js';
 
 /** Heap overhead per register and per version, not counting strings. Includes headroom for the garbage collector. */
 const REGISTER_BYTES = 640;
 const VERSION_BYTES = 96;
-/**
- * A voter keeps a register at least this long after its last step, so that proposers can still find out what became of
- * their writes. It also keeps it this long after all its values have expired, because another voter may have a later
- * expiry time.
- */
-export const REMEMBERED_MS = 10_000;
 /** Interval between sweeps for keys that can be forgotten. */
 const FORGET_MS = 5000;
 /** Registers checked before a sweep yields to the event loop. A few milliseconds of work. */
 const SWEEP_SLICE = 1000;
-/** A vote may arrive this late. The expiry in its register is then that much later than in the store. */
-const LATE_VOTE_MS = voteTimeoutMs(VOTE_TIMEOUT_MS);
 /** A full voter keeps this many registers outside the storage cap, so that idle data can still be changed or deleted. */
 const MAX_SPARE = 1024;
 /** How long an accepted value may take to reach the store before `onUnshared` is called. */
@@ -55,7 +47,6 @@ const CONTESTED_MS = 250;
 /** Number of proposers whose last taken offer is remembered under one list. */
 const MAX_OFFERERS = 1024;
 
-const LOWEST: Ballot = { ms: 0, logical: 0, origin: '' };
 const DECLINED: StepResult = { kind: 'declined' };
 
 interface Register {
@@ -86,10 +77,8 @@ interface Register {
  * The CASPaxos acceptor. It stores this voter's promises and accepted values, with one register per key and no log
  * (Rystsov, "CASPaxos: Replicated State Machines without logs", arXiv 1802.07000).
  *
- * A key is forgotten once it has expired on every replica, or once the store has its deletion or its data. Its
- * promised ballot then becomes the minimum ballot for all unknown keys, so forgetting never breaks a promise.
- *
- * A value with a hold keeps its register, because the store's copy may expire early if a clock has jumped.
+ * `Retention` decides when a key is forgotten. Its promised ballot then becomes the minimum ballot for all unknown keys,
+ * so forgetting never breaks a promise.
  */
 export class Registers {
   /** Called if a key's accepted value doesn't reach the store, for example because its proposer died. */
@@ -99,7 +88,7 @@ export class Registers {
   mayForgetData: () => boolean = () => true;
   readonly #clock: ClusterClock;
   readonly #store: Store;
-  readonly #idleMs: number;
+  readonly #retention: Retention;
   /** One register per key. Bounded by the storage cap plus `MAX_SPARE`. */
   readonly #registers = new Map<string, Register>();
   /** The registers that have accepted something, by serial. */
@@ -132,7 +121,7 @@ export class Registers {
     instance = '',
   ) {
     this.#instance = instance;
-    this.#idleMs = Math.max(REMEMBERED_MS, 2 * timeoutMs);
+    this.#retention = new Retention(ports, timeoutMs, () => this.mayForgetData());
     this.#clock = ports.clock;
     this.#store = ports.store;
     ports.metrics.gauge('repram_registers', 'Keys for which this voter stores decisions.', () => this.#registers.size);
@@ -542,43 +531,10 @@ export class Registers {
     if (this.#unshared.length > 0) this.#sharing ??= this.#clock.setTimer(SHARED_MS, this.#share);
   };
 
-  /**
-   * Whether the store's entry makes the register redundant. That requires a deletion, or data that nobody holds. The
-   * entry must be at least as new as the accepted ballot, so that it outranks the same proposals as the register.
-   */
-  #isSettled({ key, accepted, decided, untilMs }: Register, endedMs: number): boolean {
-    const version = this.#store.lastVersion(key);
-    if (accepted === undefined || version === undefined) return false;
-    if (!(isDeletion(version) || decided?.holdSeconds === 0)) return false;
-    const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
-    if (entry === undefined || endOf(entry) + (isDeletion(version) ? TRANSIT_MS : LATE_VOTE_MS) < untilMs) return false;
-    if (isDeletion(version) || decided === undefined || decided.expiresAtMs <= endedMs) return true;
-    // A lower maximum TTL or a jump of the clock can make the stored copy expire early.
-    const isCut = isSame(entry, decided) && entry.expiresAtMs + LATE_VOTE_MS < decided.expiresAtMs;
-    return !isCut && this.mayForgetData();
-  }
-
-  /**
-   * Whether the register must be kept to stop an aborted proposal from coming back. An absent voter may still have it.
-   *
-   * A proposal is aborted by accepting the older state again under a higher ballot, and the store doesn't record that
-   * ballot. So the register stays until the proposal must have expired, and as long as the store has a value to
-   * protect.
-   */
-  #mayAbort({ key, accepted, decided, steppedMs, longestSeconds }: Register): boolean {
-    const version = this.#store.lastVersion(key) ?? decided?.version ?? LOWEST;
-    if (accepted === undefined || compareReadings(version, accepted) >= 0) return false;
-    const mayLive = this.#clock.monotonicMs() - steppedMs < longestSeconds * 1000 + REMEMBERED_MS;
-    return mayLive || this.#store.get(key) !== undefined;
-  }
-
   /** Returns whether the register can be forgotten. If so, its promise now applies to all unknown keys. */
   #retire(register: Register): boolean {
-    const { untilMs, steppedMs, promised } = register;
-    if (steppedMs > this.#clock.monotonicMs() - this.#idleMs) return false;
-    const endedMs = this.#clock.nowMs() - REMEMBERED_MS;
-    if ((untilMs > endedMs && !this.#isSettled(register, endedMs)) || this.#mayAbort(register)) return false;
-    if (compareVersions(promised, this.#floor) > 0) this.#floor = promised;
+    if (!this.#retention.isOver(register)) return false;
+    if (compareVersions(register.promised, this.#floor) > 0) this.#floor = register.promised;
     return true;
   }
 
@@ -644,7 +600,7 @@ function continuesHistory({ former }: Decided, own: Decided): boolean {
   return isKept(own.version) && own.former.every(isKept);
 }
 
-function isSame(a: Pick<Decided, 'version'> | undefined, b: Decided | undefined): boolean {
+function isSame(a: Decided | undefined, b: Decided | undefined): boolean {
   return a !== undefined && b !== undefined && compareVersions(a.version, b.version) === 0;
 }
 
