@@ -203,9 +203,8 @@ export class Client implements Repram {
 
   /** Writes conditionally, whether or not the key exists, and returns the TTL. Only `signal` limits the attempts. */
   async #overwrite(key: string, body: RequestBody, ttl: number, signal: AbortSignal): Promise<number> {
-    for (;;) {
-      const written =
-        (await this.#decide(key, body, ttl, '*', signal)) ?? (await this.#decide(key, body, ttl, IF_ABSENT, signal));
+    for (let exists = true; ; exists = !exists) {
+      const written = decided(key, ttl, await this.#propose(key, body, ttl, exists ? '*' : IF_ABSENT, signal));
       if (written !== undefined) return written.ttl;
     }
   }
@@ -281,25 +280,25 @@ export class Client implements Repram {
     signal: AbortSignal | undefined,
     marks?: ChangeMarks,
   ): Promise<Decided | undefined> {
-    const written = await this.#decide(key, body, asked, condition, signal, marks);
-    if (written !== undefined) this.#ttlWarnings.check('value', key, asked, written.ttl);
-    return written;
+    return this.#granted(key, asked, await this.#propose(key, body, asked, condition, signal, marks));
   }
 
-  async #decide(
+  #propose(
     key: string,
     body: RequestBody,
     ttl: AskedTtl,
     condition: string,
     signal: AbortSignal | undefined,
     marks?: ChangeMarks,
-  ): Promise<Decided | undefined> {
-    const path = dataPath(key);
-    return decided(
-      key,
-      ttl,
-      await change(this.#nodes, { method: 'PUT', key, path, condition, ttl, body, signal, ...marks }),
-    );
+  ): Promise<ClientAnswer> {
+    return change(this.#nodes, { method: 'PUT', key, path: dataPath(key), condition, ttl, body, signal, ...marks });
+  }
+
+  /** Reads the answer to a conditional write, and warns if the node has adjusted its TTL. */
+  #granted(key: string, asked: AskedTtl, answer: ClientAnswer): Decided | undefined {
+    const written = decided(key, asked, answer);
+    if (written !== undefined) this.#ttlWarnings.check('value', key, asked, written.ttl);
+    return written;
   }
 
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
@@ -368,13 +367,10 @@ export class Client implements Repram {
   readonly #claimCalls: ClaimCalls = {
     closers: this.#renewals,
     create: async (key, value, { ttl, isInLine }) => {
-      const [path, body] = [dataPath(key), await this.#bodyOf(key, value)];
-      const answer = await change(this.#nodes, { method: 'PUT', key, path, condition: IF_ABSENT, ttl, body, isInLine });
+      const answer = await this.#propose(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, undefined, { isInLine });
       // Any other 412 describes the value that is in the way.
-      if (isInLine && answer.status === 412 && !answer.facts.version) return OTHERS_WAIT;
-      const written = decided(key, ttl, answer);
-      if (written !== undefined) this.#ttlWarnings.check('value', key, ttl, written.ttl);
-      return written;
+      const doOthersWait = isInLine && answer.status === 412 && !answer.facts.version;
+      return doOthersWait ? OTHERS_WAIT : this.#granted(key, ttl, answer);
     },
     replace: async (key, value, { ttl, etag, signal }) =>
       this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, { isRenewal: true }),

@@ -202,6 +202,11 @@ export function featureFor(call: JobCall): Feature | undefined {
   return hasNewField || SINCE_OUTCOMES.has(call.kind) ? 'outcomes' : undefined;
 }
 
+/** Returns the feature that a coordinator needs. Release 0.3 lists the tasks that are set aside without their errors. */
+export function featureToCoordinate(call: JobCall): Feature {
+  return featureFor(call) ?? (call.kind === 'aside' ? 'outcomes' : 'jobs');
+}
+
 /** What a node publishes about its first waiter. `by` is its instance. Without `sinceMs`, it has no waiter left. */
 const PLACE = {
   line: (value: unknown): value is string => isText(value) && isClientKey(value.slice(1)),

@@ -30,7 +30,7 @@ export interface ChangeCall extends Pick<NodeRequest, 'path' | 'signal' | 'isRen
   readonly isData?: boolean | undefined;
 }
 
-export type ChangeMarks = Pick<ChangeCall, 'isRenewal' | 'isData'>;
+export type ChangeMarks = Pick<ChangeCall, 'isRenewal' | 'isData' | 'isInLine'>;
 
 export function marksOf({ hold = true }: HoldOptions): ChangeMarks {
   if (typeof hold !== 'boolean') throw new BadUsage("option 'hold' must be true or false");

@@ -147,10 +147,7 @@ export class Coordinator {
   /** Every confirmed task is on a majority of the voters, so a silent one doesn't hold this up. */
   async #catchUp(): Promise<void> {
     const votes = this.finishVotes();
-    let needed = majorityOf(this.#gossip.voterTable.list?.voters.length ?? 1);
-    const copied = new Promise<unknown>((resolve) => {
-      void this.#compare('copy-all', () => --needed === 0 && resolve(true)).then(resolve);
-    });
+    const copied = this.#untilMajority((onCopied) => this.#compare('copy-all', onCopied));
     await within(this.#clock, Promise.all([votes, copied]), TAKEOVER_MS);
   }
 
@@ -168,14 +165,18 @@ export class Coordinator {
       const { kind } = await replicaClient.ask<'job'>(member, { op: 'job', call: FINISH_VOTES }, SURVEY_MS);
       return kind === 'ok' && repair.takeFrom(member, instance, stop.signal);
     };
-    let needed = majorityOf(voterTable.list?.voters.length ?? 1);
-    const copied = new Promise<boolean>((resolve) => {
-      const copies = this.candidates.map(async (each) => (await copy(each)) && --needed === 0 && resolve(true));
-      void Promise.all(copies).then(() => resolve(false));
-    });
+    const copied = this.#untilMajority((onCopied) =>
+      Promise.all(this.candidates.map(async (each) => (await copy(each)) && onCopied())),
+    );
     const isComplete = await within(this.#clock, copied, SURVEY_MS);
     stop.abort();
     return isComplete === true;
+  }
+
+  /** Resolves with true once a majority of the voters has been copied, or with false if `copyAll` ends before that. */
+  #untilMajority(copyAll: (onCopied: () => void) => Promise<unknown>): Promise<boolean> {
+    let needed = majorityOf(this.#gossip.voterTable.list?.voters.length ?? 1);
+    return new Promise((resolve) => void copyAll(() => --needed === 0 && resolve(true)).then(() => resolve(false)));
   }
 
   /** Whether this node has every task. A full node often does: it may be alone, or the others may be just as full. */

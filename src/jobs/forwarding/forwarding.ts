@@ -8,6 +8,7 @@ import type { Uplink } from '../../gossip/ports/uplink.js';
 import {
   type CallOf,
   featureFor,
+  featureToCoordinate,
   isTimed,
   type JobCall,
   type JobOutcome,
@@ -166,8 +167,7 @@ export class Forwarding {
   #ask(member: Member, instance: string, journey: Journey): Promise<JobOutcome> | undefined {
     const { call, onSilence } = journey;
     const link = this.#linkTo(member, instance);
-    if (!supports(member, call.kind === 'aside' ? 'outcomes' : (featureFor(call) ?? 'jobs')) || !link.check())
-      return undefined;
+    if (!supports(member, featureToCoordinate(call)) || !link.check()) return undefined;
     if (call.kind === 'increment') return link.ask(call, onSilence).then(this.#kept);
     return this.#withDeadline(journey, link.windowMs, (timed) => this.#askUntilSilent(member, link, timed, journey));
   }

@@ -169,14 +169,14 @@ class Line {
   /** Calls the waiters whose turn has come. Returns the time until it must look again. */
   #serve(count: number): number {
     const { clock, instance, patienceMs } = this.#parts;
-    const [nowMs, others] = [clock.monotonicMs(), [...this.#others.values()].sort(byArrival)];
+    const [nowMs, others] = [clock.monotonicMs(), [...this.#others.values()]];
     for (const standing of this.#standing.keys()) {
       if (this.#called.size >= count) break;
       if (this.#called.has(standing)) continue;
       const own = { by: instance, sinceMs: standing.waiter.sinceMs };
       const ahead = others.filter((other) => byArrival(other, own) < 0);
-      const [first] = ahead;
-      if (first !== undefined && this.#called.size + ahead.length >= count) {
+      if (this.#called.size + ahead.length >= count) {
+        const first = ahead.reduce((a, b) => (byArrival(a, b) < 0 ? a : b));
         first.awaitedMs ??= nowMs;
         if (nowMs - first.awaitedMs < patienceMs) return first.awaitedMs + patienceMs - nowMs;
         this.#others.delete(first.by);

@@ -81,7 +81,10 @@ export class JobRoutes {
     const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
     if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
     const deadline = parseDeadline(req.headers[DEADLINE_FIELD]);
-    if (!deadline.ok) return replyText(req, res, 400, deadline.detail ?? 'Invalid deadline');
+    if (!deadline.ok) {
+      this.#malformed.inc();
+      return replyText(req, res, 400, deadline.detail ?? 'Invalid deadline');
+    }
     const address = clientAddress(req, this.#config.trustProxy);
     const onGone = (end: () => void): void => {
       onceHalfClosed(res, end);
@@ -192,12 +195,12 @@ export class JobRoutes {
     request: JobRequest,
   ): Promise<boolean | string> {
     const { turns } = this.#core.jobs;
-    turns.leave(key, requestId);
-    if (waitMs === 0) return false;
-    const why = this.#data.waits.refusalOf(request.address);
-    return (
-      why ?? ((await this.#hold(turns.begin(key, requestId, waitedMs), waitMs, request)) || (this.#whyUnsure ?? false))
-    );
+    const early = waitMs === 0 ? false : this.#data.waits.refusalOf(request.address);
+    if (early !== undefined) {
+      turns.leave(key, requestId);
+      return early;
+    }
+    return (await this.#hold(turns.begin(key, requestId, waitedMs), waitMs, request)) || (this.#whyUnsure ?? false);
   }
 
   /** A take counts as a wait only once it has found the queue empty. */
