@@ -11,6 +11,9 @@ const folder = mkdtempSync(join(tmpdir(), 'repram on Windows '));
 const cluster = new ProcessCluster({ REPRAM_PROFILE: 'local' });
 const JSON_TEXT = '{"a": "b  c", "path": "C:\\\\x\\\\"}';
 
+/** The path is too long for a socket. */
+const dataDirOf = (i: number): string => windowsPath(join(folder, 'x'.repeat(120), `data ${i}`));
+
 beforeAll(() => prepare(), INSTALL_MS);
 
 /** Nodes 0 and 1 run on Windows, node 2 on this machine. */
@@ -18,7 +21,7 @@ beforeAll(async () => {
   const ports = await freePorts(3);
   const peers = { REPRAM_PEERS: ports.map((port) => `127.0.0.1:${port}`).join(',') };
   for (const [i, port] of ports.entries()) {
-    const data = { REPRAM_DATA_DIR: windowsPath(join(folder, `data ${i}`)) };
+    const data = { REPRAM_DATA_DIR: dataDirOf(i) };
     cluster.add(`node-${i}`, port, i === 2 ? peers : { ...peers, ...data, ...WINE_ENV });
   }
   const command = (i: number) => (i === 2 ? {} : { command: nodeCommand(join(folder, `log-${i}`)) });
@@ -60,7 +63,7 @@ test('commands accept quotes, non-ASCII letters, and paths with backslashes and 
 });
 
 test('only one node can use a data directory, however its path is spelled', async () => {
-  const path = windowsPath(join(folder, 'data 0')).toUpperCase();
+  const path = dataDirOf(0).toUpperCase();
   const second = await repram(['--host', '127.0.0.1', '--network', 'private', '--http-port', '0', '--data-dir', path]);
   expect(second).toMatchObject({ code: 69, stderr: expect.stringContaining('is in use by another running node') });
 });

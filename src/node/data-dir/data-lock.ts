@@ -1,8 +1,9 @@
-import { createHash, randomInt } from 'node:crypto';
+import { createHash, randomBytes, randomInt } from 'node:crypto';
 import { once } from 'node:events';
-import { chmod, lstat, readdir, realpath, rename, unlink } from 'node:fs/promises';
+import { chmod, lstat, readdir, realpath, rename, symlink, unlink } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
-import { join } from 'node:path';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { platformCode } from '../runtime/platform-code.js';
 import { sleep } from '../runtime/real-time.js';
 
@@ -33,10 +34,38 @@ export type DataLock =
  */
 export async function lockDirectory(directory: string): Promise<DataLock> {
   if (IS_WINDOWS) return lockPipe(pipeOf(await realpath(directory)));
-  const path = join(directory, LOCK);
-  if (Buffer.byteLength(path) > MAX_PATH_BYTES) return { kind: 'impossible', reason: 'ENAMETOOLONG' };
-  for (let attempt = 0; attempt < ATTEMPTS && !(await isAnswered(path)); attempt++) {
-    const lock = await tryLock(directory);
+  if (fitsSocket(directory)) return lockThrough(directory, directory);
+  const link = await shortLinkTo(directory);
+  if (link === undefined) return { kind: 'impossible', reason: 'ENAMETOOLONG' };
+  return lockThrough(link, directory).finally(() => unlink(link).catch(() => undefined));
+}
+
+function fitsSocket(directory: string): boolean {
+  return Buffer.byteLength(join(directory, LOCK)) <= MAX_PATH_BYTES;
+}
+
+/**
+ * Creates a temporary symlink, because the limit applies only to the path that we pass to the system. The socket still
+ * ends up in the directory itself, where other processes find it whichever path they use.
+ */
+async function shortLinkTo(directory: string): Promise<string | undefined> {
+  const name = `repram-${randomBytes(8).toString('hex')}`;
+  // A container with a read-only root can still write to /dev/shm.
+  for (const link of [tmpdir(), '/tmp', '/dev/shm'].map((parent) => join(parent, name)).filter(fitsSocket)) {
+    try {
+      await symlink(resolve(directory), link);
+      return link;
+    } catch {
+      // Try the next place.
+    }
+  }
+  return undefined;
+}
+
+/** @param shortPath leads to `directory` until this call returns */
+async function lockThrough(shortPath: string, directory: string): Promise<DataLock> {
+  for (let attempt = 0; attempt < ATTEMPTS && !(await isAnswered(join(shortPath, LOCK))); attempt++) {
+    const lock = await tryLock(shortPath, directory);
     if (lock !== undefined) return lock;
     await sleep(randomInt(PAUSE_MS));
   }
@@ -50,19 +79,19 @@ export async function lockDirectory(directory: string): Promise<DataLock> {
  *
  * @returns `undefined` if another process is in the way
  */
-async function tryLock(directory: string): Promise<DataLock | undefined> {
+async function tryLock(shortPath: string, directory: string): Promise<DataLock | undefined> {
   const name = `~${randomInt(36 ** 3)
     .toString(36)
     .padStart(3, '0')}`;
-  const [own, path] = [join(directory, name), join(directory, LOCK)];
+  const [own, path] = [join(shortPath, name), join(shortPath, LOCK)];
   const server = await listen(own);
   if (typeof server === 'string') return server === 'EADDRINUSE' ? undefined : { kind: 'impossible', reason: server };
   try {
     await chmod(own, 0o600);
     // Check the lock last, because another candidate may be renaming its socket right now.
-    if ((await isOnlyCandidate(directory, name)) && !(await isAnswered(path))) {
+    if ((await isOnlyCandidate(shortPath, name)) && !(await isAnswered(path))) {
       await rename(own, path);
-      return { kind: 'locked', release: () => release(server, path) };
+      return { kind: 'locked', release: () => release(server, join(directory, LOCK)) };
     }
   } catch (error) {
     const reason = platformCode(error);

@@ -211,10 +211,10 @@ test('ignores the lock of a killed process', async () => {
   expect((await open()).nodeId).toBe('new');
 });
 
-test('skips locking if the path is too long for a lock socket', async () => {
+test('is locked even if its path is too long for a socket', async () => {
   directory = join(parent, 'x'.repeat(200));
-  await open();
-  expect((await open()).nodeId).toBe('new');
+  expect((await open()).unlocked).toBeUndefined();
+  await expect(open()).rejects.toMatchObject({ code: 'CANNOT_BIND' });
   expect(await readdir(parent)).toEqual(['x'.repeat(200)]);
 });
 

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
-import { link, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { link, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { type DataLock, lockDirectory } from '../../../../src/node/data-dir/data-lock.js';
 
 let directory = '';
@@ -60,4 +60,44 @@ test('cleans up after a process that was killed while taking the lock, and keeps
   const lock = await lockDirectory(directory);
   expect((await readdir(directory)).sort()).toEqual(['lock', '~txt']);
   await release(lock);
+});
+
+describe('a path that is too long for a socket', () => {
+  let [long, short] = ['', ''];
+
+  beforeEach(async () => {
+    // The limit is in bytes, not characters.
+    [long, short] = [join(directory, 'é'.repeat(50)), join(directory, 'short')];
+    await mkdir(long);
+    await symlink(long, short);
+  });
+  afterEach(() => vi.unstubAllEnvs());
+
+  test('shares its lock with a short path to the same directory', async () => {
+    for (const first of [long, short]) {
+      const lock = await lockDirectory(first);
+      for (const second of [long, short]) expect(await lockDirectory(second)).toEqual({ kind: 'taken' });
+      await release(lock);
+      expect(await readdir(long)).toEqual([]);
+    }
+  });
+
+  test('lets only one of several nodes take over a stale lock', async () => {
+    await leaveStale('short/lock');
+    const locks = await Promise.all([long, long, short, long].map(lockDirectory));
+    expect(locks.map(({ kind }) => kind).sort()).toEqual(['locked', 'taken', 'taken', 'taken']);
+    await Promise.all(locks.map(release));
+  });
+
+  test.each([
+    ['usable', () => directory],
+    ['too long as well', () => long],
+    ['missing', () => join(directory, 'missing')],
+  ])('is locked and leaves no link behind if TMPDIR is %s', async (_, temporary) => {
+    vi.stubEnv('TMPDIR', temporary());
+    const before = await readdir(directory);
+    const lock = await lockDirectory(long);
+    expect([lock.kind, await readdir(long), await readdir(directory)]).toEqual(['locked', ['lock'], before]);
+    await release(lock);
+  });
 });
