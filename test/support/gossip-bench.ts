@@ -7,6 +7,7 @@ import type { Self } from '../../src/gossip/peers/self.js';
 import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { SendOutcome } from '../../src/gossip/ports/transport.js';
 import type { ClusterIdentity, Message, NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
+import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
 import { entityTag, keyHash } from '../../src/node/store/entry-facts.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from './ports.js';
@@ -39,11 +40,21 @@ export const SELF: Self = {
   conflicts: new Map(),
 };
 
-/** Describes node `id` at `id.test:8080`. With an incarnation it is a repram-node, otherwise an older node. */
-export function infoOf(id: string, parts: Partial<NodeInfo> & { readonly incarnation?: number } = {}): NodeInfo {
-  const { incarnation, ...rest } = parts;
-  const extension = incarnation === undefined ? {} : { extension: { incarnation, instance: `${id}${incarnation}` } };
-  return { id, address: `${id}.test`, port: 9090, httpPort: 8080, enclave: 'default', ...extension, ...rest };
+interface InfoParts extends Partial<NodeInfo> {
+  readonly incarnation?: number;
+  /** Defaults to the protocol of this release. */
+  readonly protocol?: number;
+}
+
+/**
+ * Describes node `id` at `id.test:8080`. With an incarnation or an extension it is a repram-node, otherwise an older
+ * node.
+ */
+export function infoOf(id: string, parts: InfoParts = {}): NodeInfo {
+  const { incarnation, protocol = PROTOCOL, extension: given, ...rest } = parts;
+  const info = { id, address: `${id}.test`, port: 9090, httpPort: 8080, enclave: 'default', ...rest };
+  const extension = given ?? (incarnation === undefined ? undefined : { incarnation, instance: `${id}${incarnation}` });
+  return extension === undefined ? info : { ...info, extension: { protocol, ...extension } };
 }
 
 /** Builds a write from another node. */
@@ -57,6 +68,8 @@ export function answerOf(to: HostPort, message: Message): SendOutcome {
   const id = to.host.replace('.test', '');
   const base = { from: id, timestampS: message.timestampS, to: message.from };
   if (message.type === 'PING') return { kind: 'ok', reply: { type: 'PONG', messageId: `${id}-pong`, ...base } };
+  if (message.type === 'PUTS')
+    return { kind: 'ok', reply: { type: 'ACK', messageId: message.messageId, key: '', ...base } };
   if (message.type !== 'PUT' || !message.wantsReply) return { kind: 'ok' };
   return { kind: 'ok', reply: { type: 'ACK', messageId: message.messageId, key: message.key, ...base } };
 }

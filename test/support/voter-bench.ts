@@ -5,7 +5,6 @@ import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { ClaimsFile, ClaimsRecord } from '../../src/gossip/voting/memory/claims-memory.js';
 import type { JournalWrite } from '../../src/gossip/voting/memory/saved-keys.js';
 import type { NodeExtension, NodeInfo } from '../../src/gossip/wire/message.js';
-import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
 import type { Era, Voter, VoterList } from '../../src/gossip/wire/voter-list.js';
 import { meet } from './belonging.js';
 import { infoOf, SELF } from './gossip-bench.js';
@@ -18,7 +17,7 @@ export const ERA: Era = { losses: 0, sinceMs: 1000, by: 'aaaa' };
 /** Describes node `id` as a process of this release. Its instance is the id followed by the incarnation. */
 export function currentInfoOf(id: string, parts: Partial<NodeExtension> = {}): NodeInfo {
   const { incarnation = 1 } = parts;
-  return infoOf(id, { extension: { incarnation, instance: `${id}${incarnation}`, protocol: PROTOCOL, ...parts } });
+  return infoOf(id, { extension: { incarnation, instance: `${id}${incarnation}`, ...parts } });
 }
 
 /** The process that `currentInfoOf` describes, or `SELF` for the id `self`. */

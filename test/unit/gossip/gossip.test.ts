@@ -104,7 +104,7 @@ describe('Removal', () => {
   it('reports the incarnation conflict to a new process whose clock is behind, even if its id was never a member here', () => {
     const tombstone = { ...tombstoneOf('stranger', 50), instance: 'former' };
     bench.gossip.members.remove(tombstone);
-    const behind = { ...ours('stranger'), extension: { incarnation: 4, instance: 'next' } };
+    const behind = infoOf('stranger', { extension: { incarnation: 4, instance: 'next' } });
     const known = { incarnation: 50, instance: 'former' };
     expect(replyOf(bench.gossip.receive(pingOf(behind)))).toMatchObject({ known });
     const { id: nodeId, address, port: gossipPort, httpPort, enclave, extension } = behind;
@@ -118,11 +118,11 @@ describe('Removal', () => {
 
   it('at the largest incarnation does not lock out the next process', () => {
     const largest = Number.MAX_SAFE_INTEGER;
-    const as = (instance: string, incarnation: number) => ({ ...ours('a'), extension: { incarnation, instance } });
+    const as = (instance: string, incarnation: number) => infoOf('a', { extension: { incarnation, instance } });
     bench.gossip.receive(pingOf(as('former', largest)));
     bench.gossip.remove('a');
     const reply = replyOf(bench.gossip.receive(pingOf(as('next', 5))));
-    expect(reply).toMatchObject({ known: as('former', largest).extension });
+    expect(reply).toMatchObject({ known: { incarnation: largest, instance: 'former' } });
     bench.gossip.receive(pingOf(as('next', largest)));
     expect(bench.member('a').state).toBe('alive');
   });

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DUPLICATE_ID_WARNING } from '../../../../src/gossip/peers/self.js';
 import type { PongMessage } from '../../../../src/gossip/wire/message.js';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { answerOf, GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
 
 let bench: GossipBench;
@@ -46,7 +47,7 @@ describe('Membership', () => {
     (_age, own, known) => {
       bench.gossip.members.learn(infoOf('a', { incarnation: 7 }), 'direct');
       bench.gossip.members.leave('a');
-      const nodeInfo = { ...infoOf('a'), extension: { incarnation: own, instance: 'next' } };
+      const nodeInfo = infoOf('a', { extension: { incarnation: own, instance: 'next' } });
       const ping = {
         type: 'PING',
         from: 'a',
@@ -58,7 +59,7 @@ describe('Membership', () => {
       } as const;
       const receipt = bench.gossip.receive(ping);
       const reply = receipt.kind === 'ok' ? receipt.reply : undefined;
-      expect(reply?.type === 'PONG' ? reply.known : 'no PONG').toEqual(known);
+      expect(reply?.type === 'PONG' ? reply.known : 'no PONG').toEqual(known && { ...known, protocol: PROTOCOL });
       expect(bench.member('a').state).toBe(known === undefined ? 'alive' : 'left');
     },
   );
@@ -66,11 +67,15 @@ describe('Membership', () => {
   it("reports a conflict to a process that was blamed for its predecessor's late goodbye", () => {
     bench.gossip.members.learn(infoOf('a', { incarnation: 7 }), 'direct');
     bench.gossip.members.leave('a', 5000);
-    const nodeInfo = { ...infoOf('a'), extension: { incarnation: 7, instance: 'a7' } };
+    const nodeInfo = infoOf('a', { extension: { incarnation: 7, instance: 'a7' } });
     const ping = { type: 'PING', from: 'a', timestampS: 1, messageId: '', to: SELF.id, wantsReply: true } as const;
     const receipt = bench.gossip.receive({ ...ping, nodeInfo });
     const reply = receipt.kind === 'ok' ? receipt.reply : undefined;
-    expect(reply?.type === 'PONG' ? reply.known : 'no PONG').toEqual({ incarnation: 5000, instance: 'a7' });
+    expect(reply?.type === 'PONG' ? reply.known : 'no PONG').toEqual({
+      incarnation: 5000,
+      instance: 'a7',
+      protocol: PROTOCOL,
+    });
   });
 
   it.each([
@@ -124,7 +129,7 @@ describe('Membership', () => {
     expect(SELF.incarnation).toBe(largest);
     bench.gossip.members.learn(infoOf('b', { incarnation: largest }), 'direct');
     bench.gossip.members.leave('b');
-    bench.gossip.members.learn({ ...infoOf('b'), extension: { incarnation: largest, instance: 'next' } }, 'direct');
+    bench.gossip.members.learn(infoOf('b', { extension: { incarnation: largest, instance: 'next' } }), 'direct');
     expect(bench.member('b').state).toBe('alive');
   });
 

@@ -107,7 +107,7 @@ describe('UpdateReceiver', () => {
     it('about a later incarnation is forwarded with the known one, so that it can still be refuted', async () => {
       tell('b', claim('suspect', 'b', 900));
       expect(await told()).toContainEqual(expect.objectContaining({ kind: 'suspect', incarnation: 5 }));
-      tell('a', { kind: 'alive', info: { ...ours('a'), extension: { incarnation: 6, instance: 'a5' } } });
+      tell('a', { kind: 'alive', info: infoOf('a', { extension: { incarnation: 6, instance: 'a5' } }) });
       expect(stateOf('a')).toBe('alive');
     });
 
@@ -216,7 +216,7 @@ describe('UpdateReceiver', () => {
     });
 
     it('is forwarded with the latest incarnation if the process has refuted a suspicion since', async () => {
-      tell('b', { kind: 'alive', info: { ...ours('a'), extension: { incarnation: 7, instance: 'a5' } } });
+      tell('b', { kind: 'alive', info: infoOf('a', { extension: { incarnation: 7, instance: 'a5' } }) });
       const tombstone = { ...tombstoneOf('a', 6), instance: 'a5' };
       tell('b', { kind: 'removed', tombstone });
       const last = { ...tombstone, incarnation: 7 };

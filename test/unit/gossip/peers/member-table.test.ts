@@ -3,6 +3,7 @@ import { type MemberState, supports } from '../../../../src/gossip/peers/member.
 import { DEAD_MEMORY_MS, MAX_MEMBERS, MemberTable } from '../../../../src/gossip/peers/member-table.js';
 import { REFUSALS_TO_EVICT } from '../../../../src/gossip/peers/transitions.js';
 import type { NodeInfo } from '../../../../src/gossip/wire/message.js';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { infoOf, SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
@@ -24,10 +25,8 @@ beforeEach(() => {
 const ours = (incarnation = 5) => infoOf('a', { incarnation });
 const old = () => infoOf('a');
 /** The same process as `ours()`, with a later incarnation. */
-const refutation = (address = 'a.test', incarnation = 6) => ({
-  ...infoOf('a', { address }),
-  extension: { incarnation, instance: 'a5' },
-});
+const refutation = (address = 'a.test', incarnation = 6) =>
+  infoOf('a', { address, extension: { incarnation, instance: 'a5' } });
 
 function prove(info: NodeInfo = ours()): void {
   table.learn(info, 'direct');
@@ -282,9 +281,9 @@ const TRAPS: readonly Trap[] = [
 describe('MemberTable', () => {
   it("keeps a manager's slot claim if an earlier release forwards a refutation without that claim", () => {
     const heldSlot = { group: 'managers', size: 3, slot: 1, since: 1 };
-    table.learn({ ...ours(), extension: { incarnation: 5, instance: 'a5', heldSlot } }, 'direct');
-    table.learn(refutation(), 'hearsay');
-    expect(table.get('a')?.extension).toEqual({ incarnation: 6, instance: 'a5', heldSlot });
+    table.learn(infoOf('a', { extension: { incarnation: 5, instance: 'a5', heldSlot } }), 'direct');
+    table.learn(infoOf('a', { protocol: 1, extension: { incarnation: 6, instance: 'a5' } }), 'hearsay');
+    expect(table.get('a')?.extension).toEqual({ incarnation: 6, instance: 'a5', protocol: PROTOCOL, heldSlot });
     table.learn(ours(7), 'hearsay');
     expect(table.get('a')?.extension?.heldSlot).toBeUndefined();
   });
@@ -381,11 +380,7 @@ describe('MemberTable', () => {
     events.length = 0;
     for (const evidence of ['hearsay', 'direct'] as const) table.learn(refutation(), evidence);
     await delivered();
-    expect([table.get('a')?.state, table.get('a')?.extension, events]).toEqual([
-      'left',
-      { incarnation: 6, instance: 'a5' },
-      [],
-    ]);
+    expect([table.get('a')?.state, table.get('a')?.extension, events]).toEqual(['left', refutation().extension, []]);
     table.learn(refutation('a.test', 7), 'direct');
     expect(table.get('a')?.state).toBe('alive');
   });

@@ -5,10 +5,10 @@ import { GossipBench, infoOf, putOf } from '../../../support/gossip-bench.js';
 const blue = (): GossipBench => new GossipBench({ cluster: 'blue' });
 
 /** A repram-node process with the given cluster name. */
-const of = (id: string, cluster?: string, incarnation = 5): NodeInfo => ({
-  ...infoOf(id),
-  extension: { incarnation, instance: `${id}${incarnation}`, ...(cluster !== undefined && { cluster }) },
-});
+const of = (id: string, cluster?: string, incarnation = 5): NodeInfo =>
+  infoOf(id, {
+    extension: { incarnation, instance: `${id}${incarnation}`, ...(cluster !== undefined && { cluster }) },
+  });
 
 const pingOf = (nodeInfo: NodeInfo): PingMessage => ({
   type: 'PING',

@@ -2,21 +2,23 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { FORGOTTEN_AFTER_MS } from '../../../../src/gossip/peers/stalls.js';
 import type { ReplicaOutcome, SendOutcome } from '../../../../src/gossip/ports/transport.js';
 import { GIVE_UP_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { answerOf, GossipBench, infoOf } from '../../../support/gossip-bench.js';
 import { Replica } from '../../../support/replica.js';
+import { putsIn } from '../../../support/write-peers.js';
 
 let bench: GossipBench;
 let theirs: Replica;
 /** What happens to repair requests and to writes of more than a few bytes. `undefined` lets them pass. */
 let fate: Exclude<SendOutcome, { kind: 'ok' }> | undefined;
 
-beforeEach(async () => {
+beforeEach(() => {
   bench = new GossipBench();
   theirs = new Replica(bench.clock);
   fate = undefined;
   const { transport, clock } = bench;
   transport.onSend = (to, message) => {
-    const isLarge = message.type === 'PUT' && message.data.byteLength > 1300;
+    const isLarge = putsIn(message).some(({ data }) => data.byteLength > 1300);
     return (isLarge ? fate : undefined) ?? answerOf(to, message);
   };
   transport.onAsk = (to, request): ReplicaOutcome => {
@@ -28,7 +30,6 @@ beforeEach(async () => {
     };
     return fate ?? { kind: 'ok', answer: { ...theirs.answer(request), ...origin } };
   };
-  await bench.verify(infoOf('a', { incarnation: 1 }));
 });
 
 afterEach(() => bench.gossip.stop());
@@ -45,7 +46,9 @@ async function run(seconds: number, bytes?: number): Promise<void> {
   }
 }
 
-describe('a member that answers probes', () => {
+describe.each([PROTOCOL, 1])('a member of protocol %i that answers probes', (protocol) => {
+  beforeEach(() => bench.verify(infoOf('a', { incarnation: 1, protocol })));
+
   it('is reported once if repair keeps timing out, until a session completes', async () => {
     fate = { kind: 'timeout' };
     bench.gossip.repair.start();
@@ -107,6 +110,7 @@ describe('a member that answers probes', () => {
 });
 
 it('a member that answers nothing is not reported', async () => {
+  await bench.verify(infoOf('a', { incarnation: 1 }));
   fate = { kind: 'timeout' };
   bench.gossip.repair.start();
   await bench.clock.run(60_000);
@@ -114,6 +118,7 @@ it('a member that answers nothing is not reported', async () => {
 });
 
 it('catch-up does not give up on a member while its values are arriving', async () => {
+  await bench.verify(infoOf('a', { incarnation: 1 }));
   await bench.verify(infoOf('slow', { incarnation: 1 }));
   const slow = new Replica(bench.clock);
   slow.put('large');

@@ -33,7 +33,7 @@ describe('Tombstones', () => {
   it("bars the named process in any incarnation, and other processes up to the tombstone's incarnation", () => {
     tombstones.set(tombstoneOf({ instance: 'removed' }));
     const barredAs = (instance: string) => (incarnation: number) =>
-      tombstones.bars({ ...infoOf('n'), extension: { incarnation, instance } });
+      tombstones.bars(infoOf('n', { extension: { incarnation, instance } }));
     expect([4, 5, 6, Number.MAX_SAFE_INTEGER].map(barredAs('removed'))).toEqual([true, true, true, true]);
     expect([4, 5, 6].map(barredAs('next'))).toEqual([true, true, false]);
     expect(barred()).toBe(true);

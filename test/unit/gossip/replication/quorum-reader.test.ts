@@ -5,6 +5,8 @@ import { readQuorumSize } from '../../../../src/gossip/peers/quorum.js';
 import type { ReplicaOutcome } from '../../../../src/gossip/ports/transport.js';
 import { MAX_PENDING_READS, type ReadOutcome } from '../../../../src/gossip/replication/quorum-reader.js';
 import { Polls } from '../../../../src/gossip/voting/deciding/polls.js';
+import { ListAdopter } from '../../../../src/gossip/voting/list/list-adopter.js';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import type { ReplicaReply, ReplicaRequest } from '../../../../src/gossip/wire/requests.js';
 import { evict, FakeSeeds } from '../../../support/belonging.js';
 import { entry } from '../../../support/entries.js';
@@ -21,14 +23,20 @@ let bench: GossipBench;
 let answers: Map<string, ScriptedRead>;
 /** The entries sent as read repairs, with their recipients. */
 let given: [string, Entry][];
+/** The members' protocol, and whether they and this node are on a voter list. */
+let cluster: { readonly protocol: number; readonly hasList: boolean };
 
 beforeEach(() => {
+  cluster = { protocol: PROTOCOL, hasList: false };
   answers = new Map();
   given = [];
   open();
 });
 
-afterEach(() => bench.gossip.stop());
+afterEach(() => {
+  bench.gossip.stop();
+  vi.restoreAllMocks();
+});
 
 function open(options: ConstructorParameters<typeof GossipBench>[0] = {}): void {
   bench = new GossipBench(options);
@@ -38,7 +46,8 @@ function open(options: ConstructorParameters<typeof GossipBench>[0] = {}): void 
 
 async function outcomeOf(from: string, request: ReplicaRequest): Promise<ReplicaOutcome> {
   const envelope = { from, instance: `${from}1`, sentMs: bench.clock.nowMs(), clusterMs: bench.clock.nowMs() };
-  if (request.op === 'voters') return { kind: 'ok', answer: { op: 'voters', isReady: false, gone: [], ...envelope } };
+  if (request.op === 'voters')
+    return { kind: 'ok', answer: { op: 'voters', isReady: cluster.protocol > 1, gone: [], ...envelope } };
   if (request.op === 'give') {
     for (const each of request.entries) given.push([from, each]);
     return { kind: 'ok', answer: { op: 'give', taken: request.entries.length, ...envelope } };
@@ -46,11 +55,17 @@ async function outcomeOf(from: string, request: ReplicaRequest): Promise<Replica
   const answer = await (answers.get(from) ?? {});
   if (answer === 'silent') return new Promise(() => undefined);
   if (answer === 'refused') return { kind: 'refused' };
-  return { kind: 'ok', answer: { op: 'read', ...answer, ...envelope } };
+  const vote = cluster.hasList && { canRead: true, witness: { instance: `${from}1`, list: { era: ERA, number: 1 } } };
+  return { kind: 'ok', answer: { op: 'read', ...vote, ...answer, ...envelope } };
 }
 
 async function joined(...ids: readonly string[]): Promise<void> {
-  await bench.verify(...ids.map((id) => infoOf(id, { incarnation: 1 })));
+  await bench.verify(...ids.map((id) => infoOf(id, { incarnation: 1, protocol: cluster.protocol })));
+  if (!cluster.hasList) return;
+  bench.gossip.voterTable.set(listOf(['self', ...ids].join(' ')));
+  vi.spyOn(ListAdopter.prototype, 'mayRead', 'get').mockReturnValue(true);
+  vi.spyOn(bench.gossip.conditional, 'recall').mockResolvedValue(undefined);
+  vi.spyOn(Polls.prototype, 'look').mockResolvedValue(undefined);
 }
 
 /** Returns an entry written `agoMs` milliseconds ago. */
@@ -79,7 +94,15 @@ const held = (): string => Buffer.from(bench.store.get('k')?.bytes ?? []).toStri
 const asked = (): readonly string[] =>
   bench.transport.questions.filter(({ request }) => request.op === 'read').map(({ to }) => to.host);
 
-describe('QuorumReader', () => {
+describe.each([
+  ['voters', { protocol: PROTOCOL, hasList: true }],
+  ['members that have no voter list yet', { protocol: PROTOCOL, hasList: false }],
+  ['members of protocol 1', { protocol: 1, hasList: false }],
+])('QuorumReader among %s', (_, setting) => {
+  beforeEach(() => {
+    cluster = setting;
+  });
+
   it('returns the newest version and repairs every stale replica', async () => {
     await joined('a', 'b', 'c', 'd');
     bench.store.put(made(3000, 'oldest'));
@@ -242,6 +265,12 @@ describe('QuorumReader', () => {
     await bench.clock.run(0);
     expect([held(), given.map(([to]) => to)]).toEqual(['newest', ['a']]);
   });
+});
+
+describe.each([PROTOCOL, 1])('QuorumReader without a voter list, among members of protocol %i', (protocol) => {
+  beforeEach(() => {
+    cluster = { protocol, hasList: false };
+  });
 
   it('fails as soon as a quorum is impossible', async () => {
     await joined('a', 'b');
@@ -272,16 +301,6 @@ describe('QuorumReader', () => {
     expect(await read()).toMatchObject({ kind: 'unreached', answered: 1, needed: 2 });
     expect(await read()).toMatchObject({ why: expect.stringContaining('older nodes do not support quorum reads') });
     expect(bench.transport.questions).toEqual([]);
-  });
-
-  it('counts the replicas that it did not need to ask, and says what to do about dead ones', async () => {
-    await joined('a', 'b', 'c', 'd');
-    bench.gossip.voterTable.set(listOf('a b c'));
-    for (const id of ['c', 'd']) await evict(bench.gossip.members, id);
-    const why = /^4 replicas must answer, but only 3 can; dead nodes count .*repram-node status/;
-    const outcome = bench.gossip.reader.read('k');
-    await bench.clock.run(10_000);
-    expect(await outcome).toMatchObject({ why: expect.stringMatching(why) });
   });
 
   it('counts the replicas that it did not wait for, if a member knows of more replicas', async () => {
@@ -383,6 +402,19 @@ describe('QuorumReader', () => {
   });
 });
 
+describe('a read among members of protocol 1, which ignores the voter list', () => {
+  it('counts the replicas that it did not need to ask, and says what to do about dead ones', async () => {
+    cluster = { protocol: 1, hasList: false };
+    await joined('a', 'b', 'c', 'd');
+    bench.gossip.voterTable.set(listOf('a b c'));
+    for (const id of ['c', 'd']) await evict(bench.gossip.members, id);
+    const why = /^4 replicas must answer, but only 3 can; dead nodes count .*repram-node status/;
+    const outcome = bench.gossip.reader.read('k');
+    await bench.clock.run(10_000);
+    expect(await outcome).toMatchObject({ why: expect.stringMatching(why) });
+  });
+});
+
 describe('a read under a voter list', () => {
   const vote = (id: string, number = 2) =>
     ({ canRead: true, witness: { instance: `${id}1`, list: { era: ERA, number } } }) as const;
@@ -449,8 +481,9 @@ describe('readQuorumSize', () => {
   });
 });
 
-describe('a replica that is catching up', () => {
+describe.each([PROTOCOL, 1])('a replica of protocol %i that is catching up', (protocol) => {
   beforeEach(async () => {
+    cluster = { protocol, hasList: false };
     await joined('a', 'b');
     answers.set('a', { isCatchingUp: true });
   });

@@ -3,20 +3,25 @@ import { formatMessageId } from '../../../../../src/gossip/basics/version.js';
 import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
 import { MAX_PROXIED_WRITES } from '../../../../../src/gossip/replication/writes/proxy-writer.js';
 import type { AckMessage, PutMessage } from '../../../../../src/gossip/wire/message.js';
+import { PROTOCOL } from '../../../../../src/gossip/wire/protocol.js';
 import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
 import { longestKey } from '../../../../support/retained.js';
 import { currentInfoOf, listOf } from '../../../../support/voter-bench.js';
+import { holdAcks, putsIn } from '../../../../support/write-peers.js';
 
 const WRITE_TIMEOUT_MS = 5000;
 
 let bench: GossipBench;
 let acks: AckMessage[];
+let ackFrom: ReturnType<typeof holdAcks>;
 
-beforeEach(async () => {
+async function open(protocol: number): Promise<void> {
   acks = [];
   bench = new GossipBench({ maxBytes: 10_000, writeTimeoutMs: WRITE_TIMEOUT_MS });
-  await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('b', { incarnation: 1 }));
-});
+  await bench.verify(infoOf('a', { incarnation: 1, protocol }), infoOf('b', { incarnation: 1, protocol }));
+  bench.gossip.voterTable.set(listOf('self a b'));
+  ackFrom = holdAcks(bench);
+}
 
 afterEach(() => bench.gossip.stop());
 
@@ -34,12 +39,23 @@ const ackOf = (from: string, messageId: string): AckMessage => ({
 
 const authors = (): string[] => acks.map(({ from }) => from);
 
-describe('ProxyWriter', () => {
+/** Each write that was sent, with the fields of its batch. */
+const sentWrites = () =>
+  bench.transport.sent.flatMap(({ to, message }) =>
+    putsIn(message).map((put) => ({ to, message: { ...message, ...put } })),
+  );
+
+describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol) => {
+  /** A member whose ACK isn't needed gets its batch a little later. */
+  const sending = () => bench.clock.run(protocol === 1 ? 0 : 100);
+
+  beforeEach(() => open(protocol));
+
   it('stores a write and forwards it as its own, keeping the message id', async () => {
     expect(write(putOf('child', 'm1'))).toBe('held');
-    await bench.clock.run(0);
+    await sending();
     expect(Buffer.from(bench.store.get('k')?.bytes ?? '').toString()).toBe('value');
-    const sent = bench.transport.of('PUT');
+    const sent = sentWrites();
     expect(sent.map(({ to }) => to.host).sort()).toEqual(['a.test', 'b.test']);
     for (const { message } of sent) {
       expect(message).toMatchObject({ messageId: 'm1', from: SELF.id, enclave: 'default', wantsReply: true });
@@ -56,15 +72,20 @@ describe('ProxyWriter', () => {
       }),
     );
     await bench.clock.run(0);
-    expect(bench.transport.of('PUT')[0]?.message).toMatchObject({ sentMs: nowMs, ageMs: 35_000 });
+    expect(sentWrites()[0]?.message).toMatchObject({ sentMs: nowMs, ageMs: 35_000 });
     expect(bench.store.get('k')?.expiresAtMs).toBe(nowMs + 565_000);
   });
 
   it('passes on one ACK per member, never synchronously', async () => {
-    bench.transport.onSend = answerOf;
+    bench.transport.onSend = (to, message) => {
+      const outcome = answerOf(to, message);
+      if (message.type !== 'PUTS') return outcome;
+      const witness = { instance: `${outcome.reply.from}1`, list: listOf('self a b') };
+      return { kind: 'ok', reply: { ...outcome.reply, witness } };
+    };
     write(putOf('child', 'm1'));
     expect(acks).toEqual([]);
-    await bench.clock.run(0);
+    await sending();
     expect(authors().sort()).toEqual(['a', 'b']);
     bench.gossip.receive(ackOf('a', 'm1'));
     expect(acks).toHaveLength(2);
@@ -92,39 +113,27 @@ describe('ProxyWriter', () => {
     expect(authors()).toEqual(['a', 'b']);
   });
 
-  it('ignores ACKs from unknown, unverified and departed nodes, and from other enclaves', async () => {
-    await bench.verify(infoOf('far', { enclave: 'other', incarnation: 1 }));
-    bench.gossip.members.learn(infoOf('unverified'), 'hearsay');
-    bench.gossip.members.leave('b');
-    write(putOf('child', 'm1'));
-    for (const id of ['stranger', 'far', 'unverified', 'b', SELF.id]) bench.gossip.older.receiveAck(ackOf(id, 'm1'));
-    bench.gossip.older.receiveAck(ackOf('a', 'another write'));
-    expect(acks).toEqual([]);
-    bench.gossip.older.receiveAck(ackOf('a', 'm1'));
-    expect(authors()).toEqual(['a']);
-  });
-
   it('drops an ACK that arrives after the write timeout', async () => {
     write(putOf('child', 'm1'));
     await bench.clock.run(WRITE_TIMEOUT_MS - 1);
-    bench.gossip.older.receiveAck(ackOf('a', 'm1'));
+    await ackFrom('a');
     await bench.clock.run(1);
-    bench.gossip.older.receiveAck(ackOf('b', 'm1'));
+    await ackFrom('b');
     expect(authors()).toEqual(['a']);
   });
 
   it('forwards a repeated write again without storing it, and passes its ACKs to the latest sender', async () => {
     write(putOf('child', 'm1'));
-    await bench.clock.run(0);
-    const [before, sent] = [bench.store.get('k'), bench.transport.of('PUT').length];
+    await sending();
+    const [before, sent] = [bench.store.get('k'), sentWrites().length];
     const later: string[] = [];
     const again = bench.gossip.proxyWriter.write(putOf('child', 'm1'), 'default', ({ from }) => void later.push(from));
     expect(again).toBe('repeated');
-    await bench.clock.run(0);
-    bench.gossip.older.receiveAck(ackOf('a', 'm1'));
+    await sending();
+    await ackFrom('a');
     expect([acks, later]).toEqual([[], ['a']]);
     expect(bench.store.get('k')).toEqual(before);
-    expect(bench.transport.of('PUT')).toHaveLength(2 * sent);
+    expect(sentWrites()).toHaveLength(2 * sent);
   });
 
   it('keeps the version of a write that already arrived from a member', () => {
@@ -153,11 +162,14 @@ describe('ProxyWriter', () => {
   it('forwards a write that does not fit in the store, and accepts a retry', async () => {
     const large = putOf('child', 'large', { data: new Uint8Array(20_000) });
     expect(write(large)).toBe('passed');
-    await bench.clock.run(0);
+    await sending();
     expect(bench.store.get('k')).toBeUndefined();
-    expect(bench.transport.of('PUT').map(({ to }) => to.host)).toEqual(['a.test', 'b.test']);
-    bench.gossip.older.receiveAck(ackOf('a', 'large'));
-    expect(authors()).toEqual(['a']);
+    expect(sentWrites().map(({ to }) => to.host)).toEqual(['a.test', 'b.test']);
+    await ackFrom('a');
+    // Without this node's copy, a majority of the voters takes both members.
+    expect(authors()).toEqual(protocol === 1 ? ['a'] : []);
+    await ackFrom('b');
+    expect(authors()).toEqual(['a', 'b']);
     expect(write({ ...large, data: new Uint8Array(10) })).toBe('held');
   });
 
@@ -166,8 +178,8 @@ describe('ProxyWriter', () => {
     const messageId = formatMessageId({ ms, logical: 0, origin: 'child' }, 'ab');
     const late = { timestampS: Math.floor(ms / 1000), ttlSeconds: 300 };
     expect(write(putOf('child', messageId, late))).toBe('dropped');
-    await bench.clock.run(0);
-    expect(bench.transport.of('PUT')).toEqual([]);
+    await sending();
+    expect(sentWrites()).toEqual([]);
   });
 
   it('evicts the oldest pending write when there are too many, and counts it', () => {
@@ -201,5 +213,21 @@ describe('ProxyWriter', () => {
     }
     expect(acks).toHaveLength(10);
     expect(bench.metrics.value('repram_relayed_writes_displaced_total') ?? 0).toBe(0);
+  });
+});
+
+describe('ProxyWriter with ACKs that arrive in separate requests', () => {
+  beforeEach(() => open(1));
+
+  it('ignores ACKs from unknown, unverified and departed nodes, and from other enclaves', async () => {
+    await bench.verify(infoOf('far', { enclave: 'other', incarnation: 1 }));
+    bench.gossip.members.learn(infoOf('unverified'), 'hearsay');
+    bench.gossip.members.leave('b');
+    write(putOf('child', 'm1'));
+    for (const id of ['stranger', 'far', 'unverified', 'b', SELF.id]) bench.gossip.older.receiveAck(ackOf(id, 'm1'));
+    bench.gossip.older.receiveAck(ackOf('a', 'another write'));
+    expect(acks).toEqual([]);
+    bench.gossip.older.receiveAck(ackOf('a', 'm1'));
+    expect(authors()).toEqual(['a']);
   });
 });

@@ -1,18 +1,22 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DELETED, formatMessageId, versionOf } from '../../../../../src/gossip/basics/version.js';
+import { PROTOCOL } from '../../../../../src/gossip/wire/protocol.js';
 import { GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
 import { settle, VIRTUAL_START_MS } from '../../../../support/virtual-clock.js';
 import { currentInfoOf, ERA, listOf } from '../../../../support/voter-bench.js';
 
-describe('Receiver', () => {
-  let bench: GossipBench;
+let bench: GossipBench;
 
+afterEach(() => bench.gossip.stop());
+
+describe.each([PROTOCOL, 1])('Receiver with a peer of protocol %i', (peerProtocol) => {
   beforeEach(async () => {
     bench = new GossipBench();
-    await bench.verify(infoOf('a', { incarnation: 1 }), infoOf('foreign', { enclave: 'other' }));
+    await bench.verify(
+      infoOf('a', { incarnation: 1, protocol: peerProtocol }),
+      infoOf('foreign', { enclave: 'other' }),
+    );
   });
-
-  afterEach(() => bench.gossip.stop());
 
   const text = (key = 'k') => {
     const held = bench.store.get(key);
@@ -59,12 +63,6 @@ describe('Receiver', () => {
     expect(bench.transport.sent).toEqual([]);
   });
 
-  it("acks an older node's write in a separate request", async () => {
-    expect(bench.gossip.receive(putOf('a', 'm1'))).toEqual({ kind: 'ok' });
-    await settle();
-    expect(bench.transport.of('ACK', 'a.test').map(({ message }) => message.messageId)).toEqual(['m1']);
-  });
-
   it('stores but does not ack a write from an unknown node', async () => {
     expect(bench.gossip.receive(putOf('stranger', 'm1', { wantsReply: true }))).toEqual({ kind: 'ok' });
     await settle();
@@ -79,13 +77,6 @@ describe('Receiver', () => {
   it('acks a write from a dead member', () => {
     for (let i = 0; i < 3; i++) bench.gossip.members.probeFailed('a', true);
     expect(bench.gossip.receive(putOf('a', 'm1', { wantsReply: true }))).toHaveProperty('reply');
-  });
-
-  it('applies and acks a repeated write from an older node only once', async () => {
-    for (let i = 0; i < 3; i++) bench.gossip.receive(putOf('a', 'm1'));
-    await settle();
-    expect(bench.transport.of('ACK')).toHaveLength(1);
-    expect(bench.metrics.value('repram_writes_repeated_total')).toBe(2);
   });
 
   it('acks a write again if it is retried after a lost response', () => {
@@ -269,6 +260,39 @@ describe('Receiver', () => {
     expect(text()).toBe('own again');
   });
 
+  it('acks a forwarded write to its origin, without treating it as a message from the origin', async () => {
+    bench.gossip.members.learn(infoOf('origin'), 'hearsay');
+    await settle();
+    bench.transport.sent.length = 0;
+    bench.gossip.receive(putOf('origin', 'm1'));
+    await settle();
+    expect(bench.transport.of('ACK', 'origin.test')).toHaveLength(1);
+    expect(bench.member('origin').introduced).toBe(false);
+  });
+});
+
+describe.each([
+  ['an older node', infoOf('a')],
+  ['a peer of protocol 1', infoOf('a', { incarnation: 1, protocol: 1 })],
+])('Receiver of single writes from %s', (_, origin) => {
+  beforeEach(async () => {
+    bench = new GossipBench();
+    await bench.verify(origin, infoOf('foreign', { enclave: 'other' }));
+  });
+
+  it('acks a write in a separate request', async () => {
+    expect(bench.gossip.receive(putOf('a', 'm1'))).toEqual({ kind: 'ok' });
+    await settle();
+    expect(bench.transport.of('ACK', 'a.test').map(({ message }) => message.messageId)).toEqual(['m1']);
+  });
+
+  it('applies and acks a repeated write only once', async () => {
+    for (let i = 0; i < 3; i++) bench.gossip.receive(putOf('a', 'm1'));
+    await settle();
+    expect(bench.transport.of('ACK')).toHaveLength(1);
+    expect(bench.metrics.value('repram_writes_repeated_total')).toBe(2);
+  });
+
   it('does not forward writes with ten peers or fewer', async () => {
     await bench.verify(...Array.from({ length: 9 }, (_, i) => infoOf(`n${i}`)));
     bench.gossip.receive(putOf('a', 'm1', { wantsReply: true }));
@@ -296,14 +320,12 @@ describe('Receiver', () => {
     const hosts = bench.transport.of('PUT').map(({ to }) => to.host);
     expect(hosts.filter((host) => !host.startsWith('ghost'))).toHaveLength(4);
   });
+});
 
-  it('acks a forwarded write to its origin, without treating it as a message from the origin', async () => {
-    bench.gossip.members.learn(infoOf('origin'), 'hearsay');
-    await settle();
-    bench.transport.sent.length = 0;
-    bench.gossip.receive(putOf('origin', 'm1'));
-    await settle();
-    expect(bench.transport.of('ACK', 'origin.test')).toHaveLength(1);
-    expect(bench.member('origin').introduced).toBe(false);
-  });
+it('a forwarded write is neither acked nor forwarded again if its origin sends batches', async () => {
+  bench = new GossipBench();
+  await bench.verify(currentInfoOf('a'), ...Array.from({ length: 11 }, (_, i) => infoOf(`n${i}`)));
+  bench.gossip.receive(putOf('a', 'm1'));
+  await settle();
+  expect([bench.store.get('k')?.key, bench.transport.sent]).toEqual(['k', []]);
 });

@@ -5,10 +5,12 @@ import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
 import type { SendOutcome } from '../../../../../src/gossip/ports/transport.js';
 import { MAX_PENDING_WRITES, type WriteOutcome } from '../../../../../src/gossip/replication/writes/writer.js';
 import type { PutMessage } from '../../../../../src/gossip/wire/message.js';
+import { PROTOCOL } from '../../../../../src/gossip/wire/protocol.js';
 import { FakeSeeds, meet } from '../../../../support/belonging.js';
 import { answerOf, GossipBench, infoOf } from '../../../../support/gossip-bench.js';
 import { longestKey, MIB } from '../../../../support/retained.js';
 import { settle } from '../../../../support/virtual-clock.js';
+import { holdAcks } from '../../../../support/write-peers.js';
 
 describe('Writer', () => {
   let bench: GossipBench;
@@ -265,11 +267,9 @@ describe('Writer', () => {
     expect(put.outcome).toBe('quorum');
   });
 
-  describe("a member's ACK", () => {
-    const next = (host: string, instance = 'next') => ({
-      ...infoOf('a', { address: host }),
-      extension: { incarnation: 6, instance },
-    });
+  describe.each([PROTOCOL, 1])('the ACK of a member of protocol %i', (protocol) => {
+    const next = (address: string, instance = 'next') =>
+      infoOf('a', { address, protocol, extension: { incarnation: 6, instance } });
     const evictA = () => {
       for (let failed = 0; failed < 3; failed++) bench.gossip.members.probeFailed('a', true);
     };
@@ -300,16 +300,17 @@ describe('Writer', () => {
     ): Promise<WriteOutcome | undefined> {
       bench.gossip.stop();
       bench = new GossipBench({ replication: 5 });
-      await bench.verify(...['a', 'b', 'c', 'd'].map((id) => infoOf(id, { incarnation: 5 })));
-      bench.transport.onSend = (_to, message) =>
-        message.type === 'PUT' ? { kind: 'ok' } : { kind: 'busy', retryAfterMs: undefined };
+      await bench.verify(...['a', 'b', 'c', 'd'].map((id) => infoOf(id, { incarnation: 5, protocol })));
+      bench.gossip.voterTable.foundNone();
+      bench.transport.onSend = () => ({ kind: 'busy', retryAfterMs: undefined });
+      const ackFrom = holdAcks(bench);
       const writing = write();
-      await settle();
-      ack('a');
+      await bench.clock.run(100);
+      await ackFrom('a');
       before();
       bench.gossip.members.learn(after, 'hearsay');
       await settle();
-      ack('b');
+      await ackFrom('b');
       await bench.clock.run(5000);
       return writing.outcome;
     }

@@ -1,0 +1,35 @@
+import type { SendOutcome } from '../../src/gossip/ports/transport.js';
+import type { Message, PutMessage } from '../../src/gossip/wire/message.js';
+import { type GossipBench, SELF } from './gossip-bench.js';
+
+/** Returns the writes in a message. Peers of protocol 1 get single writes, and later peers get batches. */
+export function putsIn(message: Message): readonly PutMessage[] {
+  if (message.type === 'PUTS') return message.puts;
+  return message.type === 'PUT' ? [message] : [];
+}
+
+/**
+ * Makes the peers hold back their ACKs. The returned function lets one peer acknowledge what it has received: a batch
+ * in the response, and a single write in a separate request.
+ */
+export function holdAcks(bench: GossipBench): (from: string) => Promise<void> {
+  const held = new Map<string, (() => void)[]>();
+  const { onSend } = bench.transport;
+  bench.transport.onSend = (to, message, timeoutMs) => {
+    if (putsIn(message).length === 0) return onSend(to, message, timeoutMs);
+    const [from, { messageId, timestampS }] = [to.host.replace('.test', ''), message];
+    const ack = { type: 'ACK', from, to: SELF.id, messageId, timestampS, key: '' } as const;
+    const hold = (send: () => void): void => void held.set(from, [...(held.get(from) ?? []), send]);
+    if (message.type === 'PUT') {
+      hold(() => bench.gossip.receive({ ...ack, key: message.key }));
+      return { kind: 'ok' };
+    }
+    const { list } = bench.gossip.voterTable;
+    const witness = { instance: bench.member(from).extension?.instance ?? '', ...(list && { list }) };
+    return new Promise<SendOutcome>((resolve) => hold(() => resolve({ kind: 'ok', reply: { ...ack, witness } })));
+  };
+  return async (from) => {
+    for (const send of held.get(from)?.splice(0) ?? []) send();
+    await bench.clock.run(0);
+  };
+}
