@@ -1,5 +1,5 @@
 import { RepramError } from '../gossip/basics/error.js';
-import { createFetch, createHttpRequest, createHttpStreams } from '../node/api-client/http.js';
+import { createHttpRequest, createHttpStreams } from '../node/api-client/http.js';
 import type { HttpOptions } from '../node/api-client/http-call.js';
 import { quoted, readTextFile, reasonOf } from '../node/text.js';
 import { certificatesIn } from '../node/tls/pem.js';
@@ -14,14 +14,16 @@ export function trusting(io: ClientIo, flags: Pick<ClientFlags, 'caFile'>): Clie
   if (settings === undefined) return io;
   const { ca: file, proxyEnv } = settings;
   const options = { ca: file && readCa(`${file.name} ${quoted(file.path)}`, file.path), proxyEnv };
-  const fetch = createFetch(options);
   return {
     ...options,
     env: io.env,
     pause: io.pause,
     request: createHttpRequest(options),
     openStream: createHttpStreams(options),
-    connect: (nodes, given, exchange) => io.connect(nodes, { ...given, fetch }, exchange),
+    connect: async (nodes, given, exchange) => {
+      const { createFetch } = await import('../node/api-client/fetch.js');
+      return io.connect(nodes, { ...given, fetch: createFetch(options) }, exchange);
+    },
   };
 }
 

@@ -6,6 +6,7 @@ import { RepramError } from '../gossip/basics/error.js';
 import type { Clock, Log, Timer } from '../gossip/ports/ports.js';
 import { within } from '../gossip/ports/timers.js';
 import { BRANCHES } from '../gossip/wire/key-space.js';
+import { createFetch } from './api-client/fetch.js';
 import { hasSeeds } from './config/checks.js';
 import { resolveOptions } from './config/embedded.js';
 import type { NodeConfig } from './config/node-config.js';
@@ -23,7 +24,6 @@ import { type Omega, refusalOf } from './omega-io/create-omega.js';
 import { createHttpGet } from './omega-io/list-sources.js';
 import { type ChosenAddress, chooseAddress } from './own-address.js';
 import { OwnClients } from './own-clients.js';
-import { ownFetch } from './own-fetch.js';
 import { ownSocket } from './own-socket.js';
 import { ownUrl } from './own-url.js';
 import { createProvisioner } from './provisioner/create-provisioner.js';
@@ -297,7 +297,8 @@ function assemble(
       onWarning: (message) => ports.log.warn(message),
       token,
       WebSocket: OwnSocket,
-      fetch: ownFetch(ownUrl(config, port)),
+      // The built-in `fetch` may go through HTTP_PROXY, and our certificate is only for the node's public name.
+      fetch: createFetch({ rejectUnauthorized: !ownUrl(config, port).startsWith('https:') }),
     });
   const ownClient = (secret: ConnectOptions['secret']): Repram => clients.add(clientWith(secret));
   // `/mcp` gets a client for each caller's token. With a secret, they would decrypt values for

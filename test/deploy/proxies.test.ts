@@ -8,9 +8,9 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { eventually, freePort, signalGroup, startGroup } from '../../scripts/lib/node-process.js';
+import { tlsFetch } from '../../scripts/lib/tls-fetch.js';
 import { connect, type Repram, TooLarge } from '../../src/client/index.js';
 import { MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
-import { createAgent, fetchOver } from '../../src/node/api-client/http.js';
 import type { NodeConfig } from '../../src/node/config/node-config.js';
 import type { RunningNode } from '../../src/node/node.js';
 import { startTestNode } from '../contract/support/test-node.js';
@@ -194,7 +194,7 @@ async function callsEverything(client: Repram, prefix: string): Promise<void> {
 
 for (const proxy of PROXIES) {
   describe.skipIf(proxy.env === undefined)(`the configuration for ${proxy.name}`, () => {
-    const trusting = fetchOver(() => createAgent({ ca }));
+    const trusting = tlsFetch({ ca });
     let port = 0;
     let client: Repram;
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { CLI, eventually, freePorts, NodeProcess, untilComplete } from '../../scripts/lib/node-process.js';
-import { createAgent, fetchOver } from '../../src/node/api-client/http.js';
+import { tlsFetch } from '../../scripts/lib/tls-fetch.js';
 
 const HOST = '127.0.0.1';
 
@@ -31,7 +31,7 @@ test('a cluster enables TLS and its first secret in the same rolling restarts, w
   const second = { REPRAM_TLS_MODE: 'prefer', REPRAM_ALSO_ACCEPT_UNSIGNED: 'false' };
   const third = { REPRAM_TLS_MODE: 'require' };
 
-  const fetch = fetchOver(() => createAgent({ ca: readFileSync(file('tls/ca.crt'), 'utf8') }));
+  const fetch = tlsFetch({ ca: readFileSync(file('tls/ca.crt'), 'utf8') });
   const ports = await freePorts(3);
   const env = {
     REPRAM_PEERS: ports.map((port) => `${HOST}:${port}`).join(','),

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { createAgent, fetchOver } from '../../../src/node/api-client/http.js';
 import { CLI } from '../../lib/node-process.js';
+import { tlsFetch } from '../../lib/tls-fetch.js';
 import { DrillNode, endpoints, msUntil, type NodeLocation } from '../nodes.js';
 import type { VariablesOf } from './changes.js';
 import type { ChangeFixtures, Variables } from './stage.js';
@@ -21,7 +21,7 @@ interface ReadyWait {
 }
 
 /** Skips certificate verification, because this process doesn't trust the drills' CAs. */
-const ask = fetchOver(() => createAgent({ rejectUnauthorized: false }));
+const ask = tlsFetch({ rejectUnauthorized: false });
 
 /**
  * A cluster that supports rolling restarts with new options, as an operator would do them. It also acts as the load

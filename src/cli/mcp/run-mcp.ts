@@ -1,7 +1,7 @@
 import { serveStdio } from '@modelcontextprotocol/server/stdio';
 import type { Client } from '../../client/client.js';
 import { jsonIn } from '../../client/json-answers.js';
-import { createAgent, fetchOver } from '../../node/api-client/http.js';
+import { createHttpRequest } from '../../node/api-client/http.js';
 import { hasRootListSource, hasSeeds } from '../../node/config/checks.js';
 import { type ConfigResult, resolveConfig } from '../../node/config/resolve.js';
 import type { Prefixes } from '../../node/config/scope.js';
@@ -86,10 +86,10 @@ const READY_PERIOD_MS = 50;
 async function untilReady(io: CliIo, url: string): Promise<void> {
   const signal = AbortSignal.timeout(READY_WITHIN_MS);
   // Skip verification: this is our own certificate, and it may only cover the name that other nodes use.
-  const ask = fetchOver(() => createAgent({ rejectUnauthorized: false }));
+  const ask = createHttpRequest({ rejectUnauthorized: false });
   const isReady = () =>
-    ask(`${url}/readyz`, { signal }).then(
-      ({ ok }) => ok,
+    ask({ method: 'GET', origin: url, path: '/readyz', timeoutMs: READY_WITHIN_MS, maxBytes: Infinity, signal }).then(
+      ({ status }) => status === 200,
       () => false,
     );
   while (!signal.aborted && !(await isReady())) await io.pause(READY_PERIOD_MS, signal);

@@ -72,11 +72,6 @@ export interface HttpOptions {
   readonly ca?: string | undefined;
   /** An environment whose `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` apply. By default, connections are direct. */
   readonly proxyEnv?: Environment | undefined;
-}
-
-export interface AgentOptions extends Pick<HttpOptions, 'ca'> {
+  /** Pass `false` to accept any certificate. */
   readonly rejectUnauthorized?: boolean;
 }
-
-/** Timeout for connecting to each of a name's addresses. The node may be far away, so 250 ms wouldn't do. */
-export const ATTEMPT_MS = 1200;

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { freePorts } from '../../../scripts/lib/node-process.js';
-import { createAgent, requestOver } from '../../../src/node/api-client/http.js';
+import { createHttpRequest } from '../../../src/node/api-client/http.js';
 import type { HttpAnswer } from '../../../src/node/api-client/http-call.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import type { RunningNode } from '../../../src/node/node.js';
@@ -30,7 +30,7 @@ beforeEach(() => {
 });
 afterEach(() => Promise.all(nodes.splice(0).map((node) => node.stop())));
 
-const request = requestOver(() => createAgent({ rejectUnauthorized: false }));
+const request = createHttpRequest({ rejectUnauthorized: false });
 
 /** Sends a request to the node's advertised URL, which is HTTPS if the nodes dial each other with TLS. */
 function ask({ url: origin }: RunningNode, method: 'GET' | 'PUT', path: string, body?: string): Promise<HttpAnswer> {

@@ -3,8 +3,9 @@ import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { tlsFetch } from '../../../scripts/lib/tls-fetch.js';
 import { connect } from '../../../src/client/index.js';
-import { createAgent, fetchOver, requestOver } from '../../../src/node/api-client/http.js';
+import { createHttpRequest } from '../../../src/node/api-client/http.js';
 import type { NodeConfig, TlsMode } from '../../../src/node/config/node-config.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { Certificates, type TlsFiles } from '../../support/certificates.js';
@@ -35,7 +36,7 @@ async function start(config: Partial<NodeConfig>, log = new RecordingLog()): Pro
   return node;
 }
 
-const request = requestOver(() => createAgent({ rejectUnauthorized: false }));
+const request = createHttpRequest({ rejectUnauthorized: false });
 const askAt = async (origin: string, path: string, method: 'GET' | 'POST' = 'GET') => {
   const { status, body } = await request({ method, origin, path, timeoutMs: 30_000, maxBytes: 100_000 });
   return { status, text: Buffer.from(body).toString() };
@@ -68,7 +69,7 @@ describe('a port that accepts both HTTPS and HTTP', () => {
       }
     }
     for (const scheme of ['http', 'https']) {
-      const fetch = fetchOver(() => createAgent({ rejectUnauthorized: false }));
+      const fetch = tlsFetch({ rejectUnauthorized: false });
       const repram = connect(`${scheme}://127.0.0.1:${port}`, { fetch, WebSocket: Trusting });
       const before = await metric(port, 'repram_session_calls_total');
       while ((await metric(port, 'repram_session_calls_total')) === before) {

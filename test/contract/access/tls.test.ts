@@ -3,9 +3,10 @@ import { Agent, type RequestOptions, request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { tlsFetch } from '../../../scripts/lib/tls-fetch.js';
 import { connect } from '../../../src/client/index.js';
 import { ApiClient } from '../../../src/node/api-client/api-client.js';
-import { createAgent, createHttpRequest, fetchOver } from '../../../src/node/api-client/http.js';
+import { createHttpRequest } from '../../../src/node/api-client/http.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import type { PlainHandler } from '../../../src/node/http/fast-lane.js';
 import { HttpServer } from '../../../src/node/http/http-server.js';
@@ -137,7 +138,7 @@ test('clients that trust the CA can open sessions without a client certificate',
       super(address, { ca });
     }
   }
-  const repram = connect(url, { fetch: fetchOver(() => createAgent({ ca })), WebSocket: Trusting });
+  const repram = connect(url, { fetch: tlsFetch({ ca }), WebSocket: Trusting });
   const hasCalls = async () => /^repram_session_calls_total [1-9]/m.test((await ask(port, '/v1/metrics')).text);
   while (!(await hasCalls())) expect(await callOften(repram)).not.toContain(true);
 });

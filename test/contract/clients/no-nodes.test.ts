@@ -1,11 +1,11 @@
+import dns from 'node:dns';
 import { createServer, type RequestListener } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
-import type { Dispatcher } from 'undici';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, NotReachable } from '../../../src/client/index.js';
 import { MAX_VALUE_BYTES } from '../../../src/gossip/basics/limits.js';
 import { ApiClient } from '../../../src/node/api-client/api-client.js';
-import { createHttpRequest, createHttpStreams, requestOver } from '../../../src/node/api-client/http.js';
+import { createHttpRequest, createHttpStreams } from '../../../src/node/api-client/http.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { listening } from '../../support/listening.js';
 import { startTestNode } from '../support/test-node.js';
@@ -136,9 +136,8 @@ describe('ApiClient explains the failure', () => {
   });
 
   test('if connecting hangs, as with a machine that has vanished', async () => {
-    // undici ignores a request's abort signal until it has connected.
-    const connecting = { request: () => new Promise(() => undefined) } as unknown as Dispatcher;
-    const client = new ApiClient({ request: requestOver(async () => connecting) }, { url: 'vanished', timeoutMs: 20 });
-    await expect(client.get('k')).rejects.toThrow('no response within 0.02 s');
+    const lookup = vi.spyOn(dns, 'lookup').mockImplementation(() => undefined);
+    onTestFinished(() => lookup.mockRestore());
+    await expect(clientAt('vanished.test', 20).get('k')).rejects.toThrow('no response within 0.02 s');
   });
 });

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { ApiClient } from '../../../src/node/api-client/api-client.js';
-import { createAgent, requestOver } from '../../../src/node/api-client/http.js';
+import { createHttpRequest } from '../../../src/node/api-client/http.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { Certificates, type TlsFiles } from '../../support/certificates.js';
@@ -48,7 +48,7 @@ const NEIGHBOURS = CHANGES.flatMap((rounds) =>
   }),
 );
 
-const request = requestOver(() => createAgent({ rejectUnauthorized: false }));
+const request = createHttpRequest({ rejectUnauthorized: false });
 const clientOf = ({ url }: RunningNode) => new ApiClient({ request }, { url, timeoutMs: 30_000, token: TOKEN });
 const rolesSeenBy = async (node: RunningNode) => (await clientOf(node).nodes()).map(({ role }) => role);
 
