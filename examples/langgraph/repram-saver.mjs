@@ -9,6 +9,7 @@ import {
   BaseCheckpointSaver,
   compareWritesSortKeys,
   getCheckpointId,
+  isDeltaSnapshot,
   maxChannelVersion,
   TASKS,
   WRITES_IDX_MAP,
@@ -19,16 +20,20 @@ export class RepramSaver extends BaseCheckpointSaver {
   #client;
   #prefix;
   #ttl;
+  #keep;
 
   /**
    * @param {ReturnType<typeof import('repram-node/client').connect>} client
-   * @param {{ prefix?: string, ttl?: string | number, serde?: BaseCheckpointSaver['serde'] }} [options]
+   * @param {{ prefix?: string, ttl?: string | number, keep?: number, serde?: BaseCheckpointSaver['serde'] }} [options]
    */
-  constructor(client, { prefix = 'langgraph/', ttl = '24h', serde } = {}) {
+  constructor(client, { prefix = 'langgraph/', ttl = '24h', keep, serde } = {}) {
     super(serde);
+    if (keep !== undefined && !(Number.isInteger(keep) && keep >= 2))
+      throw new Error('keep must be a whole number, at least 2');
     this.#client = client;
     this.#prefix = prefix;
     this.#ttl = ttl;
+    this.#keep = keep;
   }
 
   async put(config, checkpoint, metadata, newVersions) {
@@ -44,6 +49,9 @@ export class RepramSaver extends BaseCheckpointSaver {
       checkpoint: await this.#encode({ ...checkpoint, channel_values: Object.fromEntries(values) }),
       metadata: await this.#encode(metadata),
     });
+    // The checkpoint is saved, so a failed cleanup must not fail the step. The next one catches up.
+    if (this.#keep && !usesDeltas(checkpoint, metadata))
+      await this.#prune(thread, namespace, checkpoint.id).catch(console.warn);
     return configOf(thread, namespace, checkpoint.id);
   }
 
@@ -88,11 +96,26 @@ export class RepramSaver extends BaseCheckpointSaver {
     }
   }
 
+  /** Deletes the checkpoints and writes that are older than the last `keep` checkpoints. */
+  async #prune(thread, namespace, newestId) {
+    const keysOf = async (kind) => (await this.#client.keys(this.#key(kind, thread))).map((key) => this.#parse(key));
+    const checkpoints = await keysOf('checkpoints');
+    const oldestKept = checkpoints
+      .filter((found) => found.namespace === namespace && found.id <= newestId)
+      .at(-this.#keep);
+    if (!oldestKept) return;
+    // Each run of a subgraph has its own namespace, `<node>:<task>`, so the root graph cleans up after it.
+    const isOurs = (found) => found.namespace === namespace || (namespace === '' && found.namespace.includes(':'));
+    for (const found of [...checkpoints, ...(await keysOf('writes'))]) {
+      if (isOurs(found) && found.id < oldestKept.id) await this.#client.delete(found.key, { hold: false });
+    }
+  }
+
   /** Returns the keys of the matching checkpoints, newest first. Checkpoint ids sort by time. */
   async #find({ thread, namespace, id }, beforeId) {
     const prefix = thread === undefined ? this.#key('checkpoints') : this.#key('checkpoints', thread);
     return (await this.#client.keys(prefix))
-      .map(parseCheckpointKey)
+      .map((key) => this.#parse(key))
       .filter((found) => namespace === undefined || found.namespace === namespace)
       .filter((found) => (!id || found.id === id) && (!beforeId || found.id < beforeId))
       .sort((a, b) => (a.id < b.id ? 1 : -1))
@@ -130,6 +153,11 @@ export class RepramSaver extends BaseCheckpointSaver {
     return this.#prefix + parts.map((part) => `${encodeURIComponent(part)}/`).join('');
   }
 
+  #parse(key) {
+    const [, , namespace, id] = key.slice(this.#prefix.length).split('/').map(decodeURIComponent);
+    return { key, namespace, id };
+  }
+
   async #save(key, record) {
     const { quorum } = await this.#client.put(key, record, { ttl: this.#ttl, exactTtl: true });
     if (!quorum) throw new Error(`too few nodes have stored ${key}`);
@@ -154,7 +182,7 @@ function configOf(thread, namespace, id) {
   return { configurable: { thread_id: thread, checkpoint_ns: namespace, checkpoint_id: id } };
 }
 
-function parseCheckpointKey(key) {
-  const [namespace, id] = key.split('/').slice(-3, -1).map(decodeURIComponent);
-  return { key, namespace, id };
+/** A `DeltaChannel` rebuilds its value from older checkpoints, so they must stay. */
+function usesDeltas(checkpoint, metadata) {
+  return 'counters_since_delta_snapshot' in metadata || Object.values(checkpoint.channel_values).some(isDeltaSnapshot);
 }
