@@ -12,6 +12,14 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
 /** The only arguments that may be any JSON value, which is then stored as text. */
 const ANY_JSON: readonly string[] = ['data', 'result', 'error'];
 
+/** In these arguments, 0, false, [] and {} are content like any other JSON value. */
+const CONTENT: readonly string[] = ['data', 'result'];
+
+/** Whether a value means that the caller has nothing to say in this argument. */
+export function isLeftEmpty(name: string, value: unknown): boolean {
+  return CONTENT.includes(name) ? (value ?? '') === '' : isPlaceholder(value);
+}
+
 /**
  * Converts an argument to the JSON type of its schema, if it can mean only one thing. Returns anything else unchanged,
  * for the schema to reject.
@@ -19,9 +27,7 @@ const ANY_JSON: readonly string[] = ['data', 'result', 'error'];
 export function converted(name: string, value: unknown, type: unknown): unknown {
   const isScalar = typeof value === 'string' || typeof value === 'number';
   if (type === 'boolean' && isScalar) return BOOLEANS.get(String(value).trim().toLowerCase()) ?? value;
-  // Models send null, false, 0, [] or {} for arguments that they mean to omit. Don't turn these into text, which could
-  // overwrite a note.
-  if (type !== 'string' || typeof value === 'string' || isPlaceholder(value)) return value;
+  if (type !== 'string' || typeof value === 'string' || isLeftEmpty(name, value)) return value;
   // JSON.parse has already rounded a larger integer, so its text would differ from what the model sent.
   if (Number.isInteger(value)) return Number.isSafeInteger(value) ? String(value) : value;
   return ANY_JSON.includes(name) ? JSON.stringify(value) : value;

@@ -145,6 +145,9 @@ const CONFLICTS = [
   ['set_aside', 'delay_seconds'],
 ] as const;
 
+/** If the task isn't done, these results are only placeholders, so they contradict nothing. */
+const EMPTY_RESULT = /^(0|false|\[\]|\{\})$/;
+
 const finishTask = tool(
   'advances',
   'Finish a task that you took. By default, it counts as done.',
@@ -158,7 +161,8 @@ const finishTask = tool(
     delay_seconds: seconds('With retry or postpone: nobody gets it for this long.'),
   },
   async (args, { notes, signal }) => {
-    const conflict = CONFLICTS.find((names) => names.every((name) => args[name]));
+    const stated = { ...args, result: args.result !== undefined && !EMPTY_RESULT.test(args.result) };
+    const conflict = CONFLICTS.find((names) => names.every((name) => stated[name]));
     if (conflict) throw new BadUsage(`${conflict.join(' and ')} cannot be used together`);
     const { queue, id, lease_id: leaseId, result, error, retry, postpone, set_aside: setAside, delay_seconds } = args;
     const verdict = retry || setAside || error !== undefined ? 'RETRY' : 'DONE';

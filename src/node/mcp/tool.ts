@@ -2,7 +2,7 @@ import { z } from 'zod';
 import type { Client } from '../../client/client.js';
 import { BadUsage } from '../../client/errors.js';
 import { didYouMean } from '../config/similar-names.js';
-import { converted } from './arguments.js';
+import { converted, isLeftEmpty } from './arguments.js';
 import { isPlaceholder } from './placeholders.js';
 
 export interface ToolContext {
@@ -13,6 +13,8 @@ export interface ToolContext {
   readonly signal: AbortSignal;
   /** Aborts when the caller has probably stopped listening. It may be wrong, so most tools ignore it. */
   readonly abandoned?: AbortSignal | undefined;
+  /** Identifies the caller's MCP session. Over HTTP, revision 2026-07-28 has no sessions. */
+  readonly session?: string | undefined;
 }
 
 /** Objects are returned as JSON, and strings unchanged. */
@@ -58,7 +60,7 @@ export function tool<Shape extends z.ZodRawShape>(
   const names = Object.keys(shape);
   const optional = Object.entries(shape).flatMap(([name, type]) => (z.safeParse(type, undefined).success ? name : []));
   const isOmitted = (name: string, value: unknown): boolean =>
-    value === null || (optional.includes(name) && isPlaceholder(value) && value !== meaningful[name]);
+    value === null || (optional.includes(name) && isLeftEmpty(name, value) && value !== meaningful[name]);
   // Some models reject a schema that contains `$schema`.
   const { $schema: _, ...inputSchema } = z.toJSONSchema(schema, {
     io: 'input',

@@ -23,6 +23,9 @@ async function taken(options = {}, notes = node.client) {
 test.each([
   [{ result: { n: 1 }, error: '' }, 'done', { state: 'done', result: '{"n":1}' }],
   [{ error: 'no' }, 'queued', { state: 'waiting', attempts: 1, error: 'no' }],
+  [{ result: 0, error: 'no' }, 'queued', { state: 'waiting', error: 'no' }],
+  [{ result: {}, retry: true }, 'queued', { state: 'waiting', error: expect.stringContaining('no message') }],
+  [{ result: false, postpone: true }, 'queued', { state: 'waiting', attempts: 0 }],
   [{ error: 'no', set_aside: true }, 'set_aside', { state: 'set_aside', error: 'no' }],
   [{ postpone: true, delay_seconds: 60 }, 'queued', { state: 'delayed', attempts: 0 }],
 ])('the producer sees that an agent finished with %j', async (args, state, seen) => {
@@ -43,6 +46,13 @@ test.each([
   const { name, held } = await taken();
   await expect(call('finish_task', { ...held, ...args })).rejects.toThrow(/cannot|requires/);
   expect(await call('get_task', name)).toMatchObject({ state: 'running' });
+});
+
+test.each([[0], [false], [[]], [{}]])('%j is a task and a result, but no error', async (value) => {
+  const { name, task, held } = await taken({ data: value });
+  expect(task.data).toBe(JSON.stringify(value));
+  await call('finish_task', { ...held, result: value, error: value });
+  expect(await call('get_task', name)).toMatchObject({ state: 'done', result: JSON.stringify(value) });
 });
 
 test('a result that is too large sets the task aside, unless nobody wants it', async () => {

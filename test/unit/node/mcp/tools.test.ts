@@ -70,10 +70,10 @@ describe('placeholders', () => {
       expect(await call('repram_wait', { key: 'none', timeout_seconds })).toContain('after 30 s');
   });
 
-  test('an empty string is stored, and other placeholders are not data', async () => {
+  test('all except null are stored as data', async () => {
     const notes = clientWith();
     for (const data of PLACEHOLDERS) await call('repram_store', { key: 'k', data }, notes).catch(() => undefined);
-    expect(notes.put.mock.calls).toEqual([['k', '', expect.anything()]]);
+    expect(notes.put.mock.calls.map(([, data]) => data)).toEqual(['', '0', 'false', '[]', '{}']);
   });
 
   test('an empty prefix without a key matches every key', async () => {
