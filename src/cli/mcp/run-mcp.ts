@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { serveStdio } from '@modelcontextprotocol/server/stdio';
 import type { Client } from '../../client/client.js';
 import { jsonIn } from '../../client/json-answers.js';
@@ -98,7 +99,8 @@ async function untilReady(io: CliIo, url: string): Promise<void> {
 async function serve(io: CliIo, access: NotesAccess): Promise<void> {
   // If the node fails to start, tool calls return the error, and `runConfigured` reports it too.
   const transport = new LineTransport(io, Promise.allSettled([access.notes, access.complete]));
-  const server = serveStdio(() => createMcpServer(access), { transport });
+  const session = randomUUID();
+  const server = serveStdio(() => createMcpServer({ ...access, session }), { transport });
   await transport.ended;
   await server.close();
 }

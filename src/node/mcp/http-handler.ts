@@ -57,6 +57,7 @@ export function createMcpHttp(
         stopping,
         onRejected,
         abandoned: authInfo?.extra?.['abandoned'] as AbortSignal | undefined,
+        session: authInfo?.extra?.['session'] as string | undefined,
       }),
     {
       // Proxies close connections that are idle for a minute, but a call can wait for five. Streaming keeps the
@@ -72,7 +73,8 @@ export function createMcpHttp(
   return {
     answer: (req, res, message, token) => {
       const { id, method, params }: Message = Object(message);
-      const caller = JSON.stringify([token, req.headers[SESSION_ID] || req.socket.remoteAddress]);
+      const session = req.headers[SESSION_ID] || undefined;
+      const caller = JSON.stringify([token, session ?? req.socket.remoteAddress]);
       if (method === 'initialize') res.setHeader(SESSION_ID, randomUUID());
       // The SDK has a separate server for each request, so it can't find the call that this one cancels.
       if (method === 'notifications/cancelled') {
@@ -85,7 +87,12 @@ export function createMcpHttp(
       // A client that exits only half-closes the connection, which the SDK doesn't notice.
       onceHalfClosed(res, abandon);
       // `auth` is the only data of a request that the SDK passes on to the server.
-      const auth = { token: token ?? '', clientId: 'client', scopes: [], extra: { abandoned: abandoned.signal } };
+      const auth = {
+        token: token ?? '',
+        clientId: 'client',
+        scopes: [],
+        extra: { abandoned: abandoned.signal, session },
+      };
       // The SDK wants both types spelled out, although it answers every call with an event stream.
       if (acceptsEventStream(req.headers.accept)) req.headers.accept = 'application/json, text/event-stream';
       const request = Object.assign(req, { auth }) as Parameters<typeof nodeHandler>[0];

@@ -1,7 +1,8 @@
-import { createHash, randomUUID } from 'node:crypto';
 import { z } from 'zod';
-import { BadUsage, ClientError, NotReadable, withCode } from '../../client/errors.js';
+import { ClientError, NotReadable, withCode } from '../../client/errors.js';
+import { isEncrypted } from '../../client/http-api.js';
 import type { Decided, Entry } from '../../client/index.js';
+import { lockerOf } from './lock-ids.js';
 import {
   DEFAULT_LEASE_S,
   EXACT_TTL,
@@ -14,19 +15,24 @@ import {
   ttlWarning,
 } from './tool.js';
 
-/** A random id. While the agent waits, the time of its arrival follows, so that no node has to remember its place. */
-const LOCK_ID = /^([\w-]{16,64})(?:\.(\d{13}))?$/;
-
 const MAX_ATTEMPTS = 5;
 
-const NOT_HELD = 'you do not hold this lock: it has expired or was unlocked';
+const NOT_HELD = 'you do not hold this lock: it has expired or was unlocked, or repram_lock returned another lock_id';
+
+const OWN_KEY = 'A lock needs its own key, such as this key plus ".lock", because storing a note replaces the lock';
+
+/** How every client starts the text of a claim. */
+const CLAIM_START = /^\{"holder": ?"[\da-f]{32}"/;
 
 interface Lock {
   readonly key: string;
-  readonly id: string;
-  /** The value of the claim. It is a hash, so that an agent that reads the key can't mistake it for its own id. */
-  readonly mark: string;
-  readonly sinceMs: number;
+  /** Checks the value of a claim. */
+  readonly isOwn: (value: unknown) => boolean;
+}
+
+interface Held extends Pick<Decided, 'fence' | 'ttl'> {
+  /** The value of a claim that an earlier call wrote. */
+  readonly value?: unknown;
 }
 
 interface Terms {
@@ -34,17 +40,37 @@ interface Terms {
   readonly exactTtl: boolean | undefined;
 }
 
-function lockOf(key: string, lockId: string = randomUUID()): Lock {
-  const [, id, since] = LOCK_ID.exec(lockId) ?? [];
-  if (id === undefined) throw new BadUsage('lock_id must come from repram_lock. Leave it empty in your first call');
-  const mark = `agent ${createHash('sha256').update(id).digest('hex').slice(0, 32)}`;
-  return { key, id, mark, sinceMs: Math.min(Number(since ?? Date.now()), Date.now()) };
+function lockOf(key: string, lockId: string, { session }: ToolContext): Lock {
+  return { key, isOwn: lockerOf(lockId, session).mayChange };
 }
 
-async function ownEntry({ key, mark }: Lock, { notes, signal }: ToolContext): Promise<Entry | undefined> {
+function claimIn(entry: Entry): { readonly value?: unknown } | undefined {
+  try {
+    const text = entry.text();
+    return CLAIM_START.test(text) ? JSON.parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the reason for a failed call: `usual`, unless the key holds something other than a claim. */
+async function reasonFor(key: string, usual: string, { notes, signal }: ToolContext): Promise<string> {
+  const unreadable = `${usual}. You cannot decrypt the key's value, so it may be a note instead of a lock`;
   try {
     const entry = await notes.getEntry(key, { quorum: true, signal });
-    return entry && Buffer.from(entry.bytes()).includes(`"value":"${mark}"}`) ? entry : undefined;
+    if (entry === undefined || claimIn(entry)) return usual;
+    if (isEncrypted(entry.bytes())) return unreadable;
+    return `this key holds a note, not a lock, for another ${entry.expiresIn} s. ${OWN_KEY}`;
+  } catch (error) {
+    // The outcome is already known, and a waiting agent needs it to keep its place.
+    return error instanceof NotReadable ? unreadable : usual;
+  }
+}
+
+async function ownEntry({ key, isOwn }: Lock, { notes, signal }: ToolContext): Promise<Entry | undefined> {
+  try {
+    const entry = await notes.getEntry(key, { quorum: true, signal });
+    return entry && isOwn(claimIn(entry)?.value) ? entry : undefined;
   } catch (error) {
     if (error instanceof NotReadable) return undefined;
     throw error;
@@ -68,9 +94,12 @@ async function changeOwn<T>(
   );
 }
 
-function renew(lock: Lock, terms: Terms, context: ToolContext): Promise<Decided | undefined> {
+function renew(lock: Lock, terms: Terms, context: ToolContext): Promise<Held | undefined> {
   const { notes, signal } = context;
-  return changeOwn(lock, context, (etag) => notes.replace(lock.key, etag.bytes(), { ...terms, etag, signal }));
+  return changeOwn(lock, context, async (etag) => {
+    const written = await notes.replace(lock.key, etag.bytes(), { ...terms, etag, signal });
+    return written && { fence: written.fence, ttl: written.ttl, value: claimIn(etag)?.value };
+  });
 }
 
 function expiryOf(asked: number, ttl: number): Readonly<Record<string, unknown>> {
@@ -84,34 +113,38 @@ const takeLock = tool(
   'advances',
   'Wait in line for a lock. Renew or unlock it before it expires.',
   {
-    key: z.string(),
-    lock_id: z.string().optional().describe('Empty at first.'),
+    key: z.string().describe("Not a note's key: for plan, lock plan.lock."),
+    lock_id: z.string().optional().describe('Empty at first. Never invent one.'),
     timeout_seconds: seconds(`At most ${MAX_TAKE_WAIT_S}. 0 tries once.`),
     ...TERMS,
   },
-  async ({ key, lock_id, timeout_seconds, ttl_seconds, exact_ttl }, { notes, signal: cancelled, abandoned }) => {
-    const lock = lockOf(key, lock_id);
+  async ({ key, lock_id, timeout_seconds, ttl_seconds, exact_ttl }, context) => {
+    const { notes, signal: cancelled, abandoned, session } = context;
+    const locker = lockerOf(lock_id, session);
     const terms = { ttl: Math.ceil(ttl_seconds) || DEFAULT_LEASE_S, exactTtl: exact_ttl };
     const wait = Math.min(timeout_seconds, MAX_TAKE_WAIT_S);
     const signal = wait > 0 && abandoned ? AbortSignal.any([cancelled, abandoned]) : cancelled;
     // An earlier call with this id may get the lock before this call waits, or while it does.
-    const resume = async (): Promise<Decided | undefined> =>
-      lock_id === undefined ? undefined : renew(lock, terms, { notes, signal });
-    const held =
+    const resume = async (): Promise<Held | undefined> =>
+      lock_id === undefined ? undefined : renew({ key, isOwn: locker.hasTaken }, terms, { notes, signal });
+    const held: Held | undefined =
       (await resume()) ??
       (await notes.claimUnrenewed(
         key,
-        { ...terms, wait, value: lock.mark, signal },
-        Math.max(0, Date.now() - lock.sinceMs),
+        { ...terms, wait, value: locker.value, signal },
+        Math.max(0, Date.now() - locker.sinceMs),
       )) ??
       (await resume());
     if (held !== undefined)
-      return { locked: true, lock_id: lock.id, fence: held.fence, ...expiryOf(terms.ttl, held.ttl) };
-    return {
-      locked: false,
-      lock_id: `${lock.id}.${lock.sinceMs}`,
-      reason: `the lock is still taken after ${wait} s. To keep your place, call again with this lock_id and timeout_seconds`,
-    };
+      return {
+        locked: true,
+        lock_id: locker.idFor(held.value ?? locker.value),
+        fence: held.fence,
+        ...expiryOf(terms.ttl, held.ttl),
+      };
+    // A note doesn't end the wait early, because programs also use `create` with any value as a lock.
+    const taken = `the lock is still taken after ${wait} s. To keep your place, call again with this lock_id and timeout_seconds`;
+    return { locked: false, lock_id: locker.waitingId, reason: await reasonFor(key, taken, { notes, signal }) };
   },
 );
 
@@ -124,15 +157,17 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
     { ...HELD, ...TERMS },
     async ({ key, lock_id, ttl_seconds, exact_ttl: exactTtl }, context) => {
       const ttl = Math.ceil(ttl_seconds) || DEFAULT_LEASE_S;
-      const held = await renew(lockOf(key, lock_id), { ttl, exactTtl }, context);
+      const held = await renew(lockOf(key, lock_id, context), { ttl, exactTtl }, context);
       return held
         ? { renewed: true, ...expiryOf(ttl, held.ttl) }
-        : { renewed: false, reason: `${NOT_HELD}. Stop the work that it protects` };
+        : { renewed: false, reason: `${await reasonFor(key, NOT_HELD, context)}. Stop the work that it protects` };
     },
   ),
   repram_unlock: tool('advances', 'Release your lock.', HELD, async ({ key, lock_id }, context) => {
     const { notes, signal } = context;
-    const unlocked = await changeOwn(lockOf(key, lock_id), context, (etag) => notes.delete(key, { etag, signal }));
-    return unlocked ? { unlocked } : { unlocked: false, reason: NOT_HELD };
+    const unlocked = await changeOwn(lockOf(key, lock_id, context), context, (etag) =>
+      notes.delete(key, { etag, signal }),
+    );
+    return unlocked ? { unlocked } : { unlocked: false, reason: await reasonFor(key, NOT_HELD, context) };
   }),
 };

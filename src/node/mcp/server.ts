@@ -57,12 +57,14 @@ export interface NotesAccess {
   readonly stopping?: AbortSignal;
   /** See `ToolContext`. Only for a server that handles a single request. */
   readonly abandoned?: AbortSignal | undefined;
+  /** See `ToolContext`. */
+  readonly session?: string | undefined;
 }
 
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
 export function createMcpServer(access: NotesAccess): Server {
   const { notes, complete, isEncrypted = false, refusalOf, onRejected, stopping, abandoned } = access;
-  const { scope, askScope } = access;
+  const { scope, askScope, session } = access;
   const limits = scope ? ` Your token may use ${describeScope(scope)}.` : '';
   const keyPrefix = async (): Promise<string> => ((await askScope?.()) ?? scope)?.keys[0] ?? '';
   const server = new Server(
@@ -106,7 +108,7 @@ export function createMcpServer(access: NotesAccess): Server {
       if (refusal !== undefined) throw new Error(refusal);
       const signal = AbortSignal.any([mcpReq.signal, read.signal]);
       // `connect` always returns a `Client`. The tools need a few of its methods that aren't public.
-      const context = { notes: (await notes) as Client, signal, abandoned, keyPrefix };
+      const context = { notes: (await notes) as Client, signal, abandoned, keyPrefix, session };
       if (tool.isReadOnly) await complete;
       return resultOf(await tool.run(params.arguments ?? {}, context));
     } catch (error) {

@@ -1,0 +1,111 @@
+import { createHash, randomUUID } from 'node:crypto';
+import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { RunningNode } from '../../../src/node/node.js';
+import { run } from '../../unit/cli/harness.js';
+import { startTestNode } from '../support/test-node.js';
+
+let node: RunningNode;
+beforeAll(async () => {
+  node = await startTestNode();
+  // The client waits until the node can vote.
+  await node.client.create('ready', 1);
+});
+afterAll(() => node.stop());
+
+const INVENTED = ['deploy-production', '550e8400-e29b-41d4-a716-446655440000'];
+const RANDOM = '0b9d5c1e-73a8-4f26-9e41-c58d27f6a3b0';
+
+/** Connects two agents whose calls all name the same new key. */
+async function agents(hasSession = true) {
+  const key = randomUUID();
+  async function agent() {
+    const options = hasSession ? {} : { versionNegotiation: { mode: { pin: '2026-07-28' } } };
+    const client = new Client({ name: 'agent', version: '1' }, options);
+    const transport = new StreamableHTTPClientTransport(new URL(`${node.url}/mcp`));
+    await client.connect(transport);
+    onTestFinished(() => client.close());
+    expect(transport.sessionId !== undefined).toBe(hasSession);
+    return async (tool: string, lock_id?: string) => {
+      const { content } = await client.callTool({ name: `repram_${tool}`, arguments: { key, lock_id } });
+      return JSON.parse(content[0].text);
+    };
+  }
+  return { key, ada: await agent(), bob: await agent() };
+}
+
+describe.each([true, false])('with a session: %s', (hasSession) => {
+  test.each(hasSession ? [...INVENTED, RANDOM] : INVENTED)('agents that both choose %s take turns', async (id) => {
+    const { ada, bob } = await agents(hasSession);
+    const [held, waiting] = [await ada('lock', id), await bob('lock', id)];
+    expect([held.locked, waiting.locked]).toEqual([true, false]);
+    expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: false });
+    expect(await ada('unlock', id)).toEqual({ unlocked: true });
+    expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: true });
+    expect(await ada('renew_lock', held.lock_id)).toMatchObject({ renewed: false });
+  });
+
+  test.each(['', ...INVENTED, RANDOM])('the id returned for "%s" works after a reconnect', async (id) => {
+    const { ada, bob: reconnected } = await agents(hasSession);
+    const { lock_id } = await ada('lock', id);
+    expect(await reconnected('lock', lock_id)).toMatchObject({ locked: true, lock_id });
+    expect(await reconnected('unlock', lock_id)).toEqual({ unlocked: true });
+  });
+
+  test('a program repeats its first call, and keeps using its own UUID after a reconnect', async () => {
+    const { ada, bob: reconnected } = await agents(hasSession);
+    const { lock_id } = await ada('lock', RANDOM);
+    expect(await ada('lock', RANDOM)).toMatchObject({ locked: true, lock_id });
+    expect(await reconnected('renew_lock', RANDOM)).toMatchObject({ renewed: true });
+    expect(await reconnected('unlock', RANDOM)).toEqual({ unlocked: true });
+  });
+});
+
+test.each(INVENTED)('%s works only in the session that got the lock', async (id) => {
+  const { ada, bob } = await agents();
+  await ada('lock', id);
+  expect(await bob('renew_lock', id)).toMatchObject({ renewed: false });
+  expect(await bob('unlock', id)).toMatchObject({ unlocked: false });
+  expect(await ada('lock', id)).toMatchObject({ locked: true });
+});
+
+test('locks keep the form that nodes of 0.4 write and search for', async () => {
+  const { key, ada } = await agents();
+  const markOf = (id: string) => `agent ${createHash('sha256').update(id).digest('hex').slice(0, 32)}`;
+  await node.client.claimUnrenewed(key, { value: markOf(RANDOM), ttl: 600 });
+  const resumed = await ada('lock', RANDOM);
+  expect(resumed.locked).toBe(true);
+  expect(await ada('unlock', resumed.lock_id)).toEqual({ unlocked: true });
+  const { lock_id } = await ada('lock', RANDOM);
+  const entry = await node.client.getEntry(key);
+  for (const id of [RANDOM, lock_id]) expect(entry.text()).toContain(`"value":"${markOf(id)}"}`);
+});
+
+test.each(['step 1', '', '{"holder":"ada"}'])('every tool says that the note %j replaced the lock', async (note) => {
+  const { key, ada, bob } = await agents();
+  const { lock_id } = await ada('lock');
+  await node.client.put(key, note);
+  const reason = expect.stringContaining('holds a note');
+  expect(await ada('renew_lock', lock_id)).toEqual({ renewed: false, reason });
+  expect(await ada('unlock', lock_id)).toEqual({ unlocked: false, reason });
+  expect(await bob('lock')).toMatchObject({ locked: false, reason });
+  expect((await node.client.getEntry(key)).text()).toBe(note);
+});
+
+test.each([false, true])("a program's claim counts as a lock (encrypted: %s)", async (isEncrypted) => {
+  const { key, ada } = await agents();
+  const client = isEncrypted ? node.encryptedClient([`repram-secret-${'a'.repeat(64)}`]) : node.client;
+  await using _claim = await client.claim(key);
+  const { reason } = await ada('lock');
+  expect(reason).toContain('still taken');
+  expect(reason.includes('cannot decrypt')).toBe(isEncrypted);
+});
+
+test('each local process is a session of its own', async () => {
+  const params = { name: 'repram_lock', arguments: { key: randomUUID(), lock_id: RANDOM } };
+  const stdin = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params });
+  for (const locked of [true, false]) {
+    const { stdout } = await run({ client: node.client, env: { REPRAM_URL: node.url }, stdin }, 'mcp');
+    expect(JSON.parse(JSON.parse(stdout).result.content[0].text)).toMatchObject({ locked });
+  }
+});
