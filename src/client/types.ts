@@ -328,7 +328,7 @@ export interface PostponeOptions extends CallOptions {
 }
 
 export interface RetryOptions extends PostponeOptions {
-  /** Why the attempt failed: an `Error` or a text. The message is cut to 1,024 bytes, including encryption. */
+  /** Why the attempt failed: a text, or an `Error` with its causes. Cut to 1,024 bytes, including encryption. */
   readonly error?: unknown;
 }
 

@@ -1,6 +1,7 @@
 """Tests of a task's way from start to finish in the Python client."""
 
 import asyncio
+import builtins
 import subprocess
 import sys
 import threading
@@ -14,6 +15,12 @@ class Case(unittest.TestCase):
     def setUp(self):
         self.jobs = self.queue()
 
+    def stored(self, error):
+        id = self.jobs.add("").id
+        with self.assertRaises(type(error)), self.jobs.take(wait=20):
+            raise error
+        return self.jobs.wait(id).error
+
     def queue(self, urls=URLS, **options):
         self.client = repram.connect(urls, **options)
         self.addCleanup(self.client.close)
@@ -25,6 +32,16 @@ class Outcomes(Case):
         start = f"import multiprocessing, os, repram, signal, sys, threading\nclient = repram.connect({URLS})\n"
         start += f"jobs, stop = client.queue({self.jobs.name!r}), threading.Event()\n"
         return subprocess.run([sys.executable, "-Bc", start + text], cwd=FOLDER, timeout=20, check=False)
+
+    def test_an_error_names_its_causes(self):
+        outer, middle, inner = RuntimeError("a"), ValueError("b"), OSError("c")
+        outer.__cause__, middle.__context__, inner.__cause__ = middle, inner, outer
+        self.assertEqual(self.stored(outer), "RuntimeError: a; caused by: ValueError: b; while handling: OSError: c")
+        middle.__suppress_context__ = True
+        self.assertEqual(self.stored(middle), "ValueError: b")
+        if sys.version_info >= (3, 11):
+            group = builtins.ExceptionGroup("all", [KeyError(n) for n in range(5)])
+            self.assertRegex(self.stored(group), "; 1 of 5: KeyError: 0; .*; 3 of 5: KeyError: 2$")
 
     def test_work_reports_whatever_its_function_does(self):
         stop, errors = threading.Event(), []
@@ -120,6 +137,12 @@ jobs.work(run, stop=stop)""")
 
 
 class Encryption(Case):
+    def test_a_long_error_keeps_its_cause(self):
+        self.jobs = self.queue(secret=SECRET)
+        error = RuntimeError("€" * 2000)
+        error.__cause__ = OSError("refused")
+        self.assertRegex(self.stored(error), "^RuntimeError: €{250,}; caused by: OSError: refused$")
+
     def test_encrypts_results_and_errors(self):
         jobs = self.queue(secret=SECRET)
         jobs.add("", id="a")

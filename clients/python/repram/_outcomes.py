@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import traceback
 from typing import Any, Literal, Mapping, Optional, Union
 
 from ._arguments import body_of
 from ._cipher import OVERHEAD_BYTES
+from ._error_text import cut, with_causes
 from ._errors import BadUsage, NotReadable, SecretNeeded, TooLarge
 from ._queue_calls import MAX_TASK_BYTES, QueueCalls
 from ._results import json_of, text_of
@@ -47,11 +47,9 @@ def result_body(queue: QueueCalls, id: str, result: object) -> bytes:
 
 
 def error_body(queue: QueueCalls, id: str, error: Failure) -> bytes:
-    if isinstance(error, BaseException):
-        # Unlike `str`, this names the class, and survives a broken `__str__`.
-        error = "".join(traceback.format_exception_only(type(error), error)).strip()
-    cut = str(error or "").encode(errors="replace")[: _room(queue, _MAX_ERROR_BYTES)]
-    return _encrypted(queue, id, "error", cut.decode(errors="ignore").encode())
+    room = _room(queue, _MAX_ERROR_BYTES)
+    text = with_causes(error, room) if isinstance(error, BaseException) else cut(str(error or ""), room)
+    return _encrypted(queue, id, "error", text.encode())
 
 
 def error_in(queue: QueueCalls, item: Mapping[str, Any]) -> Optional[str]:

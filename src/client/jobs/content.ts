@@ -6,10 +6,11 @@ import { TooLarge } from '../errors.js';
 import { isEncrypted } from '../http-api.js';
 import { type InlineValue, inlineBytes } from '../json-answers.js';
 import type { TaskContent, TaskResult } from '../types.js';
+import { messageOf, withCauses } from './error-text.js';
 
 /** The nodes' limits. The first also applies to results. */
 const MAX_TASK_BYTES = 60 * 1024;
-const MAX_ERROR_BYTES = 1024;
+export const MAX_ERROR_BYTES = 1024;
 
 export interface ErrorJson {
   readonly id: string;
@@ -49,17 +50,6 @@ export function checkSize(part: 'task' | 'result', body: RequestBody): RequestBo
   throw new TooLarge(`a ${part} must be at most ${MAX_TASK_BYTES} bytes; got ${size}. ${advice}`, 413);
 }
 
-/** Describes anything that a function can throw. It never throws itself. */
-export function messageOf(error: unknown): string {
-  try {
-    const { message } = Object(error) as { readonly message?: unknown };
-    if (typeof message === 'string' && message !== '') return message;
-    return String(error) === '[object Object]' ? String(JSON.stringify(error)) : String(error);
-  } catch {
-    return "an error that can't be shown as text";
-  }
-}
-
 /** Cuts the message before it is encrypted, because the node would cut the ciphertext. */
 export async function errorBody(
   cipher: Cipher | undefined,
@@ -68,9 +58,8 @@ export async function errorBody(
   error: unknown,
 ): Promise<RequestBody | undefined> {
   if (error === undefined || error === '') return undefined;
-  const room = new Uint8Array(MAX_ERROR_BYTES - (cipher === undefined ? 0 : OVERHEAD_BYTES));
-  const { written } = new TextEncoder().encodeInto(messageOf(error), room);
-  return encode(cipher, queue, id, 'error', room.subarray(0, written));
+  const room = MAX_ERROR_BYTES - (cipher === undefined ? 0 : OVERHEAD_BYTES);
+  return encode(cipher, queue, id, 'error', new TextEncoder().encode(withCauses(error, room)));
 }
 
 async function decode(

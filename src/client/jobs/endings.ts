@@ -5,7 +5,8 @@ import type { ClientAnswer } from '../entry.js';
 import { isOutdated, Refused } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import type { CallOptions } from '../types.js';
-import { checkSize, encode, errorBody, messageOf } from './content.js';
+import { checkSize, encode, errorBody } from './content.js';
+import { messageOf } from './error-text.js';
 import { type QueueContext, queryOf, queueRequest, type Settled, settle } from './requests.js';
 import type { Take } from './take.js';
 

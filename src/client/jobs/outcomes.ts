@@ -40,7 +40,7 @@ async function statusIn(
 /** @param waitMs may be `Infinity` */
 export function waitForEnd(context: QueueContext, question: Question, waitMs: number): Promise<EndedTask | undefined> {
   const [{ nodes }, { queue, id, signal }] = [context, question];
-  // Only a call that waits is told about a task that has just ended without an outcome.
+  // Always send a wait. Otherwise the node doesn't report a task that has just ended without an outcome.
   const request = queueRequest('TASK', queue, (_, ms) => queryOf({ id, wait: `${Math.max(1, ms)}ms` }), signal);
   return new Wait(nodes, { endMs: performance.now() + waitMs, signal }).run<EndedTask>(async (untilMs) => {
     const task = await statusIn(context, question, await nodes.ask({ ...request, untilMs }));

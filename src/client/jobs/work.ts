@@ -4,7 +4,8 @@ import { keepAlive, onAbort, pause } from '../time.js';
 import { type AskedTtl, secondsIn } from '../ttls.js';
 import type { Duration, Task, WorkOptions } from '../types.js';
 import { ROUND_MS } from '../waiting.js';
-import { messageOf } from './content.js';
+import { MAX_ERROR_BYTES } from './content.js';
+import { withCauses } from './error-text.js';
 import type { QueueContext } from './requests.js';
 import { Take } from './take.js';
 import { HeldTask } from './task.js';
@@ -50,7 +51,7 @@ export class Work {
       context.warn(
         task === undefined
           ? `cannot take a task from '${queue}', still trying: ${String(error)}`
-          : `task '${task.id}' in '${queue}' failed in attempt ${task.attempts} of ${task.maxAttempts}: ${error instanceof Error ? String(error) : messageOf(error)}`,
+          : `task '${task.id}' in '${queue}' failed in attempt ${task.attempts} of ${task.maxAttempts}: ${describe(error)}`,
       );
     const { onError = warn } = options;
     if (typeof fn !== 'function') throw new BadUsage('the first argument of work must be a function that runs a task');
@@ -185,6 +186,11 @@ export class Work {
     const call = async (): Promise<unknown> => this.#fn.call(undefined, task);
     return Promise.race([task.failAtLimit(delay), call()]).finally(keepAlive());
   }
+}
+
+function describe(error: unknown): string {
+  const name = error instanceof Error && error.message !== '' ? `${error.name}: ` : '';
+  return name + withCauses(error, MAX_ERROR_BYTES);
 }
 
 /** Node.js wraps the abort reason in an `AbortError`. */
