@@ -1,4 +1,3 @@
-import { listed } from '../../gossip/basics/text.js';
 import { quoted } from '../text.js';
 
 /** What a call names. Claims and counters are keys. */
@@ -64,9 +63,10 @@ export function startsWithAny(name: string, prefixes: readonly string[]): boolea
 export function describeScope({ keys, queues }: Prefixes): string {
   const part = (what: string, prefixes: readonly string[]): string => {
     const texts = prefixes.map((prefix) => quoted(prefix, prefix.length));
-    return texts.length === 0 ? `no ${what}` : `${what} that start with ${texts.join(' or ')}`;
+    return `${what} that start with ${texts.join(' or ')}`;
   };
-  return listed([part('keys', keys), part('queues', queues)]);
+  if (keys.length === 0) return `only ${part('queues', queues)}, and no keys`;
+  return `only ${part('keys', keys)}, and ${queues.length === 0 ? 'no queues' : `only ${part('queues', queues)}`}`;
 }
 
 function disjoint(prefixes: readonly string[]): readonly string[] {
