@@ -30,6 +30,25 @@ const TYPED = IS_WINDOWS
   ? { npx: 'npx.cmd', set: '$env:REPRAM_URL = ', kill: (pid) => `kill -Force ${pid};` }
   : { npx: 'npx', set: 'export REPRAM_URL=', kill: (pid) => `kill -9 ${pid} &&` };
 
+const USAGE = `Usage: npm start
+
+Installs, builds and runs a demo on 127.0.0.1: ${NODES} members and one attached node, from port ${WANTED_PORT}.
+Press Ctrl-C to stop it. It takes no arguments, but passes on variables such as REPRAM_LOG_LEVEL.
+
+To run a node with your own options, see: ${TYPED.npx} repram-node --help
+`;
+
+const args = process.argv.slice(2);
+if (args.some((arg) => ['--help', '-h', 'help'].includes(arg))) {
+  process.stdout.write(USAGE);
+  process.exit(0);
+}
+if (args.length > 0) {
+  // The value of an option may be a secret.
+  process.stderr.write(`unknown argument ${JSON.stringify(args[0].split('=')[0])}\n\n${USAGE}`);
+  process.exit(2);
+}
+
 install();
 build();
 
