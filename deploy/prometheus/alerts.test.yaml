@@ -72,6 +72,21 @@ tests:
           - labels: ALERTS{alertname="RepramCertificateExpires", alertstate="firing", job="repram", instance="a", severity="warning"}
             value: 1
 
+  - name: alerts on a rejected file until it is fixed, but not on a brief rejection
+    interval: 30s
+    input_series:
+      - { series: 'repram_reload_rejected{job="repram", instance="a", file="client_tokens"}', values: 1x6 0x6 }
+      - { series: 'repram_reload_rejected{job="repram", instance="a", file="tls"}', values: 0x3 1 0x8 }
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+        exp_samples:
+          - labels: ALERTS{alertname="RepramReloadRejected", alertstate="firing", job="repram", instance="a", file="client_tokens", severity="warning"}
+            value: 1
+      - expr: ALERTS
+        eval_time: 4m
+        exp_samples: []
+
   - name: alerts on a running node that cannot reach its peers
     interval: 30s
     input_series:

@@ -154,6 +154,16 @@ groups:
             reloads them within 10 s without a restart. If you have already replaced them, check the node's log to see
             why it cannot use them.
 
+      - alert: RepramReloadRejected
+        expr: repram_reload_rejected{job="repram"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reload its {{ $labels.file }} file"
+          description: >-
+            The node ignores every change in the file, so a deleted token or CA still works. Run `repram-node status`
+            for the reason. Fix the file before any restart: a node does not start with an invalid token or TLS file.
+
       # The histogram has a sample for every second. `for` exceeds the window, so a single stall doesn't fire the alert.
       - alert: RepramNodeStalls
         expr: histogram_quantile(0.99, rate(repram_event_loop_lag_seconds_bucket{job="repram"}[10m])) > 0.25

@@ -19,6 +19,7 @@ import type { NodeConfig } from './config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from './config/options.js';
 import type { DataPlane } from './data-plane.js';
 import { AgeBound, ClusterKeys } from './envelope/authentication.js';
+import type { Reloads } from './runtime/reloads.js';
 import { problemsOf } from './status/readiness.js';
 import { entityTag, keyHash } from './store/entry-facts.js';
 import { MemoryStore } from './store/memory-store.js';
@@ -38,6 +39,7 @@ export interface CorePorts extends OperationsPorts {
   readonly clusterFile?: ClusterFile | undefined;
   /** If omitted, a seed's host name is dialled without resolving it first. */
   readonly resolveName?: ResolveName | undefined;
+  readonly reloads?: Pick<Reloads, 'rejected'>;
   /** Reports whether this process was paused a moment ago. */
   readonly standstill?: { readonly isRecent: boolean; readonly isThawing: boolean };
 }
@@ -152,6 +154,7 @@ function buildDataPlane(
     seeds,
     tree,
     belonging: gossip.belonging,
+    rejectedFiles: () => platform.reloads?.rejected ?? [],
   };
 }
 

@@ -33,6 +33,7 @@ import { createLog } from './runtime/log.js';
 import { type MemoryLimit, memoryLimit } from './runtime/memory-limit.js';
 import { planBudgets } from './runtime/memory-plan.js';
 import { PrometheusMetrics } from './runtime/metrics.js';
+import { Reloads } from './runtime/reloads.js';
 import { OpenFiles } from './runtime/resources.js';
 import { Standstill } from './runtime/standstill.js';
 import { systemClock, systemRng } from './runtime/system-clock.js';
@@ -229,7 +230,9 @@ function assemble(
   const peerTls = tls && new PeerTls({ clock, log, metrics }, tls);
   const { memory = memoryLimit() } = replaced;
   const budgets = planBudgets(memory, config.maxStorageBytes);
-  const ports = { clock, rng, log, metrics, budgets, peerCertificates: peerTls };
+  const reloads = new Reloads(clock);
+  reloads.exportTo(metrics);
+  const ports = { clock, rng, log, metrics, budgets, reloads, peerCertificates: peerTls };
   const links = new WsLinks(ports);
   const attemptMs = ATTEMPT_MS[config.profile];
   const isSeed = (host: string): boolean => core.seeds.current().some((seed) => seed.host === host);
@@ -242,7 +245,7 @@ function assemble(
     proxyCheck.watch(address, dialPeer(address, onLost, attemptMs, dialTls, budgets.peerQueue));
   const { seedDomains = [] } = config;
   const domains = seedDomains.length > 0 ? new SeedDomains(ports, seedDomains) : undefined;
-  const tokenSource = joinToken && new JoinTokenSource(log, joinToken.place);
+  const tokenSource = joinToken && new JoinTokenSource(ports, joinToken.place);
   const sources = [omega, domains, tokenSource];
   const unreadable = metrics.counter(
     'repram_move_records_unreadable_total',
@@ -286,6 +289,7 @@ function assemble(
     parts.openFiles.stop();
     parts.collector.stop();
     clientTokens.stop();
+    reloads.stop();
     proxyCheck.stop();
     tls?.stop();
     return drainAndStop(parts, leftMs, onStep).finally(() => dataDir?.close());

@@ -7,6 +7,7 @@ import type { Counted } from '../gossip/peers/voter-table.js';
 import type { VotersReport } from '../gossip/voting/list/list-changer.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
 import { isRoot } from '../gossip/wire/voter-list.js';
+import type { RejectedFile } from './rejected-files.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
 
@@ -40,6 +41,8 @@ export interface Problems {
   readonly blocked?: Blocked | undefined;
   /** Set for a while after the node went on without the memory of most previous voters, `age` seconds ago. */
   readonly loss?: { readonly age: number };
+  /** Set while the node can't reload some of its files. */
+  readonly rejected?: readonly RejectedFile[];
 }
 
 /** What the assessment needs to know about one node. */

@@ -6,6 +6,7 @@ import { assess, withoutDeparted } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';
+import { restartObjection } from './rejected-files.js';
 
 /** Whether it is safe to stop the next node in a rolling update. `detail` explains why, in one line. */
 export interface NextAnswer {
@@ -15,7 +16,7 @@ export interface NextAnswer {
 
 /**
  * Decides whether a rolling update may stop the next node. That is safe if the cluster is healthy, every node answers,
- * knows all the others and has room for the data, every voter can vote, and no operation is running.
+ * knows all the others, has room for the data and could start again, every voter can vote, and no operation is running.
  *
  * @param known all nodes known to the reporting node, including itself
  */
@@ -51,6 +52,7 @@ export function nextNode(
   const objection =
     firstOf(nodes, (node) => absence(node, nodes)) ??
     firstOf(here, (node) => fault(node, here)) ??
+    restartObjection(here) ??
     operationObjection(operations) ??
     firstOf(here, (node) => votersObjection(node, here));
   if (objection !== undefined) return { ok: false, detail: objection };

@@ -17,6 +17,7 @@ export type Topic =
   | 'full'
   | 'blocked'
   | 'loss'
+  | 'rejected'
   | 'silent'
   | 'other';
 
@@ -43,6 +44,7 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
   const isHealthy = overview.assessment.state === 'healthy' && overview.role === 'substrate';
   const all = [
     headline(overview),
+    ...rejectedFiles(overview),
     // If the cluster is healthy, the missing nodes are volunteers.
     ...(isHealthy ? [] : deadFindings(cluster)),
     ...margin(overview),
@@ -58,6 +60,16 @@ export function findingsOf(overview: Overview, cluster: DisplayedCluster, recent
     ...all.sort((a, b) => URGENCY[a.tone] - URGENCY[b.tone]),
     ...lossFindings(overview),
     ...zoneFindings(overview),
+  ];
+}
+
+/** The detail is too long for a headline, and can contain the current time. */
+function rejectedFiles({ rejected }: Overview): readonly HealthFinding[] {
+  if (rejected === undefined) return [];
+  const ids = new Set(rejected.files.flatMap(({ nodes }) => nodes));
+  return [
+    { tone: 'bad', text: `${names([...ids])} rejected a changed file.`, advice: 'rejected' },
+    { tone: 'bad', text: '', time: `${rejected.detail}.` },
   ];
 }
 

@@ -59,6 +59,18 @@ describe("the page's findings", () => {
     expect(texts.at(-1)).toBe('Losing zone a would stop locks. Add a node.');
   });
 
+  test('put a rejected file above the healthy headline', () => {
+    const rejected = {
+      detail: 'b cannot reload the TLS files',
+      advice: 'fix the file',
+      files: [{ file: 'tls', nodes: ['b'], reason: 'empty' }],
+    };
+    expect(said(overview([node('a'), node('b')], { rejected })).slice(0, 2)).toEqual([
+      'b rejected a changed file.',
+      'b cannot reload the TLS files.',
+    ]);
+  });
+
   test('describe a healthy cluster', () => {
     expect(said(overview([node('a'), node('b', { children: ['laptop'] }), node('c')]))).toEqual([
       'Healthy: all 3 nodes are up.',

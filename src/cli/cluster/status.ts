@@ -56,6 +56,7 @@ function readableRows({
   status,
   assessment,
   loss,
+  rejected,
   members,
   quorum,
   voters,
@@ -67,6 +68,7 @@ function readableRows({
 }: NodeStatus): StatusRow[] {
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
+  if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
   if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);

@@ -75,6 +75,10 @@ export const topology = openObject({
   loss: object({ age: whole })
     .optional()
     .describe('Present for an hour after this voter went on without the memory of most voters, `age` seconds ago.'),
+  rejected: z
+    .array(object({ file: z.string(), reason: z.string() }))
+    .optional()
+    .describe('The files that the node cannot reload.'),
   /** Attached nodes omit this field. */
   voters: object({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
     .optional()

@@ -61,6 +61,18 @@ export const loss = object({
   detail: z.string(),
 });
 
+export const rejected = object({
+  detail: z.string(),
+  advice: z.string(),
+  files: z.array(
+    object({
+      file: z.string().describe('`client_tokens`, `tls`, `join_token` or `root_list`.'),
+      nodes: z.array(z.string()),
+      reason: z.string().describe("The first node's reason."),
+    }),
+  ),
+});
+
 export const zones = object({
   survives: z
     .boolean()
@@ -83,6 +95,7 @@ export const zones = object({
 export const parts = {
   voters,
   loss,
+  rejected,
   zones,
   text: z.string(),
   flag: z.boolean(),

@@ -1,7 +1,7 @@
 import { BEARER_TOKEN } from '../../client/http-api.js';
 import { isClientKey } from '../../gossip/wire/fields.js';
 import { isQueueName } from '../../jobs/calls.js';
-import { accept, type Parsed, quoted, refuse } from '../text.js';
+import { accept, type Parsed, refuse } from '../text.js';
 import { Scope } from './scope.js';
 import { pastedWith } from './text-types.js';
 import type { ValueType } from './value-types.js';
@@ -50,11 +50,12 @@ const RIGHTS: ReadonlyMap<string, boolean> = new Map([
 ]);
 
 /**
- * Parses a file with one token per line. Errors give the line number and never include anything that could be a token.
+ * Parses a file with one token per line. Errors give the line number and quote nothing, not even a name: it could be a
+ * misplaced token, and every client can read the error in the status.
  */
 export function parseClientTokens(text: string): Parsed<readonly ClientToken[]> {
   const tokens = new Map<string, ClientToken>();
-  const names = new Set<string>();
+  const lineOfName = new Map<string, number>();
   for (const [index, line] of text.split('\n').entries()) {
     const content = line.replace(/#.*/, '').trim();
     if (content === '') continue;
@@ -63,15 +64,14 @@ export function parseClientTokens(text: string): Parsed<readonly ClientToken[]> 
     const { token, name, scope } = parsed.value;
     // Cutting `keys=a#b` down to `keys=a` would widen the token.
     if (scope && /^[^#]*[^\s#]#/.test(line))
-      return refuse(
-        `line ${index + 1}: invalid scope for ${quoted(name)}: a prefix cannot contain #; put a space before a comment`,
-      );
+      return refuse(`line ${index + 1}: invalid scope: a prefix cannot contain #; put a space before a comment`);
     const former = tokens.get(token);
     if (former !== undefined)
-      return refuse(`line ${index + 1}: duplicate token, already used by ${quoted(former.name)}`);
-    if (names.has(name)) return refuse(`line ${index + 1}: duplicate name ${quoted(name)}`);
+      return refuse(`line ${index + 1}: duplicate token, already used in line ${lineOfName.get(former.name)}`);
+    if (lineOfName.has(name))
+      return refuse(`line ${index + 1}: duplicate name, already used in line ${lineOfName.get(name)}`);
     tokens.set(token, parsed.value);
-    names.add(name);
+    lineOfName.set(name, index + 1);
   }
   if (tokens.size === 0) return refuse(`no tokens found; ${FORM}`);
   if (tokens.size <= MAX_CLIENT_TOKENS) return accept([...tokens.values()]);
@@ -88,12 +88,12 @@ function parseLine(line: string): Parsed<ClientToken> {
   if (!NAME.test(name)) return refuse(`invalid name; expected 1 to 30 letters, digits or - . _ @; ${FORM}`);
   const scopeAt = words.findIndex((word) => word.includes('='));
   const mayWrite = RIGHTS.get((scopeAt < 0 ? words : words.slice(0, scopeAt)).join(''));
-  if (mayWrite === undefined) return refuse(`invalid permissions for ${quoted(name)}; ${FORM}`);
+  if (mayWrite === undefined) return refuse(`invalid permissions; ${FORM}`);
   if (scopeAt < 0) return accept({ token: token.value, name, mayWrite });
   const scope = parseScope(words.slice(scopeAt));
   return scope.ok
     ? accept({ token: token.value, name, mayWrite, scope: scope.value })
-    : refuse(`invalid scope for ${quoted(name)}: ${scope.detail}`);
+    : refuse(`invalid scope: ${scope.detail}`);
 }
 
 /** Rejects a doubled `=`, and two scopes without a space between them. */

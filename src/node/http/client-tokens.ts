@@ -8,7 +8,7 @@ import { Scope } from '../config/scope.js';
 import { type ClientToken, parseClientTokens } from '../config/tokens.js';
 import { flagOf } from '../config/value-types.js';
 import { nodeTokensOf } from '../envelope/authentication.js';
-import { LastingFault } from '../runtime/lasting-fault.js';
+import type { Reloads } from '../runtime/reloads.js';
 import { cannotStart, isAwaited } from '../runtime/start-faults.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 import { digestOf } from './admin-access.js';
@@ -35,6 +35,12 @@ interface TokenEntry extends TokenHolder {
   readonly digest: Buffer;
 }
 
+interface TokenPorts {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly reloads: Reloads;
+}
+
 type TokenConfig = Pick<NodeConfig, 'clientToken' | 'clientTokensFile' | 'clusterSecrets' | 'alsoAcceptUnsigned'>;
 
 /**
@@ -58,16 +64,18 @@ export class ClientTokens {
   /** The file content that was last loaded. Starts as `undefined` so that an empty file is parsed and rejected too. */
   #text: string | undefined;
   #ticker: Ticker | undefined;
-  readonly #fault = new LastingFault();
 
   /** @throws RepramError `BAD_CONFIG` if the file cannot be used */
   static async open(config: TokenConfig, files: Pick<Files, 'read'>): Promise<ClientTokens> {
     const tokens = new ClientTokens(config, files);
     if (config.clientTokensFile === undefined) return tokens;
     const file = await files.read(config.clientTokensFile, MAX_FILE_BYTES);
-    const read = tokens.#load(config.clientTokensFile, file);
+    const read = tokens.#load(file);
     if (read.ok) return tokens;
-    throw cannotStart(`${flagOf(OPTIONS.clientTokensFile)} ${read.detail}`, isAwaited(file));
+    throw cannotStart(
+      `${flagOf(OPTIONS.clientTokensFile)} ${quoted(config.clientTokensFile, 400)}: ${read.detail}`,
+      isAwaited(file),
+    );
   }
 
   private constructor(config: TokenConfig, files: Pick<Files, 'read'>) {
@@ -92,10 +100,10 @@ export class ClientTokens {
   }
 
   /** Starts polling the token file. */
-  start({ clock, log }: { readonly clock: Clock; readonly log: Log }): void {
+  start(ports: TokenPorts): void {
     const path = this.#path;
     if (path === undefined) return;
-    this.#ticker = new Ticker(clock, LOOK_MS, () => void this.#look(path, log));
+    this.#ticker = new Ticker(ports.clock, LOOK_MS, () => void this.#look(path, ports));
     this.#ticker.start();
   }
 
@@ -103,24 +111,24 @@ export class ClientTokens {
     this.#ticker?.stop();
   }
 
-  async #look(path: string, log: Log): Promise<void> {
-    const read = this.#load(path, await this.#files.read(path, MAX_FILE_BYTES));
+  async #look(path: string, { log, reloads }: TokenPorts): Promise<void> {
+    const read = this.#load(await this.#files.read(path, MAX_FILE_BYTES));
     if (!read.ok) {
       const text = read.detail ?? '';
-      if (this.#fault.isToTell(text)) log.warn(`cannot reload client tokens from ${text}; keeping the previous tokens`);
+      if (reloads.failed('client_tokens', text))
+        log.warn(`cannot reload client tokens from ${quoted(path, 400)}: ${text}; keeping the previous tokens`);
       return;
     }
-    this.#fault.end();
+    reloads.succeeded('client_tokens');
     if (read.value === 'new') log.info('reloaded client tokens', { clients: this.#names() });
   }
 
-  /** Loads the file if it has changed. The error detail starts with the file name. */
-  #load(path: string, file: FileRead): Parsed<'new' | 'same'> {
-    const place = quoted(path, 400);
-    if (file.kind === 'failed') return refuse(`${place}: cannot read the file: ${file.reason}`);
+  /** Loads the file if it has changed. */
+  #load(file: FileRead): Parsed<'new' | 'same'> {
+    if (file.kind === 'failed') return refuse(`cannot read the file: ${file.reason}`);
     if (file.text === this.#text) return accept('same');
     const tokens = parseClientTokens(file.text);
-    if (!tokens.ok) return refuse(`${place}: ${tokens.detail}`);
+    if (!tokens.ok) return tokens;
     this.#text = file.text;
     this.#take(tokens.value);
     return accept('new');

@@ -4,7 +4,7 @@ import type { Log, Ports } from '../../gossip/ports/ports.js';
 import { RootListCache } from '../../omega/cache.js';
 import type { Files, HttpGet, Resolver } from '../../omega/ports.js';
 import { type OmegaStatus, RootRefresher, RootStatus } from '../../omega/refresher.js';
-import { parsePublicKey, RootListHolder, RootListVerifier } from '../../omega/root-list.js';
+import { isNewer, type OmegaFault, parsePublicKey, RootListHolder, RootListVerifier } from '../../omega/root-list.js';
 import { type RootSource, throttled } from '../../omega/seeds.js';
 import {
   DnsSource,
@@ -16,9 +16,11 @@ import {
 } from '../../omega/sources.js';
 import { hasSeeds } from '../config/checks.js';
 import type { NodeConfig } from '../config/node-config.js';
+import type { Reloads } from '../runtime/reloads.js';
 import { quoted } from '../text.js';
 import { cachePaths, systemFiles } from './files.js';
 import { DnsResolver, httpGet } from './list-sources.js';
+import { reportedFile } from './reported-file.js';
 import { ed25519, isoTime } from './signing.js';
 
 /** The options related to the root list. */
@@ -88,7 +90,7 @@ const REFRESH_PAUSE_MS = 30_000;
 export function createOmega(
   config: OmegaConfig,
   self: HostPort,
-  ports: Ports,
+  ports: Ports & { readonly reloads?: Reloads },
   machine: OmegaMachine = {},
 ): Omega | undefined {
   const { files = systemFiles } = machine;
@@ -100,7 +102,19 @@ export function createOmega(
   const verifier = new RootListVerifier(ed25519, keysOf(config));
   const holder = new RootListHolder(ports.clock);
   const cache = new RootListCache(ports, files, cachePaths(config, machine.home));
-  const poller = new SourcePoller(ports, sources, verifier, holder);
+  const faultOf = (line: string): OmegaFault | undefined => {
+    const verdict = verifier.verify(line, ports.clock.nowMs());
+    if (!verdict.ok) return verdict.code;
+    const { newest } = holder;
+    // It is normal for a file to lag behind another source.
+    return sources.length === 1 && newest && isNewer(newest, verdict.list) ? 'OLDER' : undefined;
+  };
+  const { reloads } = ports;
+  const onFixed = (): void => void refresher.refresh();
+  const reported = sources.map((source) =>
+    reloads && source instanceof FileSource ? reportedFile(source, { reloads, faultOf, onFixed }) : source,
+  );
+  const poller = new SourcePoller(ports, reported, verifier, holder);
   const root = new RootStatus(ports, self, holder);
   const refresher = new RootRefresher(ports, poller, cache);
   // Refresh the list when we reject a joiner. The joiner may have a newer list that names this node as a root.

@@ -48,7 +48,7 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
   };
 }
 
-function problemsIn({ waiting, stalled, full, contents, unwritable, blocked, loss }: Topology): Problems {
+function problemsIn({ waiting, stalled, full, contents, unwritable, blocked, loss, rejected }: Topology): Problems {
   return {
     ...(waiting !== undefined && { waiting }),
     ...(stalled !== undefined && { stalled }),
@@ -57,6 +57,7 @@ function problemsIn({ waiting, stalled, full, contents, unwritable, blocked, los
     ...(unwritable && { unwritable }),
     ...(blocked && { blocked }),
     ...(loss && { loss }),
+    ...(rejected && { rejected }),
   };
 }
 

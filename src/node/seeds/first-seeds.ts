@@ -11,6 +11,7 @@ import type { Inputs } from '../inputs.js';
 import { createHttpGet } from '../omega-io/list-sources.js';
 import { LOOKUP_MS } from '../own-address.js';
 import { PrometheusMetrics } from '../runtime/metrics.js';
+import { Reloads } from '../runtime/reloads.js';
 import { systemClock, systemRng } from '../runtime/system-clock.js';
 import { ForwardProxy } from '../transport/forward-proxy.js';
 import type { Environment } from '../transport/proxy-variables.js';
@@ -33,7 +34,8 @@ export async function firstSeeds(
 ): Promise<readonly HostPort[]> {
   const ports = { clock: new ClusterClock(systemClock), rng: systemRng, metrics: new PrometheusMetrics(), log: NO_LOG };
   const self = createSelf(config, config.httpPort, ports);
-  const invitation = joinToken && new JoinTokenSource(NO_LOG, joinToken.place);
+  const invitation =
+    joinToken && new JoinTokenSource({ log: NO_LOG, reloads: new Reloads(systemClock) }, joinToken.place);
   if (joinToken !== undefined) {
     const tokens = new JoinTokens(
       ports,

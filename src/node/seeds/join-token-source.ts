@@ -7,6 +7,7 @@ import type { FileRead, Files } from '../../omega/ports.js';
 import type { NodeConfig } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { flagOf, variableOf } from '../config/value-types.js';
+import type { Reloads } from '../runtime/reloads.js';
 import { cannotStart, isAwaited } from '../runtime/start-faults.js';
 import { quoted } from '../text.js';
 import { RefreshedSeeds } from './refreshed-seeds.js';
@@ -55,16 +56,16 @@ export function tokenPlaceOf(
  */
 export class JoinTokenSource extends RefreshedSeeds {
   readonly #log: Log;
+  readonly #reloads: Reloads;
   readonly #place: TokenPlace;
   #holder: Holder | undefined;
   #seeds: readonly HostPort[] = [];
   #isOnlyWay = false;
-  /** The last warning, kept to avoid repeating it. */
-  #lastFault: string | undefined;
 
-  constructor(log: Log, place: TokenPlace) {
+  constructor({ log, reloads }: { readonly log: Log; readonly reloads: Reloads }, place: TokenPlace) {
     super();
     this.#log = log;
+    this.#reloads = reloads;
     this.#place = place;
   }
 
@@ -91,8 +92,8 @@ export class JoinTokenSource extends RefreshedSeeds {
     if (holder === undefined || this.isStopped) return;
     const before = holder.joiner.token;
     const problem = this.#take(holder, read);
-    if (problem !== undefined) return this.#warn(problem.text);
-    this.#lastFault = undefined;
+    if (problem !== undefined) return this.#reject(problem.text);
+    this.#reloads.succeeded('join_token');
     if (holder.joiner.token !== before) this.changed();
   }
 
@@ -112,9 +113,8 @@ export class JoinTokenSource extends RefreshedSeeds {
     return undefined;
   }
 
-  #warn(text: string): void {
-    if (this.#lastFault === text) return;
-    this.#lastFault = text;
-    this.#log.warn(`ignoring ${this.#place.name}: ${text}`);
+  #reject(text: string): void {
+    if (this.#reloads.failed('join_token', text, () => this.refreshNow()))
+      this.#log.warn(`ignoring ${this.#place.name}: ${text}`);
   }
 }

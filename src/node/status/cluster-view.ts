@@ -1,6 +1,7 @@
 import type { Member } from '../../gossip/peers/member.js';
 import { type Assessment, assess, type NodeFacts, standingOf, withVoters } from '../../operations/assessment.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
+import { type RejectionReport, rejectionReport } from '../../operations/rejected-files.js';
 import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { type Loss, latestLoss } from './loss.js';
@@ -16,6 +17,7 @@ export interface ClusterView {
   readonly facts: readonly NodeFacts[];
   readonly assessment: Assessment;
   readonly loss: Loss | undefined;
+  readonly rejected: RejectionReport | undefined;
 }
 
 /** Polls the live members. On a transient, those are its possible parents. */
@@ -40,8 +42,12 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
       isCutOff: isParentCutOff,
       members: known.filter(({ enclave }) => enclave === self.enclave),
     };
-    const loss = latestLoss([own, ...known]);
-    return { members: [], facts: [own], assessment: assess([own], gossip.replication, attachment), loss };
+    return {
+      members: [],
+      facts: [own],
+      assessment: assess([own], gossip.replication, attachment),
+      ...noticesOf([own, ...known]),
+    };
   }
   const answers = gossip.members.live().map(({ id }) => survey.answerOf(id));
   const members = [...gossip.members.all(), ...lostMembers(gossip, self, answers)].sort(byId);
@@ -58,7 +64,11 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
     };
   });
   const facts = withVoters([{ ...own, answer: { ...answer, voters: gossip.voters.report } }, ...others], gossip);
-  return { members, facts, assessment: assess(facts, gossip.replication), loss: latestLoss(facts) };
+  return { members, facts, assessment: assess(facts, gossip.replication), ...noticesOf(facts) };
+}
+
+function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rejected'> {
+  return { loss: latestLoss(nodes), rejected: rejectionReport(nodes) };
 }
 
 /** The view for a client, which names nothing outside its token's scope. */

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { ASSESSMENT_STATES, type Assessment } from '../../operations/assessment.js';
 import { JOB_SCHEMAS, queueStats } from '../api-client/job-answers.js';
-import { type Infer, loss, storage, texts, voters, whole, zones } from '../api-client/schema-parts.js';
+import { type Infer, loss, rejected, storage, texts, voters, whole, zones } from '../api-client/schema-parts.js';
 
 const overviewNode = z.object({
   ...texts('id', 'address', 'enclave'),
@@ -85,6 +85,7 @@ export const overview = z.object({
   unready: z.array(z.string()).describe('Reasons why the node is not ready.'),
   assessment: assessment.describe('How well the cluster works.'),
   loss: loss.optional().describe('Present for an hour after most voters lost their memory.'),
+  rejected: rejected.optional().describe('Present while a node cannot reload a file.'),
   /** See `EnclaveCount`. Starts with the node's own enclave. Empty on a transient, which doesn't track quorums. */
   enclaves: z.array(z.object({ name: z.string(), replicas: whole, live: whole, quorum: whole })),
   voters: voters.optional().describe("The voters of the node's enclave, if it knows them."),

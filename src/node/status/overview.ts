@@ -47,7 +47,7 @@ export class ClusterOverview {
     const { config, self, core } = this.#parts;
     const { role, transient } = core.tree;
     askOthers(core, this.#survey);
-    const { members, facts, assessment, loss } = viewFor(scope, core, this.#survey);
+    const { members, facts, assessment, loss, rejected } = viewFor(scope, core, this.#survey);
     const others = role === 'substrate' ? members.map((member) => this.#memberNode(member)) : this.#candidates();
     return {
       node_id: self.id,
@@ -70,6 +70,7 @@ export class ClusterOverview {
       unready: readinessOf(core).failed,
       assessment,
       loss,
+      rejected,
       enclaves: role === 'substrate' ? enclavesOf(facts, config.replication) : [],
       voters: votersOf(facts),
       zones: zoneReport(facts),

@@ -190,6 +190,7 @@ function repairLine(status: RepairStatus): string {
 export function problemsOf(core: DataPlane): Problems {
   const stalled = core.gossip.repair.stalls.report;
   const { blocked } = core.gossip.voters;
+  const rejected = core.rejectedFiles();
   return {
     ...waitingOf(core),
     ...(stalled !== undefined && { stalled }),
@@ -197,5 +198,6 @@ export function problemsOf(core: DataPlane): Problems {
     ...(core.gossip.voters.cannotSave && { unwritable: true }),
     ...(blocked && { blocked }),
     ...ownLoss(core),
+    ...(rejected.length > 0 && { rejected }),
   };
 }

@@ -2,6 +2,7 @@ import type { z } from 'zod';
 import { isLive } from '../../gossip/peers/member.js';
 import type { OmegaStatus } from '../../omega/refresher.js';
 import { ASSESSMENT_STATES, enclavesOf, type NodeFacts, votersIn } from '../../operations/assessment.js';
+import { rejectionReport } from '../../operations/rejected-files.js';
 import { zoneReport } from '../../operations/zones.js';
 import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Infer, parts } from '../api-client/schema-parts.js';
@@ -67,6 +68,15 @@ export const STATUS_FIELDS = {
       'Present for an hour after most voters lost their memory. Never affects `assessment`. Without `verbose`, only the voters that noticed the loss send it.',
     schema: ({ loss }) => loss,
     value: ({ core, view }) => (view ? view.loss : latestLoss([{ enclave: core.self.enclave, answer: ownLoss(core) }])),
+  }),
+  rejected: field({
+    description:
+      'Present while a node cannot reload a file. Never affects `assessment`. Without `verbose`, it covers only this node.',
+    schema: ({ rejected }) => rejected,
+    value: ({ core, view }) =>
+      view
+        ? view.rejected
+        : rejectionReport([{ id: core.self.id, state: 'alive', answer: { rejected: core.rejectedFiles() } }]),
   }),
   uptime: field({
     schema: ({ text }) => text,

@@ -5,7 +5,7 @@ import type { Files } from '../../omega/ports.js';
 import type { NodeConfig, TlsMode } from '../config/node-config.js';
 import { OPTIONS } from '../config/options.js';
 import { flagOf } from '../config/value-types.js';
-import { LastingFault } from '../runtime/lasting-fault.js';
+import type { Reloads } from '../runtime/reloads.js';
 import { cannotStart } from '../runtime/start-faults.js';
 import {
   type Credentials,
@@ -25,6 +25,7 @@ export interface TlsPorts {
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: Metrics;
+  readonly reloads: Reloads;
 }
 
 /**
@@ -40,7 +41,6 @@ export class NodeTls {
   readonly #files: Pick<Files, 'read'>;
   #credentials: Credentials;
   #timer: Timer | undefined;
-  readonly #fault = new LastingFault();
   #warnedMs = Number.NEGATIVE_INFINITY;
   #hasExpired = false;
 
@@ -112,10 +112,11 @@ export class NodeTls {
       if (cert !== formerCert || key !== formerKey || ca !== formerCa) {
         this.#take(await checkedCredentials(this.#config, { cert, key, ca }, ports.clock.nowMs()), ports.log, address);
       }
-      this.#fault.end();
+      ports.reloads.succeeded('tls');
     } catch (error) {
       const text = errorText(error);
-      if (this.#fault.isToTell(text)) ports.log.warn(`cannot reload the TLS files, keeping the previous ones: ${text}`);
+      if (ports.reloads.failed('tls', text))
+        ports.log.warn(`cannot reload the TLS files, keeping the previous ones: ${text}`);
     }
     this.#warnOfExpiry(ports);
   }

@@ -12,6 +12,7 @@ import type { PlainHandler } from '../../../src/node/http/fast-lane.js';
 import { HttpServer } from '../../../src/node/http/http-server.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { systemFiles } from '../../../src/node/omega-io/files.js';
+import { Reloads } from '../../../src/node/runtime/reloads.js';
 import { LOOK_MS, NodeTls } from '../../../src/node/tls/node-tls.js';
 import { Certificates, type TlsFiles } from '../../support/certificates.js';
 import { ReadableMetrics, RecordingLog } from '../../support/ports.js';
@@ -196,7 +197,7 @@ test('new connections get a renewed certificate, and existing connections stay o
     const request = (_: IncomingMessage, res: { end(text: string): void }): void => res.end('here');
     return { request, expectation: request, unknownExpectation: request };
   });
-  tls.start({ clock, log, metrics: new ReadableMetrics() }, undefined);
+  tls.start({ clock, log, metrics: new ReadableMetrics(), reloads: new Reloads(clock) }, undefined);
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   try {
     expect(await ask(port, '/', undefined, { agent })).toMatchObject({ certificate: 'CN=member', isReused: false });

@@ -154,3 +154,12 @@ describe('voters', () => {
     expect(nextWith(...views).ok).toBe(true);
   });
 });
+
+test.each([
+  ['client_tokens', false],
+  ['tls', false],
+  ['join_token', false],
+  ['root_list', true],
+])('a rejected %s file blocks the update only if the node needs it to start', (file, ok) => {
+  expect(nextNode(three(answering({ rejected: [{ file, reason: 'empty' }] })), []).ok).toBe(ok);
+});

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { MAX_CLIENT_TOKENS, parseClientTokens } from '../../../../src/node/config/tokens.js';
 import { ClientTokens, LOOK_MS } from '../../../../src/node/http/client-tokens.js';
+import { Reloads } from '../../../../src/node/runtime/reloads.js';
 import type { FileRead } from '../../../../src/omega/ports.js';
 import { RecordingLog } from '../../../support/ports.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
@@ -23,10 +24,12 @@ test.each([
   [`${ALICE} alice read\nshort bob read`, 'line 2: invalid token: too short (length 5)'],
   [ALICE, 'line 1: invalid name; expected 1 to 30'],
   [`${ALICE} ${BOB}-and-more-than-30-characters read`, 'line 1: invalid name; expected 1 to 30'],
-  [`${ALICE} alice`, 'invalid permissions for "alice"; each line must be "TOKEN NAME read" or "TOKEN NAME read,write"'],
-  [`${ALICE} alice write`, 'invalid permissions for "alice"'],
-  [`${ALICE} alice read\n${ALICE} bob read`, 'line 2: duplicate token, already used by "alice"'],
-  [`${ALICE} alice read\n${BOB} alice read`, 'line 2: duplicate name "alice"'],
+  [`${ALICE} alice`, 'invalid permissions; each line must be "TOKEN NAME read" or "TOKEN NAME read,write"'],
+  [`${ALICE} alice write`, 'invalid permissions'],
+  [`${ALICE} alice read\n${ALICE} bob read`, 'line 2: duplicate token, already used in line 1'],
+  [`${ALICE} alice read\n${BOB} alice read`, 'line 2: duplicate name, already used in line 1'],
+  [`${BOB} ${ALICE} alice read`, 'line 1: invalid permissions'],
+  [`${BOB} ${ALICE} read keys=*`, 'line 1: invalid scope'],
   [Array.from({ length: MAX_CLIENT_TOKENS + 1 }, (_, i) => `${ALICE}${i} a${i} read`).join('\n'), 'the limit is 100'],
 ])('reports an invalid file without revealing a token: %j', (text, why) => {
   const parsed = parseClientTokens(text);
@@ -40,7 +43,7 @@ test('reloads a changed file at the next poll, and keeps the previous tokens if 
   const config = { clientTokensFile: 'tokens', clientToken: 'that-of-the-commands', clusterSecrets: [] };
   const tokens = await ClientTokens.open(config, { read: () => Promise.resolve(file) });
   const who = (): unknown[] => [ALICE, BOB, config.clientToken].map((token) => tokens.holderOf(token)?.name);
-  tokens.start({ clock, log });
+  tokens.start({ clock, log, reloads: new Reloads(clock) });
   expect(who()).toEqual(['alice', undefined, undefined]);
   file = { kind: 'read', text: `${BOB} bob read` };
   await clock.run(LOOK_MS);
@@ -63,7 +66,7 @@ test('reloads a changed file at the next poll, and keeps the previous tokens if 
 test.each([
   ['', 'no tokens found'],
   ['\n', 'no tokens found'],
-  [`${ALICE} alice all`, 'line 1: invalid permissions for "alice"'],
+  [`${ALICE} alice all`, 'line 1: invalid permissions'],
 ])('fails to start if the file contains %j', async (text, why) => {
   const open = ClientTokens.open({ clientTokensFile: 'tokens', clusterSecrets: [] } as never, {
     read: async () => ({ kind: 'read', text }),

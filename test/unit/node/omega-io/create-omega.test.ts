@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { defaultConfig } from '../../../../src/node/config/resolve.js';
 import { createOmega, type OmegaConfig, refusalOf } from '../../../../src/node/omega-io/create-omega.js';
+import { RETRY_MS, Reloads } from '../../../../src/node/runtime/reloads.js';
 import type { HttpGetAnswer, TxtAnswer } from '../../../../src/omega/ports.js';
 import type { OmegaStatus } from '../../../../src/omega/refresher.js';
 import { formatPublicKey } from '../../../../src/omega/root-list.js';
@@ -15,18 +16,20 @@ describe('create omega', () => {
 
   let clock: VirtualClock;
   let log: RecordingLog;
+  let reloads: Reloads;
   let files: MemoryFiles;
   let txt: (name: string) => TxtAnswer;
 
   beforeEach(() => {
     clock = new VirtualClock();
     log = new RecordingLog();
+    reloads = new Reloads(clock);
     files = new MemoryFiles();
     txt = (name) => ({ kind: 'found', records: [name.startsWith('_bootstrap') ? 'omega=list.test' : signedLine()] });
   });
 
   function omega(config: Partial<OmegaConfig>, self = SELF) {
-    const ports = { clock, rng: new SeededRng(1), log, metrics: new ReadableMetrics() };
+    const ports = { clock, rng: new SeededRng(1), log, reloads, metrics: new ReadableMetrics() };
     const http = { get: async (): Promise<HttpGetAnswer> => ({ kind: 'ok', text: signedLine() }) };
     const resolver = { txt: async (name: string) => txt(name) };
     const machine = { http, resolver, files, home: '/home' };
@@ -43,6 +46,18 @@ describe('create omega', () => {
   }
 
   describe('createOmega', () => {
+    it.each([{}, { omegaDomain: 'net.test' }])('reports a rejected file until it is fixed, with %j', async (more) => {
+      const made = await started({ omegaFile: '/list', ...more });
+      await clock.run(RETRY_MS);
+      expect(reloads.rejected).toEqual([{ file: 'root_list', reason: 'cannot read the file: ENOENT' }]);
+      files.files.set('/list', 'nonsense');
+      await clock.run(RETRY_MS);
+      expect(reloads.rejected[0]?.reason).toContain('not name=value');
+      files.files.set('/list', signedLine());
+      await clock.run(RETRY_MS);
+      expect([reloads.rejected, made.status().state]).toEqual([[], 'valid']);
+    });
+
     it.each<[string, Partial<OmegaConfig>]>([
       ['DNS', { omegaDomain: 'net.test' }],
       ['a URL', { omegaUrl: 'https://net.test/list?token=1' }],

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { RETRY_MS, Reloads } from '../../../../src/node/runtime/reloads.js';
 import { JoinTokenSource, tokenPlaceOf } from '../../../../src/node/seeds/join-token-source.js';
 import type { FileRead } from '../../../../src/omega/ports.js';
 import { joinTokensOf, tokenOf } from '../../../support/join-tokens.js';
@@ -9,6 +10,7 @@ const HOUR_MS = 3_600_000;
 
 let clock: VirtualClock;
 let log: RecordingLog;
+let reloads: Reloads;
 let content: FileRead;
 let joiner: { token: string | undefined };
 let file: JoinTokenSource;
@@ -19,6 +21,7 @@ const textFile = (text: string): FileRead => ({ kind: 'read', text });
 beforeEach(() => {
   clock = new VirtualClock();
   log = new RecordingLog();
+  reloads = new Reloads(clock);
   joiner = { token: undefined };
   changes = 0;
   file = sourceOf({ joinTokenFile: 'token.txt' });
@@ -28,7 +31,7 @@ beforeEach(() => {
 function sourceOf(config: { readonly joinToken?: string; readonly joinTokenFile?: string }): JoinTokenSource {
   const place = tokenPlaceOf(config, { read: () => Promise.resolve(content) });
   if (place === undefined) throw new Error('no token is configured');
-  return new JoinTokenSource(log, place);
+  return new JoinTokenSource({ log, reloads }, place);
 }
 
 function start(first: FileRead, isOnlyWay = true): void {
@@ -99,4 +102,16 @@ test('picks up a new token from the file, and keeps the old one with one warning
   content = textFile(first);
   await file.refresh();
   expect(joiner.token).toBe(second);
+});
+
+test('reports a rejected file until it is fixed, even if the node no longer searches', async () => {
+  const valid = textFile(tokenOf(joinTokensOf(clock)));
+  start(valid);
+  content = textFile('hunter2');
+  await file.refresh();
+  await clock.run(RETRY_MS);
+  expect(reloads.rejected).toEqual([{ file: 'join_token', reason: 'the join token is malformed or incomplete' }]);
+  content = valid;
+  await clock.run(RETRY_MS);
+  expect([reloads.rejected, clock.pendingTimers]).toEqual([[], 0]);
 });

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { systemFiles } from '../../../../src/node/omega-io/files.js';
+import { Reloads } from '../../../../src/node/runtime/reloads.js';
 import type { Credentials } from '../../../../src/node/tls/credentials.js';
 import { LOOK_MS, NodeTls } from '../../../../src/node/tls/node-tls.js';
 import type { Files } from '../../../../src/omega/ports.js';
@@ -43,7 +44,8 @@ async function start(config: TlsFiles = first, address = '127.0.0.1') {
   const tls = await NodeTls.open(config, files, clock.nowMs());
   const changes: Credentials[] = [];
   tls.onChange = (credentials) => void changes.push(credentials);
-  tls.start({ clock, log, metrics }, address);
+  const reloads = new Reloads(clock);
+  tls.start({ clock, log, metrics, reloads }, address);
   /** Advances to the next poll and waits for it to finish, which is when it sets a new timer. */
   const look = async (afterMs = LOOK_MS): Promise<void> => {
     clock.advance(afterMs);
@@ -89,6 +91,25 @@ test('warns daily about an expiring certificate, and logs an error once it has e
   await look(DAY_MS - LOOK_MS);
   await look();
   expect(log.messages('error')).toEqual(["this node's TLS certificate has expired and peers will reject it; renew it"]);
+});
+
+test('reports a certificate that is not valid yet, until it is replaced', async () => {
+  const tls = await NodeTls.open(first, files, clock.nowMs());
+  const early = new VirtualClock(Date.parse('2001-01-01'));
+  const reloads = new Reloads(early);
+  tls.start({ clock: early, log, metrics: new ReadableMetrics(), reloads }, undefined);
+  const look = async (): Promise<void> => {
+    early.advance(LOOK_MS);
+    await expect.poll(() => early.pendingTimers).toBe(1);
+  };
+  links.set(first.tlsCertFile, second.tlsCertFile).set(first.tlsKeyFile, second.tlsKeyFile);
+  await look();
+  await look();
+  expect(reloads.rejected).toEqual([{ file: 'tls', reason: expect.stringContaining('not valid until') }]);
+  expect(log.messages('warn')).toHaveLength(1);
+  links.clear();
+  await look();
+  expect(reloads.rejected).toEqual([]);
 });
 
 test("warns if the certificate does not cover the node's address", async () => {
