@@ -1,0 +1,30 @@
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { expect, test } from 'vitest';
+
+const PAGES = ['.', 'docs', 'examples', 'examples/express', 'examples/langgraph']
+  .flatMap((folder) => readdirSync(folder).map((name) => join(folder, name)))
+  .filter((path) => path.endsWith('.md'));
+
+function findInProse(page: string, pattern: RegExp): string[] {
+  const prose = readFileSync(page, 'utf8').replace(/^ *```.*?^ *```/gms, '');
+  return [...prose.matchAll(pattern)].map(([, found = '']) => found);
+}
+
+/** Follows GitHub's rule for turning headings into anchors. */
+function anchorsOf(page: string): string[] {
+  const headings = findInProse(page, /^#+ (.*)/gm).map((heading) => heading.replace(/[^\w -]/g, ''));
+  return [
+    ...headings.map((heading) => heading.toLowerCase().replaceAll(' ', '-')),
+    ...findInProse(page, /<a id="(.*?)"/g),
+  ];
+}
+
+test.each(PAGES)('every relative link in %s has a target', (page) => {
+  const broken = findInProse(page, /\]\((?!https?:)([^)]+)\)/g).filter((link) => {
+    const [path, anchor] = link.split('#');
+    const target = path ? join(dirname(page), path) : page;
+    return !existsSync(target) || (anchor !== undefined && !anchorsOf(target).includes(anchor));
+  });
+  expect(broken).toEqual([]);
+});
