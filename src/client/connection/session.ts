@@ -130,6 +130,10 @@ export class Session {
     return false;
   }
 
+  get isIdle(): boolean {
+    return this.#isOpen && this.#unusedMs > IDLE_MS;
+  }
+
   close(): void {
     this.#end('unused');
   }
@@ -242,8 +246,8 @@ export class Session {
     if (!this.#isInProcess) this.#checkConnection();
     const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.#isOpen && this.#owner.isCalling());
     this.#unusedMs = isNeeded ? 0 : this.#unusedMs + TICK_MS;
-    if (this.#isOpen && this.#unusedMs > IDLE_MS) this.#end('unused');
-    else if (this.#unusedMs > STALE_MS) this.#end();
+    if (this.isIdle) this.#end('unused');
+    else if (!this.#isOpen && this.#unusedMs > STALE_MS) this.#end();
   }
 
   #watch(): () => void {

@@ -9,7 +9,7 @@ import {
   type Repram,
 } from '../../../src/client/index.js';
 import type { RunningNode } from '../../../src/node/node.js';
-import { callsBySession, connectBySession } from '../support/session-calls.js';
+import { callsBySession, connectBySession, keepSessionsOpen } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
 
 const nodes: RunningNode[] = [];
@@ -86,6 +86,7 @@ test('conditional writes return the same results over a session as over HTTP', a
   };
   const byRequests = await story(connect(node.url, { WebSocket: false }), 'a');
   expect(byRequests).toEqual([20, true, [undefined, undefined], new Uint8Array([1, 2]), [false, true, false]]);
+  keepSessionsOpen();
   const repram = await connectBySession(node.port);
   const before = await callsBySession(node.port);
   expect(await story(repram, 'b')).toEqual(byRequests);

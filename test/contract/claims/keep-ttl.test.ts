@@ -5,7 +5,13 @@ import { TOOLS } from '../../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { DataRoutes } from '../../../src/node/routes/data/data-routes.js';
 import { ask } from '../support/ask.js';
-import { callsBySession, connectBySession, encodeCalls, openSession } from '../support/session-calls.js';
+import {
+  callsBySession,
+  connectBySession,
+  encodeCalls,
+  keepSessionsOpen,
+  openSession,
+} from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
 
 let node: RunningNode;
@@ -67,6 +73,7 @@ test('replace keeps the expiry over HTTP and over a session, without a warning',
   const written = await connect(node.url, { WebSocket: false, onWarning }).replace('http', 'new', options);
   expect(written).not.toHaveProperty('adjusted');
   expect(written?.expiresIn).toBeLessThan(500);
+  keepSessionsOpen();
   const repram = await connectBySession(node.port, { onWarning });
   const before = await callsBySession(node.port);
   await repram.replace('session', 'new', options);

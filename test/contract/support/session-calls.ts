@@ -1,5 +1,7 @@
 import { once } from 'node:events';
+import { onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { Session } from '../../../src/client/connection/session.js';
 import {
   CallBatch,
   readAnswers,
@@ -38,6 +40,16 @@ export async function connectBySession(port: number, options: ConnectOptions = {
   const before = await callsBySession(port);
   while ((await callsBySession(port)) === before) await callOften(repram);
   return repram;
+}
+
+/** Keeps sessions in use until the test ends. On a busy machine, they would become idle between two calls. */
+export function keepSessionsOpen(): void {
+  const isIdle = vi.spyOn(Session.prototype, 'isIdle', 'get').mockReturnValue(false);
+  const checkFresh = vi.spyOn(Session.prototype, 'checkFresh').mockReturnValue(true);
+  onTestFinished(() => {
+    isIdle.mockRestore();
+    checkFresh.mockRestore();
+  });
 }
 
 export function callsBySession(port: number): Promise<number> {

@@ -6,7 +6,7 @@ import type { RunningNode } from '../../../src/node/node.js';
 import { JOB_CALLS, type JobRoute } from '../../../src/node/routes/calls/job-calls.js';
 import { VALUE_CALLS } from '../../../src/node/routes/calls/value-calls.js';
 import { ask } from '../support/ask.js';
-import { callsBySession, connectBySession } from '../support/session-calls.js';
+import { callsBySession, connectBySession, keepSessionsOpen } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
 
 const [MIN, MAX] = [300, 86_400];
@@ -117,6 +117,7 @@ const CLIENT_CALLS: Readonly<Record<string, ClientCall>> = {
 test.each(Object.entries(CLIENT_CALLS))('%s gets an exact TTL, fails, or warns', async (_, call) => {
   const onWarning = vi.fn();
   const byHttp = connect(node.url, { WebSocket: false, onWarning });
+  keepSessionsOpen();
   const bySession = await connectBySession(node.port, { exactTtl: true, onWarning });
   onTestFinished(async () => void (await Promise.all([byHttp.close(), bySession.close()])));
   const before = await callsBySession(node.port);
