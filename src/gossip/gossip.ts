@@ -289,7 +289,7 @@ export class Gossip {
     return tombstone;
   }
 
-  /** Replaces an automatic removal with one that the removed process can't undo. */
+  /** Turns an automatic removal into an operator's removal. Only a reunion of two halves undoes that. */
   makeRemovalFinal(memberId: string): void {
     const automatic = this.members.tombstones.get(memberId);
     if (!automatic?.isAutomatic) return;

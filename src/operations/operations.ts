@@ -249,6 +249,13 @@ export class ClusterOperations implements Operations {
     return running.length;
   }
 
+  /** A tombstone alone doesn't tell, because it stays after the node has rejoined as a new process. */
+  #isRemoved(id: string): boolean {
+    const { members } = this.#parts.gossip;
+    const member = members.get(id);
+    return member === undefined ? members.tombstones.get(id) !== undefined : member.state === 'removed';
+  }
+
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
     const isAnother = (kind === 'restarted' || kind === 'returned') && isAnotherProcess(event);
@@ -276,11 +283,11 @@ export class ClusterOperations implements Operations {
     if (operation.kind === PAUSE || this.#runner.repeatEnd(operation)) return;
     const { log, gossip } = this.#parts;
     // A migration's target resumes the migration after a restart, unless the target was removed.
-    const mayReturn = operation.by !== this.#parts.self.id && gossip.members.tombstones.get(operation.by) === undefined;
+    const mayReturn = operation.by !== this.#parts.self.id && !this.#isRemoved(operation.by);
     if (operation.kind === MIGRATION && mayReturn) return;
     log.info('taking over an operation', { task: operation.id, from: operation.by });
     if (operation.kind === 'remove') {
-      const force = gossip.members.tombstones.get(operation.target) !== undefined;
+      const force = this.#isRemoved(operation.target);
       const isAutomatic = operation.id === removalIdOf(operation.target, { isAutomatic: true });
       this.#beginRemoval(operation.target, { force, ...(isAutomatic && { isAutomatic }) });
       return;

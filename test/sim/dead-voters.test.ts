@@ -182,3 +182,19 @@ test('the log reports a changed voter list only if other nodes vote', async () =
   await site.stop(others[1]);
   expect(count('voter list changed')).toBeGreaterThanOrEqual(2);
 });
+
+test("an old tombstone doesn't force a removal that another node takes over", async () => {
+  const { site, first, others } = await cluster(5);
+  await site.kill([others[3]]);
+  void others[2].core.operations.remove('n5', { force: false });
+  await site.run(10);
+  site.restart(others[3]);
+  await site.expectHealthy();
+  await site.kill([others[2]]);
+  const { operations } = first.core.gossip;
+  const [done] = operations.all();
+  operations.set({ ...done, state: 'running', steps: [], revision: done.revision + 1, beganMs: done.beganMs + 1 });
+  await site.run(30);
+  expect(operations.get(done.id).state).toBe('failed');
+  expect(first.core.gossip.members.get('n5').state).toBe('alive');
+});
