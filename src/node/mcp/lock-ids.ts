@@ -50,7 +50,8 @@ export function lockerOf(lockId: string | undefined, session: string | undefined
     value: keepsGiven ? [{ value: markOf(id) }, { value: markOf(given) }] : markOf(id),
     // Only a node of 0.4 writes the mark of a UUID alone.
     hasTaken: (value) => hasMark(value, id) || (looksRandom && value === markOf(given)),
-    mayChange: (value) => hasMark(value, id) || hasMark(value, given),
+    // A waiter's id must not change the claim of a holder that chose the same UUID.
+    mayChange: (value) => hasMark(value, id) || (since === undefined ? hasMark(value, given) : value === markOf(given)),
   };
 }
 

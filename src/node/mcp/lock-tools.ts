@@ -60,7 +60,7 @@ async function reasonFor(key: string, usual: string, { notes, signal }: ToolCont
     const entry = await notes.getEntry(key, { quorum: true, signal });
     if (entry === undefined || claimIn(entry)) return usual;
     if (isEncrypted(entry.bytes())) return unreadable;
-    return `this key holds a note, not a lock, for another ${entry.expiresIn} s. ${OWN_KEY}`;
+    return `this key holds a note, not a lock, for another ${entry.expiresIn} s. ${OWN_KEY}. If a program uses this note as its lock, keep waiting`;
   } catch (error) {
     // The outcome is already known, and a waiting agent needs it to keep its place.
     return error instanceof NotReadable ? unreadable : usual;

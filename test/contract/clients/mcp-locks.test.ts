@@ -40,6 +40,8 @@ describe.each([true, false])('with a session: %s', (hasSession) => {
     const [held, waiting] = [await ada('lock', id), await bob('lock', id)];
     expect([held.locked, waiting.locked]).toEqual([true, false]);
     expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: false });
+    expect(await bob('renew_lock', waiting.lock_id)).toMatchObject({ renewed: false });
+    expect(await bob('unlock', waiting.lock_id)).toMatchObject({ unlocked: false });
     expect(await ada('unlock', id)).toEqual({ unlocked: true });
     expect(await bob('lock', waiting.lock_id)).toMatchObject({ locked: true });
     expect(await ada('renew_lock', held.lock_id)).toMatchObject({ renewed: false });
