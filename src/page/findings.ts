@@ -68,7 +68,7 @@ function rejectedFiles({ rejected }: Overview): readonly HealthFinding[] {
   if (rejected === undefined) return [];
   const ids = new Set(rejected.files.flatMap(({ nodes }) => nodes));
   return [
-    { tone: 'bad', text: `${names([...ids])} rejected a changed file.`, advice: 'rejected' },
+    { tone: 'bad', text: `${names([...ids])} cannot reload a file.`, advice: 'rejected' },
     { tone: 'bad', text: '', time: `${rejected.detail}.` },
   ];
 }

@@ -66,7 +66,7 @@ describe("the page's findings", () => {
       files: [{ file: 'tls', nodes: ['b'], reason: 'empty' }],
     };
     expect(said(overview([node('a'), node('b')], { rejected })).slice(0, 2)).toEqual([
-      'b rejected a changed file.',
+      'b cannot reload a file.',
       'b cannot reload the TLS files.',
     ]);
   });

@@ -19,7 +19,7 @@ export function createHttpRequest(options: HttpOptions = {}): HttpRequest {
   };
 }
 
-/** Opens each stream on its own connection. */
+/** Each open stream occupies one connection. */
 export function createHttpStreams(options: HttpOptions = {}): OpenHttpStream {
   return lazySender(options);
 }
