@@ -40,11 +40,24 @@ async function abandon(bytes: string | Uint8Array): Promise<void> {
   connection.reset();
 }
 
+/** Early versions of Node.js 20 have a more lenient HTTP parser, which also lacks the QUERY method. */
+const WITH_LLHTTP_8 = {
+  'header with an empty name': 200,
+  'header with a space in its name': 200,
+  'header with a space before the colon': 200,
+  'chunk longer than its size': 408,
+  'target "/\xff\xfe"': 404,
+  'target "/v1/data/\xff"': 404,
+  'target "/v1/data/\xc3\xa9"': 404,
+  'method QUERY': 400,
+};
+const otherStatuses = process.versions.llhttp.startsWith('8.') ? WITH_LLHTTP_8 : {};
+
 async function expectMet(input: HostileInput): Promise<void> {
   if (input.expect === 'abandoned') return abandon(input.bytes);
   const answer = await exchange(node.port, input.bytes, { halfClose: input.halfClose, head: isHead(input.bytes) });
   if (typeof answer === 'string') return expect(answer).toBe(input.expect);
-  expect(answer.status, answer.body.toString('latin1', 0, 200)).toBe(input.expect);
+  expect(answer.status, answer.body.toString('latin1', 0, 200)).toBe(otherStatuses[input.name] ?? input.expect);
   expectBaseHeaders(answer.headers);
 }
 

@@ -158,7 +158,7 @@ describe('the migration record', () => {
     expect((await again()).migrations.remembered).toEqual({ ok: true, record: RECORD });
   });
 
-  test('is set aside if permission to read it is denied', async () => {
+  test('is set aside if permission to read it is denied', async ({ skip }) => {
     await mkdir(directory, { recursive: true });
     const path = join(directory, 'move.json');
     await writeFile(path, TEXT);
@@ -167,7 +167,12 @@ describe('the migration record', () => {
     const isRoot = process.getuid() === 0;
     const [uid, gid] = [isRoot ? 65_534 : process.getuid(), process.getgid()];
     for (const owned of [parent, join(parent, 'a'), directory, path]) await chown(owned, uid, gid);
-    if (isRoot) process.seteuid(uid);
+    try {
+      if (isRoot) process.seteuid(uid);
+    } catch (error) {
+      skip(error.message.includes('io_uring'), "this version of Node.js can't switch users");
+      throw error;
+    }
     const dataDir = await open().finally(() => isRoot && process.seteuid(0));
     expect(dataDir.migrations.remembered).toMatchObject({
       ok: false,
