@@ -60,7 +60,7 @@ async function reasonFor(key: string, usual: string, { notes, signal }: ToolCont
     const entry = await notes.getEntry(key, { quorum: true, signal });
     if (entry === undefined || claimIn(entry)) return usual;
     if (isEncrypted(entry.bytes())) return unreadable;
-    return `this key holds a note, not a lock, for another ${entry.expiresIn} s. ${OWN_KEY}. If a program uses this note as its lock, keep waiting`;
+    return `this key holds a note, not a lock, for another ${entry.expiresIn} s. ${OWN_KEY}. Keep this key only if a program locks it with notes`;
   } catch (error) {
     // The outcome is already known, and a waiting agent needs it to keep its place.
     return error instanceof NotReadable ? unreadable : usual;
@@ -160,7 +160,10 @@ export const LOCK_TOOLS: Readonly<Record<string, Tool>> = {
       const held = await renew(lockOf(key, lock_id, context), { ttl, exactTtl }, context);
       return held
         ? { renewed: true, ...expiryOf(ttl, held.ttl) }
-        : { renewed: false, reason: `${await reasonFor(key, NOT_HELD, context)}. Stop the work that it protects` };
+        : {
+            renewed: false,
+            reason: `${await reasonFor(key, NOT_HELD, context)}. Stop the work that your lock protected`,
+          };
     },
   ),
   repram_unlock: tool('advances', 'Release your lock.', HELD, async ({ key, lock_id }, context) => {
