@@ -99,8 +99,12 @@ export class Deviations {
     if (!kept) this.#found.push(what);
   }
 
+  get isEmpty(): boolean {
+    return this.#found.length === 0;
+  }
+
   verdict(strict: boolean, detail?: string, measured?: Measurements): CheckVerdict {
-    if (this.#found.length === 0) return passed(detail, measured);
+    if (this.isEmpty) return passed(detail, measured);
     return deviation(strict, this.#found.join('; '), measured);
   }
 }

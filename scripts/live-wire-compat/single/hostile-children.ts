@@ -2,7 +2,7 @@ import { frame, OPCODE, RawWebSocket } from '../../lib/raw-websocket.js';
 import { Deviations, deviation, expect, group } from '../check.js';
 import type { ChildRecorder } from '../recorders/child-recorder.js';
 import { encodeFrame } from '../wire/frame.js';
-import { besideHonest, childCheck, noteEnd, promptMs } from './nursery.js';
+import { besideHonest, childCheck, type Nursery, noteEnd, promptMs } from './nursery.js';
 import type { Subject } from './subject.js';
 
 type Bytes = Uint8Array;
@@ -70,6 +70,16 @@ async function noteRefusal(found: Deviations, subject: Subject, child: ChildReco
   const types = child.socket.frames.since(0).map(({ type }) => type);
   found.unless(!types.includes('welcome'), `${what}: welcome`);
   found.unless(types.includes('goodbye'), `${what}: no goodbye`);
+}
+
+/** Sends a hello with an id that is taken. Tries again until the node refuses it, or no attempts are left. */
+async function noteClaim(found: Deviations, nursery: Nursery, id: string, attempts: number): Promise<void> {
+  const claimant = await nursery.dial('claimant', { id });
+  const own = new Deviations();
+  await noteRefusal(attempts > 1 ? own : found, nursery.subject, claimant, `after a hello as ${id}`);
+  claimant.socket.terminate();
+  await claimant.socket.ended;
+  if (!own.isEmpty) await noteClaim(found, nursery, id, attempts - 1);
 }
 
 /** Sends the bytes on a new connection and returns whether the node closes it. */
@@ -146,11 +156,10 @@ export const childGuardsGroup = group<Subject>('Buggy and hostile children', {
     childCheck((nursery) =>
       besideHonest(nursery, async (found) => {
         const home = await nursery.subject.peer('home');
-        for (const id of [nursery.subject.nodeId, home.id]) {
-          const claimant = await nursery.dial('claimant', { id });
-          await noteRefusal(found, nursery.subject, claimant, `after a hello as ${id}`);
-          claimant.socket.terminate();
-        }
+        await noteClaim(found, nursery, nursery.subject.nodeId, 1);
+        // A member may turn into a transient, so its id is free while the node hasn't reached it or suspects it. That
+        // happens to our fake peer just after its join, or while other checks keep this process busy.
+        await noteClaim(found, nursery, home.id, 4);
       }),
     ),
   'child.gossip-before-hello: Gossip sent before the hello is ignored and closes the socket (WebSocket attachment)':
