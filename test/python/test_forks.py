@@ -29,7 +29,6 @@ class Forks(unittest.TestCase):
             import os, threading, repram
             client, queued = repram.connect(), threading.Event()
             held = client.claim("fork queue")
-            repram._claims._POLLERS = 1
             repram._claims._Waiter.wait = lambda *_: queued.set() or threading.Event().wait()
             threading.Thread(target=client.claim, args=("fork queue",), daemon=True).start()
             queued.wait()

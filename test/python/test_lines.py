@@ -1,13 +1,15 @@
 """Tests of how the Python client waits for claims and tasks."""
 
 import asyncio
+import itertools
 import threading
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import repram
-from support import EMPTY, URLS, served, way_to_node
+from support import EMPTY, URLS, served, stand_in, way_to_node
 
 
 class Lines(unittest.TestCase):
@@ -38,22 +40,80 @@ class Lines(unittest.TestCase):
         return paths
 
     def test_serves_claims_in_order(self):
-        order, entered, enter = [], threading.Semaphore(0), repram._lines.Line.enter
+        order, arrived = [], [threading.Event() for _ in range(4)]
+        own, wait, follow = threading.local(), repram._claims._Waiter.wait, repram._claims._Waiter._follow
 
-        def claim(number):
-            with self.client.claim(self.name, wait=20):
+        def claim(number, event):
+            own.event = event
+            with self.client.claim(self.name, wait=60):
                 order.append(number)
 
         held = self.client.claim(self.name)
-        line = self.client._calls.line("claim", self.name, repram._claims._POLLERS)
-        spy = mock.patch.object(line, "enter", lambda *it: entered.release() or enter(line, *it))
-        with spy, ThreadPoolExecutor(4) as threads:
-            for number in range(4):
-                threads.submit(claim, number)
-                self.assertTrue(entered.acquire(timeout=20))
+        spies = mock.patch.multiple(
+            repram._claims._Waiter,
+            wait=lambda *given: own.event.set() or wait(*given),
+            _follow=lambda *given: own.event.set() or follow(*given),
+        )
+        with spies, ThreadPoolExecutor(4) as threads:
+            for number, event in enumerate(arrived):
+                threads.submit(claim, number, event)
+                self.assertTrue(event.wait(60))
             held.release()
-            claim(4)
+            claim(4, threading.Event())
         self.assertEqual(order, [0, 1, 2, 3, 4])
+
+    def test_delayed_requests_and_cancelled_calls_keep_the_order(self):
+        order, requests = [], itertools.count()
+
+        def delay(path):
+            if ("in_line" in path or path.startswith("/v1/turn")) and next(requests) % 2 == 0:
+                time.sleep(0.05)
+            return path
+
+        async def claim(client, number):
+            async with client.claim(self.name):
+                order.append(number)
+
+        async def main(url):
+            async with repram.connect_async(url) as client:
+                calls = [asyncio.create_task(claim(client, number)) for number in range(8)]
+                await asyncio.sleep(0)
+                calls.pop(3).cancel()
+                await asyncio.gather(*calls)
+
+        with served(way_to_node(path=delay)) as url:
+            asyncio.run(main(url))
+        self.assertEqual(order, [0, 1, 2, 4, 5, 6, 7])
+
+    def test_a_later_caller_keeps_its_own_deadline(self):
+        polled = threading.Event()
+        way = way_to_node(path=lambda path: (path.startswith("/v1/turn") and polled.set()) or path)
+        with served(way) as url, repram.connect(url) as client, ThreadPoolExecutor() as threads:
+            with self.client.claim(self.name):
+                first = threads.submit(client.claim, self.name)
+                self.assertTrue(polled.wait(60))
+                self.assertIsNone(client.claim(self.name, wait=0.1))
+            self.assertTrue(first.result().held)
+
+    def test_refused_callers_do_not_wait_for_each_other(self):
+        attempts, together = itertools.count(), threading.Barrier(3, timeout=60)
+
+        def respond(*_):
+            if next(attempts) > 0:
+                together.wait()
+            return 403, {}, "No"
+
+        async def claim(client):
+            with self.assertRaises(repram.Refused):
+                async with client.claim(self.name):
+                    pass
+
+        async def main(url):
+            async with repram.connect_async(url) as client:
+                await asyncio.gather(*(claim(client) for _ in range(4)))
+
+        with served(stand_in(respond)) as url:
+            asyncio.run(main(url))
 
     def test_claims_without_a_line(self):
         held, paths = self.client.claim(self.name), []

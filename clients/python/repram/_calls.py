@@ -24,7 +24,7 @@ from ._clock import now
 from ._earlier_nodes import cannot_keep_expiry
 from ._errors import BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused, timed_out, with_code
 from ._io import Limits
-from ._lines import Line, Turn
+from ._lines import Claimants, Line, Turn
 from ._nodes import Nodes
 from ._pool import MAX_CALLS
 from ._renewal import Renewal
@@ -49,6 +49,7 @@ class Calls:
         self.cipher = cipher
         # The lines that have calls in them, by owner, purpose and key.
         self._lines: MutableMapping[Tuple[Hashable, str, str], Line] = weakref.WeakValueDictionary()
+        self._claimants: MutableMapping[Tuple[Hashable, str], Claimants] = weakref.WeakValueDictionary()
         self.ttl_warnings = TtlWarnings()
         self.exact_ttl = False
         self.hold = True
@@ -97,6 +98,10 @@ class Calls:
     def line(self, purpose: str, key: str = "", size: int = 1) -> Line:
         name = (self.open.io.owner(), purpose, key)
         return self._lines.get(name) or self._lines.setdefault(name, Line(size))
+
+    def claimants(self, key: str) -> Claimants:
+        name = (self.open.io.owner(), key)
+        return self._claimants.get(name) or self._claimants.setdefault(name, Claimants())
 
     async def limited(self, call: Callable[..., Awaitable[_T]], *arguments: object) -> _T:
         """Limits the number of sockets in an event loop. A call's timeout starts when it gets one."""

@@ -9,7 +9,7 @@ import secrets
 import threading
 from contextlib import suppress
 from dataclasses import replace
-from typing import Optional, Union
+from typing import Awaitable, Optional, TypeVar, Union
 
 from ._arguments import Duration, body_of, end_after, is_zero, lifetime, milliseconds, path_of
 from ._calls import AGAIN, Calls
@@ -24,12 +24,11 @@ from ._results import Decided, Entry
 from ._wait import value_poll
 from ._waiting import LEAST_WAIT, WAIT, Next, Wait
 
+_T = TypeVar("_T")
+
 # A cancelled call waits this many seconds for the response to its claim, and as long again to release the claim.
 # Otherwise the key would stay taken for a whole TTL.
 _GRACE = 2
-
-# How many of a client's callers wait on the nodes for one key. The second is already in line when the first is served.
-_POLLERS = 2
 
 # The longest poll for a turn if there are other nodes, in seconds. A node that is cut off gives no turns.
 _FAILOVER_WAIT = 5
@@ -151,20 +150,7 @@ async def acquire(calls: Calls, lease: ClaimLease, ttl: Duration, wait: Optional
     end, seconds = end_after("wait", wait), lifetime(ttl) or 0
     path_of(lease.key)
     waiter = _Waiter(calls, lease, seconds, end)
-    claim = await waiter.try_first(in_line=not is_zero(wait))
-    if claim is not None or now() >= end:
-        return claim
-    line = calls.line("claim", lease.key, _POLLERS)
-    try:
-        await line.enter(calls.open.before(end))
-    except Ended:
-        calls.open.check()
-        # Only a node knows that the claim is still taken.
-        return await waiter.try_first(in_line=True)
-    try:
-        return await waiter.wait()
-    finally:
-        line.leave()
+    return await (waiter.try_first(in_line=False) if is_zero(wait) else waiter.take_in_order())
 
 
 class _Waiter:
@@ -175,6 +161,7 @@ class _Waiter:
         self._lease = lease
         self._ttl = ttl
         self._waiting = Wait(calls, end)
+        self._claimants = calls.claimants(lease.key)
         self._holder: Optional[Entry] = None
         # When to try next while watching.
         self._try_at = 0.0
@@ -184,17 +171,62 @@ class _Waiter:
         self._watches_until = self._arrived
         self._spread = self._backoff = _SPREAD
 
+    async def take_in_order(self) -> Optional[Claim]:
+        """
+        Only the first of a client's callers stands in the nodes' line, because concurrent requests could overtake each
+        other. The others join it later, with the time of their call.
+        """
+        turns, turn = self._claimants.turns, self._calls.open.io.turn()
+        try:
+            turns.append(turn)
+            claim = None if turns[0] is turn else await self._follow(turn)
+            # At the deadline, only a node knows that the claim is still taken.
+            if claim is None and (not self._waiting.is_accepted or now() >= self._waiting.end):
+                claim = await self.try_first(in_line=True)
+                if now() >= self._waiting.end:
+                    return claim
+            return claim or await self.wait()
+        finally:
+            # Keep this inline. At the start of a Python function, a signal handler could raise and block the others.
+            turns.remove(turn)
+            self._claimants.wake_first()
+
+    async def _follow(self, turn: object) -> Optional[Claim]:
+        """Waits for the earlier callers. If their requests fail, it tries once itself, so that it can fail promptly."""
+        claimants, waiting, has_tried = self._claimants, self._waiting, False
+        while True:
+            waiting.limits.check()
+            if claimants.is_answered:
+                waiting.is_accepted = True
+            if claimants.turns[0] is turn or now() >= waiting.end:
+                return None
+            if claimants.is_answered is False and not (waiting.is_accepted or has_tried):
+                has_tried = True
+                if claim := await self.try_first(in_line=True):
+                    return claim
+            left = waiting.end - now()
+            await waiting.limits.io.wait_for(turn, left if waiting.is_accepted else min(left, TICK))
+
     async def try_first(self, in_line: bool) -> Optional[Claim]:
         """Also returns `None` after an error that the caller can wait out."""
         try:
-            return await self._try(in_line)
+            return await self._noting_answer(self._try(in_line))
         except ClientError as error:
             if not self._waiting.can_survive(error):
                 raise
             return None
 
     async def wait(self) -> Optional[Claim]:
-        return await self._waiting.run(self._poll)
+        return await self._waiting.run(lambda seconds: self._noting_answer(self._poll(seconds)))
+
+    async def _noting_answer(self, request: Awaitable[_T]) -> _T:
+        try:
+            result = await request
+        except ClientError:
+            self._claimants.is_answered = False
+            raise
+        self._claimants.is_answered = True
+        return result
 
     async def _try(self, in_line: bool) -> Optional[Claim]:
         # An attempt can last as long as a block, so it must not hold up other waits.

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 from collections import deque
-from contextlib import contextmanager
+from concurrent.futures import InvalidStateError
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from math import inf
 from typing import Any, Callable, Deque, Iterator, Optional, Tuple
@@ -80,6 +82,20 @@ class Line:
                     turn.set_result(None)
                     return
             self._free = min(self._free + 1, self._size)
+
+
+class Claimants:
+    """The calls that want the same claim. Unlike in a `Line`, a call can send requests while it keeps its place."""
+
+    def __init__(self) -> None:
+        # The futures that wake the calls, in order of arrival.
+        self.turns: Deque[Any] = deque()
+        # Whether the nodes answered the latest request of these calls. It is `None` during the first request.
+        self.is_answered: Optional[bool] = None
+
+    def wake_first(self) -> None:
+        with suppress(IndexError, InvalidStateError, asyncio.InvalidStateError):
+            self.turns[0].set_result(None)
 
 
 class Turn:
