@@ -109,6 +109,18 @@ class Queues(unittest.TestCase):
             self.jobs.work(run, concurrency=2, retry_delay=0)
         self.assertEqual((len(logs.output), self.jobs.stats()), (2, EMPTY))
 
+    def test_work_takes_no_task_if_ctrl_c_comes_while_it_starts(self):
+        workers = []
+
+        def start(work):
+            workers.append(repram._io.in_thread(work))
+            raise KeyboardInterrupt
+
+        with mock.patch("repram._work.in_thread", start), mock.patch("repram._work.Work._worker") as worker:
+            self.assertRaises(KeyboardInterrupt, self.jobs.work, print)
+            workers[0].result()
+        worker.assert_not_called()
+
     def test_skips_an_earlier_release_or_asks_for_an_upgrade(self):
         with served(refusing(404)) as old:
             jobs = connect(old).queue("q")

@@ -119,9 +119,19 @@ class Work:
     def in_threads(self) -> None:
         """The calling thread only waits, so Ctrl-C never interrupts a task."""
         workers: List[Future[None]] = []
+        starting = threading.Lock()
+
+        def work() -> None:
+            # Ctrl-C may come before this thread is listed. Nobody would wait for it then, so it must take no task.
+            with starting:
+                are_all_listed = len(workers) == self._concurrency
+            if are_all_listed:
+                run_blocking(self._worker(Task))
+
         try:
-            for _ in range(self._concurrency):
-                workers.append(in_thread(lambda: run_blocking(self._worker(Task))))
+            with starting:
+                for _ in range(self._concurrency):
+                    workers.append(in_thread(work))
             self._halt.wait(float("inf"))
         finally:
             self._halt.set()
