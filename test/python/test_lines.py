@@ -76,6 +76,10 @@ class Lines(unittest.TestCase):
 
         async def main(url):
             async with repram.connect_async(url) as client:
+                # The traceback of this error keeps the client's line for the key alive.
+                refused = client.claim(self.name, "365d", exact_ttl=True).__aenter__()
+                errors = await asyncio.gather(refused, return_exceptions=True)
+                self.assertIsInstance(errors[0], repram.Refused)
                 calls = [asyncio.create_task(claim(client, number)) for number in range(8)]
                 await asyncio.sleep(0)
                 calls.pop(3).cancel()
@@ -129,6 +133,7 @@ class Lines(unittest.TestCase):
             self.assertTrue(client.claim(self.name, wait=20).held)
         self.assertEqual(["in_line" in path for path in paths if "ttl=" in path], [False, True, False])
 
+    @mock.patch("repram._pool._OVERDUE", 60)
     def test_done_takes_the_next_task(self):
         verbs = [path.split("?")[0].split("/")[-1] for path in self.work(3)]
         self.assertEqual(verbs, ["take", "done", "done", "done"])

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import copy
+import os
 import re
+import threading
 import weakref
 from dataclasses import replace
 from typing import (
+    Any,
     Awaitable,
     Callable,
+    Dict,
     Hashable,
     Mapping,
     MutableMapping,
@@ -50,6 +54,8 @@ class Calls:
         # The lines that have calls in them, by owner, purpose and key.
         self._lines: MutableMapping[Tuple[Hashable, str, str], Line] = weakref.WeakValueDictionary()
         self._claimants: MutableMapping[Tuple[Hashable, str], Claimants] = weakref.WeakValueDictionary()
+        # Guards both tables. Each process has its own lock, because a fork could inherit one that is taken.
+        self._locks: Dict[int, threading.RLock] = {}
         self.ttl_warnings = TtlWarnings()
         self.exact_ttl = False
         self.hold = True
@@ -97,11 +103,16 @@ class Calls:
 
     def line(self, purpose: str, key: str = "", size: int = 1) -> Line:
         name = (self.open.io.owner(), purpose, key)
-        return self._lines.get(name) or self._lines.setdefault(name, Line(size))
+        return self._lines.get(name) or self._add(self._lines, name, Line(size))
 
     def claimants(self, key: str) -> Claimants:
         name = (self.open.io.owner(), key)
-        return self._claimants.get(name) or self._claimants.setdefault(name, Claimants())
+        return self._claimants.get(name) or self._add(self._claimants, name, Claimants())
+
+    def _add(self, table: MutableMapping[Any, _T], name: Hashable, new: _T) -> _T:
+        """A weak dictionary's `setdefault` isn't atomic, so two threads could get different lines."""
+        with self._locks.setdefault(os.getpid(), threading.RLock()):
+            return table.setdefault(name, new)
 
     async def limited(self, call: Callable[..., Awaitable[_T]], *arguments: object) -> _T:
         """Limits the number of sockets in an event loop. A call's timeout starts when it gets one."""

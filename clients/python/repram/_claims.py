@@ -187,12 +187,14 @@ class _Waiter:
                     return claim
             return claim or await self.wait()
         finally:
-            # Keep this inline. At the start of a Python function, a signal handler could raise and block the others.
+            # Remove the turn inline, because a signal handler can raise at the start of a Python function.
             turns.remove(turn)
+            if not turns:
+                self._claimants.is_answered = None
             self._claimants.wake_first()
 
     async def _follow(self, turn: object) -> Optional[Claim]:
-        """Waits for the earlier callers. If their requests fail, it tries once itself, so that it can fail promptly."""
+        """Waits for the earlier callers. If their requests fail, this caller tries once, so it can fail promptly."""
         claimants, waiting, has_tried = self._claimants, self._waiting, False
         while True:
             waiting.limits.check()

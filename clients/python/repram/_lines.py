@@ -90,7 +90,7 @@ class Claimants:
     def __init__(self) -> None:
         # The futures that wake the calls, in order of arrival.
         self.turns: Deque[Any] = deque()
-        # Whether the nodes answered the latest request of these calls. It is `None` during the first request.
+        # False if the latest request of these calls raised an error, and `None` during their first request.
         self.is_answered: Optional[bool] = None
 
     def wake_first(self) -> None:
