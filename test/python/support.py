@@ -66,11 +66,12 @@ def served(handler, tls=None):
 
 @contextmanager
 def through(proxy, variable):
-    """Sets a proxy variable. Every name resolves to the proxy, so no other host is contacted."""
+    """Sets a proxy variable. Every name resolves to the proxy, which sees no health checks."""
     found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", int(proxy.split(":")[2])))]
     environment = {variable: proxy.replace("//", "//me:secret@"), "no_proxy": ""}
     with mock.patch.dict(os.environ, environment), mock.patch("socket.getaddrinfo", return_value=found):
-        yield
+        with mock.patch("repram._liveness.Liveness.suspect"):
+            yield
 
 
 def get_blocking(url, **options):

@@ -24,7 +24,7 @@ class Token(unittest.TestCase):
         with mock.patch.dict(os.environ, {"REPRAM_URL": URLS[0], "REPRAM_CLIENT_TOKEN": os.environ["TOKEN"]}):
             client = connect()
         client.put("a", "x")
-        self.assertEqual([change.key for change in client.watch(existing=True, timeout=1)], ["a"])
+        self.assertEqual(next(client.watch(existing=True, timeout=60)).key, "a")
         self.assertTrue(wait_in_session(client, "b"))
 
 

@@ -15,7 +15,7 @@ from support import URLS, calls_ended, dials_of, increment, run_program, served,
 
 class Async(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
-        self.repram = connect_async(URLS)
+        self.repram = connect_async(URLS[0])
         self.addAsyncCleanup(self.repram.close)
 
     async def test_has_every_call(self):

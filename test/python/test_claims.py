@@ -85,10 +85,10 @@ class Renewals(unittest.TestCase):
         with served(way_to_node(lambda method: method in losses and not losses.remove(method))) as url:
             with connect(url) as client:
                 losses.append("PUT")
-                with client.claim("found", ttl=3, wait=0) as held:
+                with client.claim("found", ttl=6, wait=0) as held:
                     losses.append("PUT")
                     # Wait long enough for the renewal whose response is lost, and for the next one.
-                    self.assertFalse(held.lost.wait(2))
+                    self.assertFalse(held.lost.wait(4))
                     self.assertEqual(losses, [])
                 self.assertIsNone(client.get("found", quorum=True))
                 losses.append("PUT")

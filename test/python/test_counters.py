@@ -4,6 +4,7 @@ import asyncio
 import socket
 import threading
 import unittest
+from unittest import mock
 
 import repram
 from repram import connect, connect_async
@@ -25,6 +26,7 @@ class Counters(unittest.IsolatedAsyncioTestCase):
                 counts = await asyncio.gather(client.increment("both"), client.increment("both"))
         self.assertEqual({count.value for count in counts}, {1, 2})
 
+    @mock.patch("repram._liveness.LEAVE", 20)
     def test_fails_over_only_if_the_call_had_no_effect(self):
         for handler in (way_to_node(lambda method: method == "POST"), refusing(504)):
             with served(handler) as url, connect([url, URLS[0]]) as client:

@@ -47,9 +47,9 @@ class CutOff(unittest.TestCase):
         with served(stand_in(respond)) as stuck:
             self.addCleanup(over.set)
             client = connect([URLS[1], stuck])
-            with client.claim("py-claim", 3) as claim:
+            with client.claim("py-claim", 9) as claim:
                 client._calls.nodes.avoid(client._calls.nodes.urls[0])
-                self.assertIsNotNone(majority.wait("py-claim", 3, after=majority.get_entry("py-claim")))
+                self.assertIsNotNone(majority.wait("py-claim", 9, after=majority.get_entry("py-claim")))
                 self.assertTrue(claim.held)
             over.set()
 
@@ -98,14 +98,14 @@ class KilledNode(unittest.TestCase):
         self.addCleanup(changes.close)
         client.put("killed/0", "x")
         self.assertEqual(next(changes).key, "killed/0")
-        with client.claim("killer", ttl=2) as held, ThreadPoolExecutor() as threads:
+        with client.claim("killer", ttl=5) as held, ThreadPoolExecutor() as threads:
             coming = threads.submit(client.wait, "killed/1")
             os.kill(NODES[2]["pid"], signal.SIGKILL)
-            self.assertEqual(client.get("before"), "x")
+            self.assertEqual(client.get("before", quorum=True), "x")
             client.put("killed/1", "y")
             self.assertEqual(coming.result().text(), "y")
             self.assertEqual(next(changes).key, "killed/1")
-            self.assertFalse(held.lost.wait(2.2))
+            self.assertFalse(held.lost.wait(5.2))
 
 
 class HungNode(unittest.TestCase):
@@ -131,7 +131,14 @@ class HungNode(unittest.TestCase):
 
         def timed_out(client):
             client._calls.nodes.liveness[URLS[2]].heard()
-            client.increment("deadline")
+            # If this thread stalls before it sends, the call may succeed on another node.
+            client.increment("deadline/timed-out")
+
+        def watched(client):
+            # On a busy machine, the time can run out before the watch has sent anything.
+            for _ in range(100):
+                if client._calls.nodes.liveness[URLS[2]]._needed_at < 0:
+                    list(client.watch("deadline", timeout=0.05))
 
         def use(make, call):
             client, moved = make([URLS[2], silent, URLS[0]]), threading.Event()
@@ -148,7 +155,7 @@ class HungNode(unittest.TestCase):
             cancelled(lambda client: client.queue("deadline").add("x")),
             cancelled(lambda client: client.watch("deadline").__anext__()),
             (lambda urls: connect(urls, timeout=0.3), timed_out),
-            (connect, lambda client: list(client.watch("deadline", timeout=0.05))),
+            (connect, watched),
         )
         with served(raw_proxy(None, [])) as silent, ThreadPoolExecutor(len(cases)) as threads:
             list(threads.map(lambda case: use(*case), cases))

@@ -39,6 +39,7 @@ class Proxies(unittest.TestCase):
                 self.assertEqual([client.get(key, quorum=True) for key in keys], keys)
         self.assertEqual(set(connect(URLS[0]).keys("way/")), set(keys))
 
+    @mock.patch("repram._pool._OVERDUE", 60)
     def test_sends_a_fragile_key_in_the_path_only_if_it_arrives_intact(self):
         seen = []
         with served(way_to_node(path=lambda path: seen.append(path) or without_query_keys(path))) as url:

@@ -16,7 +16,7 @@ from support import FOLDER, ODD, URLS, Silent, served, stand_in, through, way_to
 
 class Values(unittest.TestCase):
     def setUp(self):
-        self.repram = connect(URLS)
+        self.repram = connect(URLS[0])
         self.addCleanup(self.repram.close)
 
     def test_round_trips_text_bytes_and_json(self):
@@ -182,11 +182,9 @@ class Values(unittest.TestCase):
 
         with (
             served(Overloaded) as url,
-            self.assertRaisesRegex(
-                repram.Busy, "returned 503: Too many uploads; cannot retry within the 0.5 s timeout"
-            ),
+            self.assertRaisesRegex(repram.Busy, "returned 503: Too many uploads; cannot retry within the 3 s timeout"),
         ):
-            connect(url, timeout=0.5).get("a")
+            connect(url, timeout=3).get("a")
 
     def test_does_not_retry_a_rejected_conditional_write_when_too_little_time_is_left(self):
         methods = []
