@@ -75,7 +75,7 @@ export class FakePeer {
   #replica(body: Uint8Array, res: ServerResponse): void {
     const asked = decodeReplicaRequest(body, timeOf(Date.now()));
     if (this.isMute || !asked.ok) return;
-    const reply = replyTo(asked.request);
+    const reply = replyTo(asked.request, this.id);
     res.end(
       encodeReplicaAnswer({ ...reply, from: this.id, instance: 'fake', sentMs: Date.now(), clusterMs: Date.now() }),
     );
@@ -87,8 +87,9 @@ export class FakePeer {
   }
 }
 
-/** The peer knows no voter list and never becomes a voter. It gives no usable answer to a read. */
-function replyTo(request: ReplicaRequest): ReplicaReply {
+/** The peer is ready to vote only when a stopping node hands it the only seat. It gives no usable answer to a read. */
+function replyTo(request: ReplicaRequest, id: string): ReplicaReply {
   if (request.op === 'give') return { op: 'give', taken: request.entries.length };
-  return request.op === 'voters' ? { op: 'voters', isReady: false, gone: [] } : { op: 'digest' };
+  if (request.op !== 'voters') return { op: 'digest' };
+  return { op: 'voters', isReady: request.list?.voters.every((voter) => voter.id === id) ?? false, gone: [] };
 }
