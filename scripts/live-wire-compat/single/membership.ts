@@ -67,8 +67,11 @@ export const livenessGroup = group<Subject>('Liveness', {
     },
 });
 
-/** How many times a node may announce itself to a new peer with a SYNC: once as a reply and once unprompted. */
-const ALLOWED_SELF_SYNCS = 2;
+/**
+ * How many times a node may announce itself to a new peer with a SYNC: as a reply, in its regular sync, and as an
+ * introduction if the peer's PONG is late.
+ */
+const ALLOWED_SELF_SYNCS = 3;
 const MAX_STORM_ROUNDS = 25;
 
 function isSelfSync(subject: Subject): (message: WireMessage) => boolean {
