@@ -23,6 +23,20 @@ jobs:
       - run: npm ci
       - run: npm run model -- --large
 
+  upgrades-and-defects:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: .ci/upgrade
+      - run: npm run sim:mutants
+
   new-seeds:
     runs-on: ubuntu-24.04
     timeout-minutes: 150

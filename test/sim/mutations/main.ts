@@ -11,7 +11,7 @@ Injects deliberate bugs into the node, one at a time, and runs a scenario for ea
 invariant does not catch a bug, or if the unmodified code fails the same run.
 
   --only NAME       Run only this mutation (repeatable)
-  --quick           For CI. Don't run the unmodified code if sim:ci does the same run
+  --quick           Don't run the unmodified code if sim:ci does the same run
   -h, --help        Show this help
 `;
 
