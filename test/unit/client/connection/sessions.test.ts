@@ -54,10 +54,14 @@ test('a wait ends on time although its session never opens', async () => {
 test('the deadline of a cache write says that the client can fail over', async () => {
   const { client, sent, watch } = start(true, ['a', 'b']);
   await watch(1);
-  client.put('k', 'x', { cache: true }).catch(String);
+  const ended = vi.fn();
+  client.put('k', 'x', { cache: true }).then(ended, ended);
   await vi.advanceTimersByTimeAsync(1);
   expect(sent.map((bytes) => [bytes[CALL.operation], bytes[CALL.mode]])).toContainEqual([
     OPERATIONS.DEADLINE,
     MODES.FAILOVER,
   ]);
+  // `close()` waits for the write, which must end while its fake timers still run.
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(ended).toHaveBeenCalled();
 });
