@@ -3,6 +3,7 @@
  *
  * Run the compiled file once per size: node --expose-gc member-memory.js NODES
  */
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Member, memberInfo } from '../src/gossip/peers/member.js';
 import { MemberTable } from '../src/gossip/peers/member-table.js';
@@ -10,6 +11,7 @@ import { type Self, selfInfo } from '../src/gossip/peers/self.js';
 import { View } from '../src/gossip/topology/view.js';
 import { encodeNodesAnswer } from '../src/gossip/wire/message-codec.js';
 import { encodeBootstrapAnswer, encodeViewDigest } from '../src/gossip/wire/node-info.js';
+import { PROTOCOL } from '../src/gossip/wire/protocol.js';
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 const metrics = { counter: () => ({ inc() {} }), gauge() {}, histogram: () => ({ observe() {} }) };
@@ -37,6 +39,7 @@ const nodeOf = (n: number): Self => ({
   identity: { id: 'bench', epoch: 0 },
   incarnation: Date.now() + n,
   instance: n.toString(16).padStart(16, '0'),
+  protocol: PROTOCOL,
   conflicts: new Map(),
 });
 

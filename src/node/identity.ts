@@ -3,6 +3,7 @@ import { normaliseHost } from '../gossip/basics/address.js';
 import { NO_IDENTITY } from '../gossip/peers/identity.js';
 import type { Self } from '../gossip/peers/self.js';
 import { type Ports, type Rng, randomHex } from '../gossip/ports/ports.js';
+import { PROTOCOL } from '../gossip/wire/protocol.js';
 import type { NodeConfig } from './config/node-config.js';
 
 /** Generates a unique node id from the host name and a random suffix. */
@@ -25,6 +26,7 @@ export function createSelf(config: NodeConfig, boundPort: number, ports: Pick<Po
     identity: NO_IDENTITY,
     incarnation: ports.clock.nowMs(),
     instance: randomHex(ports.rng, 16),
+    protocol: PROTOCOL,
     ...(config.dataDir !== undefined && { canMigrate: true }),
     ...(config.nodeId !== undefined && { isNamed: true }),
     conflicts: new Map(),

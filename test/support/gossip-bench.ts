@@ -37,6 +37,7 @@ export const SELF: Self = {
   identity: IDENTITY,
   incarnation: 1000,
   instance: 'aaaa',
+  protocol: PROTOCOL,
   conflicts: new Map(),
 };
 

@@ -8,6 +8,7 @@ import { Stalls } from '../../src/gossip/peers/stalls.js';
 import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { UplinkWrite } from '../../src/gossip/ports/uplink.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
+import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../src/gossip/wire/replica-codec.js';
 import type { ExpiredKey, ReplicaOp, ReplicaRequest } from '../../src/gossip/wire/requests.js';
 import {
@@ -35,6 +36,7 @@ export const CHILD: Self = {
   enclave: 'default',
   incarnation: 1000,
   instance: 'aaaa',
+  protocol: PROTOCOL,
   conflicts: new Map(),
 };
 

@@ -369,6 +369,7 @@ export class MemberTable {
       return false;
     }
     const member: MutableMember = newMember(info, evidence, this.#clock.monotonicMs(), ++this.#arrivals);
+    member.protocol = Math.min(member.protocol, this.#self.protocol);
     this.#members.set(member.id, member);
     this.#invalidate();
     this.#emit({ kind: 'joined', member });
@@ -423,6 +424,7 @@ export class MemberTable {
     const wasGone = isGone(member);
     const wasVoter = countsForQuorum(member);
     Object.assign(member, fields);
+    member.protocol = Math.min(member.protocol, this.#self.protocol);
     if (entersState) member.sinceMs = this.#clock.monotonicMs();
     if (entersState) this.#overdue.delete(member.id);
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;

@@ -27,7 +27,10 @@ export interface Member {
    * starts the new process first.
    */
   readonly formerInstance?: string | undefined;
-  /** The protocol version of the member's current process, or 0 for an older node. Query it with `supports`. */
+  /**
+   * The highest protocol version that both this node and the member's current process speak, or 0 for an older node.
+   * Query it with `supports`.
+   */
   readonly protocol: number;
   readonly state: MemberState;
   /**

@@ -1,6 +1,5 @@
 import type { HostPort } from '../basics/address.js';
 import type { BootstrapRequest, ClusterIdentity, HeldSlot, NodeExtension, NodeInfo } from '../wire/message.js';
-import { PROTOCOL } from '../wire/protocol.js';
 
 /** The state that this node advertises about itself. */
 export interface Self {
@@ -18,6 +17,8 @@ export interface Self {
   /** This node has announced its departure or is about to, so it doesn't refute reports that it has left. */
   leaving?: true;
   readonly instance: string;
+  /** The protocol version that this node speaks. It uses no feature of a later version. Only tests lower it. */
+  readonly protocol: number;
   /** This node's slot in a manager group, if it has one. */
   heldSlot?: HeldSlot | undefined;
   /** Neither this node nor its copy of a value counts towards a quorum. */
@@ -143,7 +144,7 @@ function selfExtension(self: Self): NodeExtension {
     instance,
     ...(cluster !== undefined && { cluster }),
     identity,
-    protocol: PROTOCOL,
+    protocol: self.protocol,
     ...(heldSlot && { heldSlot }),
     ...(learner && { learner }),
     ...(canMigrate && { canMigrate }),

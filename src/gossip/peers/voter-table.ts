@@ -2,7 +2,7 @@ import { formatHostPort } from '../basics/address.js';
 import { holdsForMajority, type Majority } from '../basics/majority.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Log } from '../ports/ports.js';
-import { type Feature, hasFeature, PROTOCOL } from '../wire/protocol.js';
+import { type Feature, hasFeature } from '../wire/protocol.js';
 import {
   electorsOf,
   isIn,
@@ -109,7 +109,7 @@ export class VoterTable {
     counts.protocol ??= this.#members
       .enclavePeers()
       .filter((member) => supports(member, 'replicaRequests'))
-      .reduce((lowest, { protocol }) => Math.min(lowest, protocol), PROTOCOL);
+      .reduce((lowest, { protocol }) => Math.min(lowest, protocol), this.#self.protocol);
     return hasFeature(counts.protocol, feature);
   }
 

@@ -5,7 +5,6 @@ import { type Self, selfInfo } from '../../gossip/peers/self.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { Counter, Log, Metrics } from '../../gossip/ports/ports.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
-import { PROTOCOL } from '../../gossip/wire/protocol.js';
 import type { DecodedFrame, HelloFrame, WelcomeFrame } from '../frame.js';
 import { type ChildLink, CLOSE, type TreePorts } from '../ports.js';
 import { ChildAdmission, IdContests } from './child-admission.js';
@@ -220,7 +219,7 @@ export class Substrate implements ChildListener {
       ...welcome,
       extension: {
         ...extension,
-        protocol: PROTOCOL,
+        protocol: this.#self.protocol,
         ...(this.#ttl && { maxTtlSeconds: this.#ttl.maxSeconds }),
         ...(this.#admission.isInMajority(enclave) && { majority: true }),
       },

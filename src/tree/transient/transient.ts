@@ -360,7 +360,7 @@ export class Transient implements Uplink, AttachmentListener {
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
     this.#quorum.attached(info, welcome);
-    this.#parentProtocol = welcome.extension?.protocol ?? 0;
+    this.#parentProtocol = Math.min(welcome.extension?.protocol ?? 0, this.#self.protocol);
     // A parent in another enclave doesn't store this node's values.
     this.#parentMaxTtlSeconds = (this.#isAskable(info) && welcome.extension?.maxTtlSeconds) || Number.POSITIVE_INFINITY;
     this.#outbox.replicas = this.#quorum.replicas;

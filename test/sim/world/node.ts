@@ -13,6 +13,7 @@ import {
 } from '../../../src/gossip/voting/memory/claims-memory.js';
 import type { ChangeOutcome, ConditionalChange } from '../../../src/gossip/wire/conditional-change.js';
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
+import { PROTOCOL } from '../../../src/gossip/wire/protocol.js';
 import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import { type Core, createCore } from '../../../src/node/core.js';
 import { clusterFileText, readClusterFile } from '../../../src/node/data-dir/cluster-file.js';
@@ -157,6 +158,8 @@ export interface SimConfig extends NodeConfig {
   readonly localHealth?: boolean;
   /** Treats the id as generated. A real generated id contains the host's name, which would make runs irreproducible. */
   readonly isUnnamed?: boolean;
+  /** An earlier protocol version. The node runs today's code, but announces and uses only that version's features. */
+  readonly protocol?: number;
 }
 
 interface NodeParts {
@@ -214,7 +217,7 @@ export class SimNode implements SimHost {
     this.clock = new ProcessClock(parts.clock, machine.wall, this.process);
     this.#log = new NodeLog(parts.log);
     const ports = { clock: this.clock, rng, log: this.#log, metrics: this.metrics };
-    this.self = createSelf(config, machine.address.port, ports);
+    this.self = { ...createSelf(config, machine.address.port, ports), protocol: config.protocol ?? PROTOCOL };
     if (config.isUnnamed) Reflect.deleteProperty(this.self, 'isNamed');
     const connectionParts = { clock: this.clock, network, machine, process: this.process };
     const dial = (address: HostPort, onLost: () => void): SimConnections => {

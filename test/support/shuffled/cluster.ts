@@ -4,6 +4,7 @@ import { type Self, selfInfo } from '../../../src/gossip/peers/self.js';
 import { ClusterClock } from '../../../src/gossip/ports/cluster-clock.js';
 import type { ReplicaOutcome, SendOutcome } from '../../../src/gossip/ports/transport.js';
 import type { Message } from '../../../src/gossip/wire/message.js';
+import { PROTOCOL } from '../../../src/gossip/wire/protocol.js';
 import {
   decodeReplicaAnswer,
   decodeReplicaRequest,
@@ -92,7 +93,7 @@ export class ShuffledCluster {
     const id = `n${at + 1}`;
     const self: Self = {
       ...{ id, address: { host: id, port: 8080 }, gossipPort: 9090, enclave: 'default' },
-      ...{ identity: IDENTITY, incarnation: 1, instance: `${id}a`, conflicts: new Map() },
+      ...{ identity: IDENTITY, incarnation: 1, instance: `${id}a`, protocol: PROTOCOL, conflicts: new Map() },
       ...(isLearner && { learner: true }),
     };
     const [clock, transport] = [new ClusterClock(this.time), new ScriptedTransport(this.time)];

@@ -17,7 +17,7 @@ const healthy = (names) => Object.fromEntries([...names].map((id) => [id, {}]));
  * @param peers the other members by id, each with the fields in which it differs from a healthy member
  */
 function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
-  const self = { ...placeOf('a'), ...processOf('a'), conflicts: new Map() };
+  const self = { ...placeOf('a'), ...processOf('a'), protocol: PROTOCOL, conflicts: new Map() };
   const all = Object.entries(peers).map(([id, fields]) => {
     return { ...placeOf(id), state: 'alive', verified: true, protocol, extension: processOf(id), ...fields };
   });
