@@ -78,7 +78,7 @@ export default defineConfig({
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
       project('sim', { ...COMPUTING, ...NATIVE_IMPORTS, ...BLOCKING, exclude: SIM_SAMPLE }),
-      project('cluster', { ...CROWDED, include: [filesIn('cluster'), ...LONG_CONTRACT] }),
+      project('cluster', { ...CROWDED, include: [...['cluster', 'interop'].map(filesIn), ...LONG_CONTRACT] }),
       // Needs system programs. Its tests install packages and restart whole clusters, so they get more time.
       project('deploy', { ...TIMED, ...BLOCKING, testTimeout: 3 * HANGS_MS, hookTimeout: 3 * HANGS_MS }),
       // Needs Wine.
