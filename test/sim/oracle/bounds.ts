@@ -95,12 +95,9 @@ export class BoundsHold implements Invariant {
     );
     this.#check(node, 'writes in its outbox', metrics.value('repram_tree_outbox_writes'), MAX_OUTBOX_WRITES);
     if (config.maxStorageBytes > 0) {
-      this.#check(
-        node,
-        'bytes stored according to its metrics',
-        metrics.value('repram_store_bytes'),
-        config.maxStorageBytes,
-      );
+      // A voter must keep the votes that it has promised or learned, so only they may exceed the cap (docs/limits.md).
+      const bytes = metrics.value('repram_store_bytes') - metrics.value('repram_registers_bytes');
+      this.#check(node, 'bytes stored besides its votes', bytes, config.maxStorageBytes);
     }
   }
 
