@@ -255,33 +255,39 @@ interface Difference {
   readonly detail: string;
 }
 
+/** Whether a node may lack an entry, or have an older version of it, for want of memory. */
+type Excuse = (node: SimNode, entry: Entry) => boolean;
+
+const hasNoRoom: Excuse = ({ core }, { bytes }) => bytes.byteLength >= core.store.capacity;
+const hasLimit: Excuse = ({ config }) => config.maxStorageBytes > 0;
+
 /**
  * Checks that all repram-node processes in an enclave have the same version and bytes for every unexpired key. Call
- * this at rest.
+ * this at rest. An expiry may have just made room on a small node, so only `firstDifference` checks what it lacks.
  */
 export function checkReplicas(world: World, ledger: Ledger): void {
-  const difference = firstDifference(world, ledger);
+  const [difference] = differences(world, ledger, hasLimit);
   if (difference !== undefined) world.violated(difference.invariant, difference.detail);
 }
 
 /**
  * Returns the first difference between replicas, or `undefined` if there is none. Members are compared first. Values on
- * transients count too, because transients refill members that lost their data. Skips nodes with a storage limit, and
- * keys written through an older node, whose writes have no version.
+ * transients count too, because transients refill members that lost their data. A node may lack a value only if that
+ * value doesn't fit. Skips keys written through an older node, whose writes have no version.
  */
 export function firstDifference(world: World, ledger: Ledger): Difference | undefined {
-  const [first] = differences(world, ledger);
+  const [first] = differences(world, ledger, hasNoRoom);
   return first;
 }
 
-function* differences(world: World, ledger: Ledger): Generator<Difference, void, undefined> {
+function* differences(world: World, ledger: Ledger, isExcused: Excuse): Generator<Difference, void, undefined> {
   const all = [...world.members, ...world.transients];
   for (const enclave of new Set(all.map((node) => node.enclave))) {
-    const nodes = all.filter((node) => node.enclave === enclave && node.config.maxStorageBytes === 0);
+    const nodes = all.filter((node) => node.enclave === enclave);
     const keys = new Set<string>();
     for (const node of nodes) for (const { key, write } of ledger.copies(node)) if (isVersioned(write)) keys.add(key);
     for (const key of keys) {
-      yield* differencesOf(ledger, nodes, key);
+      yield* differencesOf(ledger, nodes, key, isExcused);
     }
   }
 }
@@ -291,21 +297,28 @@ function isVersioned(write: WriteOperation | undefined): boolean {
 }
 
 /**
- * Compares every node with the first node that has the key. A node may be missing the key if it has expired by that
- * node's clock.
+ * Compares every node with the first node that has the newest version of the key. A node may be missing the key if it
+ * has expired by that node's clock.
  */
 function* differencesOf(
   ledger: Ledger,
   nodes: readonly SimNode[],
   key: string,
+  isExcused: Excuse,
 ): Generator<Difference, void, undefined> {
-  const reference = nodes.find((node) => node.core.store.get(key) !== undefined);
-  const expected = reference?.core.store.get(key);
-  const copy = reference && ledger.copy(reference, key);
-  if (reference === undefined || expected === undefined || copy === undefined || !isVersioned(copy.write)) return;
+  const [newest] = nodes
+    .flatMap((reference) => {
+      const expected = reference.core.store.get(key);
+      return expected === undefined ? [] : [{ reference, expected }];
+    })
+    .sort((a, b) => compareVersions(b.expected.version, a.expected.version));
+  const copy = newest && ledger.copy(newest.reference, key);
+  if (newest === undefined || copy === undefined || !isVersioned(copy.write)) return;
+  const { reference, expected } = newest;
   for (const node of nodes) {
     const held = node.core.store.get(key);
     if (isSame(held, expected) || (held === undefined && !ledger.isOwed(node, copy))) continue;
+    if (isExcused(node, expected)) continue;
     const detail = `for ${key}, ${node.id} has ${textOfEntry(held)} but ${reference.id} has ${textOfEntry(expected)}`;
     yield { invariant: node.isTransient ? INVARIANTS.carried : INVARIANTS.replicas, detail };
   }
