@@ -17,11 +17,10 @@ test.each(MUTATIONS)('$name can be applied and reverted', ({ plant }) => {
   expect(remedy).not.toThrow();
 });
 
-test('a missed bug is reported, even in a quick run', async () => {
+test('a missed bug is reported', async () => {
   const harmless: Mutation = {
     ...{ name: 'harmless', caughtBy: INVARIANTS.expiry, scenario: 'early-write' },
     plant: () => () => undefined,
   };
-  expect(await fateOf(harmless, true, 2)).toMatchObject({ verdict: 'SURVIVED' });
-  expect(await fateOf(harmless, false, 2)).toMatchObject({ verdict: 'SURVIVED' });
+  expect(await fateOf(harmless, 2)).toMatchObject({ verdict: 'SURVIVED' });
 });

@@ -2,13 +2,15 @@ import { expect, test } from 'vitest';
 import { CATALOGUE } from './scenarios/catalogue.js';
 import { runScenario } from './scenarios/scenario.js';
 
-/** `npm run sim:ci` runs the full corpus of scenarios. */
+/** No other check runs this seed. */
+const SEED = 1002;
+
 test.each(['mixed', 'tree-faults', 'programs'])(
   '%s violates no invariant and is deterministic for a given seed',
   async (name) => {
     const scenario = CATALOGUE.get(name);
     if (scenario === undefined) throw new Error(`unknown scenario: ${name}`);
-    const logged = () => runScenario(scenario, 1, () => undefined);
+    const logged = () => runScenario(scenario, SEED, () => undefined);
     const [one, again] = [await logged(), await logged()];
     expect(one.violation).toBeUndefined();
     expect(one.events).toBeGreaterThan(0);

@@ -1,15 +1,17 @@
 // The runs that `npm run sim:coverage` measures. They share this process, because a killed worker saves no coverage.
 import { parseFlags, parseWhole, runTool } from '../../../scripts/lib/usage.js';
 import { anything } from '../scenarios/anything/anything.js';
-import { CATALOGUE, CORPUS } from '../scenarios/catalogue.js';
+import { CATALOGUE } from '../scenarios/catalogue.js';
+import { CORPUS } from '../scenarios/ci-runs.js';
 import { CLAIMS } from '../scenarios/claims.js';
 import { jobs } from '../scenarios/jobs/jobs.js';
 import { runScenario, type Scenario } from '../scenarios/scenario.js';
+import { knownFailureOf, STILL_FAILS } from './expectation.js';
 
 const HELP = `npm run sim:coverage [-- options]
 
   --seeds N         Run seeds 1 to N of anything, claims-* and jobs (default: 12)
-  --quick           Omit the fixed seeds of sim:ci
+  --quick           Omit seed 1 of the other scenarios, and the regression seeds
   -h, --help        Show this help
 `;
 
@@ -34,9 +36,11 @@ async function main(args: readonly string[]): Promise<number> {
   let failed = 0;
   for (const { scenario, seed } of runs) {
     const { violation } = await runScenario(CATALOGUE.get(scenario) as Scenario, seed);
-    if (violation === undefined) continue;
+    if (violation?.invariant === knownFailureOf({ scenario, seed })?.invariant) continue;
     failed++;
-    process.stdout.write(`${violation.invariant}: npm run sim -- --scenario ${scenario} --seed ${seed}\n`);
+    process.stdout.write(
+      `${violation?.invariant ?? STILL_FAILS}: npm run sim -- --scenario ${scenario} --seed ${seed}\n`,
+    );
   }
   process.stdout.write(`${runs.length - failed} of ${runs.length} runs passed\n`);
   return failed === 0 ? 0 : 1;

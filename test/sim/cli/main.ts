@@ -3,16 +3,14 @@ import { CATALOGUE } from '../scenarios/catalogue.js';
 import { DEFAULTS, parseOptions } from './options.js';
 import { playLimited, playOne } from './play.js';
 import { endWithParent } from './pool.js';
-import { CI_ANYTHING_RUNS, CI_DEFAULTS, playCi, playMany, soak } from './series.js';
+import { playCi, playMany, soak } from './series.js';
 import { DEFAULT_TOPICS, TOPICS } from './timeline.js';
 
 const HELP = `Run whole clusters in simulated time. The same seed always produces exactly the same events.
 
 Usage: npm run sim -- [options]                     Show one run, or summarize many
        npm run sim:soak -- [--hours H]              Run all scenarios with random seeds until Ctrl-C
-       npm run sim:ci -- [--budget S] [--runs N] [--from-seed N]
-                                                    Run the corpus, ${CI_ANYTHING_RUNS} new seeds of anything, ${CI_DEFAULTS.runs} of mixed
-                                                    and a tenth as many of rough, within ${CI_DEFAULTS.budget} s
+       npm run sim:ci -- [--full]                   Run the fixed seeds of CI; --full runs the further seeds of .ci/full
 
   --list                  List the scenarios
   --scenario S            Scenario to run (default: ${DEFAULTS.scenario})
@@ -43,8 +41,8 @@ Examples
   npm run sim -- --runs 1000
 
 Exit codes
-  0  All invariants held
-  1  An invariant was violated, a run crashed or hung, too few runs finished in time, or stdout was closed early
+  0  All invariants held, apart from the known failures in a series of runs
+  1  An invariant was violated, a known failure passed, a run crashed or hung, or stdout was closed early
   2  Usage error
 
 See docs/testing.md for how to read a timeline and debug a failure.

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { CATALOGUE } from '../scenarios/catalogue.js';
 import { runScenario } from '../scenarios/scenario.js';
 import type { LoggedEvent } from '../world/observer.js';
+import { knownFailureOf } from './expectation.js';
 import type { OneRun } from './options.js';
 import type { Played } from './outcome.js';
 import {
@@ -87,6 +88,8 @@ async function showTimeline(job: Job, filter: EventFilter, output: LinePrinter):
   output.line(`${scenario}, seed ${seed}: ${events} events, ${describeSpeed(outcome)}`);
   for (const [name, count] of Object.entries(outcome.counts ?? {})) output.line(`${name}: ${count}`);
   if (digest !== undefined) output.line(`digest ${digest}`);
+  const known = knownFailureOf(job);
+  if (known !== undefined) output.line(`listed as a known failure: ${known.fault}`);
   if (failure !== undefined) output.line(`replay: ${replayCommand(job)}`);
   return failure === undefined;
 }

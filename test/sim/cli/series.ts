@@ -1,8 +1,8 @@
-import { parseFlags, parseWhole, UsageError } from '../../../scripts/lib/usage.js';
-import { anything } from '../scenarios/anything/anything.js';
-import { CORPUS, DRAWN, SOAK_NAMES } from '../scenarios/catalogue.js';
-import { rough } from '../scenarios/drawn.js';
-import { DEFAULTS, type ManyRuns, POOL_FLAGS, parsePool, parseSeed } from './options.js';
+import { parseFlags, UsageError } from '../../../scripts/lib/usage.js';
+import { DRAWN, SOAK_NAMES } from '../scenarios/catalogue.js';
+import { ciRuns } from '../scenarios/ci-runs.js';
+import { judged, judgedByInvariant } from './expectation.js';
+import { type ManyRuns, POOL_FLAGS, parsePool } from './options.js';
 import {
   describeFailed,
   describeProgress,
@@ -33,6 +33,8 @@ interface SeriesOptions {
   readonly budgetMs?: number;
   /** Maximum number of failures to print. Defaults to `MAX_SHOWN`. */
   readonly maxShown?: number;
+  /** Applies the known failures to an outcome. Defaults to `judged`. */
+  readonly judge?: (outcome: RunResult) => RunResult;
 }
 
 interface SeriesResult {
@@ -59,7 +61,8 @@ async function playSeries(jobs: Iterable<Job>, options: SeriesOptions): Promise<
     for (const line of describeFailed(outcome)) output.line(line);
   };
   for (const signal of END_SIGNALS) process.on(signal, interrupt);
-  await pool.run(whileWithin(jobs, totals, budgetMs), (outcome) => {
+  await pool.run(whileWithin(jobs, totals, budgetMs), (played) => {
+    const outcome = (options.judge ?? judged)(played);
     totals.add(outcome);
     if (outcome.failure !== undefined) failed(outcome);
     if (!silent) progress.show(() => describeProgress(totals, total));
@@ -119,7 +122,12 @@ export async function soak(args: readonly string[]): Promise<boolean> {
     `running all scenarios on ${pool.workers} workers until Ctrl-C${hours === undefined ? '' : ` or for ${hours} hours`}`,
   );
   const budgetMs = hours === undefined ? Number.POSITIVE_INFINITY : Number(hours) * 3_600_000;
-  const { totals } = await playSeries(endlessly(), { pool, budgetMs, maxShown: Number.POSITIVE_INFINITY });
+  const { totals } = await playSeries(endlessly(), {
+    pool,
+    budgetMs,
+    maxShown: Number.POSITIVE_INFINITY,
+    judge: judgedByInvariant,
+  });
   for (const line of describeTotals(totals)) output.line(line);
   return totals.failed === 0;
 }
@@ -141,67 +149,17 @@ function* endlessly(): Generator<Job, never> {
   }
 }
 
-export const CI_DEFAULTS = { budget: 480, runs: 200 } as const;
-
-/** CI runs one seed of `rough` for this many seeds of `mixed`. */
-const MIXED_PER_ROUGH = 10;
-
-/** CI always runs this many new seeds of `anything`, whatever `--runs` says. */
-export const CI_ANYTHING_RUNS = 10;
-
-const CI_FLAGS = {
-  budget: { type: 'string' },
-  runs: { type: 'string' },
-  'from-seed': { type: 'string' },
-  ...POOL_FLAGS,
-} as const;
-
 /**
- * Runs the corpus, then new seeds. Returns true if all runs passed and fit within the time budget.
+ * Runs the fixed seeds of CI. Returns true if all runs finished and passed.
  *
  * @throws UsageError if a flag is invalid
  */
 export async function playCi(args: readonly string[]): Promise<boolean> {
-  const {
-    budget = String(CI_DEFAULTS.budget),
-    runs: count = String(CI_DEFAULTS.runs),
-    ...values
-  } = parseFlags(args, CI_FLAGS);
-  const budgetSeconds = parseWhole('budget', budget, { max: 86_400, what: 'seconds' });
-  const runs = parseWhole('runs', count, { max: 10_000_000 });
-  const fromSeed = parseSeed('from-seed', values['from-seed']) ?? freshSeed();
+  const { full = false, ...values } = parseFlags(args, { full: { type: 'boolean' }, ...POOL_FLAGS });
+  const jobs = ciRuns(full ? 'full' : 'usual');
   const output = new LinePrinter(process.stdout);
-  const { scenario } = DEFAULTS;
-  const ofRough = Math.floor(runs / MIXED_PER_ROUGH);
-  const total = CORPUS.length + runs + ofRough + CI_ANYTHING_RUNS;
-  output.line(
-    `${CORPUS.length} runs of the corpus, then ${CI_ANYTHING_RUNS} of ${anything.name}, ${runs} of ${scenario} and ${ofRough} of ${rough.name} from seed ${fromSeed}`,
-  );
-  const { totals, isInterrupted } = await playSeries(corpusThen(freshRuns(fromSeed, runs)), {
-    pool: parsePool(values),
-    total,
-    budgetMs: budgetSeconds * 1000,
-  });
+  output.line(`${jobs.length} runs with fixed seeds`);
+  const { totals } = await playSeries(jobs, { pool: parsePool(values), total: jobs.length });
   for (const line of describeTotals(totals)) output.line(line);
-  if (totals.runs < total && !isInterrupted) {
-    output.line(
-      `✗ only ${totals.runs} of ${total} runs finished within ${budgetSeconds} s: the machine or the runs are too slow`,
-    );
-  }
-  return totals.failed === 0 && totals.runs === total;
-}
-
-function* corpusThen(fresh: Iterable<Job>): Generator<Job> {
-  yield* CORPUS;
-  yield* fresh;
-}
-
-/** Interleaves `mixed` and `rough`, so that a machine that runs out of time has still covered both. */
-function* freshRuns(fromSeed: number, runs: number): Generator<Job> {
-  yield* seedsFrom(anything.name, fromSeed, CI_ANYTHING_RUNS);
-  for (let count = 1; count <= runs; count++) {
-    const seed = seedAfter(fromSeed, count - 1);
-    yield { scenario: DEFAULTS.scenario, seed };
-    if (count % MIXED_PER_ROUGH === 0) yield { scenario: rough.name, seed };
-  }
+  return totals.failed === 0 && totals.runs === jobs.length;
 }

@@ -1,4 +1,5 @@
-import { CATALOGUE, CORPUS } from '../scenarios/catalogue.js';
+import { knownFailureOf } from '../cli/expectation.js';
+import { CATALOGUE } from '../scenarios/catalogue.js';
 import { runScenario } from '../scenarios/scenario.js';
 import type { Violation } from '../world/observer.js';
 import type { Mutation } from './patch.js';
@@ -15,14 +16,13 @@ const SEEDS = 250;
 /** Results of the unmodified code, by scenario and seed. Many mutations share a run. */
 const controls = new Map<string, Violation | undefined>();
 
-/** @param isQuick see `--quick` in `main.ts` */
-export async function fateOf(mutation: Mutation, isQuick: boolean, seeds: number = SEEDS): Promise<Fate> {
+export async function fateOf(mutation: Mutation, seeds: number = SEEDS): Promise<Fate> {
   const { scenario, caughtBy, seed: known = 1 } = mutation;
-  const others = Array.from({ length: seeds }, (_, index) => index + 1).filter((seed) => seed !== known);
+  const isOther = (seed: number): boolean => seed !== known && knownFailureOf({ scenario, seed }) === undefined;
+  const others = Array.from({ length: seeds }, (_, index) => index + 1).filter(isOther);
   const { seed, last } = await search(mutation, [known, ...others]);
   if (seed === undefined) return { verdict: 'SURVIVED', text: `${textOf(last)}; expected: ${caughtBy}` };
-  const isInCorpus = CORPUS.some((run) => run.scenario === scenario && run.seed === seed);
-  const sound = isQuick && isInCorpus ? undefined : await control(scenario, seed);
+  const sound = await control(scenario, seed);
   if (sound !== undefined) {
     return { verdict: 'SURVIVED', text: `the unmodified code also fails in ${scenario}: ${textOf(sound)}` };
   }

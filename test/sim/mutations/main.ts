@@ -1,5 +1,5 @@
 // Injects deliberate bugs into the node, one at a time, and reports which invariant catches each.
-// Usage: npm run sim:mutants [-- --quick] [--only name]...
+// Usage: npm run sim:mutants [-- --only name]...
 import { parseFlags, runTool, UsageError } from '../../../scripts/lib/usage.js';
 import { fateOf } from './fate.js';
 import { MUTATIONS } from './mutations.js';
@@ -11,7 +11,6 @@ Injects deliberate bugs into the node, one at a time, and runs a scenario for ea
 invariant does not catch a bug, or if the unmodified code fails the same run.
 
   --only NAME       Run only this mutation (repeatable)
-  --quick           Don't run the unmodified code if sim:ci does the same run
   -h, --help        Show this help
 `;
 
@@ -26,13 +25,8 @@ function selected(names: readonly string[]): readonly Mutation[] {
 }
 
 async function main(args: readonly string[]): Promise<number> {
-  const {
-    only = [],
-    quick = false,
-    help = false,
-  } = parseFlags(args, {
+  const { only = [], help = false } = parseFlags(args, {
     only: { type: 'string', multiple: true },
-    quick: { type: 'boolean' },
     help: { type: 'boolean', short: 'h' },
   });
   if (help) {
@@ -42,7 +36,7 @@ async function main(args: readonly string[]): Promise<number> {
   const mutations = selected(only);
   const counts = { caught: 0, SURVIVED: 0 };
   for (const mutation of mutations) {
-    const { verdict, text } = await fateOf(mutation, quick);
+    const { verdict, text } = await fateOf(mutation);
     counts[verdict]++;
     process.stdout.write(`${verdict.padEnd(8)}  ${mutation.name}: ${text}\n`);
   }

@@ -34,6 +34,7 @@ import { OPERATIONS } from './operations.js';
 import type { Mutation } from './patch.js';
 import { both, getter, method, type Plant } from './patch.js';
 import { PROGRAMS } from './programs.js';
+import { UNEQUAL } from './unequal.js';
 import { VOTERS } from './voters.js';
 
 const HOUR_MS = 3_600_000;
@@ -431,4 +432,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TREE,
   ...LIFE_CYCLE,
   ...OPERATIONS,
+  ...UNEQUAL,
 ];

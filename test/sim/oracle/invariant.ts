@@ -48,6 +48,8 @@ export const INVARIANTS = {
   oneHolder: 'no lock of an open network has two holders',
   rootsStay: 'no root of the newest list is removed',
   selfHealing: 'an open network becomes healthy without an operator',
+  service: 'nodes that differ cost the others no call',
+  absence: 'no node says that a confirmed value is absent',
 } as const;
 
 export type InvariantName = (typeof INVARIANTS)[keyof typeof INVARIANTS];

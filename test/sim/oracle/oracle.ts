@@ -22,11 +22,13 @@ export type { AtRestOptions, AtRestReport } from './rest.js';
 
 const SCAN_INTERVAL_MS = 1000;
 
-/** The invariants that assume nothing about clusters or quorums. */
-const ALWAYS = [StoredIsKept, VersionsAreNames, ValuesAreGenuine, BoundsHold, AttachedToOne] as const;
+type InvariantClass = new (...parts: never[]) => Invariant;
 
-function holdsAlways(invariant: Invariant): boolean {
-  return ALWAYS.some((kind) => invariant instanceof kind);
+/** The invariants that assume nothing about clusters or quorums. */
+const ALWAYS: readonly InvariantClass[] = [StoredIsKept, VersionsAreNames, ValuesAreGenuine, BoundsHold, AttachedToOne];
+
+function only(kinds: readonly InvariantClass[], invariants: readonly Invariant[]): readonly Invariant[] {
+  return invariants.filter((invariant) => kinds.some((kind) => invariant instanceof kind));
 }
 
 interface OracleOptions {
@@ -89,7 +91,7 @@ export class Oracle implements WorldObserver {
       new RootListsAreTrusted(world),
       this.registers,
     ];
-    this.#invariants = isUnrestricted ? all.filter(holdsAlways) : all;
+    this.#invariants = isUnrestricted ? only(ALWAYS, all) : all;
     const reattachment = new Reattachment(world, tree);
     this.#rest = { ledger: this.#ledger, convergence, reattachment, idle, history, invariants: this.#invariants };
     // `cast` and `tree` come first, because the other observers depend on them.
@@ -99,9 +101,9 @@ export class Oracle implements WorldObserver {
     }
   }
 
-  /** Goes on as with `isUnrestricted`, and drops the scenario's own observers. */
-  unrestrict(): void {
-    this.#invariants = this.#invariants.filter(holdsAlways);
+  /** Goes on as with `isUnrestricted`, or with even fewer invariants. Drops the scenario's own observers. */
+  unrestrict(kept: readonly InvariantClass[] = ALWAYS): void {
+    this.#invariants = only(kept, this.#invariants);
     this.#world.resetObservers();
     for (const observer of [this.#cast, this.tree, this, ...this.#invariants]) this.#world.observe(observer);
   }

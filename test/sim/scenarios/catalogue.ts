@@ -31,6 +31,7 @@ import { FALSE_ACKS, unsigned, WRITERS } from './traps/writes.js';
 import { treeAbroad, treeCrowd, treeEarly, treeFaults, treeFull, treeLateCount, treeRough } from './tree.js';
 import { TREE_CUT_OFF } from './tree-cut-off.js';
 import { treeLosses } from './tree-losses.js';
+import { unequal } from './unequal/unequal.js';
 import { lostZones } from './zones.js';
 
 /** Traps: scenarios that each target one bug that random scenarios rarely trigger. */
@@ -114,7 +115,7 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines, programs);
+  .concat(lostMachines, programs, unequal);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [
@@ -138,7 +139,7 @@ const LONG: readonly Scenario[] = [
 const PLAYED: readonly Scenario[] = [...DRAWN, ...SCRIPTED, ...TREE, ...TRAPS];
 
 /** Scenarios that every change must pass. */
-const CORPUS_NAMES: readonly string[] = PLAYED.map(({ name }) => name);
+export const CORPUS_NAMES: readonly string[] = PLAYED.map(({ name }) => name);
 
 /** Scenarios that a soak runs. */
 export const SOAK_NAMES: readonly string[] = [...PLAYED, ...SLOW].map(({ name }) => name);
@@ -146,51 +147,3 @@ export const SOAK_NAMES: readonly string[] = [...PLAYED, ...SLOW].map(({ name })
 export const CATALOGUE: ReadonlyMap<string, Scenario> = new Map(
   [...PLAYED, ...SLOW, ...LONG].map((scenario) => [scenario.name, scenario]),
 );
-
-/** A run that every change must pass. */
-interface CorpusRun {
-  readonly scenario: string;
-  readonly seed: number;
-}
-
-/**
- * Runs that once found a bug, and the case each one covers. A seed reproduces its case only while the scenario is
- * unchanged.
- */
-const REGRESSIONS: readonly (CorpusRun & { readonly protects: string })[] = [
-  { scenario: 'mixed', seed: 209, protects: 'a restart with the clock behind' },
-  { scenario: 'mixed', seed: 5059, protects: 'a restart of the only seed with the clock behind' },
-  {
-    scenario: 'mixed',
-    seed: 759962875,
-    protects: 'a restart with the clock behind, while peers know two different incarnations',
-  },
-  { scenario: 'mixed', seed: 5030, protects: 'seeds that are all replaced at once' },
-  { scenario: 'mixed', seed: 880000316, protects: 'a repeated write as a sign of life' },
-  { scenario: 'tree-rough', seed: 2017, protects: 'the quorum count that is sent to children' },
-  { scenario: 'tree-rough', seed: 9058, protects: 'a goodbye that arrives after the successor has joined' },
-  { scenario: 'healing', seed: 30445, protects: 'a manager about to step down for a manager that is leaving' },
-  { scenario: 'moves', seed: 40658, protects: 'a migration target whose last sync partner leaves during catch-up' },
-  { scenario: 'tree-rough', seed: 18, protects: 'the return to an enclave that has no majority' },
-  { scenario: 'tree-cut-off-2-3', seed: 23, protects: 'a minority that is slow to suspect the last member' },
-  { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
-  { scenario: 'anything', seed: 337, protects: 'two rival voter lists whose voters have all restarted' },
-  { scenario: 'anything', seed: 2732, protects: 'voters that wait for the same unreachable member under two lists' },
-  { scenario: 'anything', seed: 306, protects: 'a plain write through the only voter that waits for old claims' },
-  { scenario: 'anything', seed: 1000, protects: 'quorum reads while a waiting voter is still learning' },
-  { scenario: 'anything', seed: 1258, protects: 'the saved list of a node that restarts with changed seeds' },
-  { scenario: 'anything', seed: 2375, protects: 'a node that returns with the list from before a merge' },
-  { scenario: 'anything', seed: 1412, protects: 'two lists that must not supersede each other' },
-  { scenario: 'anything', seed: 62, protects: 'quorum reads while most nodes of a large enclave lack the voters' },
-  { scenario: 'anything', seed: 88, protects: 'a node that gets the old address of the only voter' },
-  { scenario: 'anything', seed: 82, protects: 'a crash while another voter restarts gracefully' },
-  { scenario: 'anything', seed: 85, protects: 'old machines that are switched off one by one' },
-  { scenario: 'anything', seed: 231, protects: 'locks on unused keys after a stop of all nodes' },
-  { scenario: 'anything', seed: 21, protects: 'the restart of a majority after a stop of all nodes' },
-];
-
-/** Every scenario with seed 1, then the regressions. */
-export const CORPUS: readonly CorpusRun[] = [
-  ...CORPUS_NAMES.map((scenario) => ({ scenario, seed: 1 })),
-  ...REGRESSIONS.map(({ scenario, seed }) => ({ scenario, seed })),
-];

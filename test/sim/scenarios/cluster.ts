@@ -1,12 +1,11 @@
 import { formatHostPort, type HostPort } from '../../../src/gossip/basics/address.js';
 import type { Rng } from '../../../src/gossip/ports/ports.js';
-import type { NodeConfig } from '../../../src/node/config/node-config.js';
 import type { Machine } from '../world/links.js';
-import { SimDisk, type SimNode } from '../world/node.js';
+import { type SimConfig, SimDisk, type SimNode } from '../world/node.js';
 import type { World } from '../world/world.js';
 
 /** Allows TTLs as short as one second, so that values expire within a run. */
-const CONFIG: Partial<NodeConfig> = { minTtlSeconds: 1 };
+const CONFIG: Partial<SimConfig> = { minTtlSeconds: 1 };
 
 const START_MS = 1000;
 
@@ -21,7 +20,7 @@ export interface Seat {
   address: HostPort;
   readonly enclave: string;
   readonly seeds: readonly HostPort[];
-  readonly config: Partial<NodeConfig>;
+  readonly config: Partial<SimConfig>;
   readonly disk: SimDisk | undefined;
   /** The current or most recent process. */
   node: SimNode | undefined;
@@ -30,7 +29,7 @@ export interface Seat {
 interface ClusterOptions {
   /** How many of the first nodes serve as seeds for all nodes. */
   readonly seeds?: number;
-  readonly config?: Partial<NodeConfig>;
+  readonly config?: Partial<SimConfig>;
   readonly haveDisks?: boolean;
 }
 
@@ -57,7 +56,7 @@ export class SimCluster {
   }
 
   /** Adds seats without starting their nodes. The first seats added become the seeds. */
-  add(count: number, enclave = 'default', config: Partial<NodeConfig> = {}): readonly Seat[] {
+  add(count: number, enclave = 'default', config: Partial<SimConfig> = {}): readonly Seat[] {
     return Array.from({ length: count }, () => {
       const seat = this.#seat(`n${this.seats.length + 1}`, enclave, config, this.#seeds);
       if (this.#seeds.length < (this.#options.seeds ?? 3)) this.#seeds.push(seat.address);
@@ -73,7 +72,7 @@ export class SimCluster {
   addTransients(
     count: number,
     enclave = 'default',
-    config: Partial<NodeConfig> = {},
+    config: Partial<SimConfig> = {},
     seeds: readonly HostPort[] = this.#seeds,
   ): readonly Seat[] {
     return Array.from({ length: count }, () => {
@@ -141,7 +140,7 @@ export class SimCluster {
     });
   }
 
-  #seat(id: string, enclave: string, config: Partial<NodeConfig>, seeds: readonly HostPort[]): Seat {
+  #seat(id: string, enclave: string, config: Partial<SimConfig>, seeds: readonly HostPort[]): Seat {
     const seat: Seat = {
       ...{ id, enclave, seeds, address: this.freshAddress(), node: undefined },
       config: { ...CONFIG, ...this.#options.config, ...config },

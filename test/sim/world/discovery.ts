@@ -37,6 +37,8 @@ export class Discovery {
   replayed: string | undefined;
   /** Machines that can't reach DNS. Bounded by the number of machines in the run. */
   readonly cutOff = new Set<Machine>();
+  /** Machines whose DNS always serves another list. Bounded by the number of machines in the run. */
+  readonly ownLists = new Map<Machine, string>();
   readonly #rng: () => Rng;
   /** The published lists, oldest first. Bounded by the length of the run. */
   readonly #published: string[] = [];
@@ -85,7 +87,7 @@ export class Discovery {
     // A query that was sent while the machine was cut off fails, even if DNS has recovered since.
     if (isSilent || this.weather === 'down') return { kind: 'failed', reason: isSilent ? 'ETIMEOUT' : 'ECONNREFUSED' };
     if (name === pointerName(DOMAIN)) return { kind: 'found', records: [`omega=${LIST_NAME}`] };
-    const record = name === LIST_NAME ? this.#record() : undefined;
+    const record = name === LIST_NAME ? (this.ownLists.get(machine) ?? this.#record()) : undefined;
     return record === undefined ? { kind: 'none' } : { kind: 'found', records: [record] };
   }
 

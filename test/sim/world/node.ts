@@ -191,7 +191,7 @@ export class SimNode implements SimHost {
   readonly machine: Machine;
   readonly process: SimProcess;
   readonly clock: ProcessClock;
-  readonly config: NodeConfig;
+  readonly config: SimConfig;
   readonly disk: SimDisk | undefined;
   readonly self: Self;
   readonly core: Core;
@@ -262,9 +262,9 @@ export class SimNode implements SimHost {
     return this.self.enclave;
   }
 
-  /** True if the node is configured as unreachable. It then attaches to a substrate instead of becoming a member. */
+  /** True if the node attaches to a substrate, because of its settings or because no seed could dial it. */
   get isTransient(): boolean {
-    return this.config.inbound === 'false';
+    return this.config.inbound === 'false' || this.core.tree.role === 'transient';
   }
 
   get isLeaving(): boolean {

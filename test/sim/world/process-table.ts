@@ -1,4 +1,3 @@
-import { formatHostPort } from '../../../src/gossip/basics/address.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
 import type { SimHost } from './host.js';
 import type { Network } from './network.js';
@@ -96,7 +95,7 @@ export class ProcessTable {
   /** The kernel resets the connections of a process that has exited. */
   #breakConnections(host: SimHost): void {
     const { clock, network } = this.#parts;
-    const name = formatHostPort(host.address);
+    const { name } = host.machine;
     for (const other of this.#running) {
       const connections = other.connections.get(name);
       const delayMs = network.breakDelayMs(host.machine, other.machine);

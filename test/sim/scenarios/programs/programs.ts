@@ -56,11 +56,15 @@ async function use(program: Program, subjects: readonly Subject[], isOver: () =>
   }
 }
 
+function failOn(world: World): (error: Error) => void {
+  return (error) => world.violated('calls throw only passing errors', String(error.stack));
+}
+
 export async function finish(world: World, work: Promise<unknown>): Promise<void> {
   let isOver = false;
   void work.then(() => {
     isOver = true;
-  });
+  }, failOn(world));
   await reached(world, 'every call ends', () => isOver, CALLS_END_MS);
 }
 
@@ -75,10 +79,9 @@ async function play(world: World): Promise<void> {
   });
   const [first, ...others] = ['p1', 'p2', 'p3'].map((name) => new Program(cluster, name)) as [Program, ...Program[]];
   const programs = [first, ...others];
-  const onError = (error: Error): void => world.violated('calls throw only passing errors', String(error.stack));
   let isOver = false;
   // The first program makes two calls at a time.
-  const work = Promise.all([first, ...programs].map((each) => use(each, subjects, () => isOver))).catch(onError);
+  const work = Promise.all([first, ...programs].map((each) => use(each, subjects, () => isOver))).catch(failOn(world));
   for (const endMs = world.elapsedMs + FAULTS_MS; world.elapsedMs < endMs; ) {
     await pick(rng, FAULTS)?.({ cluster, programs, victim: pick(rng, cluster.seats) as Seat, rng });
     await world.run(between(rng, 0, 1000));

@@ -1,0 +1,38 @@
+// Deliberate bugs that only show among nodes that differ.
+
+import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
+import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
+import { MemoryStore } from '../../../src/node/store/memory-store.js';
+import { INVARIANTS } from '../oracle/invariant.js';
+import { getter, type Mutation, method } from './patch.js';
+
+export const UNEQUAL: readonly Mutation[] = [
+  {
+    name: 'a-small-node-uses-half-its-room',
+    caughtBy: INVARIANTS.replicas,
+    scenario: 'mixed',
+    seed: 9,
+    plant: method(MemoryStore, 'put', (store, put, entry, isNew) =>
+      store.held.bytes > store.maxBytes / 2 ? 'full' : put(entry, isNew),
+    ),
+  },
+  {
+    name: 'forgotten-votes-still-count',
+    caughtBy: INVARIANTS.bounds,
+    scenario: 'mixed',
+    seed: 116,
+    plant: method(MemoryStore, 'countBeside', (_, count, bytes) => count(Math.max(0, bytes))),
+  },
+  {
+    name: 'unequal-volunteers-vote',
+    caughtBy: INVARIANTS.service,
+    scenario: 'unequal',
+    plant: getter(VoterTable, 'isForRoots', () => false),
+  },
+  {
+    name: 'a-restarted-node-copies-no-notes',
+    caughtBy: INVARIANTS.absence,
+    scenario: 'unequal',
+    plant: method(Applier, 'merge', (_, merge, entry) => (entry.key.startsWith('note/') ? 'stale' : merge(entry))),
+  },
+];

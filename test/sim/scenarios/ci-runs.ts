@@ -1,0 +1,80 @@
+// The seeds that CI runs. They are fixed, so that only a change can make CI fail. The soak tries new seeds.
+import { CORPUS_NAMES } from './catalogue.js';
+
+interface Run {
+  readonly scenario: string;
+  readonly seed: number;
+}
+
+/**
+ * Runs that once found a bug, and the case each one covers. A seed reproduces its case only while the scenario is
+ * unchanged.
+ */
+const REGRESSIONS: readonly (Run & { readonly protects: string })[] = [
+  { scenario: 'mixed', seed: 209, protects: 'a restart with the clock behind' },
+  { scenario: 'mixed', seed: 5059, protects: 'a restart of the only seed with the clock behind' },
+  {
+    scenario: 'mixed',
+    seed: 759962875,
+    protects: 'a restart with the clock behind, while peers know two different incarnations',
+  },
+  { scenario: 'mixed', seed: 5030, protects: 'seeds that are all replaced at once' },
+  { scenario: 'mixed', seed: 880000316, protects: 'a repeated write as a sign of life' },
+  { scenario: 'tree-rough', seed: 2017, protects: 'the quorum count that is sent to children' },
+  { scenario: 'tree-rough', seed: 9058, protects: 'a goodbye that arrives after the successor has joined' },
+  { scenario: 'healing', seed: 30445, protects: 'a manager about to step down for a manager that is leaving' },
+  { scenario: 'moves', seed: 40658, protects: 'a migration target whose last sync partner leaves during catch-up' },
+  { scenario: 'tree-rough', seed: 18, protects: 'the return to an enclave that has no majority' },
+  { scenario: 'tree-cut-off-2-3', seed: 23, protects: 'a minority that is slow to suspect the last member' },
+  { scenario: 'tree-losses', seed: 1655454665, protects: 'values that a transient overwrote while it was detached' },
+  { scenario: 'anything', seed: 337, protects: 'two rival voter lists whose voters have all restarted' },
+  { scenario: 'anything', seed: 2732, protects: 'voters that wait for the same unreachable member under two lists' },
+  { scenario: 'anything', seed: 306, protects: 'a plain write through the only voter that waits for old claims' },
+  { scenario: 'anything', seed: 1000, protects: 'quorum reads while a waiting voter is still learning' },
+  { scenario: 'anything', seed: 1258, protects: 'the saved list of a node that restarts with changed seeds' },
+  { scenario: 'anything', seed: 2375, protects: 'a node that returns with the list from before a merge' },
+  { scenario: 'anything', seed: 1412, protects: 'two lists that must not supersede each other' },
+  { scenario: 'anything', seed: 62, protects: 'quorum reads while most nodes of a large enclave lack the voters' },
+  { scenario: 'anything', seed: 88, protects: 'a node that gets the old address of the only voter' },
+  { scenario: 'anything', seed: 82, protects: 'a crash while another voter restarts gracefully' },
+  { scenario: 'anything', seed: 85, protects: 'old machines that are switched off one by one' },
+  { scenario: 'anything', seed: 231, protects: 'locks on unused keys after a stop of all nodes' },
+  { scenario: 'anything', seed: 21, protects: 'the restart of a majority after a stop of all nodes' },
+];
+
+/** Every scenario with seed 1, then the regressions. */
+export const CORPUS: readonly Run[] = [
+  ...CORPUS_NAMES.map((scenario) => ({ scenario, seed: 1 })),
+  ...REGRESSIONS.map(({ scenario, seed }) => ({ scenario, seed })),
+];
+
+/** The last seed of each random scenario in `.ci/run`, and in `.ci/full`. */
+export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: number]>> = {
+  mixed: [20, 200],
+  rough: [3, 20],
+  anything: [20, 100],
+  unequal: [30, 100],
+  programs: [10, 50],
+  jobs: [3, 10],
+  'claims-moves': [5, 20],
+  'claims-halves': [5, 20],
+  'claims-busy': [5, 20],
+  'claims-quiet': [2, 10],
+  'careful-operator': [3, 10],
+  'lost-machines': [5, 20],
+  moves: [3, 10],
+  healing: [2, 10],
+  'root-lists': [1, 5],
+  'open-network': [1, 5],
+};
+
+/** Returns the runs of one level. The full level has only the runs that the usual level lacks. */
+export function ciRuns(level: 'usual' | 'full'): readonly Run[] {
+  const isInCorpus = (run: Run): boolean =>
+    CORPUS.some(({ scenario, seed }) => scenario === run.scenario && seed === run.seed);
+  const further = Object.entries(LAST_SEEDS).flatMap(([scenario, [usual, full]]) => {
+    const [after, last] = level === 'usual' ? [0, usual] : [usual, full];
+    return Array.from({ length: last - after }, (_, index) => ({ scenario, seed: after + index + 1 }));
+  });
+  return [...(level === 'usual' ? CORPUS : []), ...further.filter((run) => !isInCorpus(run))];
+}
