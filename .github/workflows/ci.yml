@@ -12,7 +12,7 @@ concurrency:
 jobs:
   checks:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
@@ -21,7 +21,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          # The oldest supported version. The checks install the newest LTS themselves.
+          # The oldest supported version. The weekly workflow also checks the newest LTS.
           node-version: 20
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -35,3 +35,16 @@ jobs:
           trap 'sudo chown -R "$USER" .' EXIT
           sudo chown -R root .
           sudo --set-home env "PATH=$PATH" CI=true .ci/run
+
+  # This job hasn't run yet, and nobody has tried the tests on a Mac.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: npm test

@@ -9,33 +9,32 @@ permissions:
   contents: read
 
 jobs:
-  large-model:
+  full:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [seeds, properties, mutants, features, model, releases, node, python, windows]
     steps:
       - uses: actions/checkout@v5
         with:
-          persist-credentials: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 20
-      - run: sudo .ci/programs
-      - run: npm ci
-      - run: npm run model -- --large
-
-  upgrades-and-defects:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v5
-        with:
+          # The upgrade drill builds earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      - run: .ci/upgrade
-      - run: npm run sim:mutants
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      # The checks need root to install programs. Git requires that root owns the clone.
+      - name: Run one part
+        run: |
+          sudo apt-get update -qq
+          trap 'sudo chown -R "$USER" .' EXIT
+          sudo chown -R root .
+          sudo --set-home env "PATH=$PATH" CI=true .ci/full ${{ matrix.part }}
 
   new-seeds:
     runs-on: ubuntu-24.04
@@ -47,9 +46,5 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
       - run: npm ci
-      # To replay a failing seed, put `.ci/with-lts` before the command that the run prints.
-      - run: .ci/with-lts npm run sim:soak -- --hours 2
+      - run: npm run sim:soak -- --hours 2
