@@ -1,10 +1,11 @@
 """
-Helpers for the tests of clients/python/repram. The files named python-client.test.ts start real nodes and run each
+Helpers for the tests of clients/python/repram. test/interop/python-client.test.ts starts real nodes and runs each
 test class. `NODES` lists the URLs and process ids of the nodes as JSON.
 """
 
 import asyncio
 import http.client
+import inspect
 import json
 import os
 import select
@@ -12,8 +13,9 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from unittest import mock
@@ -45,6 +47,52 @@ def dials_of(client, **how):
             yield spy
 
 
+@contextmanager
+def patience():
+    """Keeps new clients from finding a node or a connection slow, however busy the machine is."""
+    with mock.patch.multiple("repram._liveness", CHECK=60, LEAVE=120, _PING=60, _PING_ALONE=60):
+        with mock.patch("repram._pool._OVERDUE", 60):
+            yield
+
+
+@contextmanager
+def timeouts_stopped_until(has_happened):
+    """No time passes for this thread's calls until `has_happened()`, so even a short timeout can't come too early."""
+    thread = threading.get_ident()
+
+    def now(clock):
+        moment = repram._clock.now()
+        if threading.get_ident() == thread and not has_happened():
+            clock.stalled = moment - vars(clock).setdefault("stopped_at", moment)
+        return moment - clock.stalled
+
+    with mock.patch("repram._clock.CallClock.now", now):
+        yield
+
+
+def clock_ahead(seconds):
+    return mock.patch("time.clock_gettime", lambda clock, read=time.clock_gettime: read(clock) + seconds)
+
+
+@contextmanager
+def dead_node():
+    """Yields a URL that refuses connections. Its port stays reserved."""
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{closed.getsockname()[1]}"
+
+
+def failing_over(test, make):
+    """
+    Returns a client with the URLs of a dead node and all real nodes, so its first call fails over. It then stays on
+    the first real node, because a plain read on another node could miss the test's last write.
+    """
+    stack = ExitStack()
+    test.addCleanup(stack.close)
+    stack.enter_context(mock.patch("repram._liveness.LEAVE", 60))
+    return make([stack.enter_context(dead_node()), *URLS], timeout=120)
+
+
 class Silent(BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass
@@ -66,11 +114,11 @@ def served(handler, tls=None):
 
 @contextmanager
 def through(proxy, variable):
-    """Sets a proxy variable. Every name resolves to the proxy, which sees no health checks."""
+    """Sets a proxy variable. Every name resolves to the proxy, so no other host is contacted."""
     found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", int(proxy.split(":")[2])))]
     environment = {variable: proxy.replace("//", "//me:secret@"), "no_proxy": ""}
     with mock.patch.dict(os.environ, environment), mock.patch("socket.getaddrinfo", return_value=found):
-        with mock.patch("repram._liveness.Liveness.suspect"):
+        with patience():
             yield
 
 
@@ -165,7 +213,7 @@ def stand_in(respond):
 
 def run_program(program):
     """Runs a program in its own process and returns its output."""
-    environment = {**os.environ, "REPRAM_URL": URLS[0], "PYTHONPATH": str(FOLDER)}
+    environment = {**os.environ, "REPRAM_URL": URLS[0], "PYTHONPATH": f"{FOLDER}{os.pathsep}{Path(__file__).parent}"}
     return subprocess.check_output([sys.executable, "-c", program], env=environment, text=True, timeout=20)
 
 
@@ -173,6 +221,11 @@ async def calls_ended():
     for thread in threading.enumerate():
         if thread.name == "repram call":
             await asyncio.to_thread(thread.join)
+
+
+async def result(returned):
+    """Lets one test use both the blocking and the asyncio client."""
+    return await returned if inspect.isawaitable(returned) else returned
 
 
 def increment(entry):

@@ -9,7 +9,19 @@ from unittest import mock
 
 import repram
 from repram import connect
-from support import ODD, URLS, Silent, get_async, get_blocking, raw_proxy, relay, served, through, wait_in_session
+from support import (
+    ODD,
+    URLS,
+    Silent,
+    clock_ahead,
+    get_async,
+    get_blocking,
+    raw_proxy,
+    relay,
+    served,
+    through,
+    wait_in_session,
+)
 
 
 class Token(unittest.TestCase):
@@ -24,7 +36,12 @@ class Token(unittest.TestCase):
         with mock.patch.dict(os.environ, {"REPRAM_URL": URLS[0], "REPRAM_CLIENT_TOKEN": os.environ["TOKEN"]}):
             client = connect()
         client.put("a", "x")
-        self.assertEqual(next(client.watch(existing=True, timeout=60)).key, "a")
+        changes = client.watch(existing=True, timeout=60)
+        self.assertEqual(next(changes).key, "a")
+        client.put("last", "x")
+        self.assertEqual(next(changes).key, "last")
+        with clock_ahead(60):
+            self.assertEqual(list(changes), [])
         self.assertTrue(wait_in_session(client, "b"))
 
 

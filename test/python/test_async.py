@@ -1,27 +1,27 @@
 """Tests of the asyncio client."""
 
 import asyncio
+import json
 import os
 import pickle
 import threading
-import time
 import unittest
 from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import URLS, calls_ended, dials_of, increment, run_program, served, way_to_node
+from support import URLS, calls_ended, clock_ahead, failing_over, increment, run_program, served, way_to_node
 
 
 class Async(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
-        self.repram = connect_async(URLS[0])
+        self.repram = failing_over(self, connect_async)
         self.addAsyncCleanup(self.repram.close)
 
     async def test_has_every_call(self):
         public = [{name for name in vars(kind) if name[0] != "_"} for kind in (repram.Repram, repram.AsyncRepram)]
         self.assertEqual(*public)
-        client = connect_async(URLS[0])
+        client = self.repram
         first = await client.create("async/a", {"n": 1})
         self.assertEqual(await client.get_json("async/a", quorum=True), {"n": 1})
         self.assertEqual((await client.replace("async/a", "2", etag=first, ttl=60)).ttl, 60)
@@ -63,7 +63,7 @@ class Async(unittest.IsolatedAsyncioTestCase):
         self.addAsyncCleanup(client.close)
         await client.put("async late/a", 1)
         changes = client.watch("async late/", existing=True, timeout=5)
-        with mock.patch("time.clock_gettime", lambda clock, read=time.clock_gettime: read(clock) + 6):
+        with clock_ahead(6):
             self.assertEqual((await changes.__anext__()).key, "async late/a")
             await changes.aclose()
 
@@ -88,23 +88,33 @@ class Async(unittest.IsolatedAsyncioTestCase):
             copy = pickle.loads(pickle.dumps(error))
             self.assertEqual((type(copy), str(copy), vars(copy)), (kind, "why", vars(error)))
 
-    @mock.patch("repram._pool._OVERDUE", 60)
-    async def test_many_calls_share_a_few_sockets_and_need_no_thread(self):
-        client = connect_async(URLS[0])
-        self.addAsyncCleanup(client.close)
-        await client.put("async many", "x")
-        starters = []
-        with (
-            dials_of(client) as sockets,
-            # On a busy machine, health checks do need threads.
-            mock.patch.object(client._calls.nodes.liveness[URLS[0]], "suspect"),
-            mock.patch("threading.Thread.start", lambda _: starters.append(threading.get_ident())),
-            mock.patch("_thread.start_new_thread", lambda *_: starters.append(threading.get_ident())),
-        ):
-            values = await asyncio.gather(*(client.get("async many") for _ in range(300)))
+    def test_many_calls_share_a_few_sockets_and_need_no_thread(self):
+        # A slow node, a host name and `close` do need threads. The profiler sees every call into C, so it also finds
+        # threads that end at once or bypass `threading`.
+        program = """if True:
+            import asyncio, collections, json, sys, repram, support
+            called = collections.Counter()
+            def count(frame, event, function):
+                if event == "c_call":
+                    called[function.__name__] += 1
+            def threads():
+                return called["start_new_thread"] + called["start_joinable_thread"]
+            async def main():
+                client = repram.connect_async(support.URLS[0])
+                await client.put("async many", "x")
+                return await asyncio.gather(*(client.get("async many") for _ in range(300)))
+            with support.patience():
+                sys.setprofile(count)
+                values = asyncio.run(main())
+            for_calls = threads()
+            repram._io.in_thread(int).result()
+            repram._io.in_background(int)
+            print(json.dumps([values, called["connect"], for_calls, threads() - for_calls]))
+        """
+        values, sockets, threads, deliberate_threads = json.loads(run_program(program))
         self.assertEqual(values, ["x"] * 300)
-        self.assertLessEqual(sockets.call_count, repram._pool.MAX_CALLS)
-        self.assertNotIn(threading.get_ident(), starters)
+        self.assertIn(sockets, range(1, repram._pool.MAX_CALLS + 1))
+        self.assertEqual((threads, deliberate_threads), (0, 2))
 
     async def test_reads_and_writes_a_large_value(self):
         value = os.urandom(3_000_000)

@@ -1,14 +1,13 @@
 """Tests of counters."""
 
 import asyncio
-import socket
 import threading
 import unittest
 from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import ODD, URLS, refusing, served, way_to_node
+from support import ODD, URLS, dead_node, refusing, served, way_to_node
 
 
 class Counters(unittest.IsolatedAsyncioTestCase):
@@ -31,9 +30,7 @@ class Counters(unittest.IsolatedAsyncioTestCase):
         for handler in (way_to_node(lambda method: method == "POST"), refusing(504)):
             with served(handler) as url, connect([url, URLS[0]]) as client:
                 self.assertRaisesRegex(repram.OutcomeUnknown, "incremented", client.increment, "once")
-        with served(refusing(503)) as busy, served(refusing(404)) as old, socket.socket() as closed:
-            closed.bind(("127.0.0.1", 0))
-            dead = f"127.0.0.1:{closed.getsockname()[1]}"
+        with served(refusing(503)) as busy, served(refusing(404)) as old, dead_node() as dead:
             self.assertEqual(connect([busy, dead, old, URLS[0]]).increment("once").value, 2)
             self.assertRaisesRegex(repram.Refused, "upgrade", connect(old).increment, "once")
             self.assertRaises(repram.NotReachable, connect([old, dead]).increment, "once")

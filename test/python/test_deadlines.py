@@ -1,7 +1,6 @@
 """Tests that no attempt of a call takes effect after the call has returned."""
 
 import asyncio
-import inspect
 import itertools
 import json
 import re
@@ -18,7 +17,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import URLS, Silent, served, stand_in
+from support import URLS, Silent, result, served, stand_in
 
 NODE = ("127.0.0.1", int(URLS[0].split(":")[2]))
 PROXY_TIMEOUT = b"HTTP/1.1 504 Gateway Timeout\r\nContent-Length: 0\r\n\r\n"
@@ -66,10 +65,6 @@ def relayed():
 
     with served(Handler) as url:
         yield url, relay
-
-
-async def result(returned):
-    return await returned if inspect.isawaitable(returned) else returned
 
 
 def clock_off_by(seconds):

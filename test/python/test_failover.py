@@ -1,8 +1,10 @@
 """Tests of failover from nodes that are cut off, killed or hung."""
 
 import asyncio
+import itertools
 import json
 import os
+import secrets
 import signal
 import threading
 import time
@@ -13,7 +15,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import NODES, URLS, raw_proxy, run_program, served, stand_in
+from support import NODES, URLS, raw_proxy, result, run_program, served, stand_in, timeouts_stopped_until
 
 
 class CutOff(unittest.TestCase):
@@ -46,7 +48,8 @@ class CutOff(unittest.TestCase):
 
         with served(stand_in(respond)) as stuck:
             self.addCleanup(over.set)
-            client = connect([URLS[1], stuck])
+            # Only the claim's own limit may end the stuck renewal.
+            client = connect([URLS[1], stuck], timeout=600)
             with client.claim("py-claim", 9) as claim:
                 client._calls.nodes.avoid(client._calls.nodes.urls[0])
                 self.assertIsNotNone(majority.wait("py-claim", 9, after=majority.get_entry("py-claim")))
@@ -89,23 +92,38 @@ class CutOff(unittest.TestCase):
         self.assertEqual((change.kind, change.key), ("deleted", "k"))
 
 
-class KilledNode(unittest.TestCase):
-    def test_fails_over_to_the_next_node(self):
-        client = connect([URLS[2], *URLS[:2]])
+class KilledNode(unittest.IsolatedAsyncioTestCase):
+    async def test_both_clients_fail_over_to_the_next_node(self):
+        urls = [URLS[2], *URLS[:2]]
+        client, async_client = connect(urls), connect_async(urls)
         self.addCleanup(client.close)
+        self.addAsyncCleanup(async_client.close)
         client.put("before", "x")
+        # The write's quorum may lack the node that gets the plain reads.
+        for url in URLS[:2]:
+            with connect(url) as survivor:
+                self.assertIsNotNone(survivor.wait("before", 60))
         changes = client.watch("killed/", existing=True, timeout=60)
+        async_changes = async_client.watch("killed/", existing=True, timeout=60)
         self.addCleanup(changes.close)
+        self.addAsyncCleanup(async_changes.aclose)
         client.put("killed/0", "x")
-        self.assertEqual(next(changes).key, "killed/0")
-        with client.claim("killer", ttl=5) as held, ThreadPoolExecutor() as threads:
-            coming = threads.submit(client.wait, "killed/1")
-            os.kill(NODES[2]["pid"], signal.SIGKILL)
-            self.assertEqual(client.get("before", quorum=True), "x")
-            client.put("killed/1", "y")
-            self.assertEqual(coming.result().text(), "y")
-            self.assertEqual(next(changes).key, "killed/1")
-            self.assertFalse(held.lost.wait(5.2))
+        self.assertEqual([next(changes).key, (await async_changes.__anext__()).key], ["killed/0"] * 2)
+        async with async_client.claim("async killer", ttl=5) as async_held:
+            with client.claim("killer", ttl=5) as held:
+                coming = asyncio.gather(
+                    asyncio.to_thread(client.wait, "killed/1", 60), async_client.wait("killed/1", 60)
+                )
+                self.assertEqual(await async_client.get("before", quorum=True), "x")
+                os.kill(NODES[2]["pid"], signal.SIGKILL)
+                for quorum in (False, True):
+                    self.assertEqual(client.get("before", quorum=quorum), "x")
+                    self.assertEqual(await async_client.get("before", quorum=quorum), "x")
+                client.put("killed/1", "y")
+                self.assertEqual([entry.text() for entry in await coming], ["y"] * 2)
+                self.assertEqual([next(changes).key, (await async_changes.__anext__()).key], ["killed/1"] * 2)
+                self.assertFalse(await asyncio.to_thread(held.lost.wait, 5.2))
+                self.assertTrue(async_held.held)
 
 
 class HungNode(unittest.TestCase):
@@ -113,16 +131,43 @@ class HungNode(unittest.TestCase):
         os.kill(NODES[2]["pid"], signal.SIGSTOP)
         self.addCleanup(os.kill, NODES[2]["pid"], signal.SIGCONT)
 
-    def test_fails_over_to_the_next_node_after_a_second(self):
-        def use(call):
-            with connect([URLS[2], *URLS[:2]]) as client:
-                began = time.monotonic()
-                self.assertTrue(call(client))
-                self.assertLess(time.monotonic() - began, 8)
+    def with_both_clients(self, *cases):
+        """Runs all cases at once. Each gets a new client that starts on the hung node, and an unused key."""
 
-        calls = (lambda one: one.put("a", "x"), lambda one: one.create("hung", "x"), lambda one: next(one.keys()))
-        with ThreadPoolExecutor() as threads:
-            list(threads.map(use, calls))
+        async def run(make, case):
+            client = make([URLS[2], *URLS[:2]])
+            try:
+                began = time.monotonic()
+                await case(client, secrets.token_hex(8))
+                self.assertLess(time.monotonic() - began, 8)
+            finally:
+                await result(client.close())
+
+        with ThreadPoolExecutor(2 * len(cases)) as threads:
+            list(threads.map(lambda pair: asyncio.run(run(*pair)), itertools.product((connect, connect_async), cases)))
+
+    def test_fails_over_to_the_next_node_after_a_second(self):
+        async def put(client, key):
+            self.assertTrue(await result(client.put(key, "x")))
+
+        async def create(client, key):
+            self.assertTrue(await result(client.create(key, "x")))
+
+        async def first_key(client, _):
+            keys = client.keys()
+            self.assertTrue(next(keys) if isinstance(client, repram.Repram) else await keys.__anext__())
+
+        self.with_both_clients(put, create, first_key)
+
+    def test_an_increment_that_it_may_have_received_stays_off_the_other_nodes(self):
+        async def increment(client, key):
+            # A node that has just responded gets the increment without a health check.
+            client._calls.nodes.liveness[URLS[2]].heard()
+            with self.assertRaisesRegex(repram.OutcomeUnknown, f"{URLS[2]}: the node has been unresponsive"):
+                await result(client.increment(key))
+            self.assertIsNone(await result(client.get(key, quorum=True)))
+
+        self.with_both_clients(increment)
 
     @mock.patch("repram._liveness._LINGER", 30)
     def test_one_call_with_a_short_deadline_moves_the_client(self):
@@ -130,21 +175,25 @@ class HungNode(unittest.TestCase):
             return connect_async, lambda client: asyncio.run(asyncio.wait_for(call(client), 0.05))
 
         def timed_out(client):
-            client._calls.nodes.liveness[URLS[2]].heard()
-            # If this thread stalls before it sends, the call may succeed on another node.
-            client.increment("deadline/timed-out")
+            nodes = client._calls.nodes
+            nodes.liveness[URLS[2]].heard()
+            with mock.patch.object(nodes.connections, "_request", wraps=nodes.connections._request) as request:
+                with timeouts_stopped_until(lambda: request.called):
+                    with self.assertRaisesRegex(repram.OutcomeUnknown, f"{URLS[2]}: no response within"):
+                        client.increment("deadline")
 
         def watched(client):
-            # On a busy machine, the time can run out before the watch has sent anything.
-            for _ in range(100):
-                if client._calls.nodes.liveness[URLS[2]]._needed_at < 0:
-                    list(client.watch("deadline", timeout=0.05))
+            nodes = client._calls.nodes
+            # A watch doesn't count if its time runs out before it contacts a node.
+            with mock.patch.object(nodes, "open", wraps=nodes.open) as contact:
+                while not contact.called:
+                    self.assertEqual(list(client.watch("deadline", timeout=0.05)), [])
 
         def use(make, call):
             client, moved = make([URLS[2], silent, URLS[0]]), threading.Event()
             nodes = client._calls.nodes
             with closing(client._calls), mock.patch.object(nodes, "avoid", lambda _: moved.set()):
-                with suppress(asyncio.TimeoutError, repram.OutcomeUnknown, repram.NotReachable):
+                with suppress(asyncio.TimeoutError):
                     call(client)
                 self.assertTrue(moved.wait(30))
             self.assertEqual(nodes.urls[0], URLS[0])
@@ -159,7 +208,7 @@ class HungNode(unittest.TestCase):
         )
         with served(raw_proxy(None, [])) as silent, ThreadPoolExecutor(len(cases)) as threads:
             list(threads.map(lambda case: use(*case), cases))
-        self.assertIsNone(connect(URLS[0]).get("deadline"))
+        self.assertIsNone(connect(URLS[0]).get("deadline", quorum=True))
 
     def test_fails_over_in_an_exit_handler(self):
         program = f"""if True:

@@ -11,12 +11,23 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import FOLDER, ODD, URLS, Silent, served, stand_in, through, way_to_node
+from support import (
+    FOLDER,
+    ODD,
+    URLS,
+    Silent,
+    failing_over,
+    served,
+    stand_in,
+    through,
+    timeouts_stopped_until,
+    way_to_node,
+)
 
 
 class Values(unittest.TestCase):
     def setUp(self):
-        self.repram = connect(URLS[0])
+        self.repram = failing_over(self, connect)
         self.addCleanup(self.repram.close)
 
     def test_round_trips_text_bytes_and_json(self):
@@ -182,9 +193,12 @@ class Values(unittest.TestCase):
 
         with (
             served(Overloaded) as url,
-            self.assertRaisesRegex(repram.Busy, "returned 503: Too many uploads; cannot retry within the 3 s timeout"),
+            self.assertRaisesRegex(
+                repram.Busy, "returned 503: Too many uploads; cannot retry within the 0.5 s timeout"
+            ),
+            timeouts_stopped_until(lambda: Overloaded.calls > 1),
         ):
-            connect(url, timeout=3).get("a")
+            connect(url, timeout=0.5).get("a")
 
     def test_does_not_retry_a_rejected_conditional_write_when_too_little_time_is_left(self):
         methods = []
