@@ -22,6 +22,23 @@ interface TestedNode {
   readonly pid?: number;
 }
 
+const ENV = { PATH: process.env['PATH'], PYTHONPATH, PYTHONDONTWRITEBYTECODE: '1' };
+
+const LIST_CLASSES = `
+import unittest
+for module in unittest.defaultTestLoader.discover("test/python"):
+    for tests in module:
+        for test in tests:
+            print(test.id().rpartition(".")[0])
+`;
+
+/** Returns the names of all classes in test/python that have tests. */
+export async function pythonTestClasses(): Promise<string[]> {
+  const env = { ...ENV, NODES: JSON.stringify([{ url: 'http://127.0.0.1:0' }]) };
+  const { stdout } = await promisify(execFile)(PYTHON, ['-c', LIST_CLASSES], { ...KILL_IF_HUNG, env });
+  return [...new Set(stdout.trim().split(/\s+/))];
+}
+
 /** Runs one test class from test/python, such as `test_values.Values`. A failure includes its output. */
 export async function runPythonTests(
   name: string,
@@ -29,10 +46,7 @@ export async function runPythonTests(
   env: NodeJS.ProcessEnv = {},
 ): Promise<void> {
   const NODES = JSON.stringify(nodes.map(({ url, pid }) => ({ url, pid })));
-  const options = {
-    ...KILL_IF_HUNG,
-    env: { PATH: process.env['PATH'], PYTHONPATH, PYTHONDONTWRITEBYTECODE: '1', ...env, NODES },
-  };
+  const options = { ...KILL_IF_HUNG, env: { ...ENV, ...env, NODES } };
   await interpreters.wait(PYTHON, undefined);
   try {
     const { stderr } = await promisify(execFile)(PYTHON, ['-X', 'dev', '-m', 'unittest', name], options);

@@ -1,0 +1,103 @@
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { isPythonUsable, NO_PYTHON, pythonSucceeds } from '../../scripts/lib/python.mjs';
+import { ERROR_CODES } from '../../src/client/index.js';
+import { startDivided } from '../contract/support/divided-nodes.js';
+import { startTestNode } from '../contract/support/test-node.js';
+import { Certificates } from '../support/certificates.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+import { PYTHON_TESTS_MS, pythonTestClasses, runPythonTests } from '../support/python-tests.js';
+
+vi.setConfig({ testTimeout: PYTHON_TESTS_MS });
+
+const TOKEN = 'token-of-the-python-client';
+
+const cluster = new ProcessCluster({ REPRAM_MIN_TTL: '2' });
+const hasPython = isPythonUsable();
+
+/** The classes that this file runs. */
+const listed: string[] = [];
+
+function classes(...names: string[]): string[] {
+  listed.push(...names);
+  return names;
+}
+
+beforeAll(async () => {
+  if (hasPython) await cluster.start(3);
+});
+beforeEach(({ skip }) => skip(!hasPython, NO_PYTHON));
+afterAll(() => cluster.stop());
+
+// Slow classes come first, so that none of them runs alone at the end.
+test.concurrent.for(
+  classes(
+    'test_deadlines.Deadlines',
+    'test_waiting.Waits',
+    'test_async.Async',
+    'test_lines.Lines',
+    'test_claims.Renewals',
+    'test_values.Values',
+    'test_updates.Updates',
+    'test_updates.Holds',
+    'test_updates.CacheValues',
+    'test_claims.Claims',
+    'test_outcomes.Outcomes',
+    'test_waiting.Sockets',
+    'test_forks.Forks',
+    'test_proxies.Proxies',
+    'test_connections.RateLimits',
+    'test_encryption.Secrets',
+    'test_connections.Connections',
+    'test_claims.Interruptions',
+    'test_ttls.Presences',
+    'test_ttls.Ttls',
+    'test_counters.Counters',
+    'test_queues.Queues',
+    'test_queues.AsyncQueues',
+    'test_values.ManyValues',
+    'test_values.Enums',
+    'test_errors.Codes',
+  ),
+)('%s passes on three nodes', (name) =>
+  runPythonTests(name, cluster.nodes, { ERROR_CODES: JSON.stringify(ERROR_CODES) }),
+);
+
+test.concurrent.for(classes('test_encryption.Encryption', 'test_outcomes.Encryption'))(
+  '%s passes with the cryptography package',
+  async (name, { skip }) => {
+    skip(!pythonSucceeds('import cryptography'), "Python's cryptography package is not installed");
+    await runPythonTests(name, cluster.nodes);
+  },
+);
+
+test.concurrent.for(classes('test_access.Token'))('%s passes on a node that needs a token', async (name) => {
+  const node = await startTestNode({ clientToken: TOKEN });
+  await runPythonTests(name, [node], { TOKEN }).finally(() => node.stop());
+});
+
+test.concurrent.for(classes('test_access.Https'))('%s passes on a node with a custom CA', async (name, context) => {
+  const certificates = await Certificates.create('ca');
+  context.onTestFinished(() => certificates.remove());
+  const files = await certificates.issue('ca', 'node', { names: ['127.0.0.1', 'node.invalid'] });
+  const node = await startTestNode(files);
+  const env = { CA_FILE: files.tlsCaFile, CERT_FILE: files.tlsCertFile, KEY_FILE: files.tlsKeyFile };
+  await runPythonTests(name, [node], env).finally(() => node.stop());
+});
+
+test.concurrent('every class in test/python runs exactly once', async () => {
+  expect(listed.toSorted()).toEqual((await pythonTestClasses()).toSorted());
+});
+
+// This suite starts after the tests above. It stops nodes, and `startDivided` watches every node in this process.
+describe('failover', () => {
+  test.concurrent.for(classes('test_failover.CutOff'))('%s passes on a divided cluster', async (name) => {
+    const { nodes, stop } = await startDivided();
+    await runPythonTests(name, nodes).finally(stop);
+  });
+
+  // KilledNode must run last because it kills a node.
+  const inOrder = classes('test_failover.HungNode', 'test_failover.KilledNode');
+  test.concurrent(`${inOrder.join(' and ')} pass while a node fails`, async () => {
+    for (const name of inOrder) await runPythonTests(name, cluster.nodes);
+  });
+});
