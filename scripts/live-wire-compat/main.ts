@@ -30,7 +30,7 @@ import { childrenGroup, childWritesGroup } from './single/children.js';
 import { headersGroup, identityGroup, limitsGroup } from './single/control.js';
 import { hostileGroup } from './single/hostile.js';
 import { childGuardsGroup } from './single/hostile-children.js';
-import { livenessGroup, oldPeersGroup, topologySyncGroup } from './single/membership.js';
+import { latePongGroup, livenessGroup, oldPeersGroup, topologySyncGroup } from './single/membership.js';
 import { childSignaturesGroup, signaturesGroup } from './single/signatures.js';
 import { Subject, type SubjectOptions } from './single/subject.js';
 import { keysGroup, ttlGroup, valuesGroup } from './single/values.js';
@@ -51,7 +51,7 @@ interface SoloRun {
 const SOLO_RUNS: readonly SoloRun[] = [
   { about: 'clients', groups: [identityGroup, headersGroup, valuesGroup, ttlGroup, keysGroup] },
   { about: 'peers', groups: [joiningGroup, writesGroup, deliveriesGroup] },
-  { about: 'membership', groups: [livenessGroup, topologySyncGroup, oldPeersGroup] },
+  { about: 'membership', groups: [latePongGroup, livenessGroup, topologySyncGroup, oldPeersGroup] },
   { about: 'children', groups: [childrenGroup, childWritesGroup] },
   { about: 'hostile children', groups: [childGuardsGroup] },
   { about: 'with a secret', groups: [signaturesGroup, childSignaturesGroup], secret: 'wire-compat sécret' },

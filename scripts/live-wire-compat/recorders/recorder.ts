@@ -85,6 +85,8 @@ interface Conduct {
   acknowledges: boolean;
   /** Whether a PING is answered with a PONG. */
   pongs: boolean;
+  /** A PING is accepted at once, but its PONG waits for this promise. */
+  beforePong: Promise<void>;
   /** The HTTP status to return for a message. The message is processed only if this is 200. */
   status(message: WireMessage): number;
   /** Called for each message that was answered with 200. */
@@ -152,17 +154,23 @@ export class Recorder {
   readonly inbox = new Inbox<WireMessage>();
   /** All POST requests, including those that aren't gossip messages. Grows only for the length of a run. */
   readonly requests: Received[] = [];
+  /** The PONGs that this recorder has sent and a node has accepted. */
+  readonly acceptedPongs = new Inbox<WireMessage>();
   readonly book: AddressBook = new AddressBook();
   readonly conduct: Conduct = {
     answers: true,
     acknowledges: true,
     pongs: true,
+    beforePong: Promise.resolve(),
     status: () => 200,
     onMessage: () => undefined,
   };
   readonly info: WireNodeInfo;
   readonly #options: RecorderOptions;
   readonly #server: Server;
+  /** The PINGs whose PONG is still on its way. Holds a few entries, because a node probes about once a second. */
+  readonly #openPings = new Set<{ readonly acceptedMs: number }>();
+  #slowestPongMs = 0;
 
   private constructor(options: RecorderOptions, server: Server, port: number) {
     this.#options = options;
@@ -188,6 +196,12 @@ export class Recorder {
 
   get id(): string {
     return this.info.id;
+  }
+
+  /** The longest time that a node may have waited for a PONG after its PING was accepted, including current waits. */
+  get slowestPongMs(): number {
+    const waits = [...this.#openPings].map(({ acceptedMs }) => performance.now() - acceptedMs);
+    return Math.max(this.#slowestPongMs, ...waits);
   }
 
   message(type: string, fields?: Partial<WireMessage>): WireMessage {
@@ -228,8 +242,9 @@ export class Recorder {
     if (!this.conduct.answers) return;
     if (path === '/v1/bootstrap') return answer(response, 200, JSON.stringify({ success: true, peers: [this.info] }));
     if (status !== 200) return answer(response, status, 'Rate limit exceeded');
+    const acceptedMs = performance.now();
     answer(response, 200, '{"success":true}');
-    if (message !== undefined) await this.#react(message);
+    if (message !== undefined) await this.#react(message, acceptedMs);
   }
 
   #serveGet(path: string, response: ServerResponse): void {
@@ -251,18 +266,27 @@ export class Recorder {
     });
   }
 
-  async #react(message: WireMessage): Promise<void> {
+  async #react(message: WireMessage, acceptedMs: number): Promise<void> {
     this.conduct.onMessage(message);
     const node = this.book.find(message.from);
     if (node === undefined) return;
-    const { message_id, key } = message;
-    const reply =
-      message.type === 'PUT' && this.conduct.acknowledges
-        ? this.message('ACK', { to: message.from, message_id, ...(key === undefined ? {} : { key }) })
-        : message.type === 'PING' && this.conduct.pongs
-          ? this.message('PONG', { to: message.from, node_info: this.info })
-          : undefined;
-    if (reply !== undefined) await this.deliver(node, reply).catch(() => undefined);
+    const { type, from, message_id, key } = message;
+    if (type === 'PING' && this.conduct.pongs) await this.#pong(node, from, acceptedMs);
+    if (type === 'PUT' && this.conduct.acknowledges) {
+      const ack = this.message('ACK', { to: from, message_id, ...(key === undefined ? {} : { key }) });
+      await this.deliver(node, ack).catch(() => undefined);
+    }
+  }
+
+  async #pong(node: URL, to: string, acceptedMs: number): Promise<void> {
+    const ping = { acceptedMs };
+    this.#openPings.add(ping);
+    await this.conduct.beforePong;
+    const pong = this.message('PONG', { to, node_info: this.info });
+    const response = await this.deliver(node, pong).catch(() => undefined);
+    this.#slowestPongMs = this.slowestPongMs;
+    this.#openPings.delete(ping);
+    if (response?.status === 200) this.acceptedPongs.add(pong);
   }
 }
 

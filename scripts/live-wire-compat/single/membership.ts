@@ -1,5 +1,5 @@
 import { eventually } from '../../lib/node-process.js';
-import { deviation, expect, expectEqual, group, passed, quiet, show } from '../check.js';
+import { deviation, expect, expectEqual, group, lacking, passed, quiet, show, skipped } from '../check.js';
 import type { Received, Recorder } from '../recorders/recorder.js';
 import type { WireMessage } from '../wire/message.js';
 import { faultByOldRules } from '../wire/message.js';
@@ -67,12 +67,17 @@ export const livenessGroup = group<Subject>('Liveness', {
     },
 });
 
-/**
- * How many times a node may announce itself to a new peer with a SYNC: as a reply, in its regular sync, and as an
- * introduction if the peer's PONG is late.
- */
-const ALLOWED_SELF_SYNCS = 3;
+/** The shortest time that any timing profile waits for a PONG. */
+const PONG_TIMEOUT_MS = 250;
 const MAX_STORM_ROUNDS = 25;
+
+/**
+ * How many times a node may announce itself to a new peer with a SYNC: once as a reply and once in its regular sync. If
+ * one of the peer's PONGs was late, the node may also introduce itself, because the peer may not know it.
+ */
+function allowedSelfSyncs(peer: Recorder): number {
+  return peer.slowestPongMs < PONG_TIMEOUT_MS ? 2 : 3;
+}
 
 function isSelfSync(subject: Subject): (message: WireMessage) => boolean {
   return (message) =>
@@ -108,6 +113,41 @@ async function tellsOf(subject: Subject, teller: Recorder, name: string): Promis
   return teller.inbox.since(mark, isSelfSync(subject)).length;
 }
 
+/** Lets a second probe go without a PONG. Timing out is fine, because an overloaded node skips probes. */
+async function untilSecondProbe({ timing }: Subject, { inbox }: Recorder): Promise<void> {
+  const second = (): boolean => inbox.since(0, ({ type }) => type === 'PING').length >= 2;
+  await eventually(second, 'a second PING', timing.answerMs, 50).catch(() => {});
+  await quiet(timing.quietMs);
+}
+
+/** Must run before other peers join, because the regular sync picks one peer at random. */
+export const latePongGroup = group<Subject>('Late PONGs', {
+  'sync.late-pong: A peer whose PONGs are late gets one introduction, besides the reply and the regular sync (Messages: SYNC)':
+    async (subject) => {
+      if ((await subject.topology()).length > 1) return skipped('the node has other peers, so its sync is random');
+      const late = await subject.open('late', 'elsewhere');
+      let sendPongs = (): void => undefined;
+      late.conduct.beforePong = new Promise((resolve) => {
+        sendPongs = resolve;
+      });
+      const announcements = (): number => late.inbox.since(0, isSelfSync(subject)).length;
+      try {
+        await subject.join(late);
+        const unprompted = eventually(async () => announcements() >= 2, 'two SYNCs', subject.timing.answerMs, 50);
+        if ((await unprompted.catch(() => undefined)) === undefined) {
+          return lacking(subject.strict, `expected an introduction and a regular sync, got ${announcements()} SYNCs`);
+        }
+        await untilSecondProbe(subject, late);
+        await echoSyncs(subject, late);
+        expectEqual(announcements(), 3, 'SYNCs in which the node announces itself');
+        expectEqual(allowedSelfSyncs(late), 3, 'SYNCs that the other checks would allow');
+        return passed();
+      } finally {
+        sendPongs();
+      }
+    },
+});
+
 export const topologySyncGroup = group<Subject>('Topology', {
   'sync.introduces: A SYNC in which the sender announces itself makes the sender a member (Messages: SYNC)': async (
     subject,
@@ -137,7 +177,7 @@ export const topologySyncGroup = group<Subject>('Topology', {
         expect(told.includes(id), `no SYNC for ${id}, although /v1/topology lists it`);
       }
       const timesTold = (id: string | undefined): number => told.filter((other) => other === id).length;
-      const excessive = told.filter((id) => timesTold(id) > (id === subject.nodeId ? ALLOWED_SELF_SYNCS : 1));
+      const excessive = told.filter((id) => timesTold(id) > (id === subject.nodeId ? allowedSelfSyncs(asker) : 1));
       expect(excessive.length === 0, `too many SYNCs about ${show([...new Set(excessive)])}`);
       return passed(`${told.length} SYNCs`);
     },
@@ -146,7 +186,7 @@ export const topologySyncGroup = group<Subject>('Topology', {
       const echo = await subject.peer('echo', 'elsewhere');
       const syncs = await echoSyncs(subject, echo);
       expect(syncs >= 1, 'the first SYNC got no reply');
-      if (syncs <= ALLOWED_SELF_SYNCS) return passed(`${syncs} answers`, { answers: syncs });
+      if (syncs <= allowedSelfSyncs(echo)) return passed(`${syncs} answers`, { answers: syncs });
       return deviation(subject.strict, `known defect: ${syncs} answers in ${subject.timing.quietMs * 2} ms`, {
         answers: syncs,
       });
