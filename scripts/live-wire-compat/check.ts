@@ -99,12 +99,8 @@ export class Deviations {
     if (!kept) this.#found.push(what);
   }
 
-  get isEmpty(): boolean {
-    return this.#found.length === 0;
-  }
-
   verdict(strict: boolean, detail?: string, measured?: Measurements): CheckVerdict {
-    if (this.isEmpty) return passed(detail, measured);
+    if (this.#found.length === 0) return passed(detail, measured);
     return deviation(strict, this.#found.join('; '), measured);
   }
 }

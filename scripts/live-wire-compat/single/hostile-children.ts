@@ -1,7 +1,10 @@
+import { eventually } from '../../lib/node-process.js';
 import { frame, OPCODE, RawWebSocket } from '../../lib/raw-websocket.js';
 import { Deviations, deviation, expect, group } from '../check.js';
 import type { ChildRecorder } from '../recorders/child-recorder.js';
+import type { Recorder } from '../recorders/recorder.js';
 import { encodeFrame } from '../wire/frame.js';
+import { isObject } from '../wire/message.js';
 import { besideHonest, childCheck, type Nursery, noteEnd, promptMs } from './nursery.js';
 import type { Subject } from './subject.js';
 
@@ -72,14 +75,24 @@ async function noteRefusal(found: Deviations, subject: Subject, child: ChildReco
   found.unless(types.includes('goodbye'), `${what}: no goodbye`);
 }
 
-/** Sends a hello with an id that is taken. Tries again until the node refuses it, or no attempts are left. */
-async function noteClaim(found: Deviations, nursery: Nursery, id: string, attempts: number): Promise<void> {
+async function noteClaim(found: Deviations, nursery: Nursery, id: string): Promise<void> {
   const claimant = await nursery.dial('claimant', { id });
-  const own = new Deviations();
-  await noteRefusal(attempts > 1 ? own : found, nursery.subject, claimant, `after a hello as ${id}`);
+  await noteRefusal(found, nursery.subject, claimant, `after a hello as ${id}`);
   claimant.socket.terminate();
-  await claimant.socket.ended;
-  if (!own.isEmpty) await noteClaim(found, nursery, id, attempts - 1);
+}
+
+/** Waits until the peer has answered a probe in time. Older nodes show no peer states, so they aren't waited for. */
+async function untilReached(subject: Subject, { id, acceptedPongs }: Recorder): Promise<void> {
+  const isReached = async (): Promise<boolean> => {
+    const hasAnswered = acceptedPongs.since(0, ({ to }) => to === subject.nodeId).length > 0;
+    const { peers } = await subject.json('/v1/topology?verbose');
+    const peer = (Array.isArray(peers) ? peers : []).filter(isObject).find((listed) => listed['id'] === id);
+    const details = peer?.['x'];
+    if (!isObject(details)) return peer !== undefined;
+    // The node also accepts the PONG of a probe that has timed out.
+    return hasAnswered && details['state'] === 'alive' && details['strikes'] === 0;
+  };
+  await eventually(isReached, `${id} to answer a probe in time`, subject.timing.silenceMs, 50);
 }
 
 /** Sends the bytes on a new connection and returns whether the node closes it. */
@@ -155,11 +168,12 @@ export const childGuardsGroup = group<Subject>('Buggy and hostile children', {
   'child.id-of-the-node: A hello with the id of the node or one of its peers is refused (WebSocket attachment)':
     childCheck((nursery) =>
       besideHonest(nursery, async (found) => {
-        const home = await nursery.subject.peer('home');
-        await noteClaim(found, nursery, nursery.subject.nodeId, 1);
-        // A member may turn into a transient, so its id is free while the node hasn't reached it or suspects it. That
-        // happens to our fake peer just after its join, or while other checks keep this process busy.
-        await noteClaim(found, nursery, home.id, 4);
+        await noteClaim(found, nursery, nursery.subject.nodeId);
+        // A member may turn into a transient, so its id is free while the node hasn't reached it or suspects it. A
+        // new peer is probed at once, and its answer rules out both.
+        const peer = await nursery.subject.peer('namesake');
+        await untilReached(nursery.subject, peer);
+        await noteClaim(found, nursery, peer.id);
       }),
     ),
   'child.gossip-before-hello: Gossip sent before the hello is ignored and closes the socket (WebSocket attachment)':
