@@ -225,13 +225,15 @@ export const transientsGroup = group<Arena>(
             ['strangers', ['stranger-1', 'stranger-2', 'stranger-3']],
             ['itself', [parent.id, node.id]],
           ];
-          for (const [name, ids] of cases) {
-            parent.conduct.acknowledges = () => ids;
+          parent.conduct.acknowledges = ({ key }) => cases.find(([name]) => key?.endsWith(`-${name}`))?.[1] ?? [];
+          // The cases overlap, because each one waits for the write timeout.
+          const writes = cases.map(async ([name]) => {
             const { answering, key } = await writeUp(attached, name);
             const { status } = await answering;
             found.unless(status === 202, `ACK case ${name}: status ${status}`);
             expectEqual((await node.read(key)).status, 200, `GET in ACK case ${name}`);
-          }
+          });
+          await Promise.all(writes);
           return found.verdict(bench.strict);
         },
         { others: ['silent-1', 'silent-2'] },
