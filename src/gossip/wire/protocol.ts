@@ -48,6 +48,8 @@ const SINCE = {
 
 export type Feature = keyof typeof SINCE;
 
+export const FEATURES = Object.keys(SINCE) as readonly Feature[];
+
 export function hasFeature(protocol: number, feature: Feature): boolean {
   return protocol >= SINCE[feature];
 }

@@ -1,0 +1,91 @@
+import { DOMAIN, PUBLIC_KEY } from '../../sim/world/discovery.js';
+import { at } from '../../sim/world/site.js';
+import type { Case } from './case.js';
+import { Cluster } from './cluster.js';
+
+/** The peer asks `n1` for a lesson under a list whose predecessor `n1` has missed. `n1` knows only its own votes. */
+async function lessonAfterMissedList(version: number) {
+  const cluster = await Cluster.of('n1 peer', version);
+  const { list } = cluster;
+  return cluster.ask('peer', 'n1', { op: 'learn', list: { ...list, number: list.number + 2, former: list.voters } });
+}
+
+export const listsOfVoters: Case[] = [
+  {
+    name: 'chooses an even number of voters',
+    async observe(version) {
+      const cluster = await Cluster.of('n1 peer', version);
+      // `next` would wait forever if it expected a seat that the list never gets.
+      return { voters: cluster.voters.length, mayRestart: (await cluster.next(cluster.nodes.n1)).ok };
+    },
+    unused: { voters: 1, mayRestart: true },
+    used: { voters: 2, mayRestart: true },
+  },
+  {
+    name: 'keeps a departed node as a tie-breaker',
+    async observe(version) {
+      const cluster = await Cluster.of('n1 peer', version);
+      await cluster.stop(cluster.nodes.peer);
+      await cluster.join('n2');
+      return { voters: cluster.voters, tieBreaker: cluster.list.tieBreaker?.id };
+    },
+    unused: { voters: ['n1', 'n2'], tieBreaker: undefined },
+    used: { voters: ['n1', 'n2'], tieBreaker: 'peer' },
+  },
+  {
+    name: 'teaches its decisions although the learner must still wait',
+    async observe(version) {
+      const { page, waitMs } = await lessonAfterMissedList(version);
+      return { hasPage: page !== undefined, mustWait: waitMs > 0 };
+    },
+    unused: { hasPage: false, mustWait: false },
+    used: { hasPage: true, mustWait: true },
+  },
+];
+
+export const scopes: Case[] = [
+  {
+    name: 'teaches only its own votes, instead of making the learner wait',
+    async observe(version) {
+      const { scope, waitMs } = await lessonAfterMissedList(version);
+      return { scope, mustWait: waitMs > 0 };
+    },
+    unused: { scope: undefined, mustWait: true },
+    used: { scope: 'votes', mustWait: false },
+  },
+];
+
+export const lowerLimits: Case[] = [
+  {
+    name: 'lowers the TTL limit after a long claim is released',
+    async observeIn(cluster, key) {
+      await cluster.claim('n1', key, 3600);
+      const raised = cluster.list.longestSeconds;
+      await cluster.result(cluster.nodes.n1.change({ key, condition: {} }));
+      await cluster.run(25);
+      return [raised, cluster.list.longestSeconds];
+    },
+    unused: [3600, 3600],
+    used: [3600, 60],
+  },
+];
+
+export const rootVoters: Case[] = [
+  {
+    name: 'leaves the voting to three roots',
+    async start(version) {
+      const cluster = new Cluster({
+        config: { network: 'public', omegaDomain: DOMAIN, omegaPublicKeys: [PUBLIC_KEY] },
+      });
+      cluster.world.discovery.publish([at(1), at(2), at(3)], cluster.world.trueMs / 1000 + 86_400);
+      await cluster.join('n1 n2 n3 peer', version);
+      return cluster;
+    },
+    async observeIn(cluster) {
+      await cluster.run(5);
+      return cluster.voters.includes('peer') ? 'volunteers vote too' : cluster.voters.sort();
+    },
+    unused: 'volunteers vote too',
+    used: ['n1', 'n2', 'n3'],
+  },
+];

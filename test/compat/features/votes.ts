@@ -1,0 +1,92 @@
+import { counting } from '../../sim/world/job-cluster.js';
+import type { Case } from './case.js';
+import { Cluster, distinct } from './cluster.js';
+
+/** The steps that `n1` has sent to these voters. */
+function stepsTo(cluster: Cluster, ids = Object.keys(cluster.nodes)) {
+  return ids.flatMap((id) => cluster.requests('n1', id, 'vote')).flatMap(({ steps }) => steps);
+}
+
+export const blockedKeys: Case[] = [
+  {
+    name: 'asks a previous voter for its blocked keys',
+    async observe(version) {
+      const cluster = await Cluster.of('peer', version);
+      await cluster.join('n1');
+      return distinct(cluster.requests('n1', 'peer', 'learn').map(({ fromHash }) => (fromHash >= 0 ? 'keys' : 'page')));
+    },
+    unused: ['page'],
+    used: ['keys', 'page'],
+  },
+  {
+    name: 'tells a proposer that only one key is blocked',
+    async observe(version) {
+      const cluster = await Cluster.of('n1', version);
+      await cluster.claim('n1', 'lock', 3600);
+      // The peer joins after the crash. If `n1` had to learn from an earlier voter, it would block all keys.
+      cluster.world.kill(cluster.nodes.n1);
+      await cluster.join('n1');
+      await cluster.run(15);
+      await cluster.join('peer', version);
+      const { era, number } = cluster.list;
+      const steps = [{ kind: 'prepare', key: 'lock', ballot: cluster.nodes.peer.core.clock.version('peer') }];
+      const { results, waitMs } = await cluster.ask('peer', 'n1', { op: 'vote', era, number, steps });
+      return { results: results?.map(({ kind }) => kind), blocksAll: waitMs > 0 };
+    },
+    unused: { results: undefined, blocksAll: true },
+    used: { results: ['waiting'], blocksAll: false },
+  },
+];
+
+export const offers: Case[] = [
+  {
+    name: 'decides in one round',
+    // Without `n2`, there would be no voter to make an offer to.
+    start: (version) => Cluster.of('n1 n2 peer', version),
+    async observeIn(cluster, key) {
+      await cluster.claim('n1', key);
+      return stepsTo(cluster).find((step) => step.key === key).kind;
+    },
+    unused: 'prepare',
+    used: 'offer',
+  },
+  {
+    name: 'sends a decision as a commit',
+    async observe(version) {
+      const cluster = await Cluster.of('n1 peer', version);
+      await cluster.claim('n1', 'lock');
+      await cluster.run(1);
+      const isCommitted = stepsTo(cluster, ['peer']).some(({ kind }) => kind === 'commit');
+      return { isCommitted, hasArrived: cluster.nodes.peer.get('lock') !== undefined };
+    },
+    unused: { isCommitted: false, hasArrived: true },
+    used: { isCommitted: true, hasArrived: true },
+  },
+];
+
+export const holds: Case[] = [
+  {
+    name: 'proposes a counter as a value that nobody holds',
+    async observeIn(cluster, key) {
+      await cluster.call('n1', { ...counting(), key });
+      return stepsTo(cluster).find((step) => step.key === key && step.decided).decided.holdSeconds ?? 'the whole TTL';
+    },
+    unused: 'the whole TTL',
+    used: 0,
+  },
+];
+
+export const idleData: Case[] = [
+  {
+    name: 'forgets the register of an idle counter',
+    async observeIn(cluster, key) {
+      await cluster.call('n1', { ...counting({ ttlSeconds: 3600 }), key });
+      const registers = () => cluster.nodes.n1.metrics.value('repram_registers');
+      const hadRegister = registers() > 0;
+      await cluster.run(16);
+      return [hadRegister, registers() > 0];
+    },
+    unused: [true, true],
+    used: [true, false],
+  },
+];
