@@ -30,7 +30,7 @@ const args = process.argv.slice(2);
 if (args.length > 0) {
   const asksForHelp = args.length === 1 && ['-h', '--help'].includes(args[0]);
   const stream = asksForHelp ? process.stdout : process.stderr;
-  stream.write('Usage: node scripts/check-features.mjs\nCheck that a test fails if a feature is used too early.\n');
+  stream.write('Usage: npm run check:features\nCheck that a test fails if a feature is used too early.\n');
   process.exit(asksForHelp ? 0 : 2);
 }
 
