@@ -2,7 +2,6 @@
 // tests, or the tests that the arguments select.
 import { join } from 'node:path';
 import { build, install, ROOT } from './lib/prepare.mjs';
-import { isPythonUsable, NO_PYTHON } from './lib/python.mjs';
 import { runInPlace } from './lib/run-in-place.mjs';
 
 /**
@@ -17,8 +16,6 @@ install();
 build();
 const vitest = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
 const args = process.argv.slice(2);
-// Print the notice last, so that it doesn't scroll away.
-if (args.length === 0 && !isPythonUsable()) process.on('exit', () => process.stderr.write(`${NO_PYTHON}\n`));
 const projects = args.some((arg) => /(^|[\\/])test([\\/]|$)/.test(arg)) ? [...USUAL, ...LONG] : USUAL;
 if (!args.some((arg) => arg.startsWith('--project'))) args.push(...projects.map((name) => `--project=${name}`));
 process.chdir(ROOT);

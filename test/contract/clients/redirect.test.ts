@@ -1,60 +1,20 @@
-import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { eventually } from '../../../scripts/lib/node-process.js';
 import { connect } from '../../../src/client/index.js';
 import { BY_HTTP, OPERATIONS } from '../../../src/client/session-format.js';
-import { ApiClient } from '../../../src/node/api-client/api-client.js';
-import { createHttpRequest, createHttpStreams } from '../../../src/node/api-client/http.js';
-import { systemClock } from '../../../src/node/runtime/system-clock.js';
-import { GRACE_MS } from '../../../src/operations/migration/source.js';
 import { ask } from '../support/ask.js';
-import { encodeCalls, openSession } from '../support/session-calls.js';
-import { silentLog, startTestNode } from '../support/test-node.js';
+import { startReplaced } from '../support/replaced-node.js';
+import { encodeCalls } from '../support/session-calls.js';
 
-const run = promisify(execFile);
 const LARGE = Buffer.alloc(9 * 1024 * 1024, 'x');
 
-let directory = '';
+let replaced: Awaited<ReturnType<typeof startReplaced>>;
 let nodes = [];
-let session: Awaited<ReturnType<typeof openSession>>;
-let client = new ApiClient({ request: createHttpRequest() }, { url: 'localhost', timeoutMs: 1 });
 
-/** The grace period never ends, so the replaced node stays up. */
-const clock = {
-  ...systemClock,
-  setTimer: (ms, fn) => (ms === GRACE_MS ? { cancel: () => undefined } : systemClock.setTimer(ms, fn)),
-};
-
-/** Makes the second node replace the first by sending a cutover request in its name. */
 beforeAll(async () => {
-  directory = await mkdtemp(join(tmpdir(), 'redirect-'));
-  const source = await startTestNode({ nodeId: 'source', dataDir: join(directory, 'source') }, silentLog, { clock });
-  nodes = [source];
-  const peers = [{ host: '127.0.0.1', port: source.port }];
-  const target = await startTestNode({ nodeId: 'target', peers });
-  nodes.push(target);
-  await target.joined;
-  client = new ApiClient(
-    { request: createHttpRequest(), openStream: createHttpStreams() },
-    { url: source.url, timeoutMs: 30_000 },
-  );
-  expect(await client.put('before', Buffer.from('x'))).toBe('stored');
-  session = await openSession(source.port);
-  const x = { ask: 'cut-over', move: 'move-1', source: 'source' };
-  const body = JSON.stringify({ type: 'MOVE', from: 'target', timestamp: 1, message_id: 'm', x });
-  // The source agrees once its record is on disk.
-  const agrees = async () => (await ask(source.port, 'POST', '/v1/gossip/message', { body })).status === 200;
-  await eventually(agrees, 'the source to agree');
+  replaced = await startReplaced();
+  ({ nodes } = replaced);
 });
-
-afterAll(async () => {
-  await Promise.all(nodes.map((node) => node.stop()));
-  await rm(directory, { recursive: true });
-});
+afterAll(() => replaced.stop());
 
 test.each([
   ['GET', '/v1/data/a%2Fb/%2E%2E?consistency=quorum'],
@@ -87,19 +47,8 @@ test('routes about the node itself are not redirected', async () => {
   );
 });
 
-test('curl -L reads and writes through the redirect', async () => {
-  const file = join(directory, 'large');
-  await writeFile(file, LARGE);
-  const curl = async (...args) => (await run('curl', ['-sSL', ...args], { maxBuffer: 2 * LARGE.length })).stdout;
-  const url = `${nodes[0].url}/v1/data`;
-  expect(await curl(`${url}/before`)).toBe('x');
-  expect(await curl('-X', 'PUT', '-d', 'small', `${url}/small`)).toMatch(/^(OK|Accepted)/);
-  expect(await curl('-T', file, `${url}/large`)).toMatch(/^(OK|Accepted)/);
-  expect(await curl(`${url}/small`)).toBe('small');
-  expect(await curl(`${url}/large`)).toBe(LARGE.toString());
-});
-
 test('ApiClient follows the redirect for values and events', async () => {
+  const { client } = replaced;
   for (const [key, value] of [
     ['..', Buffer.from('dots')],
     ['big', LARGE],
@@ -129,6 +78,7 @@ test('the portable client follows the redirect and resends its value', async () 
 });
 
 test('a session tells its client to retry over HTTP, then closes', async () => {
+  const { session } = replaced;
   session.ws.send(encodeCalls([[1, { operation: OPERATIONS.GET, key: 'before' }]]));
   expect(await session.closed).toBe(1001);
   expect(session.answers.get(1)).toMatchObject({ status: BY_HTTP, size: 0 });

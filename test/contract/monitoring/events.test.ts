@@ -39,7 +39,7 @@ async function read(port: number, query = '', headers: Readonly<Record<string, s
 /** Announces a member. Nothing listens at its address, so it becomes suspect and is eventually evicted. */
 async function join(node: RunningNode, id: string, incarnation = 1): Promise<void> {
   const x = { incarnation, instance: `${id}-${incarnation}` };
-  const who = { node_id: id, address: '127.0.0.2', gossip_port: 1, http_port: 1, enclave: 'lab', x };
+  const who = { node_id: id, address: '127.0.0.1', gossip_port: 1, http_port: 1, enclave: 'lab', x };
   expect((await ask(node.port, 'POST', '/v1/bootstrap', { body: JSON.stringify(who) })).status).toBe(200);
 }
 
@@ -66,7 +66,7 @@ describe('GET /v1/events', () => {
       'x-content-type-options': 'nosniff',
     });
     const hello = await reader.next();
-    const early = { id: 'early', address: '127.0.0.2', http_port: 1, enclave: 'lab', incarnation: 1 };
+    const early = { id: 'early', address: '127.0.0.1', http_port: 1, enclave: 'lab', incarnation: 1 };
     expect(hello).toMatchObject({ kind: 'hello', node_id: 'watched', members: [early] });
     await join(node, 'late');
     const joined = await reader.next();

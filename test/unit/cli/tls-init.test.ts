@@ -1,12 +1,15 @@
-import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { createServer, request } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, isIP } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { run } from './harness.js';
+
+/** Extended key usages from RFC 5280. */
+const [SERVER_AUTH, CLIENT_AUTH] = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
 
 const directory = mkdtempSync(join(tmpdir(), 'tls-init-'));
 const out = join(directory, 'a folder');
@@ -27,19 +30,20 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test('issues each node a certificate that openssl accepts for server and client use', () => {
-  for (const [file, ...name] of [
-    ['a.test.crt', '-verify_hostname', 'a.test'],
-    ['a.test.crt', '-verify_ip', '10.0.0.1'],
-    ['b.test.crt', '-verify_hostname', 'localhost'],
-    ['_.pods.test.crt', '-verify_hostname', 'pod-1.pods.test'],
-    ['fd00__3.crt', '-verify_ip', 'fd00::3'],
-  ] as const) {
-    for (const purpose of ['sslserver', 'sslclient']) {
-      const args = ['verify', '-x509_strict', '-purpose', purpose, ...name, '-CAfile', path('ca.crt'), path(file)];
-      expect(execFileSync('openssl', args).toString()).toBe(`${path(file)}: OK\n`);
-    }
-  }
+test.each([
+  ['a.test.crt', 'a.test'],
+  ['a.test.crt', '10.0.0.1'],
+  ['b.test.crt', 'localhost'],
+  ['_.pods.test.crt', 'pod-1.pods.test'],
+  ['fd00__3.crt', 'fd00::3'],
+])('the CA issues %s for %s, for server and client use', (file, host) => {
+  const [cert, ca] = [file, 'ca.crt'].map((name) => new X509Certificate(readFileSync(path(name))));
+  expect([ca.ca, cert.ca, cert.checkIssued(ca), cert.verify(ca.publicKey)]).toEqual([true, false, true, true]);
+  expect(isIP(host) ? cert.checkIP(host) : cert.checkHost(host)).toBeDefined();
+  expect(cert.keyUsage).toEqual([SERVER_AUTH, CLIENT_AUTH]);
+});
+
+test('only the owner can read the keys', () => {
   const keys = readdirSync(out).filter((file) => file.endsWith('.key'));
   expect(keys.map((file) => [file, statSync(path(file)).mode & 0o777])).toEqual(
     ['_.pods.test.key', 'a.test.key', 'b.test.key', 'ca.key', 'fd00__3.key'].map((file) => [file, 0o600]),

@@ -1,16 +1,21 @@
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { NodeConfig } from '../../../../src/node/config/node-config.js';
 import { createProvisioner, environmentFor } from '../../../../src/node/provisioner/create-provisioner.js';
 import type { ManagerOrder, ProvisionerVerb } from '../../../../src/operations/healing/provisioner.js';
+import { IDLE } from '../../../support/idle-command.js';
+import { listening } from '../../../support/listening.js';
 import { configOf } from '../config/input.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'repram-command-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const GROUP = { REPRAM_GROUP: 'managers', REPRAM_GROUP_SIZE: '3', REPRAM_LOGICAL_ID: 'L1' };
+const COUNT = 'i=0; while [ $i -lt 10000 ]; do i=$((i + 1)); echo $i; done';
 const ORDER: ManagerOrder = {
   start: 'start-1',
   group: 'managers',
@@ -61,7 +66,7 @@ describe('a command that starts managers', () => {
 
   test('has the end of its output quoted on one line, with secrets redacted', async () => {
     const secrets = '"$REPRAM_JOIN_TOKEN" "$REPRAM_CLUSTER_SECRET" "$REPRAM_ADMIN_TOKEN"';
-    const says = `seq 10000; printf '\\033[1m%s\\n%s\\n%s\\n' ${secrets}; echo`;
+    const says = `${COUNT}; printf '\\033[1m%s\\n%s\\n%s\\n' ${secrets}; echo`;
     const { detail = '' } = (await run(says)) ?? {};
     expect(detail).toMatch(/^exit code 0: ….*9999 10000 \\x1b\[1m\(secret\) \(secret\) \(secret\) start$/);
     expect(Buffer.byteLength(detail)).toBeLessThanOrEqual(200);
@@ -74,11 +79,19 @@ describe('a command that starts managers', () => {
   });
 
   test('is killed with its children on timeout', async () => {
-    const line = `sh -c 'sleep 600 & echo $! > ${folder}/slow; wait'`;
-    const answer = await run(line, 'start', { healTimeoutMs: 1000 });
-    expect(answer).toEqual({ kind: 'failed', detail: 'the command timed out after 1s and was killed' });
-    const pid = await pidIn('slow');
-    await expect.poll(() => isRunning(pid)).toBe(false);
+    const server = createServer();
+    const port = await listening(server);
+    onTestFinished(() => void server.close());
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    // The child runs for as long as its connection is open.
+    const child = `"${process.execPath}" -e "net.connect(${port}, process.argv[1])" 127.0.0.1`;
+    const answer = run(`sh -c '${child} & wait'`, 'start', { healTimeoutMs: 1000 });
+    const [socket] = (await once(server, 'connection')) as [Socket];
+    const gone = new Promise((resolve) => socket.resume().on('error', resolve).on('close', resolve));
+    vi.advanceTimersByTime(1000);
+    expect(await answer).toEqual({ kind: 'failed', detail: 'the command timed out after 1s and was killed' });
+    await gone;
   });
 
   test('fails if it cannot be spawned', async () => {
@@ -89,14 +102,14 @@ describe('a command that starts managers', () => {
 
 describe('a command that ends in &', () => {
   test('succeeds once its program has started, and leaves it running', async () => {
-    expect(await run(`sh -c 'echo $$ > ${folder}/background; exec sleep 600' &`)).toMatchObject({ kind: 'done' });
+    expect(await run(`sh -c 'echo $$ > ${folder}/background; exec ${IDLE}' &`)).toMatchObject({ kind: 'done' });
     const pid = await pidIn('background');
     expect(isRunning(pid)).toBe(true);
     process.kill(pid);
   });
 
   test.each(['describe', 'destroy'] as const)('is not run for %s', async (verb) => {
-    const answer = await run(`touch ${folder}/touched &`, verb);
+    const answer = await run(`: > ${folder}/touched &`, verb);
     expect(answer).toEqual({
       kind: 'failed',
       detail: `a command that ends in & can only start managers; it cannot ${verb} them`,

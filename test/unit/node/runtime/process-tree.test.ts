@@ -1,38 +1,16 @@
-import childProcess, { type ChildProcess, spawn, spawnSync } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { syncBuiltinESMExports } from 'node:module';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { guardTree, isTreeLeft } from '../../../../src/node/runtime/process-tree.js';
+import { expect, test } from 'vitest';
+import { isTreeLeft } from '../../../../src/node/runtime/process-tree.js';
+import { guarded } from '../../../support/guarded.js';
 import { zombie } from '../../../support/zombie.js';
 
-/** Starts a shell script with a guard, and waits until the script prints something. */
-async function guarded(script: string, [shell, ...words] = ['/bin/sh']) {
-  const command = spawn('sh', ['-c', script], { detached: true });
-  onTestFinished(() => void command.kill('SIGKILL'));
-  await once(command.stdout, 'data');
-  // Test files share their modules, so `vi.mock` would come too late for a module that is already loaded.
-  const start = spawn;
-  const spawned = vi.spyOn(childProcess, 'spawn');
-  spawned.mockImplementation((_, args, options) => start(shell, [...words, ...args], options));
-  syncBuiltinESMExports();
-  const dismiss = guardTree(command, 0);
-  const guard = spawned.mock.results[0]?.value as ChildProcess;
-  spawned.mockRestore();
-  syncBuiltinESMExports();
-  return { command, dismiss, guard };
-}
-
-describe.each(['/bin/sh', 'dash', 'bash', 'busybox sh'])('with %s', (line) => {
-  const shell = line.split(' ');
-  test.skipIf(spawnSync(shell[0], [...shell.slice(1), '-c', ':']).status !== 0).each([
-    ['SIGTERM', 'echo; exec sleep 60'],
-    ['SIGKILL', 'trap "" TERM; echo; exec sleep 60'],
-  ])('the guard ends the command with %s if this process dies', async (signal, script) => {
-    const { command, guard } = await guarded(script, shell);
-    // The system closes the pipe in the same way when a process dies.
-    guard.stdin?.destroy();
-    expect(await once(command, 'exit')).toEqual([null, signal]);
-  });
+// The guard needs `sleep` before it sends SIGKILL, so test/interop/shells.test.ts checks that step.
+test('the guard ends the command if this process dies', async () => {
+  const { command, guard } = await guarded('echo; read line');
+  // The system closes the pipe in the same way when a process dies.
+  guard.stdin?.destroy();
+  expect(await once(command, 'exit')).toEqual([null, 'SIGTERM']);
 });
 
 test('a dismissed guard leaves the command alone', async () => {

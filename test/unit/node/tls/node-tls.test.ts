@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { createPrivateKey, type KeyExportOptions, X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { systemFiles } from '../../../../src/node/omega-io/files.js';
@@ -155,33 +155,31 @@ test.each<readonly [string, (ca: string) => string]>([
   });
 });
 
-test.each<readonly [string, keyof TlsFiles, string, string]>([
-  ['an encrypted key', 'tlsKeyFile', 'pkcs8 -topk8 -passout pass:pw -in first.key', 'contains an encrypted key'],
-  [
-    'an encrypted key in the legacy format',
-    'tlsKeyFile',
-    'ec -aes128 -passout pass:pw -in first.key',
-    'contains an encrypted key',
-  ],
-  ['a key in DER', 'tlsKeyFile', 'pkcs8 -topk8 -nocrypt -outform DER -in first.key', 'found a DER private key'],
-  ['a certificate in DER', 'tlsCertFile', 'x509 -outform DER -in first.pem', 'found a DER certificate'],
-  ['a CA in DER', 'tlsCaFile', 'x509 -outform DER -in ca.pem', 'found a DER certificate'],
-  ['PKCS #7', 'tlsCertFile', 'crl2pkcs7 -nocrl -certfile first.pem', 'no PEM certificate (found "PKCS7")'],
-  ['PKCS #7 in DER', 'tlsCertFile', 'crl2pkcs7 -nocrl -outform DER -certfile first.pem', 'found a PKCS #7 file'],
-  ['PKCS #12', 'tlsKeyFile', 'pkcs12 -export -passout pass:pw -inkey first.key -in first.pem', 'found a PKCS #12 file'],
-])('identifies %s, and suggests a command that converts it', async (_, name, made, what) => {
+const keyAs = (options: KeyExportOptions<'pem'> | KeyExportOptions<'der'>) =>
+  createPrivateKey(certificates.read('first.key')).export(options as KeyExportOptions<'der'>);
+const derOf = (file: string): Buffer => new X509Certificate(certificates.read(file)).raw;
+const pemOf = (label: string, der: Buffer): string =>
+  `-----BEGIN ${label}-----\n${der.toString('base64')}\n-----END ${label}-----\n`;
+/** Node.js can't write these formats, so these have only the field that identifies them, and some padding. */
+const [PKCS7, PKCS12] = ['300b06092a864886f70d010702', '30060201030401ff'].map((hex) => Buffer.from(hex, 'hex'));
+const ENCRYPTED = { format: 'pem', cipher: 'aes-128-cbc', passphrase: 'pw' } as const;
+
+// test/interop/openssl.test.ts runs the suggested commands.
+test.each<readonly [string, keyof TlsFiles, () => string | Buffer, string]>([
+  ['an encrypted key', 'tlsKeyFile', () => keyAs({ ...ENCRYPTED, type: 'pkcs8' }), 'contains an encrypted key'],
+  ['a legacy encrypted key', 'tlsKeyFile', () => keyAs({ ...ENCRYPTED, type: 'sec1' }), 'contains an encrypted key'],
+  ['a key in DER', 'tlsKeyFile', () => keyAs({ format: 'der', type: 'pkcs8' }), 'found a DER private key'],
+  ['a certificate in DER', 'tlsCertFile', () => derOf('first.pem'), 'found a DER certificate'],
+  ['a CA in DER', 'tlsCaFile', () => derOf('ca.pem'), 'found a DER certificate'],
+  ['PKCS #7', 'tlsCertFile', () => pemOf('PKCS7', PKCS7), 'no PEM certificate (found "PKCS7")'],
+  ['PKCS #7 in DER', 'tlsCertFile', () => PKCS7, 'found a PKCS #7 file'],
+  ['PKCS #12', 'tlsKeyFile', () => PKCS12, 'found a PKCS #12 file'],
+])('identifies %s, and suggests an openssl command', async (_, name, content, what) => {
   const path = certificates.path('pasted');
-  const openssl = (command: string, ...more: readonly string[]) =>
-    execFileSync('openssl', [...command.split(' '), ...more], { cwd: certificates.directory, stdio: 'pipe' });
-  openssl(made, '-out', path);
-  const refusal: Error = await start({ ...first, [name]: path }).then(
-    () => expect.unreachable(),
-    (error) => error,
-  );
-  expect(refusal.message).toContain(what);
-  const [, command = ''] = /: openssl (.*)$/.exec(refusal.message) ?? [];
-  openssl(command, ...(/encrypted|#12/.test(refusal.message) ? ['-passin', 'pass:pw'] : []));
-  await start({ ...first, [name]: `${path}.pem` });
+  writeFileSync(path, content());
+  const starting = start({ ...first, [name]: path });
+  await expect(starting).rejects.toThrow(what);
+  await expect(starting).rejects.toThrow(/: openssl .* -in \S+ -out \S+\.pem$/);
 });
 
 test("explains that the node's certificate must come before its CA's", async () => {
