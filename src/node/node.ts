@@ -174,6 +174,8 @@ export interface Replaced {
   readonly isFixture?: boolean;
   /** Defaults to the memory limit of this process. */
   readonly memory?: MemoryLimit;
+  /** How often the client tokens file is read. */
+  readonly tokensPollMs?: number;
 }
 
 /** Starts a node with a resolved configuration. Not exported from the package. */
@@ -197,7 +199,7 @@ export async function startNodeWith(config: NodeConfig, replaced: Replaced): Pro
   });
   if (node === undefined) throw new TypeError('the server is listening but no node was created');
   if (chosen !== undefined) logAddress(node.log, chosen);
-  return run(config, node);
+  return run(config, node, replaced);
 }
 
 /** Counters from earlier releases. They stay at 0 so that existing dashboards keep working. */
@@ -389,7 +391,7 @@ function upgrades(...handlers: readonly UpgradeHandler[]): UpgradeHandler {
   };
 }
 
-function run(config: NodeConfig, node: NodeParts): RunningNode {
+function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): RunningNode {
   const {
     self,
     clock,
@@ -416,7 +418,7 @@ function run(config: NodeConfig, node: NodeParts): RunningNode {
   openFiles.start();
   node.collector.start(config.maxStorageBytes);
   standstill.start();
-  clientTokens.start(node);
+  clientTokens.start(node, tokensPollMs);
   tls?.start(node, config.inbound === 'false' ? undefined : self.address.host);
   if (config.clusterSecrets.length > 0) {
     log.info('message signing is enabled', { secrets: config.clusterSecrets.length, maxAgeMs: config.maxMessageAgeMs });

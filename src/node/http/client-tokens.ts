@@ -100,10 +100,10 @@ export class ClientTokens {
   }
 
   /** Starts polling the token file. */
-  start(ports: TokenPorts): void {
+  start(ports: TokenPorts, everyMs: number = LOOK_MS): void {
     const path = this.#path;
     if (path === undefined) return;
-    this.#ticker = new Ticker(ports.clock, LOOK_MS, () => void this.#look(path, ports));
+    this.#ticker = new Ticker(ports.clock, everyMs, () => void this.#look(path, ports));
     this.#ticker.start();
   }
 

@@ -9,6 +9,7 @@ import { PlainRoutes } from '../../../src/node/routes/data/data-routes.js';
 import { Certificates } from '../../support/certificates.js';
 import { requestText } from '../hostile/input.js';
 import { RawConnection, statusOf } from '../support/raw-connection.js';
+import { replaceFile } from '../support/replace-file.js';
 import { silentLog, startTestNode } from '../support/test-node.js';
 
 const [READER, WRITER, LEAVER] = ['token-of-the-reader', 'token-of-the-writer', 'token-of-the-leaver'];
@@ -25,7 +26,10 @@ describe.each([
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'access-'));
     await writeFile(join(directory, 'tokens'), `${LASTING}${LEAVER} leaver read,write\n`);
-    node = await startTestNode({ clientTokensFile: join(directory, 'tokens') }, silentLog, { hasFastLane });
+    node = await startTestNode({ clientTokensFile: join(directory, 'tokens') }, silentLog, {
+      hasFastLane,
+      tokensPollMs: 50,
+    });
   });
 
   afterAll(async () => {
@@ -79,7 +83,7 @@ describe.each([
   test('a revoked token stops working on a connection that has used it', async () => {
     const ask = await connection();
     expect(await ask('PUT', bearer(LEAVER))).toBe(201);
-    await writeFile(join(directory, 'tokens'), LASTING);
+    replaceFile(join(directory, 'tokens'), LASTING);
     await expect.poll(() => ask('GET', bearer(LEAVER)), { timeout: 10_000 }).toBe(403);
     expect([await ask('PUT', bearer(LEAVER)), await ask('GET', bearer(READER))]).toEqual([403, 200]);
   });

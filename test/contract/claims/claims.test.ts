@@ -1,5 +1,6 @@
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Claim, ClaimLost, connect, OutcomeUnknown, type Repram } from '../../../src/client/index.js';
+import { createFetch } from '../../../src/node/api-client/fetch.js';
 import { RegisterNode } from '../../support/register-node.js';
 
 let node: RegisterNode;
@@ -15,6 +16,37 @@ afterEach(() => node.stop());
 function loseFirst(method: string, count = 1): void {
   let lost = 0;
   node.mishap = (call) => (call.method === method && lost++ < count ? 'lost' : undefined);
+}
+
+/**
+ * Replaces the client with one whose time passes quickly between requests, and stands still during them. So the test
+ * doesn't wait for TTLs, and a slow machine can't make a renewal late. Time keeps passing during a long poll.
+ */
+function useFastTime(): void {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'] });
+  let pending = 0;
+  const tick = (): void => {
+    if (pending === 0) vi.advanceTimersByTime(5);
+    next = setImmediate(tick);
+  };
+  let next = setImmediate(tick);
+  onTestFinished(() => {
+    clearImmediate(next);
+    vi.useRealTimers();
+  });
+  const send = createFetch({});
+  repram = connect(node.url, {
+    async fetch(url, init) {
+      if (new URL(url).searchParams.has('wait')) return send(url, init);
+      pending++;
+      return send(url, init).finally(() => pending--);
+    },
+  });
+}
+
+/** Like `expect.poll`, which would advance the fake timers during a request. */
+async function until(isTrue: () => boolean): Promise<void> {
+  while (!isTrue()) await new Promise((resolve) => setImmediate(resolve));
 }
 
 const aborted = (signal: AbortSignal): Promise<unknown> =>
@@ -54,6 +86,7 @@ describe('conditional writes', () => {
   test.each(['create', 'delete'] as const)(
     '%s is not retried if its response is lost, and throws OutcomeUnknown',
     async (method) => {
+      useFastTime();
       if (method === 'delete') node.set('k', 'x', 10);
       loseFirst(method === 'delete' ? 'DELETE' : 'PUT');
       const call = method === 'delete' ? repram.delete('k') : repram.create('k', 'x');
@@ -122,11 +155,13 @@ describe('a claim', () => {
   });
 
   test('can be acquired once the claim of a vanished holder expires', async () => {
+    useFastTime();
     node.set('name', 'gone', 1);
     expect(await repram.claim('name')).toMatchObject({ key: 'name' });
   });
 
   test('can be acquired after expiry even if a proxy times out every wait', async () => {
+    useFastTime();
     node.set('name', 'gone', 2);
     node.mishap = ({ isWait }) => (isWait ? 504 : undefined);
     expect(await repram.claim('name', { wait: 10 })).toMatchObject({ key: 'name' });
@@ -143,11 +178,12 @@ describe('a claim', () => {
   });
 
   test('is acquired, renewed and released despite lost responses', async () => {
+    useFastTime();
     loseFirst('PUT');
     const claim = await repram.claim('name', { ttl: 1, wait: 0 });
     const first = node.get('name')?.tag;
     loseFirst('PUT');
-    await expect.poll(() => node.calls.filter((call) => call === 'PUT name').length).toBeGreaterThan(6);
+    await until(() => node.calls.filter((call) => call === 'PUT name').length > 6 || claim.signal.aborted);
     expect(node.get('name')?.tag).not.toBe(first);
     expect(claim?.signal.aborted).toBe(false);
     loseFirst('DELETE');
@@ -156,14 +192,16 @@ describe('a claim', () => {
   });
 
   test('is renewed sooner if a node grants a shorter TTL than before', async () => {
+    useFastTime();
     const claim = await repram.claim('name', { ttl: 3 });
     node.maxTtl = 1;
-    await expect.poll(() => node.calls.length, { timeout: 5000 }).toBeGreaterThan(5);
+    await until(() => node.calls.length > 5 || claim.signal.aborted);
     expect(claim.signal.aborted).toBe(false);
     await claim.release();
   });
 
   test('is lost as soon as another client writes its key', async () => {
+    useFastTime();
     const claim = await repram.claim('name', { ttl: 1 });
     const lost = aborted(claim.signal);
     node.set('name', 'other', 10);
@@ -173,6 +211,7 @@ describe('a claim', () => {
   });
 
   test('is lost on expiry if no node accepts the renewal', async () => {
+    useFastTime();
     const claim = await repram.claim('name', { ttl: 1 });
     const lost = aborted(claim.signal);
     node.mishap = () => 503;

@@ -17,6 +17,7 @@ import { startTestNode } from '../support/test-node.js';
 let node: RunningNode;
 beforeAll(async () => {
   node = await startTestNode();
+  await node.ready;
 });
 afterAll(() => node.stop());
 

@@ -118,14 +118,20 @@ test('sessions can be listed, counted and cleared', async () => {
 
 test('a lost response does not reach the app, and never refunds twice', async () => {
   const app = await serve(lossyClient());
-  const { cookie } = await app('/?user=ada');
-  const users: string[] = [];
-  for (const path of ['/', '/?user=bob', '/logout', '/']) users.push((await app(path, cookie)).user);
+  const visit = async (...paths: string[]): Promise<string[]> => {
+    const { cookie } = await app('/?user=ada');
+    const users: string[] = [];
+    for (const path of paths) users.push((await app(path, cookie)).user);
+    return users;
+  };
+  const refund = async (store: LimitStore): Promise<void> => {
+    const { totalHits } = await store.increment('lossy');
+    await store.decrement('lossy');
+    expect(await store.get('lossy')).toMatchObject({ totalHits: totalHits - 1 });
+  };
+  // Each lost response takes a second, so the two clients run at the same time.
+  const [users] = await Promise.all([visit('/', '/?user=bob', '/logout', '/'), refund(new LimitStore(lossyClient()))]);
   expect(users).toEqual(['ada', 'bob', '', '']);
-  const store = new LimitStore(lossyClient());
-  const { totalHits } = await store.increment('lossy');
-  await store.decrement('lossy');
-  expect(await store.get('lossy')).toMatchObject({ totalHits: totalHits - 1 });
 });
 
 test('nodes share a window, which no refund or look starts', async () => {
@@ -179,6 +185,8 @@ test.each([
 });
 
 test('while the nodes are unavailable, the cache misses and the other stores time out', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  onTestFinished(() => void vi.useRealTimers());
   const repram = client(0, { fetch: async () => new Response('', { status: 503, headers: { 'retry-after': '1' } }) });
   const store = new SessionStore(repram);
   const calls = [
@@ -189,5 +197,6 @@ test('while the nodes are unavailable, the cache misses and the other stores tim
   await Promise.all([
     expect(new CacheStore(repram).get('a')).resolves.toBeUndefined(),
     ...calls.map((call) => expect(call).rejects.toThrow('within 7 s')),
+    vi.advanceTimersByTimeAsync(7000),
   ]);
 });

@@ -3,12 +3,14 @@ import { OPERATIONS } from '../../../src/client/session-format.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { ask, json, metric } from '../support/ask.js';
 import { encodeCalls, openSession } from '../support/session-calls.js';
-import { startTestNode } from '../support/test-node.js';
+import { SkippingClock } from '../support/skipping-clock.js';
+import { silentLog, startTestNode } from '../support/test-node.js';
 
+const clock = new SkippingClock();
 let node: RunningNode;
 beforeAll(async () => {
-  node = await startTestNode();
-  await node.client.create('ready', 1);
+  node = await startTestNode({}, silentLog, { clock });
+  await node.ready;
 });
 afterAll(() => node.stop());
 
@@ -48,11 +50,12 @@ test('in a session, a deadline applies to the later changes, but not to reads', 
 });
 
 test('a take that waits beyond its deadline returns `more` instead of leasing a task', async () => {
-  const untilMs = (await clusterMs()) + 3000;
+  const untilMs = (await clusterMs()) + 30_000;
   const headers = [`X-REPRAM-Deadline: 0-${untilMs}`];
   const taking = ask(node.port, 'POST', '/v1/queues/q/take?wait=60s', { headers, body: '' });
   const working = node.client.queue('q2').take({ wait: 60 });
   await expect.poll(() => metric(node.port, 'repram_waits')).toBe(2);
+  clock.skip(30_001);
   await expect.poll(clusterMs).toBeGreaterThan(untilMs);
   for (const queue of ['q', 'q2']) await node.client.queue(queue).add(1);
   expect(json(await taking)).toEqual({ task: null, more: true });

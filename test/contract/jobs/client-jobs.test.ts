@@ -46,6 +46,7 @@ const answering = (status: number) => async () => new Response('no', { status, h
 
 beforeAll(async () => {
   node = await startTestNode();
+  await node.ready;
 });
 afterEach(() => Promise.all(clients.splice(0).map((each) => each.close())));
 afterAll(() => node.stop());
@@ -170,8 +171,8 @@ test.each(['/add', '/take', '/done', '/retry'])("a crash during %s doesn't reach
 
 test('an increment fails over only if it certainly did not count', async () => {
   const key = newName();
-  await expect(faulty('/increment', crashAfter).increment(key)).rejects.toThrow(OutcomeUnknown);
-  await expect(faulty('/increment', answering(504)).increment(key)).rejects.toThrow(OutcomeUnknown);
+  const isUnknown = (repram: Repram) => expect(repram.increment(key)).rejects.toThrow(OutcomeUnknown);
+  await Promise.all([crashAfter, answering(504)].map((fault) => isUnknown(faulty('/increment', fault))));
   expect((await faulty('/increment', answering(503)).increment(key)).value).toBe(2);
   expect((await faulty('/increment', answering(404)).increment(key)).value).toBe(3);
 });

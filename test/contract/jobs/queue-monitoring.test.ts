@@ -25,8 +25,9 @@ test('a node that is full of tasks says so, and counts neither tasks nor receipt
 });
 
 test('an error counts with its task, and a result with the finished tasks', async () => {
-  const { port, client, stop } = await startTestNode();
+  const { port, client, stop, ready } = await startTestNode();
   onTestFinished(stop);
+  await ready;
   await client.create('ready', 1);
   const post = (path: string, size = 0) => ask(port, 'POST', `/v1/queues/mail/${path}`, { body: 'x'.repeat(size) });
   const usage = async () => json(await ask(port, 'GET', '/v1/status?verbose')).usage;

@@ -1,20 +1,24 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { startTestNode } from '../support/test-node.js';
+import { replaceFile } from '../support/replace-file.js';
+import { SkippingClock } from '../support/skipping-clock.js';
+import { silentLog, startTestNode } from '../support/test-node.js';
 
 const [TOKEN, MISPLACED] = ['a-token-for-alice', 'a-misplaced-token'];
-const PATIENT = { timeout: 60_000, interval: 250 };
 
-test('every node shows a rejected tokens file until it is fixed', { timeout: 180_000 }, async () => {
+test('every node shows a rejected tokens file until it is fixed', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'repram-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const clientTokensFile = join(folder, 'tokens');
-  writeFileSync(clientTokensFile, `${TOKEN} alice read`);
-  const first = await startTestNode({ clientTokensFile });
+  replaceFile(clientTokensFile, `${TOKEN} alice read`);
+  const clock = new SkippingClock();
+  const first = await startTestNode({ clientTokensFile }, silentLog, { clock, tokensPollMs: 50 });
   const peers = [{ host: '127.0.0.1', port: first.port }];
-  const nodes = [first, await startTestNode({ peers }), await startTestNode({ peers, inbound: 'false' })];
+  const start = (inbound: 'auto' | 'false') => startTestNode({ peers, inbound }, silentLog, { clock });
+  const nodes = [first, await start('auto'), await start('false')];
+  await Promise.all(nodes.map((node) => node.joined));
   onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.stop()))));
   const read = async (url: string) => (await fetch(url, { headers: { authorization: `Bearer ${TOKEN}` } })).text();
   const urls = [
@@ -22,14 +26,20 @@ test('every node shows a rejected tokens file until it is fixed', { timeout: 180
     ...nodes.flatMap(({ url }) => [`${url}/v1/status?verbose`, `${url}/v1/overview`]),
   ];
   const reports = () => Promise.all(urls.map(async (url) => JSON.parse(await read(url)).rejected));
+  /** Waits for the first node's metric, and skips the time for which nodes keep each other's status. */
+  const firstReports = async (value: number): Promise<void> => {
+    const line = `repram_reload_rejected{file="client_tokens"} ${value}`;
+    await expect.poll(() => read(`${first.url}/metrics`)).toContain(line);
+    clock.skip(2000);
+  };
 
-  writeFileSync(clientTokensFile, `${TOKEN} ${MISPLACED} alice read`);
+  replaceFile(clientTokensFile, `${TOKEN} ${MISPLACED} alice read`);
   const files = [{ file: 'client_tokens', nodes: [first.nodeId], reason: expect.stringMatching(/^line 1: /) }];
-  await expect.poll(reports, PATIENT).toMatchObject(urls.map(() => ({ files })));
+  await firstReports(1);
+  await expect.poll(reports).toMatchObject(urls.map(() => ({ files })));
   expect(JSON.stringify(await reports())).not.toMatch(new RegExp(`${TOKEN}|${MISPLACED}`));
-  expect(await read(`${first.url}/metrics`)).toContain('repram_reload_rejected{file="client_tokens"} 1');
 
-  writeFileSync(clientTokensFile, `${TOKEN} alice read`);
-  await expect.poll(reports, PATIENT).toEqual(urls.map(() => undefined));
-  expect(await read(`${first.url}/metrics`)).toContain('repram_reload_rejected{file="client_tokens"} 0');
+  replaceFile(clientTokensFile, `${TOKEN} alice read`);
+  await firstReports(0);
+  await expect.poll(reports).toEqual(urls.map(() => undefined));
 });

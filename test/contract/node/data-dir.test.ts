@@ -2,8 +2,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { LISTEN_MS } from '../../../src/gossip/belonging/belonging.js';
 import { ask, json, metric } from '../support/ask.js';
-import { startTestNode } from '../support/test-node.js';
+import { SkippingClock } from '../support/skipping-clock.js';
+import { silentLog, startTestNode } from '../support/test-node.js';
 
 let dataDir = '';
 
@@ -41,10 +43,12 @@ test('a node that fails to start releases its data directory', async () => {
 test('a restarted node rejects conditional writes that could conflict with earlier ones, until an operator overrides it', async () => {
   const headers = ['Host: localhost', 'If-None-Match: *', 'X-TTL: 60'];
   const create = async (port) => (await ask(port, 'PUT', '/v1/data/lock', { headers, body: 'x' })).status;
-  const first = await startTestNode({ dataDir });
+  const clock = new SkippingClock();
+  const first = await startTestNode({ dataDir }, silentLog, { clock });
+  clock.skip(LISTEN_MS);
   await expect.poll(() => create(first.port)).toBe(201);
   await first.stop();
-  const second = await startTestNode({ dataDir });
+  const second = await startTestNode({ dataDir }, silentLog, { clock });
   const refusal = await ask(second.port, 'PUT', '/v1/data/lock', { headers, body: 'x' });
   expect([refusal.status, String(refusal.body)]).toEqual([503, expect.stringContaining('before the restart')]);
   const begun = await ask(second.port, 'POST', '/v1/cluster/begin', { headers: ['Host: localhost'] });

@@ -15,8 +15,7 @@ function clientOf({ port }: RunningNode): ApiClient {
 }
 
 test('a dead node can be removed through a node that never saw it alive', async () => {
-  const [a] = await nodes.substrates('a');
-  if (a === undefined) throw new Error('the node did not start');
+  const a = await nodes.substrate('a', [], { pingIntervalMs: 100 });
   const peer = await FakePeer.start();
   await peer.join(a.port);
   await expect.poll(() => metric(a.port, 'repram_quorum_basis')).toBe(2);

@@ -19,10 +19,11 @@ afterEach(async () => {
   await rm(directory, { recursive: true });
 });
 
-/** Skips the grace period, so that the replaced node leaves immediately. */
+/** Skips the grace period, so that the replaced node leaves immediately, and shortens the pauses between steps. */
 const clock = {
   ...systemClock,
   setTimer: (ms, fn) => systemClock.setTimer(ms === GRACE_MS ? 0 : ms, fn),
+  sleep: (ms, signal) => systemClock.sleep(Math.min(ms, 200), signal),
 };
 
 async function start(nodeId, parts = {}) {

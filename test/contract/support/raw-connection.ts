@@ -21,6 +21,10 @@ const END_OF_HEAD = Buffer.from('\r\n\r\n');
 export class RawConnection {
   readonly socket: Socket;
   #received: Buffer = Buffer.alloc(0);
+  /** Chunks after `#received`. Joining them one by one would copy a large body hundreds of times. */
+  readonly #chunks: Buffer[] = [];
+  /** The number of bytes that the next response still lacks, if its head is known. */
+  #missing = 0;
   #closed = false;
   #wake: () => void = () => undefined;
 
@@ -28,7 +32,8 @@ export class RawConnection {
     this.socket = socket;
     socket.on('error', () => undefined);
     socket.on('data', (chunk: Buffer) => {
-      this.#received = this.#received.length === 0 ? chunk : Buffer.concat([this.#received, chunk]);
+      this.#chunks.push(chunk);
+      this.#missing -= chunk.length;
       this.#wake();
     });
     for (const event of ['end', 'close']) {
@@ -92,6 +97,8 @@ export class RawConnection {
   }
 
   #parse(bodiless: boolean): RawAnswer | undefined {
+    if (this.#missing > 0) return undefined;
+    this.#received = Buffer.concat([this.#received, ...this.#chunks.splice(0)]);
     const headEnd = this.#received.indexOf(END_OF_HEAD);
     if (headEnd < 0) return undefined;
     const [statusLine = '', ...lines] = this.#received.toString('latin1', 0, headEnd).split('\r\n');
@@ -99,7 +106,8 @@ export class RawConnection {
     const status = Number(/^HTTP\/1\.1 (\d{3})( |$)/.exec(statusLine)?.[1]);
     const bodyStart = headEnd + END_OF_HEAD.length;
     const length = bodiless || status < 200 ? 0 : Number(headers['content-length'] ?? 0);
-    if (this.#received.length < bodyStart + length) return undefined;
+    this.#missing = bodyStart + length - this.#received.length;
+    if (this.#missing > 0) return undefined;
     const body = this.#received.subarray(bodyStart, bodyStart + length);
     this.#received = this.#received.subarray(bodyStart + length);
     return { status, headers, body };

@@ -1,0 +1,55 @@
+import type { Clock, Timer } from '../../../src/gossip/ports/ports.js';
+import { systemClock } from '../../../src/node/runtime/system-clock.js';
+
+/** The real clock, except that a test can skip time instead of waiting. A node sees that as a pause of its process. */
+export class SkippingClock implements Clock {
+  #skippedMs = 0;
+  /** Each function restarts a pending timer for the time that it has left. */
+  readonly #restarts = new Set<() => void>();
+
+  nowMs(): number {
+    return systemClock.nowMs() + this.#skippedMs;
+  }
+
+  monotonicMs(): number {
+    return systemClock.monotonicMs() + this.#skippedMs;
+  }
+
+  setTimer(ms: number, fn: () => void): Timer {
+    const dueMs = this.monotonicMs() + ms;
+    const fire = (): void => {
+      this.#restarts.delete(restart);
+      fn();
+    };
+    let timer = systemClock.setTimer(ms, fire);
+    const restart = (): void => {
+      timer.cancel();
+      timer = systemClock.setTimer(Math.max(1, Math.ceil(dueMs - this.monotonicMs())), fire);
+    };
+    this.#restarts.add(restart);
+    return {
+      cancel: () => {
+        this.#restarts.delete(restart);
+        timer.cancel();
+      },
+    };
+  }
+
+  sleep(ms: number, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      if (signal?.aborted) return resolve();
+      const wake = (): void => {
+        timer.cancel();
+        signal?.removeEventListener('abort', wake);
+        resolve();
+      };
+      const timer = this.setTimer(ms, wake);
+      signal?.addEventListener('abort', wake);
+    });
+  }
+
+  skip(ms: number): void {
+    this.#skippedMs += ms;
+    for (const restart of this.#restarts) restart();
+  }
+}
