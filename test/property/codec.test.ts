@@ -1,4 +1,4 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { formatMessageId, MAX_LOGICAL, versionOf } from '../../src/gossip/basics/version.js';
 import { decodeBase64, encodeBase64 } from '../../src/gossip/wire/fields.js';
@@ -11,6 +11,7 @@ import {
 } from '../../src/gossip/wire/node-info.js';
 import { readUpdate, readUpdates, updateJson } from '../../src/gossip/wire/update-codec.js';
 import { extensions, hosts, membershipUpdates, messages, names, nodeInfos, ports } from '../support/messages.js';
+import { forAll } from '../support/property.js';
 
 const FIELDS = [
   'type',
@@ -99,7 +100,7 @@ const asDecoded = (message) => {
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe('codec', () => {
-  test.prop([messages], { numRuns: 500 })('round-trips any message', (message) => {
+  forAll([messages], { numRuns: 500 })('round-trips any message', (message) => {
     const result = decodeMessage(encodeMessage(message));
     expect(result).toEqual({
       ok: true,
@@ -107,13 +108,13 @@ describe('codec', () => {
     });
   });
 
-  test.prop([fc.uint8Array({ maxLength: 2000 })])('never throws on arbitrary bytes', (body) => {
+  forAll([fc.uint8Array({ maxLength: 2000 })])('never throws on arbitrary bytes', (body) => {
     for (const decode of [decodeMessage, decodeBootstrapRequest, decodeBootstrapAnswer]) {
       expect(typeof decode(body).ok).toBe('boolean');
     }
   });
 
-  test.prop([shapes], { numRuns: 1000 })('never throws on JSON of nearly the right shape', (value) => {
+  forAll([shapes], { numRuns: 1000 })('never throws on JSON of nearly the right shape', (value) => {
     const body = bytes(JSON.stringify(value));
     for (const decode of [decodeMessage, decodeBootstrapRequest, decodeBootstrapAnswer]) {
       const result = decode(body);
@@ -121,7 +122,7 @@ describe('codec', () => {
     }
   });
 
-  test.prop([messages, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 })], { numRuns: 1000 })(
+  forAll([messages, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 })], { numRuns: 1000 })(
     'never throws on a corrupted message, and round-trips it if it is still valid',
     (message, changes) => {
       const body = Uint8Array.from(encodeMessage(message));
@@ -132,7 +133,7 @@ describe('codec', () => {
     },
   );
 
-  test.prop([messages, fc.double({ min: 0, max: 1, maxExcluded: true })])(
+  forAll([messages, fc.double({ min: 0, max: 1, maxExcluded: true })])(
     'rejects a truncated message',
     (message, share) => {
       const body = encodeMessage(message);
@@ -143,7 +144,7 @@ describe('codec', () => {
     },
   );
 
-  test.prop([
+  forAll([
     fc.record(
       { nodeId: names, address: hosts, gossipPort: ports, httpPort: ports, enclave: names, extension: extensions },
       { requiredKeys: ['nodeId', 'address', 'gossipPort', 'httpPort', 'enclave'] },
@@ -152,7 +153,7 @@ describe('codec', () => {
     expect(decodeBootstrapRequest(encodeBootstrapRequest(request))).toEqual({ ok: true, request });
   });
 
-  test.prop([fc.array(nodeInfos, { maxLength: 8 })])('round-trips bootstrap answers', (peers) => {
+  forAll([fc.array(nodeInfos, { maxLength: 8 })])('round-trips bootstrap answers', (peers) => {
     expect(decodeBootstrapAnswer(encodeBootstrapAnswer({ peers }))).toEqual({
       ok: true,
       answer: { peers },
@@ -164,11 +165,11 @@ describe('codec', () => {
 describe('membership updates', () => {
   const written = (news: Parameters<typeof updateJson>[0]): unknown => JSON.parse(JSON.stringify(updateJson(news)));
 
-  test.prop([membershipUpdates], { numRuns: 500 })('survive a round trip', (news) => {
+  forAll([membershipUpdates], { numRuns: 500 })('survive a round trip', (news) => {
     expect(readUpdate(written(news))).toEqual(news);
   });
 
-  test.prop([fc.array(fc.oneof(shapes, membershipUpdates.map(written)), { maxLength: 8 })], { numRuns: 1000 })(
+  forAll([fc.array(fc.oneof(shapes, membershipUpdates.map(written)), { maxLength: 8 })], { numRuns: 1000 })(
     'are skipped individually if malformed, and the rest survive a round trip',
     (entries) => {
       const read = readUpdates(entries);
@@ -179,13 +180,13 @@ describe('membership updates', () => {
 });
 
 describe('base64', () => {
-  test.prop([fc.uint8Array({ maxLength: 200 })])('encodes and decodes like Buffer', (value) => {
+  forAll([fc.uint8Array({ maxLength: 200 })])('encodes and decodes like Buffer', (value) => {
     const text = Buffer.from(value).toString('base64');
     expect(encodeBase64(value)).toBe(text);
     expect(decodeBase64(text, value.length)).toEqual(Buffer.from(value));
   });
 
-  test.prop([fc.oneof(fc.base64String(), fc.string(), fc.stringMatching(/^[\w+/=\s-]{0,12}$/))], { numRuns: 1000 })(
+  forAll([fc.oneof(fc.base64String(), fc.string(), fc.stringMatching(/^[\w+/=\s-]{0,12}$/))], { numRuns: 1000 })(
     'accepts only the canonical encoding',
     (text) => {
       const canonical = Buffer.from(text, 'base64').toString('base64') === text;
@@ -201,7 +202,7 @@ describe('message ids', () => {
     origin: names,
   });
 
-  test.prop([version, fc.stringMatching(/^[\da-f]{16}$/), names])(
+  forAll([version, fc.stringMatching(/^[\da-f]{16}$/), names])(
     'yield the original version, no matter which node forwarded them',
     (stamped, instance, from) => {
       const messageId = formatMessageId(stamped, instance);
@@ -211,7 +212,7 @@ describe('message ids', () => {
     },
   );
 
-  test.prop([fc.record({ from: names, timestampS: fc.nat(), messageId: fc.string() })])(
+  forAll([fc.record({ from: names, timestampS: fc.nat(), messageId: fc.string() })])(
     'always yield a version within a second of the timestamp',
     (stamp) => {
       const { version: derived } = versionOf(stamp);

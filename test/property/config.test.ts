@@ -1,4 +1,4 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { parseDuration } from '../../src/client/http-api.js';
 import { OPTIONS, SETTING_NAMES } from '../../src/node/config/options.js';
@@ -6,13 +6,14 @@ import { resolveConfig } from '../../src/node/config/resolve.js';
 import { similarNames } from '../../src/node/config/similar-names.js';
 import { flagOf, formatDuration, variableOf } from '../../src/node/config/value-types.js';
 import { printable } from '../../src/node/text.js';
+import { forAll } from '../support/property.js';
 
 const anyValue = fc.oneof(fc.string({ unit: 'binary' }), fc.string(), fc.integer().map(String), fc.float().map(String));
 const variables = SETTING_NAMES.map((name) => variableOf(OPTIONS[name]));
 const flagNames = SETTING_NAMES.map((name) => flagOf(OPTIONS[name]).slice(2));
 
 describe('configuration', () => {
-  test.prop([
+  forAll([
     fc.dictionary(
       fc.oneof(
         fc.constantFrom(...variables),
@@ -28,18 +29,18 @@ describe('configuration', () => {
     if (!result.ok) expect(result.problems.length).toBeGreaterThan(0);
   });
 
-  test.prop([fc.integer({ min: 0, max: 100 * 3_600_000 })])(
+  forAll([fc.integer({ min: 0, max: 100 * 3_600_000 })])(
     'round-trips a duration through formatting and parsing',
     (ms) => {
       expect(parseDuration(formatDuration(ms))).toBe(ms);
     },
   );
 
-  test.prop([anyValue])('suggests only names that exist', (name) => {
+  forAll([anyValue])('suggests only names that exist', (name) => {
     for (const suggestion of similarNames(name, variables)) expect(variables).toContain(suggestion);
   });
 
-  test.prop([fc.string({ unit: 'binary' })])('printable() is idempotent and leaves no control characters', (text) => {
+  forAll([fc.string({ unit: 'binary' })])('printable() is idempotent and leaves no control characters', (text) => {
     expect(printable(printable(text))).toBe(printable(text));
     expect(printable(text)).not.toMatch(/[\p{Cc}\p{Bidi_Control}\p{Cs}\u2028\u2029]/u);
   });

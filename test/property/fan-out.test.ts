@@ -1,4 +1,4 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import {
   FULL_FAN_OUT,
@@ -9,12 +9,13 @@ import {
   readQuorumSize,
 } from '../../src/gossip/peers/quorum.js';
 import { SeededRng } from '../support/ports.js';
+import { forAll } from '../support/property.js';
 
 const peerCounts = fc.integer({ min: 0, max: 400 });
 const seeds = fc.integer();
 
 describe('fan-out', () => {
-  test.prop([peerCounts, seeds])('chooses fanOutSize distinct peers', (count, seed) => {
+  forAll([peerCounts, seeds])('chooses fanOutSize distinct peers', (count, seed) => {
     const peers = Array.from({ length: count }, (_, id) => id);
     const chosen = fanOut(new SeededRng(seed), peers);
     expect(new Set(chosen).size).toBe(chosen.length);
@@ -22,21 +23,21 @@ describe('fan-out', () => {
     expect(chosen.every((id) => id >= 0 && id < count)).toBe(true);
   });
 
-  test.prop([peerCounts, seeds])('counts a peer that already has the write, but never chooses it', (count, seed) => {
+  forAll([peerCounts, seeds])('counts a peer that already has the write, but never chooses it', (count, seed) => {
     const peers = Array.from({ length: count }, (_, id) => id);
     const chosen = fanOut(new SeededRng(seed), peers, peers.slice(1));
     expect(chosen).not.toContain(0);
     expect(chosen.length).toBe(Math.min(fanOutSize(count), Math.max(0, count - 1)));
   });
 
-  test.prop([peerCounts])('covers a small enclave fully, and the square root of a large one, rounded up', (count) => {
+  forAll([peerCounts])('covers a small enclave fully, and the square root of a large one, rounded up', (count) => {
     const size = fanOutSize(count);
     if (count <= FULL_FAN_OUT) expect(size).toBe(count);
     else expect(size ** 2 >= count && (size - 1) ** 2 < count).toBe(true);
     expect(forwards(count)).toBe(count > FULL_FAN_OUT);
   });
 
-  test.prop([seeds])('chooses each of twelve peers about equally often', (seed) => {
+  forAll([seeds])('chooses each of twelve peers about equally often', (seed) => {
     const rng = new SeededRng(seed);
     const times = Array<number>(12).fill(0);
     for (let i = 0; i < 3000; i++) {
@@ -53,7 +54,7 @@ describe('fan-out', () => {
 });
 
 describe('quorum', () => {
-  test.prop([fc.integer({ min: 1, max: 1000 }), fc.integer({ min: 1, max: 50 })])(
+  forAll([fc.integer({ min: 1, max: 1000 }), fc.integer({ min: 1, max: 50 })])(
     'is a majority of the copies, so any two quorums overlap',
     (replicas, replication) => {
       const copies = Math.min(replicas, replication);
@@ -63,7 +64,7 @@ describe('quorum', () => {
     },
   );
 
-  test.prop([fc.integer({ min: 1, max: 1000 }), fc.integer({ min: 1, max: 50 })])(
+  forAll([fc.integer({ min: 1, max: 1000 }), fc.integer({ min: 1, max: 50 })])(
     'for a read overlaps every write quorum and never exceeds the replica count',
     (replicas, replication) => {
       const read = readQuorumSize(replicas, replication);

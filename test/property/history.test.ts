@@ -1,9 +1,10 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { checkHistory } from '../support/history/checker.js';
 import type { Operation, ReadOperation, WriteOperation } from '../support/history/operation.js';
 import { type Command, RegisterCluster } from '../support/history/register-cluster.js';
 import { reportViolations } from '../support/history/report.js';
+import { forAll } from '../support/property.js';
 
 const KEYS = ['k', 'l'];
 const NODES = 3;
@@ -44,7 +45,7 @@ const skews = fc.oneof(
 );
 
 describe('the history of a correct cluster', () => {
-  test.prop([knowledge.chain((told) => commands(told, true)), skews], { numRuns: 2000 })(
+  forAll([knowledge.chain((told) => commands(told, true)), skews], { numRuns: 2000 })(
     'has no violations under any delivery order, clock skew, restarts or missing metadata',
     (steps, skewsMs) => {
       const cluster = new RegisterCluster(skewsMs);
@@ -90,7 +91,7 @@ const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
 
 describe('the checker detects a single read that returns', () => {
   for (const [name, corruption] of Object.entries(CORRUPTIONS)) {
-    test.prop([commands(fc.constant(true), false), fc.nat(), fc.nat()], { numRuns: 300 })(
+    forAll([commands(fc.constant(true), false), fc.nat(), fc.nat()], { numRuns: 300 })(
       name,
       (steps, whichRead, whichValue) => {
         const cluster = new RegisterCluster([0, 0, 0]);

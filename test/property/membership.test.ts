@@ -1,10 +1,11 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { isGone, isLive, type Member, memberInfo } from '../../src/gossip/peers/member.js';
 import { MAX_MEMBERS, MemberTable } from '../../src/gossip/peers/member-table.js';
 import { REFUSALS_TO_EVICT } from '../../src/gossip/peers/transitions.js';
 import { infoOf, SELF } from '../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog } from '../support/ports.js';
+import { forAll } from '../support/property.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 
 const IDS = ['a', 'b', 'c', 'self'] as const;
@@ -137,7 +138,7 @@ function checkTable(table: MemberTable): void {
 }
 
 describe('MemberTable', () => {
-  test.prop([fc.array(events, { maxLength: 120 })], { numRuns: 500 })(
+  forAll([fc.array(events, { maxLength: 120 })], { numRuns: 500 })(
     'keeps its invariants under any sequence of events',
     (all) => {
       const clock = new VirtualClock();
@@ -157,7 +158,7 @@ describe('MemberTable', () => {
     },
   );
 
-  test.prop([fc.array(fc.tuple(fc.nat(2 * MAX_MEMBERS), fc.boolean()), { minLength: 1, maxLength: 200 })], {
+  forAll([fc.array(fc.tuple(fc.nat(2 * MAX_MEMBERS), fc.boolean()), { minLength: 1, maxLength: 200 })], {
     numRuns: 20,
   })('never exceeds MAX_MEMBERS or displaces a live member it has heard from directly', (newcomers) => {
     const table = new MemberTable(

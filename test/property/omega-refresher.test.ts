@@ -1,10 +1,11 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { expect } from 'vitest';
 import { RootListCache } from '../../src/omega/cache.js';
 import { RootRefresher } from '../../src/omega/refresher.js';
 import { RootListHolder, SKEW_MS } from '../../src/omega/root-list.js';
 import { type SourceAnswer, SourcePoller } from '../../src/omega/sources.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../support/ports.js';
+import { forAll } from '../support/property.js';
 import {
   KEYS,
   lines,
@@ -128,7 +129,7 @@ class Story {
   }
 }
 
-test.prop([fc.array(step, { minLength: 1, maxLength: 40 })], { numRuns: 200 })(
+forAll([fc.array(step, { minLength: 1, maxLength: 40 })], { numRuns: 200 })(
   'uses only newer, verified, unexpired lists, whatever the sources and the clock do',
   async (steps) => {
     const story = new Story();

@@ -1,10 +1,11 @@
-import { fc, it } from '@fast-check/vitest';
-import { describe, expect } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
 import { isName } from '../../src/gossip/basics/text.js';
 import { formatMessageId, writeIdOf } from '../../src/gossip/basics/version.js';
 import { isKey } from '../../src/gossip/wire/fields.js';
 import { decodeMessage, encodeMessage } from '../../src/gossip/wire/message-codec.js';
 import { decodeAckCbor, decodePutsCbor, encodeAckCbor, encodePutsCbor } from '../../src/gossip/wire/puts-cbor.js';
+import { forAll } from '../support/property.js';
 import { witnesses } from '../support/vote-messages.js';
 
 const names = fc.oneof(
@@ -60,13 +61,13 @@ const comparable = (message) => ({
 });
 
 describe('CBOR-encoded writes', () => {
-  it.prop([messages], { numRuns: 500 })('decode to the same message as JSON', (message) => {
+  forAll([messages], { numRuns: 500 })('decode to the same message as JSON', (message) => {
     const decoded = decodePutsCbor(encodePutsCbor(message));
     expect(comparable(decoded)).toEqual(comparable(message));
     expect(comparable(decodeMessage(encodeMessage(message)).message)).toEqual(comparable(decoded));
   });
 
-  it.prop([messages, fc.nat(), fc.nat(255)], { numRuns: 1000 })(
+  forAll([messages, fc.nat(), fc.nat(255)], { numRuns: 1000 })(
     'are rejected if truncated or padded, and are rejected or still valid if a byte changes',
     (message, at, byte) => {
       const bytes = encodePutsCbor(message);
@@ -80,7 +81,7 @@ describe('CBOR-encoded writes', () => {
     },
   );
 
-  it.prop([fc.uint8Array({ maxLength: 500 })])('never make the decoder throw on arbitrary bytes', (bytes) => {
+  forAll([fc.uint8Array({ maxLength: 500 })])('never make the decoder throw on arbitrary bytes', (bytes) => {
     decodePutsCbor(Buffer.from([0x86, ...bytes]));
     decodeAckCbor(Buffer.from([0x82, ...bytes]), { puts: [1, 2, 3] });
   });
@@ -94,7 +95,7 @@ describe('CBOR-encoded writes', () => {
 describe('a CBOR-encoded ACK', () => {
   const sets = fc.uniqueArray(fc.nat(30), { maxLength: 30 }).map((positions) => positions.sort((a, b) => a - b));
 
-  it.prop([names, sets, fc.nat(10)], { numRuns: 500 })(
+  forAll([names, sets, fc.nat(10)], { numRuns: 500 })(
     'round-trips the list of missing writes',
     (from, lacking, more) => {
       const count = (lacking.at(-1) ?? 0) + 1 + more;
@@ -105,19 +106,19 @@ describe('a CBOR-encoded ACK', () => {
     },
   );
 
-  it.prop([sets, fc.nat()])('round-trips remarks', (overtaken, clusterMs) => {
+  forAll([sets, fc.nat()])('round-trips remarks', (overtaken, clusterMs) => {
     const message = { puts: Array.from({ length: 31 }) };
     const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs }, 31), message);
     expect([ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([overtaken, clusterMs]);
   });
 
-  it.prop([witnesses, sets, fc.nat()])('round-trips a witness next to remarks', (witness, overtaken, clusterMs) => {
+  forAll([witnesses, sets, fc.nat()])('round-trips a witness next to remarks', (witness, overtaken, clusterMs) => {
     const message = { puts: Array.from({ length: 31 }) };
     const ack = decodeAckCbor(encodeAckCbor({ from: 'a', overtaken, clusterMs, witness }, 31), message);
     expect([ack.witness, ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([witness, overtaken, clusterMs]);
   });
 
-  it.prop([witnesses, fc.nat(), fc.nat(255)], { numRuns: 500 })(
+  forAll([witnesses, fc.nat(), fc.nat(255)], { numRuns: 500 })(
     'with a witness is rejected if truncated or padded, and never throws if a byte changes',
     (witness, at, byte) => {
       const [bytes, message] = [Buffer.from(encodeAckCbor({ from: 'a', witness }, 1)), { puts: [1] }];

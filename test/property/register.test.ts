@@ -1,7 +1,8 @@
-import { fc, test } from '@fast-check/vitest';
-import { describe, expect } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
 import { checkRegisters, type RegisterFault } from '../support/history/register/checker.js';
 import { REGISTER_DEFECTS, type RegisterCommand, RegisterModel } from '../support/history/register/model.js';
+import { forAll } from '../support/property.js';
 
 const around = { beforeMs: fc.constantFrom(0, 1, 30, 400), afterMs: fc.constantFrom(0, 1, 30, 400) };
 const change = fc.record({
@@ -25,7 +26,7 @@ function faultsOf(model: RegisterModel, steps: readonly RegisterCommand[]): read
   return checkRegisters(model.operations, { lateMs: 0, mostWays: 2000 }).filter(({ kind }) => kind !== 'given up');
 }
 
-test.prop([commands], { numRuns: 2000 })(
+forAll([commands], { numRuns: 2000 })(
   'a correct register shows no violation, whichever answers the clients receive',
   (steps) => {
     expect(faultsOf(new RegisterModel(), steps)).toEqual([]);

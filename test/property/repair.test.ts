@@ -1,7 +1,8 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { compareVersions, DELETED, isDeletion, type Version } from '../../src/gossip/basics/version.js';
 import { SETTLING_MS } from '../../src/gossip/replication/repair/anti-entropy-session.js';
+import { forAll } from '../support/property.js';
 import { Replica } from '../support/replica.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 
@@ -34,7 +35,7 @@ function spread(writes: readonly GeneratedWrite[], here: Replica, there: Replica
 }
 
 describe('an anti-entropy session', () => {
-  test.prop([fc.array(write, { maxLength: 60 })], { numRuns: 60 })(
+  forAll([fc.array(write, { maxLength: 60 })], { numRuns: 60 })(
     'leaves both replicas with the newest version of every key',
     async (writes) => {
       const clock = new VirtualClock();

@@ -1,5 +1,5 @@
-import { fc, test } from '@fast-check/vitest';
 import { Encoder } from 'cbor-x/index-no-eval';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import {
   decodeReplicaAnswer,
@@ -9,6 +9,7 @@ import {
 } from '../../src/gossip/wire/replica-codec.js';
 import type { ReplicaOp } from '../../src/gossip/wire/requests.js';
 import { plain } from '../support/frames.js';
+import { forAll } from '../support/property.js';
 import { replicaAnswers, replicaRequests } from '../support/replica-messages.js';
 import { timeOf } from '../support/virtual-clock.js';
 
@@ -54,30 +55,30 @@ function decodeAll(bytes: Uint8Array): void {
 }
 
 describe('replica codec', () => {
-  test.prop([replicaRequests], { numRuns: 500 })('round-trips any request', (request) => {
+  forAll([replicaRequests], { numRuns: 500 })('round-trips any request', (request) => {
     expect(plain(decodeReplicaRequest(encodeReplicaRequest(request), timeOf(request.sentMs)))).toEqual(
       plain({ ok: true, request }),
     );
   });
 
-  test.prop([replicaAnswers], { numRuns: 500 })('round-trips any answer', (answer) => {
+  forAll([replicaAnswers], { numRuns: 500 })('round-trips any answer', (answer) => {
     expect(plain(decodeReplicaAnswer(encodeReplicaAnswer(answer), answer.op, timeOf(answer.sentMs)))).toEqual(
       plain(answer),
     );
   });
 
-  test.prop([replicaAnswers, fc.constantFrom(...OPS)])('rejects an answer to a different operation', (answer, op) => {
+  forAll([replicaAnswers, fc.constantFrom(...OPS)])('rejects an answer to a different operation', (answer, op) => {
     const decoded = decodeReplicaAnswer(encodeReplicaAnswer(answer), op, timeOf(answer.sentMs));
     expect(decoded === undefined).toBe(op !== answer.op);
   });
 
-  test.prop([fc.uint8Array({ maxLength: 2000 })])('never throws on arbitrary bytes', (bytes) => decodeAll(bytes));
+  forAll([fc.uint8Array({ maxLength: 2000 })])('never throws on arbitrary bytes', (bytes) => decodeAll(bytes));
 
-  test.prop([shapes], { numRuns: 1000 })('never throws on CBOR of nearly the right shape', (value) => {
+  forAll([shapes], { numRuns: 1000 })('never throws on CBOR of nearly the right shape', (value) => {
     decodeAll(lenient.encode(value));
   });
 
-  test.prop([replicaRequests, fc.nat(), fc.nat(255)], { numRuns: 500 })(
+  forAll([replicaRequests, fc.nat(), fc.nat(255)], { numRuns: 500 })(
     'never throws on a request with one byte changed',
     (request, at, byte) => {
       const bytes = Uint8Array.from(encodeReplicaRequest(request));
@@ -86,7 +87,7 @@ describe('replica codec', () => {
     },
   );
 
-  test.prop([replicaRequests, fc.nat()])('rejects a truncated request', (request, cut) => {
+  forAll([replicaRequests, fc.nat()])('rejects a truncated request', (request, cut) => {
     const bytes = encodeReplicaRequest(request);
     expect(decodeReplicaRequest(bytes.subarray(0, cut % bytes.byteLength), timeOf(0)).ok).toBe(false);
   });

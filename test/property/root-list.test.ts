@@ -1,10 +1,11 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { formatHostPort } from '../../src/gossip/basics/address.js';
 import { ed25519 } from '../../src/node/omega-io/signing.js';
 import { cacheFileOf, lineOfCacheFile } from '../../src/omega/cache.js';
 import { formatRootList, parseRootList, ROOT_LIST_VERSION, signRootList } from '../../src/omega/root-list.js';
 import { hosts, ports } from '../support/messages.js';
+import { forAll } from '../support/property.js';
 import { independentLine, KEYS, START_S, signedLine, verifier } from '../support/root-lists.js';
 
 const node = fc.tuple(hosts, ports).map(([host, port]) => formatHostPort({ host: host.replace(/^\[|\]$/g, ''), port }));
@@ -17,7 +18,7 @@ function lineOf(text: string): string {
 }
 
 describe('a signed root list', () => {
-  test.prop([times, nodes], { numRuns: 50 })(
+  forAll([times, nodes], { numRuns: 50 })(
     'survives a round trip through the wire format and the cache, and still verifies',
     (expiresS, named) => {
       const list = signRootList({ version: ROOT_LIST_VERSION, expiresS, nodes: named }, KEYS, ed25519);
@@ -30,7 +31,7 @@ describe('a signed root list', () => {
     },
   );
 
-  test.prop([times, nodes, fc.nat()], { numRuns: 200 })('is rejected if any bit is flipped', (expiresS, named, at) => {
+  forAll([times, nodes, fc.nat()], { numRuns: 200 })('is rejected if any bit is flipped', (expiresS, named, at) => {
     const bytes = Buffer.from(signedLine({ expiresS, nodes: named }));
     const bit = at % (bytes.length * 8);
     const byte = bit >> 3;
@@ -40,7 +41,7 @@ describe('a signed root list', () => {
     expect(verifier().verify(bytes.toString('utf8'), START_S * 1000).ok).toBe(false);
   });
 
-  test.prop([nodes, fc.shuffledSubarray([0, 1, 2, 3], { minLength: 4 }), fc.integer({ min: 0, max: 3 })], {
+  forAll([nodes, fc.shuffledSubarray([0, 1, 2, 3], { minLength: 4 }), fc.integer({ min: 0, max: 3 })], {
     numRuns: 50,
   })(
     'verifies with its fields in any order, but not with a missing, duplicate or unknown field',
@@ -58,14 +59,14 @@ describe('a signed root list', () => {
     },
   );
 
-  test.prop([nodes, fc.infiniteStream(fc.nat())])('verifies with its nodes in any order', (named, stream) => {
+  forAll([nodes, fc.infiniteStream(fc.nat())])('verifies with its nodes in any order', (named, stream) => {
     const line = signedLine({ nodes: named });
     const keyed = named.map((text) => ({ text, key: stream.next().value as number }));
     const shuffled = keyed.sort((a, b) => a.key - b.key).map(({ text }) => text);
     expect(verifier().verify(line.replace(/nodes=[^;]*/, `nodes=${shuffled.join(',')}`), START_S * 1000).ok).toBe(true);
   });
 
-  test.prop([fc.string({ unit: 'binary', maxLength: 300 })])(
+  forAll([fc.string({ unit: 'binary', maxLength: 300 })])(
     'is never parsed from arbitrary text, and parsing never throws',
     (text) => {
       expect(parseRootList(text).ok).toBe(false);

@@ -1,4 +1,4 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { readAnswers, type SessionAnswer, type SessionCall } from '../../src/client/connection/session-frames.js';
 import { hasCodeInTag } from '../../src/client/session-format.js';
@@ -7,6 +7,7 @@ import { writeFrameHead } from '../../src/node/envelope/websocket-frame.js';
 import { type CallAnswer, CallReader, type DecodedCall, encodeAnswers } from '../../src/node/session/frames.js';
 import { entityTag } from '../../src/node/store/entry-facts.js';
 import { encodeCalls } from '../contract/support/session-calls.js';
+import { forAll } from '../support/property.js';
 
 const u32 = fc.nat(2 ** 32 - 1);
 const clock = { nowMs: () => 0, clusterMs: () => 0, wallAt: (ms: number) => ms };
@@ -46,7 +47,7 @@ const hex = (bytes: Uint8Array = new Uint8Array(0)) => Buffer.from(bytes).toStri
 const plain = (all: readonly DecodedCall[]) => all.map(({ body, ...call }) => ({ ...call, body: hex(body) }));
 
 describe('session calls', () => {
-  test.prop([calls])('survive a round trip', (made) => {
+  forAll([calls])('survive a round trip', (made) => {
     const expected = made.map(([id, { key, ttl: ttlSeconds, body = '', ...call }]) => {
       const text = Buffer.from(key).toString();
       return {
@@ -64,13 +65,13 @@ describe('session calls', () => {
     expect(plain(callsIn(encodeCalls(made)))).toEqual(expected);
   });
 
-  test.prop([calls, fc.nat()])('decode to a prefix if truncated', (made, at) => {
+  forAll([calls, fc.nat()])('decode to a prefix if truncated', (made, at) => {
     const whole = encodeCalls(made);
     const read = plain(callsIn(whole.subarray(0, at % (whole.length + 1))));
     expect(read).toEqual(plain(callsIn(whole)).slice(0, read.length));
   });
 
-  test.prop([fc.uint8Array({ maxLength: 64 })])('never make the reader throw on arbitrary bytes', (bytes) => {
+  forAll([fc.uint8Array({ maxLength: 64 })])('never make the reader throw on arbitrary bytes', (bytes) => {
     expect(callsIn(bytes).every(({ body }) => body.length <= bytes.length)).toBe(true);
   });
 });
@@ -110,7 +111,7 @@ function payloadOf(padded: Buffer): Buffer {
 }
 
 describe('session answers', () => {
-  test.prop([answers])('survive a round trip', (given) => {
+  forAll([answers])('survive a round trip', (given) => {
     const read = answersIn(payloadOf(encodeAnswers(given, clock)));
     expect(read.isWhole).toBe(true);
     expect(read.answers.map(([id, answer]) => [id, { ...answer, body: hex(answer.body) }])).toMatchObject(
@@ -125,7 +126,7 @@ describe('session answers', () => {
     );
   });
 
-  test.prop([answers, fc.nat()])('decode to a prefix if truncated', (given, at) => {
+  forAll([answers, fc.nat()])('decode to a prefix if truncated', (given, at) => {
     const payload = payloadOf(encodeAnswers(given, clock));
     const read = answersIn(payload.subarray(0, at % payload.length));
     const ids = answersIn(payload).answers.map(([id]) => id);

@@ -1,5 +1,5 @@
-import { fc, it, test } from '@fast-check/vitest';
-import { describe, expect } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
 import { MAX_KEY_BYTES } from '../../src/gossip/basics/limits.js';
 import { BRANCHES, EntryHash, LEAVES_PER_BRANCH, leafOf } from '../../src/gossip/wire/key-space.js';
 import { EncodedKey, halfSipHash } from '../../src/node/store/encoded-key.js';
@@ -15,11 +15,12 @@ import { Table } from '../../src/node/store/table.js';
 import { MAX_PAGED_BYTES, ValuePages, type ValuePlace } from '../../src/node/store/value-pages.js';
 import { entry } from '../support/entries.js';
 import { ReadableMetrics, RecordingLog } from '../support/ports.js';
+import { forAll } from '../support/property.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 
 const edge = fc.constantFrom(0, 35, 36, 1295, 1296, 0xffffffff);
 
-test.prop([fc.oneof(edge, fc.nat(0xffffffff))])('base36 matches toString(36)', (value) => {
+forAll([fc.oneof(edge, fc.nat(0xffffffff))])('base36 matches toString(36)', (value) => {
   expect(base36(value)).toBe(value.toString(36));
 });
 
@@ -30,7 +31,7 @@ const time = fc.oneof(
   fc.double({ min: 0, max: 4e12, noNaN: true }),
 );
 
-test.prop([fc.array(time, { minLength: 2, maxLength: 5 })])(
+forAll([fc.array(time, { minLength: 2, maxLength: 5 })])(
   'isoTime matches toISOString for any sequence of times',
   (times) => {
     for (const ms of times) expect(isoTime(ms)).toBe(new Date(ms).toISOString());
@@ -51,7 +52,7 @@ const hashedOrigin = ({ version, expiresAtMs, keptUntilMs = 0 }) =>
   version.origin + (keptUntilMs - expiresAtMs >= 1000 ? '+' : '');
 
 describe('incrementally updated digests', () => {
-  test.prop([writes])('match the stored entries after any writes, overwrites and expiries', (steps) => {
+  forAll([writes])('match the stored entries after any writes, overwrites and expiries', (steps) => {
     const clock = new VirtualClock();
     const store = new MemoryStore({ clock, metrics: new ReadableMetrics(), log: new RecordingLog() }, { maxBytes: 0 });
     const keys = new Set<string>();
@@ -104,7 +105,7 @@ function folded(digests: Uint32Array): number[] {
 const slot = fc.integer({ min: 0, max: 30 }).map((at) => at ** 3);
 const LISTS = 3;
 
-test.prop([fc.array(fc.tuple(slot, fc.integer({ min: 0, max: LISTS - 1 })))])(
+forAll([fc.array(fc.tuple(slot, fc.integer({ min: 0, max: LISTS - 1 })))])(
   'SlotLists contain the slots that were added and not removed, newest first',
   (steps) => {
     const links = new SlotLists();
@@ -184,7 +185,7 @@ const steps = fc.array(
 );
 
 describe('ValuePages', () => {
-  test.prop([steps])('keep each key and value in its slot and never overwrite bytes that a reader holds', (all) => {
+  forAll([steps])('keep each key and value in its slot and never overwrite bytes that a reader holds', (all) => {
     const model = new Model();
     for (const [at, { slot, length, what }] of all.entries()) {
       if (what === 'write') model.write(slot, String.fromCharCode(at % 256).repeat(length));
@@ -217,7 +218,7 @@ const bytewise = (a: string, b: string): number => Buffer.compare(Buffer.from(a)
 describe('key order', () => {
   const pages = new ValuePages(rowsUpTo(0));
 
-  test.prop([awkward, awkward, awkward], { numRuns: 2000 })('matches UTF-8 byte order', (prefix, a, b) => {
+  forAll([awkward, awkward, awkward], { numRuns: 2000 })('matches UTF-8 byte order', (prefix, a, b) => {
     pages.set(0, encoded.take(prefix + a), new Uint8Array(1));
     expect(Math.sign(pages.compareKey(0, encoded.take(prefix + b)))).toBe(bytewise(a, b));
     pages.remove(0);
@@ -237,7 +238,7 @@ describe('key order', () => {
 
 const anyUnits = fc.string({ unit: fc.constantFrom('a', 'ÿ', '\ufeff', '\ufffd', '\ud83d', '\ude00'), minLength: 1 });
 
-test.prop([anyUnits])('a stored key is returned unchanged, even with lone surrogates', (key) => {
+forAll([anyUnits])('a stored key is returned unchanged, even with lone surrogates', (key) => {
   const slots = new Slots();
   expect(slots.keyOf(slots.add(entry(0, { key })))).toBe(key);
 });
@@ -253,7 +254,7 @@ const similarKey = fc.string({
 });
 const similarKeys = fc.uniqueArray(similarKey, { minLength: 41, maxLength: 41 });
 
-test.prop([toggles, similarKeys, similarKey])(
+forAll([toggles, similarKeys, similarKey])(
   'KeyIndex stays sorted while blocks split, merge and empty',
   (steps, keys, cursor) => {
     const keyOf = (slot: number): string => keys[slot] ?? '';
@@ -276,24 +277,21 @@ test.prop([toggles, similarKeys, similarKey])(
 
 const hashes = fc.array(fc.integer(), { minLength: 1, maxLength: 30, size: 'max' });
 
-test.prop([toggles, hashes])(
-  'HashIndex finds exactly the slots that it holds, even if hashes collide',
-  (steps, all) => {
-    const index = new HashIndex(rowsUpTo(40));
-    const hashOf = (slot: number): number => all[slot % all.length] ?? 0;
-    const held = new Set<number>();
-    for (const slot of steps) {
-      if (held.delete(slot)) index.remove(slot);
-      else {
-        index.add(slot, hashOf(slot));
-        held.add(slot);
-      }
+forAll([toggles, hashes])('HashIndex finds exactly the slots that it holds, even if hashes collide', (steps, all) => {
+  const index = new HashIndex(rowsUpTo(40));
+  const hashOf = (slot: number): number => all[slot % all.length] ?? 0;
+  const held = new Set<number>();
+  for (const slot of steps) {
+    if (held.delete(slot)) index.remove(slot);
+    else {
+      index.add(slot, hashOf(slot));
+      held.add(slot);
     }
-    const found = steps.map((slot) => index.find(hashOf(slot), (each) => each === slot));
-    expect(found).toEqual(steps.map((slot) => (held.has(slot) ? slot : undefined)));
-    expect(index.size).toBe(held.size);
-  },
-);
+  }
+  const found = steps.map((slot) => index.find(hashOf(slot), (each) => each === slot));
+  expect(found).toEqual(steps.map((slot) => (held.has(slot) ? slot : undefined)));
+  expect(index.size).toBe(held.size);
+});
 
 it("halfSipHash matches the Linux kernel's test vectors for HalfSipHash-1-3", () => {
   const vectors = [

@@ -1,4 +1,4 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import type { Entry } from '../../src/gossip/basics/entry.js';
 import { compareVersions, DELETED, isDeletion } from '../../src/gossip/basics/version.js';
@@ -8,6 +8,7 @@ import { MemoryStore } from '../../src/node/store/memory-store.js';
 import { footprint } from '../../src/node/store/storage-use.js';
 import { entry } from '../support/entries.js';
 import { ReadableMetrics, RecordingLog } from '../support/ports.js';
+import { forAll } from '../support/property.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 
 const CAP = 4 * footprint(1, 200);
@@ -155,13 +156,13 @@ function setUp(sweeping: boolean): { model: Model; real: Real } {
 }
 
 describe('MemoryStore', () => {
-  test.prop([fc.commands([puts, puts, reads, lists, steps], { maxCommands: 60 }), fc.boolean()], {
+  forAll([fc.commands([puts, puts, reads, lists, steps], { maxCommands: 60 }), fc.boolean()], {
     numRuns: 400,
   })('behaves like the reference model, with or without the sweeper', (commands, sweeping) => {
     fc.modelRun(() => setUp(sweeping), commands);
   });
 
-  test.prop([fc.array(fc.tuple(puts, steps), { maxLength: 30 })])('is empty once everything has expired', (pairs) => {
+  forAll([fc.array(fc.tuple(puts, steps), { maxLength: 30 })])('is empty once everything has expired', (pairs) => {
     const { model, real } = setUp(true);
     for (const [write, step] of pairs) {
       write.run(model, real);

@@ -1,9 +1,10 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { MAX_CLOCK_SKEW_MS, REMOVAL_MEMORY_MS, Tombstones } from '../../src/gossip/peers/tombstones.js';
 import type { Tombstone } from '../../src/gossip/wire/message.js';
 import { infoOf } from '../support/gossip-bench.js';
 import { ReadableMetrics } from '../support/ports.js';
+import { forAll } from '../support/property.js';
 import { VIRTUAL_START_MS, VirtualClock } from '../support/virtual-clock.js';
 
 const IDS = ['a', 'b'] as const;
@@ -82,14 +83,14 @@ class CheckedTombstones {
 }
 
 describe('tombstones', () => {
-  test.prop([steps], { numRuns: 500 })('bar a node until they expire, and never for longer than a day', (sequence) => {
+  forAll([steps], { numRuns: 500 })('bar a node until they expire, and never for longer than a day', (sequence) => {
     const watched = new CheckedTombstones();
     for (const step of sequence) watched.do(step);
     watched.clock.advance(LONGEST_MS);
     expect(watched.isEmpty).toBe(true);
   });
 
-  test.prop([
+  forAll([
     fc
       .array(tombstones, { maxLength: 12 })
       .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length }))),

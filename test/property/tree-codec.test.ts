@@ -1,10 +1,11 @@
-import { fc, test } from '@fast-check/vitest';
 import { Encoder } from 'cbor-x/index-no-eval';
-import { describe, expect } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
 import type { DecodedFrame, Frame } from '../../src/tree/frame.js';
 import { createFrameCodec, memberText } from '../../src/tree/messages/codecs.js';
 import type { FrameResult } from '../../src/tree/messages/payloads.js';
 import { frames, OPEN, plain, SAMPLES, signerOf } from '../support/frames.js';
+import { forAll } from '../support/property.js';
 
 const SIGNERS = { open: OPEN, signed: signerOf('s3cret') };
 const TYPES = SAMPLES.map(({ type }) => type);
@@ -59,7 +60,7 @@ function expectSame(result: FrameResult, frame: Frame): void {
 }
 
 describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
-  test.prop([frames, fc.constantFrom('open' as const, 'signed' as const)], { numRuns: 500 })(
+  forAll([frames, fc.constantFrom('open' as const, 'signed' as const)], { numRuns: 500 })(
     'round-trips any frame',
     (frame, mode) => {
       const sent = createFrameCodec(kind, SIGNERS[mode]).encode(frame);
@@ -67,12 +68,12 @@ describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
     },
   );
 
-  test.prop([fc.oneof(fc.uint8Array({ maxLength: 500 }), fc.string({ unit: 'binary' }), fc.json())], { numRuns: 500 })(
+  forAll([fc.oneof(fc.uint8Array({ maxLength: 500 }), fc.string({ unit: 'binary' }), fc.json())], { numRuns: 500 })(
     'never throws on arbitrary data',
     (data) => expectSound(kind, data),
   );
 
-  test.prop([types, maps], { numRuns: 1000 })('never throws on payloads of nearly the right shape', (type, payload) => {
+  forAll([types, maps], { numRuns: 1000 })('never throws on payloads of nearly the right shape', (type, payload) => {
     const data =
       kind === 'json'
         ? JSON.stringify({ type, payload: textual(payload) })
@@ -80,11 +81,11 @@ describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
     expectSound(kind, data);
   });
 
-  test.prop([shapes], { numRuns: 500 })('never throws on frames of nearly the right shape', (frame) => {
+  forAll([shapes], { numRuns: 500 })('never throws on frames of nearly the right shape', (frame) => {
     expectSound(kind, kind === 'json' ? (JSON.stringify(textual(frame)) ?? '') : lenient.encode(frame));
   });
 
-  test.prop([frames, fc.nat(), fc.nat(255)], { numRuns: 500 })(
+  forAll([frames, fc.nat(), fc.nat(255)], { numRuns: 500 })(
     'never throws on a frame with one byte changed',
     (frame, at, byte) => {
       const bytes = Uint8Array.from(Buffer.from(createFrameCodec(kind, OPEN).encode(frame)));
@@ -93,7 +94,7 @@ describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
     },
   );
 
-  test.prop([frames, fc.nat(), fc.nat(7)], { numRuns: 500 })(
+  forAll([frames, fc.nat(), fc.nat(7)], { numRuns: 500 })(
     'never decodes a signed frame to a different frame if a bit is flipped',
     (frame, at, bit) => {
       const bytes = Uint8Array.from(Buffer.from(createFrameCodec(kind, SIGNERS.signed).encode(frame)));
@@ -105,7 +106,7 @@ describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
     },
   );
 
-  test.prop([frames, fc.nat()])('rejects a truncated frame', (frame, cut) => {
+  forAll([frames, fc.nat()])('rejects a truncated frame', (frame, cut) => {
     const sent = createFrameCodec(kind, OPEN).encode(frame);
     expect(createFrameCodec(kind, OPEN).decode(sent.slice(0, cut % sent.length))).toEqual({
       ok: false,
@@ -132,7 +133,7 @@ describe('the signed payload', () => {
   const whitespace = fc.stringMatching(/^[ \t\r\n]{0,3}$/);
   const members = fc.array(fc.tuple(fc.oneof(fc.constantFrom('payload', 'type', 'a'), fc.string()), fc.jsonValue()));
 
-  test.prop([members, whitespace, fc.constantFrom(undefined, 1, '\t')], { numRuns: 1000 })(
+  forAll([members, whitespace, fc.constantFrom(undefined, 1, '\t')], { numRuns: 1000 })(
     'is the text of the property that JSON.parse would use',
     (entries, space, indent) => {
       const text = entries
@@ -149,7 +150,7 @@ describe('the signed payload', () => {
     },
   );
 
-  test.prop([frames], { numRuns: 500 })(
+  forAll([frames], { numRuns: 500 })(
     'matches the output of JSON.stringify, which is what deployed nodes verify',
     (frame) => {
       const text = createFrameCodec('json', SIGNERS.signed).encode(frame) as string;
@@ -159,7 +160,7 @@ describe('the signed payload', () => {
     },
   );
 
-  test.prop([
+  forAll([
     fc.string({ unit: fc.constantFrom('"', '\\', '{', '}', '[', ']', ':', ',', ' ', 'payload', 'a') }),
     fc.nat(3),
   ])('is located without hanging or throwing on any text', (text) => {

@@ -1,4 +1,4 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import { MAX_UPDATE_BYTES } from '../../src/gossip/basics/limits.js';
 import {
@@ -11,6 +11,7 @@ import type { MembershipUpdate } from '../../src/gossip/wire/message.js';
 import { subjectOf, updateBytes } from '../../src/gossip/wire/update-codec.js';
 import { infoOf } from '../support/gossip-bench.js';
 import { ReadableMetrics } from '../support/ports.js';
+import { forAll } from '../support/property.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 
 const LIVE = 10;
@@ -112,7 +113,7 @@ class CheckedQueue {
 }
 
 describe('the update queue', () => {
-  test.prop([steps], { numRuns: 500 })(
+  forAll([steps], { numRuns: 500 })(
     "respects the retransmit limit, drops superseded updates, and eventually sends each node's latest status",
     (sequence) => {
       const watched = new CheckedQueue();
@@ -127,7 +128,7 @@ describe('the update queue', () => {
     },
   );
 
-  test.prop([
+  forAll([
     fc
       .array(items, { maxLength: 25 })
       .chain((all) => fc.tuple(fc.constant(all), fc.shuffledSubarray(all, { minLength: all.length }))),

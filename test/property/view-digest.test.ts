@@ -1,4 +1,4 @@
-import { fc, test } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { describe, expect } from 'vitest';
 import type { Member } from '../../src/gossip/peers/member.js';
 import { digestOf, MAX_DIFFERENCE_BYTES, nodeEntry, View, type ViewAnswer } from '../../src/gossip/topology/view.js';
@@ -7,6 +7,7 @@ import { nodeListText } from '../../src/gossip/wire/node-info.js';
 import { GossipBench, infoOf, SELF } from '../support/gossip-bench.js';
 import { nodeInfos } from '../support/messages.js';
 import { SeededRng } from '../support/ports.js';
+import { forAll } from '../support/property.js';
 
 const bucketCounts = fc.integer({ min: 0, max: 7 }).map((exponent) => 2 ** exponent);
 
@@ -57,7 +58,7 @@ const someIds = (prefix: string) =>
   );
 
 describe('view digests', () => {
-  test.prop([fc.uniqueArray(nodeInfos, { selector: ({ id }) => id }), bucketCounts, fc.infiniteStream(fc.nat())])(
+  forAll([fc.uniqueArray(nodeInfos, { selector: ({ id }) => id }), bucketCounts, fc.infiniteStream(fc.nat())])(
     'do not depend on the order in which nodes became known',
     (infos, buckets, order) => {
       const entries = infos.map((info) => nodeEntry(info, info));
@@ -69,7 +70,7 @@ describe('view digests', () => {
     },
   );
 
-  test.prop([fc.uniqueArray(nodeInfos, { selector: ({ id }) => id, minLength: 1 }), bucketCounts, fc.nat()])(
+  forAll([fc.uniqueArray(nodeInfos, { selector: ({ id }) => id, minLength: 1 }), bucketCounts, fc.nat()])(
     'differ if one node is missing',
     (infos, buckets, at) => {
       const entries = infos.map((info) => nodeEntry(info, info));
@@ -79,7 +80,7 @@ describe('view digests', () => {
 });
 
 describe('a view exchange', () => {
-  test.prop([someIds('n'), someIds('n'), someIds('r'), someIds('r')])(
+  forAll([someIds('n'), someIds('n'), someIds('r'), someIds('r')])(
     'gives both nodes the union after one request each way, and the next exchange is empty',
     (knownToA, knownToB, removedByA, removedByB) => {
       const a = new Side('a', knownToA, removedByA);
@@ -94,7 +95,7 @@ describe('a view exchange', () => {
     },
   );
 
-  test.prop([fc.integer({ min: 500, max: 900 })], { numRuns: 5 })(
+  forAll([fc.integer({ min: 500, max: 900 })], { numRuns: 5 })(
     'is limited in size, and converges within 12 rounds for a large cluster',
     (size) => {
       const b = new Side(

@@ -1,7 +1,8 @@
-import { fc, test } from '@fast-check/vitest';
-import { expect } from 'vitest';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
 import { majorityOf, overlapOf } from '../../src/gossip/basics/majority.js';
 import { keptUnder, MAX_VOTERS } from '../../src/gossip/wire/voter-list.js';
+import { forAll } from '../support/property.js';
 import { listOf } from '../support/voter-bench.js';
 
 type Group = readonly string[];
@@ -25,7 +26,7 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])('overlapOf(%i) is the smallest group that ov
   expect(groupsOf(nodes, overlapOf(count) - 1).some(overlaps)).toBe(false);
 });
 
-test.prop([lists, lists], { numRuns: 500 })(
+forAll([lists, lists], { numRuns: 500 })(
   'voters that stay skip learning exactly if no group of the next list can miss a decision',
   (before, next) => {
     // A new voter has learned every decision. A voter that stays knows only the decisions that it voted for.

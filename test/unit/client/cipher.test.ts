@@ -1,12 +1,13 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fc, test as property } from '@fast-check/vitest';
+import fc from 'fast-check';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Cipher } from '../../../src/client/cipher.js';
 import { connect, createSecret, NotReadable } from '../../../src/client/index.js';
 import { secretsFrom, secretsIn } from '../../../src/client/secrets.js';
 import { MAX_VALUE_BYTES } from '../../../src/gossip/basics/limits.js';
+import { forAll } from '../../support/property.js';
 
 const VECTORS = JSON.parse(readFileSync('test/compat/encrypted-values-v1.json', 'utf8'));
 const [A, B] = [createSecret(), createSecret()];
@@ -34,14 +35,11 @@ describe('the format', () => {
 describe('a cipher', () => {
   const cipher = new Cipher([A]);
 
-  property.prop([fc.uint8Array(), fc.nat()], { numRuns: 30 })(
-    'rejects a value with any bit flipped',
-    async (value, n) => {
-      const stored = await cipher.encrypt('k', value);
-      stored[(n >>> 3) % stored.length] ^= 1 << (n & 7);
-      await expect(cipher.decrypt('k', stored)).rejects.toThrow(NotReadable);
-    },
-  );
+  forAll([fc.uint8Array(), fc.nat()], { numRuns: 30 })('rejects a value with any bit flipped', async (value, n) => {
+    const stored = await cipher.encrypt('k', value);
+    stored[(n >>> 3) % stored.length] ^= 1 << (n & 7);
+    await expect(cipher.decrypt('k', stored)).rejects.toThrow(NotReadable);
+  });
 
   test('uses a new nonce for each write', async () => {
     const stored = await Promise.all([1, 2, 3].map(() => cipher.encrypt('k', 'same')));

@@ -1,5 +1,5 @@
-import { fc, it } from '@fast-check/vitest';
-import { describe, expect } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
 import { MAX_TIMESTAMP_MS } from '../../../../src/gossip/basics/limits.js';
 import {
   compareReadings,
@@ -9,6 +9,7 @@ import {
   type Version,
 } from '../../../../src/gossip/basics/version.js';
 import { ClusterClock, LATEST_MS } from '../../../../src/gossip/ports/cluster-clock.js';
+import { forAll } from '../../../support/property.js';
 import { VIRTUAL_START_MS, VirtualClock } from '../../../support/virtual-clock.js';
 
 const HOUR_MS = 3_600_000;
@@ -70,7 +71,7 @@ describe('versions', () => {
     { maxLength: 60 },
   );
 
-  it.prop([steps])('exceed every version issued or seen before, however the wall clock changes', (all) => {
+  forAll([steps])('exceed every version issued or seen before, however the wall clock changes', (all) => {
     const machine = new VirtualClock();
     const clock = new ClusterClock(machine);
     let last = clock.version('n');

@@ -1,5 +1,5 @@
-import { fc, it } from '@fast-check/vitest';
-import { describe, expect } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
 import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_BOOTSTRAP_PEERS, MAX_UPDATES } from '../../../../src/gossip/basics/limits.js';
 import type { NodeInfo, ReplyMessage } from '../../../../src/gossip/wire/message.js';
 import {
@@ -10,6 +10,7 @@ import {
   MAX_ANSWER_BYTES,
 } from '../../../../src/gossip/wire/message-codec.js';
 import { messages, nodeInfos } from '../../../support/messages.js';
+import { forAll } from '../../../support/property.js';
 
 const REPLIES: readonly string[] = ['ACK', 'PONG'] satisfies readonly ReplyMessage['type'][];
 const replies = messages.filter((message): message is ReplyMessage => REPLIES.includes(message.type));
@@ -22,13 +23,13 @@ describe('answers', () => {
     expect(decodeAnswer(encodeAnswer())).toBeUndefined();
   });
 
-  it.prop([replies])('round-trip a reply and stay readable to older nodes', (reply) => {
+  forAll([replies])('round-trip a reply and stay readable to older nodes', (reply) => {
     const bytes = encodeAnswer(reply);
     expect(JSON.parse(Buffer.from(bytes).toString())).toMatchObject({ success: true });
     if (bytes.byteLength <= MAX_ANSWER_BYTES) expect(decodeAnswer(bytes)).toEqual(reply);
   });
 
-  it.prop([fc.oneof(fc.uint8Array(), fc.json().map(Buffer.from))])('never make the decoder throw', (b) => {
+  forAll([fc.oneof(fc.uint8Array(), fc.json().map(Buffer.from))])('never make the decoder throw', (b) => {
     expect(() => decodeAnswer(b)).not.toThrow();
     expect(() => decodeNodesAnswer(b)).not.toThrow();
   });
@@ -73,7 +74,7 @@ describe('answers that list nodes', () => {
     expect(Buffer.from(encodeNodesAnswer([info])).toString()).toBe(`{"success":true,"x":{"nodes":[${node}]}}`);
   });
 
-  it.prop([fc.array(nodeInfos, { maxLength: 8 })])('round-trip the nodes and contain no reply', (nodes) => {
+  forAll([fc.array(nodeInfos, { maxLength: 8 })])('round-trip the nodes and contain no reply', (nodes) => {
     const bytes = encodeNodesAnswer(nodes);
     expect(JSON.parse(Buffer.from(bytes).toString())).toMatchObject({ success: true });
     expect(decodeNodesAnswer(bytes)).toEqual({ nodes, skipped: 0 });

@@ -1,5 +1,5 @@
-import { fc, it } from '@fast-check/vitest';
-import { describe, expect } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
 import { MAX_BOOTSTRAP_PEERS } from '../../../../src/gossip/basics/limits.js';
 import { FieldReader } from '../../../../src/gossip/wire/fields.js';
 import {
@@ -12,6 +12,7 @@ import {
   readNodeExtension,
 } from '../../../../src/gossip/wire/node-info.js';
 import { viewDigests } from '../../../support/messages.js';
+import { forAll } from '../../../support/property.js';
 
 const bytes = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 const request = { node_id: 'j', address: '127.0.0.1', gossip_port: 1, http_port: 2, enclave: 'e' };
@@ -100,7 +101,7 @@ describe('a digest on the wire', () => {
     expect(encodeViewDigest([1, 0xfffefdfc])).toBe('AAAAAf/+/fw=');
   });
 
-  it.prop([viewDigests])('survives a round trip', (digest) => {
+  forAll([viewDigests])('survives a round trip', (digest) => {
     expect(decodeViewDigest(encodeViewDigest(digest))).toEqual(digest);
   });
 
@@ -119,7 +120,7 @@ describe('a digest on the wire', () => {
     expect(decodeViewDigest(value)).toBeUndefined();
   });
 
-  it.prop([fc.anything()])('never makes the decoder throw', (value) => {
+  forAll([fc.anything()])('never makes the decoder throw', (value) => {
     expect(() => decodeViewDigest(value)).not.toThrow();
   });
 });

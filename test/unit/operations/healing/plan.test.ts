@@ -1,6 +1,7 @@
-import { fc, it } from '@fast-check/vitest';
-import { describe, expect } from 'vitest';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
 import { mostStartsAnHour, plan } from '../../../../src/operations/healing/plan.js';
+import { forAll } from '../../../support/property.js';
 
 const HEAL_AFTER_MS = 20_000;
 const HOUR_MS = 3_600_000;
@@ -104,7 +105,7 @@ const situations = fc.integer({ min: 1, max: 9 }).chain((size) =>
   }),
 );
 
-it.prop([situations])('never starts too many managers or starts too early, whatever the history', (situation) => {
+forAll([situations])('never starts too many managers or starts too early, whatever the history', (situation) => {
   const { size, live, history, sinceMs } = situation;
   const acts = planned(size, live, history, sinceMs);
   const slots = acts.map(({ slot }) => slot);

@@ -1,6 +1,7 @@
-import { fc, test } from '@fast-check/vitest';
-import { expect } from 'vitest';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
 import { Blocks } from '../../../../../src/gossip/voting/memory/blocks.js';
+import { forAll } from '../../../../support/property.js';
 
 const HASHES = [0, 1, 2, 3, 4, 5, 6];
 const time = fc.nat(10);
@@ -8,7 +9,7 @@ const blocks = fc
   .tuple(time, fc.array(fc.tuple(fc.nat(5), time)))
   .map(([allMs, keys]) => Blocks.of(allMs, new Map(keys)));
 
-test.prop([fc.array(blocks, { minLength: 1, maxLength: 7 }), fc.nat()])(
+forAll([fc.array(blocks, { minLength: 1, maxLength: 7 }), fc.nat()])(
   'a key is free once enough sources say so',
   (sources, number) => {
     const count = (number % sources.length) + 1;
@@ -19,7 +20,7 @@ test.prop([fc.array(blocks, { minLength: 1, maxLength: 7 }), fc.nat()])(
   },
 );
 
-test.prop([blocks, blocks])('`or` takes the later time for each key, and `and` the earlier', (a, b) => {
+forAll([blocks, blocks])('`or` takes the later time for each key, and `and` the earlier', (a, b) => {
   for (const hash of HASHES) {
     const times = [a.untilOf(hash), b.untilOf(hash)];
     expect([a.or(b).untilOf(hash), a.and(b).untilOf(hash)]).toEqual([Math.max(...times), Math.min(...times)]);
