@@ -3,24 +3,11 @@ import { once } from 'node:events';
 import { createServer as createHttpServer, type Server as HttpServer, type RequestListener } from 'node:http';
 import { createServer, type Server } from 'node:net';
 import { decode, encode, type Packet, streamEncode } from 'dns-packet';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { freePort } from '../../../../scripts/lib/node-process.js';
 import { DnsResolver, httpGet } from '../../../../src/node/omega-io/list-sources.js';
 import { listening } from '../../../support/listening.js';
-
-const network = vi.hoisted(() => ({ isOpen: true }));
-
-/** While `network.isOpen` is false, a broken guard hits this error instead of reaching a real host. */
-vi.mock('undici', async (importOriginal) => {
-  const undici = await importOriginal<typeof import('undici')>();
-  class Agent extends undici.Agent {
-    constructor(options: ConstructorParameters<typeof undici.Agent>[0]) {
-      if (!network.isOpen) throw new Error('a connection was about to be made');
-      super(options);
-    }
-  }
-  return { ...undici, Agent };
-});
+import { forbidConnections } from '../../../support/no-connections.js';
 
 const open: (Socket | Server)[] = [];
 
@@ -157,11 +144,9 @@ describe('HTTP', () => {
   });
 
   it.each(['http://169.254.169.254/latest', 'http://[fe80::1]/'])('rejects %s before connecting', async (url) => {
-    network.isOpen = false;
-    onTestFinished(() => {
-      network.isOpen = true;
-    });
+    const connect = forbidConnections();
     expect(await httpGet.get(url, 100)).toEqual({ kind: 'failed', reason: 'EACCES' });
+    expect(connect).not.toHaveBeenCalled();
   });
 });
 

@@ -1,9 +1,9 @@
 import type { LookupAddress } from 'node:dns';
 import { afterEach, beforeEach, describe, expect, it, test, vi } from 'vitest';
-import { WebSocket } from 'ws';
 import { guardedLookup, mayDial, NameLookup, PATIENCE_MS } from '../../../../src/node/transport/dialing.js';
 import { WsLinks } from '../../../../src/node/transport/tree-links.js';
 import { WsDialer } from '../../../../src/node/transport/tree-sockets.js';
+import { forbidConnections } from '../../../support/no-connections.js';
 import { ReadableMetrics, RecordingLog } from '../../../support/ports.js';
 
 describe('name lookup', () => {
@@ -114,12 +114,10 @@ describe('a name', () => {
   });
 });
 
-/** These tests must never open a connection. A broken guard hits this mock instead of a real host. */
-vi.mock('ws', () => ({ WebSocket: vi.fn(), WebSocketServer: vi.fn() }));
-
 test.each(['169.254.169.254', 'fe80::1', 'invalid.1'])('rejects a parent at %s without dialling it', async (host) => {
+  const connect = forbidConnections();
   const links = new WsLinks({ log: new RecordingLog(), metrics: new ReadableMetrics() });
   const outcome = await new WsDialer(links).dial({ host, port: 80 }, 1000, new AbortController().signal);
   expect(outcome).toEqual({ kind: 'refused' });
-  expect(WebSocket).not.toHaveBeenCalled();
+  expect(connect).not.toHaveBeenCalled();
 });

@@ -1,5 +1,4 @@
-import { request } from 'node:http';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, type MockInstance, test, vi } from 'vitest';
 import { formatMessageId } from '../../../../src/gossip/basics/version.js';
 import type { Message } from '../../../../src/gossip/wire/message.js';
 import { encodeAnswer } from '../../../../src/gossip/wire/message-codec.js';
@@ -8,11 +7,9 @@ import { signBody } from '../../../../src/node/envelope/authentication.js';
 import { HttpTransport } from '../../../../src/node/transport/http-transport.js';
 import { dialPeer } from '../../../../src/node/transport/mux.js';
 import type { PeerLink, PeerResult } from '../../../../src/node/transport/peer-link.js';
+import { forbidConnections } from '../../../support/no-connections.js';
 import { peerGuards } from '../../../support/peer-guards.js';
 import { ReadableMetrics } from '../../../support/ports.js';
-
-/** These tests must never open a connection. A broken guard hits this mock instead of a real host. */
-vi.mock('node:http', async (original) => ({ ...(await original()), request: vi.fn() }));
 
 const PING: Message = { type: 'PING', from: 'a', timestampS: 1, messageId: '', to: '' };
 const REQUEST = { nodeId: 'a', address: 'a', gossipPort: 0, httpPort: 1, enclave: 'default' };
@@ -33,7 +30,9 @@ class CountingLink implements PeerLink {
 }
 
 let transport: HttpTransport;
+let connect: MockInstance;
 beforeEach(() => {
+  connect = forbidConnections();
   transport = new HttpTransport(new ReadableMetrics(), dialPeer, peerGuards());
 });
 afterEach(() => transport.close());
@@ -47,7 +46,7 @@ test.each([
   expect(await transport.send({ host, port: 80 }, PING, 1000)).toEqual({ kind: 'refused', unreachable: true });
   expect(await transport.bootstrap({ host, port: 80 }, REQUEST, 1000)).toEqual({ kind: 'failed', reason: 'refused' });
   transport.forget({ host, port: 80 });
-  expect(request).not.toHaveBeenCalled();
+  expect(connect).not.toHaveBeenCalled();
 });
 
 test('sends all messages to a peer over one link', async () => {
