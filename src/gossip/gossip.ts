@@ -51,6 +51,8 @@ import type {
 
 export interface GossipOptions extends MembershipOptions, WriterOptions, ReplicationOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
+  /** Defaults to `MAX_PROXIED_WRITES`. */
+  readonly maxProxiedWrites?: number;
   readonly tagOf: VotingOptions['tagOf'];
   readonly hashOf: VotingOptions['hashOf'];
   /** The file that records when this node's votes expire, so that the expiry survives a restart. */
@@ -198,7 +200,15 @@ export class Gossip {
       belonging,
       this.conditional,
     );
-    this.proxyWriter = new ProxyWriter(ports, context, applier, this.#spreader, this.older, timeoutMs);
+    this.proxyWriter = new ProxyWriter(
+      ports,
+      context,
+      applier,
+      this.#spreader,
+      this.older,
+      timeoutMs,
+      options.maxProxiedWrites,
+    );
 
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);

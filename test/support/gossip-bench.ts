@@ -4,6 +4,7 @@ import { Gossip, type GossipOptions } from '../../src/gossip/gossip.js';
 import { PROFILES } from '../../src/gossip/membership/timing.js';
 import type { Member, MemberEventKind } from '../../src/gossip/peers/member.js';
 import type { Self } from '../../src/gossip/peers/self.js';
+import type { Budgets } from '../../src/gossip/ports/budgets.js';
 import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { SendOutcome } from '../../src/gossip/ports/transport.js';
 import type { ClusterIdentity, Message, NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
@@ -77,6 +78,7 @@ export function answerOf(to: HostPort, message: Message): SendOutcome {
 
 interface BenchOptions {
   readonly maxBytes?: number;
+  readonly budgets?: Budgets;
   readonly cluster?: string;
   /** The seeds and other settings that the node uses to find its cluster. By default there are none. */
   readonly start?: BelongingStart;
@@ -105,7 +107,15 @@ export class GossipBench {
     const { clock, transport, metrics, log } = this;
     const own = new ClusterClock(clock);
     this.store = new MemoryStore({ clock: own, metrics, log }, { maxBytes: options.maxBytes ?? 0 });
-    const ports = { clock: own, transport, metrics, log, rng: new SeededRng(7), store: this.store };
+    const ports = {
+      clock: own,
+      transport,
+      metrics,
+      log,
+      rng: new SeededRng(7),
+      store: this.store,
+      budgets: options.budgets,
+    };
     const self = options.cluster === undefined ? SELF : { ...SELF, cluster: options.cluster };
     this.gossip = new Gossip(ports, self, { ...GOSSIP_DEFAULTS, ...options }, options.start);
     this.gossip.members.subscribe(({ kind, member }) => void this.events.push([kind, member.id]));

@@ -76,6 +76,8 @@ export interface OutboxOptions {
   readonly replication: number;
   /** How long a write waits for its quorum, in milliseconds. */
   readonly writeTimeoutMs: number;
+  /** Defaults to `MAX_OUTBOX_WRITES`. */
+  readonly maxOutboxWrites?: number;
 }
 
 /** A write that hasn't reached a quorum yet. */
@@ -99,8 +101,9 @@ interface OutboxWrite {
 export class Outbox {
   readonly #clock: ClusterClock;
   readonly #options: OutboxOptions;
+  readonly #maxWrites: number;
   readonly #maxBytes: number;
-  /** The pending writes, keyed by message id, oldest first. Bounded by `MAX_OUTBOX_WRITES` and `#maxBytes`. */
+  /** The pending writes, keyed by message id, oldest first. Bounded by `#maxWrites` and `#maxBytes`. */
   readonly #writes = new Map<string, OutboxWrite>();
   /** Ids of the writes that at least one substrate has stored, ordered by first ACK. A subset of `#writes`. */
   readonly #held = new Set<string>();
@@ -119,6 +122,7 @@ export class Outbox {
     const { metrics } = ports;
     this.#clock = ports.clock;
     this.#options = options;
+    this.#maxWrites = options.maxOutboxWrites ?? MAX_OUTBOX_WRITES;
     this.#maxBytes = budgetsOf(ports).outbox;
     const dropped = (reason: string): Counter =>
       metrics.counter('repram_tree_outbox_dropped_total', 'Writes dropped from the outbox before reaching a quorum.', {
@@ -264,7 +268,7 @@ export class Outbox {
 
   /** Without a parent, nothing empties the queue, so the ids of expired writes would pile up. */
   #enqueue(id: string): void {
-    if (this.#queue.length >= 2 * MAX_OUTBOX_WRITES) {
+    if (this.#queue.length >= 2 * this.#maxWrites) {
       this.#queue = this.#queue.slice(this.#sent).filter((queued) => this.#writes.has(queued));
       this.#sent = 0;
     }
@@ -272,7 +276,7 @@ export class Outbox {
   }
 
   get #isFull(): boolean {
-    return this.#writes.size >= MAX_OUTBOX_WRITES || this.#bytes >= this.#maxBytes;
+    return this.#writes.size >= this.#maxWrites || this.#bytes >= this.#maxBytes;
   }
 
   /** The largest possible quorum. Each write keeps one more ACK than this, because an ACK may be revoked. */

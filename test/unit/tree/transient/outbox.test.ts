@@ -21,6 +21,11 @@ describe('Outbox', () => {
 
   const sentTo = (substrate: FakeSubstrate): string[] => substrate.got('put').map(({ message }) => message.messageId);
   const outbox = (): number => bench.transient.status.outbox.writes;
+  const detach = async (): Promise<void> => {
+    a.reach = 'refused';
+    a.link.end();
+    await settle();
+  };
 
   describe('quorum', () => {
     it('is reached as soon as a majority of the substrates has acknowledged', async () => {
@@ -286,12 +291,6 @@ describe('Outbox', () => {
   });
 
   describe('limits', () => {
-    const detach = async (): Promise<void> => {
-      a.reach = 'refused';
-      a.link.end();
-      await settle();
-    };
-
     it('accepts the maximum number of writes while detached, and rejects the next', async () => {
       await detach();
       for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`);
@@ -310,9 +309,19 @@ describe('Outbox', () => {
       expect(bench.transient.hasCapacity).toBe(false);
       expect(bench.transient.status.outbox.bytes).toBeGreaterThanOrEqual(FULL_BUDGETS.outbox);
     });
+  });
+
+  describe('when full', () => {
+    const maxOutboxWrites = 100;
+
+    beforeEach(async () => {
+      bench = new TransientBench(['a'], { maxOutboxWrites });
+      a = bench.at('a', { replicas: 3 });
+      await bench.start();
+    });
 
     it('frees up soon after an overloaded parent starts acknowledging again', async () => {
-      for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`, { ttlSeconds: 86_400 });
+      for (let i = 0; i < maxOutboxWrites; i++) bench.write(`k${i}`, { ttlSeconds: 86_400 });
       await bench.clock.run(30_000);
       expect(bench.transient.hasCapacity).toBe(false);
       a.acknowledges = true;
@@ -323,7 +332,7 @@ describe('Outbox', () => {
 
     it('frees up when writes expire', async () => {
       await detach();
-      for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`, { ttlSeconds: 300 });
+      for (let i = 0; i < maxOutboxWrites; i++) bench.write(`k${i}`, { ttlSeconds: 300 });
       expect(bench.transient.hasCapacity).toBe(false);
       await bench.clock.run(300_000);
       expect(bench.transient.hasCapacity).toBe(true);
@@ -331,23 +340,23 @@ describe('Outbox', () => {
     });
 
     it('makes room by dropping the write with the earliest acknowledgement', async () => {
-      const written = Array.from({ length: MAX_OUTBOX_WRITES }, (_, i) => bench.write(`k${i}`));
+      const written = Array.from({ length: maxOutboxWrites }, (_, i) => bench.write(`k${i}`));
       expect(bench.transient.hasCapacity).toBe(false);
       a.ack(written[5]?.messageId ?? '');
       a.ack(written[2]?.messageId ?? '');
       expect(bench.transient.hasCapacity).toBe(true);
       bench.write('more');
       await settle();
-      expect([written[5]?.outcome, written[2]?.outcome, outbox()]).toEqual(['pending', undefined, MAX_OUTBOX_WRITES]);
+      expect([written[5]?.outcome, written[2]?.outcome, outbox()]).toEqual(['pending', undefined, maxOutboxWrites]);
       expect(bench.metrics.value('repram_tree_outbox_dropped_total', { reason: 'full' })).toBe(1);
     });
-  });
 
-  it('does not count a completed write as droppable when making room', async () => {
-    const gone = bench.write('gone');
-    for (const by of ['a', 'b']) a.ack(gone.messageId, by);
-    for (let i = 0; i < MAX_OUTBOX_WRITES; i++) bench.write(`k${i}`);
-    expect(bench.transient.hasCapacity).toBe(false);
+    it('does not count a completed write as droppable when making room', async () => {
+      const gone = bench.write('gone');
+      for (const by of ['a', 'b']) a.ack(gone.messageId, by);
+      for (let i = 0; i < maxOutboxWrites; i++) bench.write(`k${i}`);
+      expect(bench.transient.hasCapacity).toBe(false);
+    });
   });
 
   it('returns pending without queueing the write after it has stopped', async () => {

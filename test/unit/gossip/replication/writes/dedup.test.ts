@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { type Budgets, FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
 import { DEDUP_WINDOW_MS, Dedup, MAX_DEDUP_IDS } from '../../../../../src/gossip/replication/writes/dedup.js';
 import { ReadableMetrics } from '../../../../support/ports.js';
 import { VirtualClock } from '../../../../support/virtual-clock.js';
@@ -7,11 +8,16 @@ let clock: VirtualClock;
 let metrics: ReadableMetrics;
 let dedup: Dedup;
 
-beforeEach(() => {
+function open(budgets?: Budgets): void {
   clock = new VirtualClock();
   metrics = new ReadableMetrics();
-  dedup = new Dedup({ clock, metrics });
-});
+  dedup = new Dedup({ clock, metrics, budgets });
+}
+
+beforeEach(() => open());
+
+/** A sixteenth of the real budget, which is quicker to fill. */
+const SMALL = { ...FULL_BUDGETS, ids: FULL_BUDGETS.ids / 16 };
 
 const early = () => metrics.value('repram_dedup_forgotten_early_total') ?? 0;
 const kept = () => metrics.value('repram_dedup_ids') ?? 0;
@@ -38,8 +44,9 @@ describe('Dedup', () => {
   });
 
   it('accepts a removed id again, and frees its memory', () => {
+    open(SMALL);
     dedup.add('a');
-    for (let at = 0; at < 20_000; at++) {
+    for (let at = 0; at < 1250; at++) {
       expect(dedup.add('x'.repeat(2048))).toBe(true);
       dedup.remove('x'.repeat(2048));
     }
@@ -49,9 +56,10 @@ describe('Dedup', () => {
   it.each([1, 2048])(
     'stays within its memory limit in a flood of %i-byte ids, and counts ids dropped early',
     (bytes) => {
-      const count = Math.ceil((2 * MAX_DEDUP_IDS * 64) / (64 + bytes));
+      open(SMALL);
+      const count = Math.ceil((2 * SMALL.ids) / (64 + bytes));
       for (let i = 0; i < count; i++) dedup.add(`${i}`.padEnd(bytes, 'x'));
-      expect(kept() * (64 + bytes)).toBeLessThanOrEqual(MAX_DEDUP_IDS * 64);
+      expect(kept() * (64 + bytes)).toBeLessThanOrEqual(SMALL.ids);
       expect(early()).toBeGreaterThan(0);
       expect(early() + kept()).toBe(count);
       expect(dedup.add(`${count - 1}`.padEnd(bytes, 'x'))).toBe(false);

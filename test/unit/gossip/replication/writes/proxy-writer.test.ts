@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { formatMessageId } from '../../../../../src/gossip/basics/version.js';
 import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
-import { MAX_PROXIED_WRITES } from '../../../../../src/gossip/replication/writes/proxy-writer.js';
 import type { AckMessage, PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { PROTOCOL } from '../../../../../src/gossip/wire/protocol.js';
 import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
@@ -15,9 +14,9 @@ let bench: GossipBench;
 let acks: AckMessage[];
 let ackFrom: ReturnType<typeof holdAcks>;
 
-async function open(protocol: number): Promise<void> {
+async function open(protocol: number, limits: ConstructorParameters<typeof GossipBench>[0] = {}): Promise<void> {
   acks = [];
-  bench = new GossipBench({ maxBytes: 10_000, writeTimeoutMs: WRITE_TIMEOUT_MS });
+  bench = new GossipBench({ maxBytes: 10_000, writeTimeoutMs: WRITE_TIMEOUT_MS, ...limits });
   await bench.verify(infoOf('a', { incarnation: 1, protocol }), infoOf('b', { incarnation: 1, protocol }));
   bench.gossip.voterTable.set(listOf('self a b'));
   ackFrom = holdAcks(bench);
@@ -182,12 +181,14 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
     expect(sentWrites()).toEqual([]);
   });
 
-  it('evicts the oldest pending write when there are too many, and counts it', () => {
+  it('evicts the oldest pending write when there are too many, and counts it', async () => {
+    const maxProxiedWrites = 100;
+    await open(protocol, { maxProxiedWrites });
     bench.gossip.members.leave('a');
     bench.gossip.members.leave('b');
-    for (let i = 0; i <= MAX_PROXIED_WRITES; i++) write(putOf('child', `m${i}`), 'other');
+    for (let i = 0; i <= maxProxiedWrites; i++) write(putOf('child', `m${i}`), 'other');
     expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBe(1);
-    expect(bench.metrics.value('repram_relayed_writes_total')).toBe(MAX_PROXIED_WRITES + 1);
+    expect(bench.metrics.value('repram_relayed_writes_total')).toBe(maxProxiedWrites + 1);
   });
 
   it('limits the bytes of the values that wait for a quorum', async () => {
@@ -198,9 +199,10 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
     expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBe(3);
   });
 
-  it('limits the bytes of keys and message ids', () => {
-    for (let i = 0; i < 12_000; i++) write(putOf('child', longestKey(i).repeat(2), { key: longestKey(i) }), 'other');
-    expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBeGreaterThan(1000);
+  it('limits the bytes of keys and message ids', async () => {
+    await open(protocol, { budgets: { ...FULL_BUDGETS, peerQueue: FULL_BUDGETS.peerQueue / 20 } });
+    for (let i = 0; i < 600; i++) write(putOf('child', longestKey(i).repeat(2), { key: longestKey(i) }), 'other');
+    expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBeGreaterThan(50);
   });
 
   it('gives back the bytes of a value once it has its quorum', async () => {
