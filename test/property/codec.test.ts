@@ -100,7 +100,7 @@ const asDecoded = (message) => {
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 describe('codec', () => {
-  forAll([messages], { numRuns: 500 })('round-trips any message', (message) => {
+  forAll([messages], { numRuns: 125 })('round-trips any message', (message) => {
     const result = decodeMessage(encodeMessage(message));
     expect(result).toEqual({
       ok: true,
@@ -114,7 +114,7 @@ describe('codec', () => {
     }
   });
 
-  forAll([shapes], { numRuns: 1000 })('never throws on JSON of nearly the right shape', (value) => {
+  forAll([shapes], { numRuns: 250 })('never throws on JSON of nearly the right shape', (value) => {
     const body = bytes(JSON.stringify(value));
     for (const decode of [decodeMessage, decodeBootstrapRequest, decodeBootstrapAnswer]) {
       const result = decode(body);
@@ -122,7 +122,7 @@ describe('codec', () => {
     }
   });
 
-  forAll([messages, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 })], { numRuns: 1000 })(
+  forAll([messages, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 })], { numRuns: 250 })(
     'never throws on a corrupted message, and round-trips it if it is still valid',
     (message, changes) => {
       const body = Uint8Array.from(encodeMessage(message));
@@ -165,11 +165,11 @@ describe('codec', () => {
 describe('membership updates', () => {
   const written = (news: Parameters<typeof updateJson>[0]): unknown => JSON.parse(JSON.stringify(updateJson(news)));
 
-  forAll([membershipUpdates], { numRuns: 500 })('survive a round trip', (news) => {
+  forAll([membershipUpdates], { numRuns: 125 })('survive a round trip', (news) => {
     expect(readUpdate(written(news))).toEqual(news);
   });
 
-  forAll([fc.array(fc.oneof(shapes, membershipUpdates.map(written)), { maxLength: 8 })], { numRuns: 1000 })(
+  forAll([fc.array(fc.oneof(shapes, membershipUpdates.map(written)), { maxLength: 8 })], { numRuns: 250 })(
     'are skipped individually if malformed, and the rest survive a round trip',
     (entries) => {
       const read = readUpdates(entries);
@@ -186,7 +186,7 @@ describe('base64', () => {
     expect(decodeBase64(text, value.length)).toEqual(Buffer.from(value));
   });
 
-  forAll([fc.oneof(fc.base64String(), fc.string(), fc.stringMatching(/^[\w+/=\s-]{0,12}$/))], { numRuns: 1000 })(
+  forAll([fc.oneof(fc.base64String(), fc.string(), fc.stringMatching(/^[\w+/=\s-]{0,12}$/))], { numRuns: 250 })(
     'accepts only the canonical encoding',
     (text) => {
       const canonical = Buffer.from(text, 'base64').toString('base64') === text;

@@ -13,17 +13,20 @@ const variables = SETTING_NAMES.map((name) => variableOf(OPTIONS[name]));
 const flagNames = SETTING_NAMES.map((name) => flagOf(OPTIONS[name]).slice(2));
 
 describe('configuration', () => {
-  forAll([
-    fc.dictionary(
-      fc.oneof(
-        fc.constantFrom(...variables),
-        fc.string().map((name) => `REPRAM_${name}`),
+  forAll(
+    [
+      fc.dictionary(
+        fc.oneof(
+          fc.constantFrom(...variables),
+          fc.string().map((name) => `REPRAM_${name}`),
+        ),
+        anyValue,
       ),
+      fc.dictionary(fc.constantFrom(...flagNames), fc.oneof(anyValue, fc.boolean())),
       anyValue,
-    ),
-    fc.dictionary(fc.constantFrom(...flagNames), fc.oneof(anyValue, fc.boolean())),
-    anyValue,
-  ])('resolves any input or reports printable problems, and never throws', (env, flags, toml) => {
+    ],
+    { numRuns: 25 },
+  )('resolves any input or reports printable problems, and never throws', (env, flags, toml) => {
     const result = resolveConfig({ env, flags: { ...flags, config: 'f.toml' }, readFile: () => toml });
     for (const line of [...result.warnings, ...(result.ok ? [] : result.problems)]) expect(line).toBe(printable(line));
     if (!result.ok) expect(result.problems.length).toBeGreaterThan(0);

@@ -37,7 +37,7 @@ describe('fan-out', () => {
     expect(forwards(count)).toBe(count > FULL_FAN_OUT);
   });
 
-  forAll([seeds])('chooses each of twelve peers about equally often', (seed) => {
+  forAll([seeds], { numRuns: 25 })('chooses each of twelve peers about equally often', (seed) => {
     const rng = new SeededRng(seed);
     const times = Array<number>(12).fill(0);
     for (let i = 0; i < 3000; i++) {

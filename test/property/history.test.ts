@@ -45,7 +45,7 @@ const skews = fc.oneof(
 );
 
 describe('the history of a correct cluster', () => {
-  forAll([knowledge.chain((told) => commands(told, true)), skews], { numRuns: 2000 })(
+  forAll([knowledge.chain((told) => commands(told, true)), skews], { numRuns: 500 })(
     'has no violations under any delivery order, clock skew, restarts or missing metadata',
     (steps, skewsMs) => {
       const cluster = new RegisterCluster(skewsMs);
@@ -91,7 +91,7 @@ const CORRUPTIONS: Readonly<Record<string, Corruption>> = {
 
 describe('the checker detects a single read that returns', () => {
   for (const [name, corruption] of Object.entries(CORRUPTIONS)) {
-    forAll([commands(fc.constant(true), false), fc.nat(), fc.nat()], { numRuns: 300 })(
+    forAll([commands(fc.constant(true), false), fc.nat(), fc.nat()], { numRuns: 75 })(
       name,
       (steps, whichRead, whichValue) => {
         const cluster = new RegisterCluster([0, 0, 0]);

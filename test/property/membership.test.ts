@@ -138,7 +138,7 @@ function checkTable(table: MemberTable): void {
 }
 
 describe('MemberTable', () => {
-  forAll([fc.array(events, { maxLength: 120 })], { numRuns: 500 })(
+  forAll([fc.array(events, { maxLength: 120 })], { numRuns: 125 })(
     'keeps its invariants under any sequence of events',
     (all) => {
       const clock = new VirtualClock();
@@ -159,7 +159,7 @@ describe('MemberTable', () => {
   );
 
   forAll([fc.array(fc.tuple(fc.nat(2 * MAX_MEMBERS), fc.boolean()), { minLength: 1, maxLength: 200 })], {
-    numRuns: 20,
+    numRuns: 5,
   })('never exceeds MAX_MEMBERS or displaces a live member it has heard from directly', (newcomers) => {
     const table = new MemberTable(
       { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() },

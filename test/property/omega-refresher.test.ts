@@ -129,7 +129,7 @@ class Story {
   }
 }
 
-forAll([fc.array(step, { minLength: 1, maxLength: 40 })], { numRuns: 200 })(
+forAll([fc.array(step, { minLength: 1, maxLength: 40 })], { numRuns: 50 })(
   'uses only newer, verified, unexpired lists, whatever the sources and the clock do',
   async (steps) => {
     const story = new Story();

@@ -61,13 +61,13 @@ const comparable = (message) => ({
 });
 
 describe('CBOR-encoded writes', () => {
-  forAll([messages], { numRuns: 500 })('decode to the same message as JSON', (message) => {
+  forAll([messages], { numRuns: 125 })('decode to the same message as JSON', (message) => {
     const decoded = decodePutsCbor(encodePutsCbor(message));
     expect(comparable(decoded)).toEqual(comparable(message));
     expect(comparable(decodeMessage(encodeMessage(message)).message)).toEqual(comparable(decoded));
   });
 
-  forAll([messages, fc.nat(), fc.nat(255)], { numRuns: 1000 })(
+  forAll([messages, fc.nat(), fc.nat(255)], { numRuns: 250 })(
     'are rejected if truncated or padded, and are rejected or still valid if a byte changes',
     (message, at, byte) => {
       const bytes = encodePutsCbor(message);
@@ -95,7 +95,7 @@ describe('CBOR-encoded writes', () => {
 describe('a CBOR-encoded ACK', () => {
   const sets = fc.uniqueArray(fc.nat(30), { maxLength: 30 }).map((positions) => positions.sort((a, b) => a - b));
 
-  forAll([names, sets, fc.nat(10)], { numRuns: 500 })(
+  forAll([names, sets, fc.nat(10)], { numRuns: 125 })(
     'round-trips the list of missing writes',
     (from, lacking, more) => {
       const count = (lacking.at(-1) ?? 0) + 1 + more;
@@ -118,7 +118,7 @@ describe('a CBOR-encoded ACK', () => {
     expect([ack.witness, ack.overtaken ?? [], ack.clusterMs ?? 0]).toEqual([witness, overtaken, clusterMs]);
   });
 
-  forAll([witnesses, fc.nat(), fc.nat(255)], { numRuns: 500 })(
+  forAll([witnesses, fc.nat(), fc.nat(255)], { numRuns: 125 })(
     'with a witness is rejected if truncated or padded, and never throws if a byte changes',
     (witness, at, byte) => {
       const [bytes, message] = [Buffer.from(encodeAckCbor({ from: 'a', witness }, 1)), { puts: [1] }];

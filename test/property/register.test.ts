@@ -26,7 +26,7 @@ function faultsOf(model: RegisterModel, steps: readonly RegisterCommand[]): read
   return checkRegisters(model.operations, { lateMs: 0, mostWays: 2000 }).filter(({ kind }) => kind !== 'given up');
 }
 
-forAll([commands], { numRuns: 2000 })(
+forAll([commands], { numRuns: 500 })(
   'a correct register shows no violation, whichever answers the clients receive',
   (steps) => {
     expect(faultsOf(new RegisterModel(), steps)).toEqual([]);
@@ -34,9 +34,11 @@ forAll([commands], { numRuns: 2000 })(
 );
 
 describe('the checker detects a defective register:', () => {
+  const samples = fc.sample(commands, { numRuns: 500, seed: 1 });
+
   test.each(REGISTER_DEFECTS)('%s', (defect) => {
-    const samples = fc.sample(commands, { numRuns: 500, seed: 1 });
-    const found = samples.filter((steps) => faultsOf(new RegisterModel(defect), steps).length > 0);
-    expect(found.length).toBeGreaterThan(2);
+    let found = 0;
+    for (const steps of samples) if (found < 3 && faultsOf(new RegisterModel(defect), steps).length > 0) found++;
+    expect(found).toBe(3);
   });
 });

@@ -55,13 +55,13 @@ function decodeAll(bytes: Uint8Array): void {
 }
 
 describe('replica codec', () => {
-  forAll([replicaRequests], { numRuns: 500 })('round-trips any request', (request) => {
+  forAll([replicaRequests], { numRuns: 125 })('round-trips any request', (request) => {
     expect(plain(decodeReplicaRequest(encodeReplicaRequest(request), timeOf(request.sentMs)))).toEqual(
       plain({ ok: true, request }),
     );
   });
 
-  forAll([replicaAnswers], { numRuns: 500 })('round-trips any answer', (answer) => {
+  forAll([replicaAnswers], { numRuns: 125 })('round-trips any answer', (answer) => {
     expect(plain(decodeReplicaAnswer(encodeReplicaAnswer(answer), answer.op, timeOf(answer.sentMs)))).toEqual(
       plain(answer),
     );
@@ -74,11 +74,11 @@ describe('replica codec', () => {
 
   forAll([fc.uint8Array({ maxLength: 2000 })])('never throws on arbitrary bytes', (bytes) => decodeAll(bytes));
 
-  forAll([shapes], { numRuns: 1000 })('never throws on CBOR of nearly the right shape', (value) => {
+  forAll([shapes], { numRuns: 250 })('never throws on CBOR of nearly the right shape', (value) => {
     decodeAll(lenient.encode(value));
   });
 
-  forAll([replicaRequests, fc.nat(), fc.nat(255)], { numRuns: 500 })(
+  forAll([replicaRequests, fc.nat(), fc.nat(255)], { numRuns: 125 })(
     'never throws on a request with one byte changed',
     (request, at, byte) => {
       const bytes = Uint8Array.from(encodeReplicaRequest(request));

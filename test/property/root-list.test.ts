@@ -18,7 +18,7 @@ function lineOf(text: string): string {
 }
 
 describe('a signed root list', () => {
-  forAll([times, nodes], { numRuns: 50 })(
+  forAll([times, nodes], { numRuns: 13 })(
     'survives a round trip through the wire format and the cache, and still verifies',
     (expiresS, named) => {
       const list = signRootList({ version: ROOT_LIST_VERSION, expiresS, nodes: named }, KEYS, ed25519);
@@ -31,7 +31,7 @@ describe('a signed root list', () => {
     },
   );
 
-  forAll([times, nodes, fc.nat()], { numRuns: 200 })('is rejected if any bit is flipped', (expiresS, named, at) => {
+  forAll([times, nodes, fc.nat()], { numRuns: 50 })('is rejected if any bit is flipped', (expiresS, named, at) => {
     const bytes = Buffer.from(signedLine({ expiresS, nodes: named }));
     const bit = at % (bytes.length * 8);
     const byte = bit >> 3;
@@ -42,7 +42,7 @@ describe('a signed root list', () => {
   });
 
   forAll([nodes, fc.shuffledSubarray([0, 1, 2, 3], { minLength: 4 }), fc.integer({ min: 0, max: 3 })], {
-    numRuns: 50,
+    numRuns: 13,
   })(
     'verifies with its fields in any order, but not with a missing, duplicate or unknown field',
     (named, order, which) => {
@@ -59,12 +59,17 @@ describe('a signed root list', () => {
     },
   );
 
-  forAll([nodes, fc.infiniteStream(fc.nat())])('verifies with its nodes in any order', (named, stream) => {
-    const line = signedLine({ nodes: named });
-    const keyed = named.map((text) => ({ text, key: stream.next().value as number }));
-    const shuffled = keyed.sort((a, b) => a.key - b.key).map(({ text }) => text);
-    expect(verifier().verify(line.replace(/nodes=[^;]*/, `nodes=${shuffled.join(',')}`), START_S * 1000).ok).toBe(true);
-  });
+  forAll([nodes, fc.infiniteStream(fc.nat())], { numRuns: 25 })(
+    'verifies with its nodes in any order',
+    (named, stream) => {
+      const line = signedLine({ nodes: named });
+      const keyed = named.map((text) => ({ text, key: stream.next().value as number }));
+      const shuffled = keyed.sort((a, b) => a.key - b.key).map(({ text }) => text);
+      expect(verifier().verify(line.replace(/nodes=[^;]*/, `nodes=${shuffled.join(',')}`), START_S * 1000).ok).toBe(
+        true,
+      );
+    },
+  );
 
   forAll([fc.string({ unit: 'binary', maxLength: 300 })])(
     'is never parsed from arbitrary text, and parsing never throws',

@@ -52,7 +52,7 @@ const hashedOrigin = ({ version, expiresAtMs, keptUntilMs = 0 }) =>
   version.origin + (keptUntilMs - expiresAtMs >= 1000 ? '+' : '');
 
 describe('incrementally updated digests', () => {
-  forAll([writes])('match the stored entries after any writes, overwrites and expiries', (steps) => {
+  forAll([writes], { numRuns: 25 })('match the stored entries after any writes, overwrites and expiries', (steps) => {
     const clock = new VirtualClock();
     const store = new MemoryStore({ clock, metrics: new ReadableMetrics(), log: new RecordingLog() }, { maxBytes: 0 });
     const keys = new Set<string>();

@@ -157,7 +157,7 @@ function setUp(sweeping: boolean): { model: Model; real: Real } {
 
 describe('MemoryStore', () => {
   forAll([fc.commands([puts, puts, reads, lists, steps], { maxCommands: 60 }), fc.boolean()], {
-    numRuns: 400,
+    numRuns: 100,
   })('behaves like the reference model, with or without the sweeper', (commands, sweeping) => {
     fc.modelRun(() => setUp(sweeping), commands);
   });

@@ -83,7 +83,7 @@ class CheckedTombstones {
 }
 
 describe('tombstones', () => {
-  forAll([steps], { numRuns: 500 })('bar a node until they expire, and never for longer than a day', (sequence) => {
+  forAll([steps], { numRuns: 125 })('bar a node until they expire, and never for longer than a day', (sequence) => {
     const watched = new CheckedTombstones();
     for (const step of sequence) watched.do(step);
     watched.clock.advance(LONGEST_MS);

@@ -60,7 +60,7 @@ function expectSame(result: FrameResult, frame: Frame): void {
 }
 
 describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
-  forAll([frames, fc.constantFrom('open' as const, 'signed' as const)], { numRuns: 500 })(
+  forAll([frames, fc.constantFrom('open' as const, 'signed' as const)], { numRuns: 125 })(
     'round-trips any frame',
     (frame, mode) => {
       const sent = createFrameCodec(kind, SIGNERS[mode]).encode(frame);
@@ -68,12 +68,12 @@ describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
     },
   );
 
-  forAll([fc.oneof(fc.uint8Array({ maxLength: 500 }), fc.string({ unit: 'binary' }), fc.json())], { numRuns: 500 })(
+  forAll([fc.oneof(fc.uint8Array({ maxLength: 500 }), fc.string({ unit: 'binary' }), fc.json())], { numRuns: 125 })(
     'never throws on arbitrary data',
     (data) => expectSound(kind, data),
   );
 
-  forAll([types, maps], { numRuns: 1000 })('never throws on payloads of nearly the right shape', (type, payload) => {
+  forAll([types, maps], { numRuns: 250 })('never throws on payloads of nearly the right shape', (type, payload) => {
     const data =
       kind === 'json'
         ? JSON.stringify({ type, payload: textual(payload) })
@@ -81,11 +81,11 @@ describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
     expectSound(kind, data);
   });
 
-  forAll([shapes], { numRuns: 500 })('never throws on frames of nearly the right shape', (frame) => {
+  forAll([shapes], { numRuns: 125 })('never throws on frames of nearly the right shape', (frame) => {
     expectSound(kind, kind === 'json' ? (JSON.stringify(textual(frame)) ?? '') : lenient.encode(frame));
   });
 
-  forAll([frames, fc.nat(), fc.nat(255)], { numRuns: 500 })(
+  forAll([frames, fc.nat(), fc.nat(255)], { numRuns: 125 })(
     'never throws on a frame with one byte changed',
     (frame, at, byte) => {
       const bytes = Uint8Array.from(Buffer.from(createFrameCodec(kind, OPEN).encode(frame)));
@@ -94,7 +94,7 @@ describe.each(['json', 'cbor'] as const)("the tree's %s codec", (kind) => {
     },
   );
 
-  forAll([frames, fc.nat(), fc.nat(7)], { numRuns: 500 })(
+  forAll([frames, fc.nat(), fc.nat(7)], { numRuns: 125 })(
     'never decodes a signed frame to a different frame if a bit is flipped',
     (frame, at, bit) => {
       const bytes = Uint8Array.from(Buffer.from(createFrameCodec(kind, SIGNERS.signed).encode(frame)));
@@ -133,7 +133,7 @@ describe('the signed payload', () => {
   const whitespace = fc.stringMatching(/^[ \t\r\n]{0,3}$/);
   const members = fc.array(fc.tuple(fc.oneof(fc.constantFrom('payload', 'type', 'a'), fc.string()), fc.jsonValue()));
 
-  forAll([members, whitespace, fc.constantFrom(undefined, 1, '\t')], { numRuns: 1000 })(
+  forAll([members, whitespace, fc.constantFrom(undefined, 1, '\t')], { numRuns: 250 })(
     'is the text of the property that JSON.parse would use',
     (entries, space, indent) => {
       const text = entries
@@ -150,7 +150,7 @@ describe('the signed payload', () => {
     },
   );
 
-  forAll([frames], { numRuns: 500 })(
+  forAll([frames], { numRuns: 125 })(
     'matches the output of JSON.stringify, which is what deployed nodes verify',
     (frame) => {
       const text = createFrameCodec('json', SIGNERS.signed).encode(frame) as string;

@@ -113,7 +113,7 @@ class CheckedQueue {
 }
 
 describe('the update queue', () => {
-  forAll([steps], { numRuns: 500 })(
+  forAll([steps], { numRuns: 125 })(
     "respects the retransmit limit, drops superseded updates, and eventually sends each node's latest status",
     (sequence) => {
       const watched = new CheckedQueue();

@@ -80,7 +80,7 @@ describe('view digests', () => {
 });
 
 describe('a view exchange', () => {
-  forAll([someIds('n'), someIds('n'), someIds('r'), someIds('r')])(
+  forAll([someIds('n'), someIds('n'), someIds('r'), someIds('r')], { numRuns: 25 })(
     'gives both nodes the union after one request each way, and the next exchange is empty',
     (knownToA, knownToB, removedByA, removedByB) => {
       const a = new Side('a', knownToA, removedByA);
@@ -95,7 +95,7 @@ describe('a view exchange', () => {
     },
   );
 
-  forAll([fc.integer({ min: 500, max: 900 })], { numRuns: 5 })(
+  forAll([fc.integer({ min: 500, max: 900 })], { numRuns: 2 })(
     'is limited in size, and converges within 12 rounds for a large cluster',
     (size) => {
       const b = new Side(

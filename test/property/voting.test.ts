@@ -3,6 +3,7 @@ import { compareVersions } from '../../src/gossip/basics/version.js';
 import { Registers } from '../../src/gossip/voting/memory/registers.js';
 import type { Told } from '../../src/gossip/wire/votes.js';
 import { method, type Plant } from '../sim/mutations/patch.js';
+import { PROPERTY_EFFORT } from '../support/effort.js';
 import { checkRegisters } from '../support/history/register/checker.js';
 import { ShuffledCluster } from '../support/shuffled/cluster.js';
 import { Race, type RacePlan } from '../support/shuffled/race.js';
@@ -44,15 +45,15 @@ async function firstFault(
 
 describe.each(SEEDS)('with messages in any order (seed %i)', (seed) => {
   test.each([3, 4, 5])('%i voters keep one order of the calls on a key', async (voters) => {
-    expect(await firstFault(seed, voters, 30)).toBeUndefined();
+    expect(await firstFault(seed, voters, 8 * PROPERTY_EFFORT)).toBeUndefined();
   });
 
   test.each([3, 4, 5])('%i voters keep that order when they forget idle data', async (voters) => {
-    expect(await firstFault(seed, voters, 4, IDLE_DATA)).toBeUndefined();
+    expect(await firstFault(seed, voters, 2 * PROPERTY_EFFORT, IDLE_DATA)).toBeUndefined();
   });
 
   test('an update never overwrites a confirmed plain write unseen', async () => {
-    expect(await firstFault(seed, 5, 150, DUEL)).toBeUndefined();
+    expect(await firstFault(seed, 5, 40 * PROPERTY_EFFORT, DUEL)).toBeUndefined();
   });
 });
 

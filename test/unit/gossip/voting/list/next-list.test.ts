@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { keepsMajorities, nextSeating } from '../../../../../src/gossip/voting/list/next-list.js';
+import { PROPERTY_EFFORT } from '../../../../support/effort.js';
 import { voterNamed } from '../../../../support/voter-bench.js';
 
 const named = (ids = '') => [...ids].map(voterNamed);
@@ -94,5 +95,5 @@ test('single swaps reach the best spread, end there, and never give another zone
     const most = Math.max(...names.map((zone) => seatsIn(voters, zone)));
     expect(free().filter((node) => seatsIn(voters, zoneOf(node)) < most - 1)).toEqual([]);
   };
-  fc.assert(fc.property(clusters, check));
+  fc.assert(fc.property(clusters, check), { numRuns: 100 * PROPERTY_EFFORT });
 });
