@@ -73,14 +73,17 @@ describe.each(WAITS)('a wait for %s', (_, wait) => {
   });
 
   test('gets its result while other waits occupy all sockets', async () => {
-    answerWith(empty);
+    // The other locks read as unchanged. After a 404, their waits would try many times a second.
+    const crowded: Script = (call) =>
+      call.method === 'GET' && /lock-\d+$/.test(call.path) ? new Response(null, { status: 304 }) : empty(call);
+    answerWith(crowded);
     const client = connect('a');
     for (let i = 0; i < 100; i++) follow(wait(client, `-${i}`));
     await vi.advanceTimersByTimeAsync(100);
     const stateAfter = follow(wait(client, '-last'));
     expect(await stateAfter(3000)).toBe('waiting');
     expect(asked.filter(isLongPoll)).toHaveLength(64);
-    answerWith((call) => (call.path.includes('-last') ? ready(call) : empty(call)));
+    answerWith((call) => (call.path.includes('-last') ? ready(call) : crowded(call)));
     expect(await stateAfter(1100)).toBe('came');
   });
 });

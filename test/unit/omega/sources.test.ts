@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import type { HttpGetAnswer, TxtAnswer } from '../../../src/omega/ports.js';
-import { RootListHolder } from '../../../src/omega/root-list.js';
+import { ed25519 } from '../../../src/node/omega-io/signing.js';
+import type { HttpGetAnswer, Signatures, TxtAnswer } from '../../../src/omega/ports.js';
+import { RootListHolder, RootListVerifier } from '../../../src/omega/root-list.js';
 import {
   DnsSource,
   FileSource,
@@ -11,7 +12,7 @@ import {
   UrlSource,
 } from '../../../src/omega/sources.js';
 import { ReadableMetrics, RecordingLog } from '../../support/ports.js';
-import { MemoryFiles, signedLine, verifier } from '../../support/root-lists.js';
+import { KEYS, MemoryFiles, signedLine } from '../../support/root-lists.js';
 import { VirtualClock } from '../../support/virtual-clock.js';
 
 const found = (...records: string[]): TxtAnswer => ({ kind: 'found', records });
@@ -112,6 +113,18 @@ const TURNED = Array.from({ length: BITS }, (_, bit) => {
   return bytes;
 });
 
+/** Verifies each input only once, because most flipped lists are the same for both sources. */
+const verdicts = new Map<string, boolean>();
+const signatures: Signatures = {
+  ...ed25519,
+  verify(...input) {
+    const key = input.map((bytes) => Buffer.from(bytes).toString('hex')).join();
+    const verdict = verdicts.get(key) ?? ed25519.verify(...input);
+    verdicts.set(key, verdict);
+    return verdict;
+  },
+};
+
 /**
  * Flips each bit of the line in turn, and returns the positions at which the node still accepts it. Position `BITS`
  * stands for the unmodified line.
@@ -119,7 +132,7 @@ const TURNED = Array.from({ length: BITS }, (_, bit) => {
 async function taken(sourceOf: (bytes: Buffer) => RootListSource): Promise<readonly number[]> {
   const clock = new VirtualClock();
   const ports = { clock, log: new RecordingLog(), metrics: new ReadableMetrics() };
-  const trusted = verifier();
+  const trusted = new RootListVerifier(signatures, [KEYS.publicKey]);
   const found: number[] = [];
   for (const [bit, bytes] of [...TURNED, LINE].entries()) {
     const holder = new RootListHolder(clock);
