@@ -1,16 +1,20 @@
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { HEAP_FLAGS } from './test/sim/cli/heap.js';
+import { PROPERTY_EFFORT } from './test/support/effort.js';
 import { noSkips } from './test/support/no-skips.js';
 
 /**
- * Node.js loads the code itself. Vite's module runner would turn every use of an import into a getter call, which makes
- * simulations slower. In exchange, `vi.mock` doesn't work, and neither does syntax that Node.js lacks.
+ * Node.js loads the code itself. Vite's module runner takes longer to transform it, and turns every use of an import
+ * into a getter call. In exchange, `vi.mock` doesn't work, and neither does syntax that Node.js lacks, such as `using`.
  */
 const NATIVE_IMPORTS = {
   experimental: { viteModuleRunner: false, nodeLoader: false },
   execArgv: [...HEAP_FLAGS, '--import', new URL('test/support/register-typescript.mjs', import.meta.url).href],
 };
+
+/** Short tests end before the compiler's inlining pays off. Without it, they take about 10 % less CPU time. */
+const SHORT = { ...NATIVE_IMPORTS, execArgv: [...NATIVE_IMPORTS.execArgv, '--no-turbo-inlining'] };
 
 /** CPU-bound tests use every core (by default Vitest leaves one idle) and share loaded modules between files. */
 const COMPUTING = { maxWorkers: availableParallelism(), isolate: false, sequence: { groupOrder: 0 } };
@@ -28,7 +32,7 @@ const HANGS_MS = 120_000;
 /** For tests that simulate or install programs synchronously, and so may block the event loop for minutes. */
 const BLOCKING = { env: { MAX_BLOCKED_MS: String(8 * HANGS_MS) } };
 
-/** Slow contract tests. They run with the cluster tests, to keep `npm test` well under three minutes on two cores. */
+/** Slow contract tests. They run with the cluster tests, to keep a plain `npm test` short. */
 const LONG_CONTRACT = [
   'access/client-tokens',
   'access/rotation',
@@ -74,7 +78,12 @@ export default defineConfig({
   test: {
     ...(process.env['REQUIRE_ALL_CHECKS'] && { reporters: ['default', noSkips] }),
     projects: [
-      project('computing', { ...COMPUTING, include: [...['unit', 'property', 'compat'].map(filesIn), ...SIM_SAMPLE] }),
+      project('computing', {
+        ...COMPUTING,
+        ...SHORT,
+        include: [...['unit', 'property', 'compat'].map(filesIn), ...SIM_SAMPLE],
+        testTimeout: HANGS_MS * Math.ceil(PROPERTY_EFFORT / 4),
+      }),
       project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
       project('sim', { ...COMPUTING, ...NATIVE_IMPORTS, ...BLOCKING, exclude: SIM_SAMPLE }),

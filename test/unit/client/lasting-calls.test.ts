@@ -108,11 +108,12 @@ test('keep renews three times per TTL until stopped, and retries sooner after a 
 
 test('keep renews at once and carries on if the clock is set forward', async () => {
   answerWith(() => found('"1"', 'OK', 30, 201));
-  using _presence = await connect('a').keep('k', 'v', { ttl: 30 });
+  const presence = await connect('a').keep('k', 'v', { ttl: 30 });
   const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 60_000);
   onTestFinished(() => now.mockRestore());
   await vi.advanceTimersByTimeAsync(11_000);
   expect(asked.map(({ ms }) => ms)).toEqual([0, 250, 10_250]);
+  presence[Symbol.dispose]();
 });
 
 /** An event stream that either breaks after three seconds or stays open. */

@@ -160,12 +160,13 @@ test('keep warns once if its function throws, and keeps trying until the client 
 test('keep warns of an outage only once the value has expired', async () => {
   answerWith(() => stored(3));
   const onWarning = vi.fn();
-  using _presence = await connect('a', { onWarning }).keep('k', 'x', { ttl: 3 });
+  const presence = await connect('a', { onWarning }).keep('k', 'x', { ttl: 3 });
   answerWith(() => Promise.reject(new Error('down')));
   await vi.advanceTimersByTimeAsync(1500);
   expect(onWarning).not.toHaveBeenCalled();
   await vi.advanceTimersByTimeAsync(3000);
   expect(onWarning).toHaveBeenCalledOnce();
+  presence[Symbol.dispose]();
 });
 
 const noExactTtls = () => new Response('Invalid ttl "exact:6"', { status: 400 });
