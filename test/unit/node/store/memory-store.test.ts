@@ -81,9 +81,11 @@ describe('versions', () => {
   });
 
   it('remembers a limited number of expired versions, and forgets the oldest first', () => {
+    const outcomes = new Set<string>();
     for (let i = 0; i <= MAX_EXPIRED_VERSIONS; i++) {
-      expect(put({ key: `k${i}`, version: at(9), expiresAtMs: clock.nowMs() })).toBe('expired');
+      outcomes.add(put({ key: `k${i}`, version: at(9), expiresAtMs: clock.nowMs() }));
     }
+    expect([...outcomes]).toEqual(['expired']);
     expect(put({ key: 'k0', version: at(5) })).toBe('stored');
     expect(put({ key: 'k1', version: at(5) })).toBe('stale');
     expect(metrics.value('repram_expired_versions_forgotten_total')).toBe(1);

@@ -343,8 +343,7 @@ describe('ParentSearch', () => {
     const starts = bench.dialer.dials.map(({ atMs }) => atMs);
     const pauses = starts.slice(1).map((atMs, i) => atMs - (starts[i] ?? 0));
     expect(pauses.length).toBeGreaterThan(3600);
-    for (const [i, pauseMs] of pauses.entries())
-      expect(pauseMs).toBeLessThanOrEqual(Math.min(LEAST_CAP_MS, 250 * 2 ** i) + 1);
+    expect(pauses.filter((pauseMs, i) => pauseMs > Math.min(LEAST_CAP_MS, 250 * 2 ** i) + 1)).toEqual([]);
     expect(Math.max(...pauses)).toBeGreaterThan(0.9 * LEAST_CAP_MS);
     expect(Math.min(...pauses.slice(8))).toBeLessThan(0.1 * LEAST_CAP_MS);
     bench.at('a');
