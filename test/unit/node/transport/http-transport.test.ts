@@ -37,9 +37,15 @@ beforeEach(() => {
 });
 afterEach(() => transport.close());
 
-test.each([
+/** Newer versions of Node.js accept these in a URL, so a node treats them like any other name. */
+const BAD_PUNYCODE = [
   ['an invalid punycode label', 'xn--a'],
   ['a name with an invalid punycode label', 'node.xn--0.example'],
+].filter(([, host]) => !URL.canParse(`http://${host}`));
+
+test.each([
+  ...BAD_PUNYCODE,
+  ['a name that ends in a number', 'invalid.1'],
   ['link-local metadata', '169.254.169.254'],
   ['link-local metadata as IPv6', '::ffff:169.254.169.254'],
 ])('rejects %s learned by gossip, without throwing', async (_, host) => {
