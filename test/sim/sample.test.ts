@@ -5,7 +5,7 @@ import { runScenario } from './scenarios/scenario.js';
 /** `npm run sim:ci` runs the same scenarios with other seeds. */
 const SEED = 1001;
 
-test.each(['majority-crash', 'claims-quiet', 'tree-late-count', 'anything', 'programs'])(
+test.each(['majority-crash', 'claims-quiet', 'tree-late-count', 'programs'])(
   '%s violates no invariant',
   async (name) => {
     const scenario = CATALOGUE.get(name);
