@@ -90,14 +90,14 @@ test.concurrent('every class in test/python runs exactly once', async () => {
 
 // This suite starts after the tests above. It stops nodes, and `startDivided` watches every node in this process.
 describe('failover', () => {
-  test.concurrent.for(classes('test_failover.CutOff'))('%s passes on a divided cluster', async (name) => {
+  test.for(classes('test_failover.CutOff'))('%s passes on a divided cluster', async (name) => {
     const { nodes, stop } = await startDivided();
     await runPythonTests(name, nodes).finally(stop);
   });
 
   // KilledNode must run last because it kills a node.
   const inOrder = classes('test_failover.HungNode', 'test_failover.KilledNode');
-  test.concurrent(`${inOrder.join(' and ')} pass while a node fails`, async () => {
+  test(`${inOrder.join(' and ')} pass while a node fails`, async () => {
     for (const name of inOrder) await runPythonTests(name, cluster.nodes);
   });
 });

@@ -20,9 +20,10 @@ function loseFirst(method: string, count = 1): void {
 
 /**
  * Replaces the client with one whose time passes quickly between requests, and stands still during them. So the test
- * doesn't wait for TTLs, and a slow machine can't make a renewal late. Time keeps passing during a long poll.
+ * doesn't wait for TTLs, and a slow machine can't make a renewal late. By default, time keeps passing during a long
+ * poll, because the node answers it only later.
  */
-function useFastTime(): void {
+function useFastTime({ pollsReturnAtOnce = false } = {}): void {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance', 'Date'] });
   let pending = 0;
   const tick = (): void => {
@@ -37,7 +38,7 @@ function useFastTime(): void {
   const send = createFetch({});
   repram = connect(node.url, {
     async fetch(url, init) {
-      if (new URL(url).searchParams.has('wait')) return send(url, init);
+      if (!pollsReturnAtOnce && new URL(url).searchParams.has('wait')) return send(url, init);
       pending++;
       return send(url, init).finally(() => pending--);
     },
@@ -161,7 +162,7 @@ describe('a claim', () => {
   });
 
   test('can be acquired after expiry even if a proxy times out every wait', async () => {
-    useFastTime();
+    useFastTime({ pollsReturnAtOnce: true });
     node.set('name', 'gone', 2);
     node.mishap = ({ isWait }) => (isWait ? 504 : undefined);
     expect(await repram.claim('name', { wait: 10 })).toMatchObject({ key: 'name' });

@@ -2,7 +2,6 @@ import type { ChildProcess } from 'node:child_process';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { RunningNode } from '../../../src/node/node.js';
 import { isTreeLeft } from '../../../src/node/runtime/process-tree.js';
-import { IDLE } from '../../support/idle-command.js';
 import { FakeWorld, type World } from '../../unit/cli/harness.js';
 import { startTestNode } from '../support/test-node.js';
 
@@ -33,15 +32,11 @@ function work(name: string, script: string, flags: string[] = [], settings: Worl
 }
 
 const isRunning = (pid: number): boolean => isTreeLeft({ pid } as ChildProcess);
-const WITH_CHILD = `${IDLE} & echo $$; wait`;
-/** Like `cat`, for one line without a line break. */
-const COPY = 'read -r text; printf %s "$text"';
-/** Node.js doesn't inherit an ignored signal from the shell, so it needs its own handler. */
-const STUBBORN = `"${process.execPath}" -e "process.on('SIGTERM', () => {}); setTimeout(() => {}, 60000)"`;
+const WITH_CHILD = 'sleep 60 & echo $$; wait';
 
 test('a command can open its streams by name, and its output is the result', async () => {
   await add('result');
-  work('result', `echo note >/dev/stderr && { ${COPY}; } </dev/stdin >/dev/stdout && printf "\\377"`);
+  work('result', 'echo note >/dev/stderr && cat /dev/stdin >/dev/stdout && printf "\\377"');
   expect(await queue('wait', 'result', 't')).toMatchObject({
     code: 0,
     stdoutBytes: Buffer.from('hello\xff', 'latin1'),
@@ -50,8 +45,7 @@ test('a command can open its streams by name, and its output is the result', asy
 
 test('a failure keeps the exit code and the end of stderr, and leaves no children', async () => {
   await add('fails', '--max-attempts', '5');
-  const count = 'i=0; while [ $i -lt 9999 ]; do i=$((i + 1)); echo $i; done';
-  const { printedPid } = work('fails', `${IDLE} & echo $$; ${count} >&2; exit 9`, ['--set-aside-on', '8,9']);
+  const { printedPid } = work('fails', 'sleep 60 & echo $$; seq 9999 >&2; exit 9', ['--set-aside-on', '8,9']);
   expect(await queue('wait', 'fails', 't')).toMatchObject({
     code: 3,
     stderr: expect.stringMatching(/with 9: .*9999\n$/),
@@ -62,7 +56,7 @@ test('a failure keeps the exit code and the end of stderr, and leaves no childre
 
 test('too much output sets the task aside at once', async () => {
   await add('large', '--max-attempts', '5');
-  work('large', 'printf %2000000s x');
+  work('large', 'head -c 2000000 /dev/zero');
   expect((await queue('wait', 'large', 't')).code).toBe(3);
   expect(await stateOf('large')).toMatchObject({ attempts: 1, error: expect.stringContaining('result') });
 });
@@ -86,13 +80,13 @@ test.each(['worker', 'command'])('a deploy uses no attempt if the %s gets the ne
 
 test('a closed output stops the worker and uses no attempt', async () => {
   await queue('add', 'closed', 'hello', '--id', 't');
-  expect((await work('closed', COPY, [], { closesStdout: true }).ended).code).toBe(1);
+  expect((await work('closed', 'cat', [], { closesStdout: true }).ended).code).toBe(1);
   expect(await stateOf('closed')).toMatchObject({ state: 'waiting', attempts: 0 });
 });
 
 test('the time limit kills a command and children that ignore SIGTERM', async () => {
   await add('slow', '--time-limit', '1s', '--exact-ttl');
-  const pid = await work('slow', `trap '' TERM; ${STUBBORN} & echo $$; wait`).printedPid();
+  const pid = await work('slow', `trap '' TERM; ${WITH_CHILD}`).printedPid();
   expect((await queue('wait', 'slow', 't')).stderr).toContain('time limit');
   await expect.poll(() => isRunning(pid)).toBe(false);
 });

@@ -312,7 +312,8 @@ describe('Outbox', () => {
   });
 
   describe('when full', () => {
-    const maxOutboxWrites = 100;
+    // More than one burst of the sender, so that a resend has to be paced.
+    const maxOutboxWrites = 2500;
 
     beforeEach(async () => {
       bench = new TransientBench(['a'], { maxOutboxWrites });

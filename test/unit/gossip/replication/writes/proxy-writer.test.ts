@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { formatMessageId } from '../../../../../src/gossip/basics/version.js';
 import { FULL_BUDGETS } from '../../../../../src/gossip/ports/budgets.js';
+import { MAX_PROXIED_WRITES } from '../../../../../src/gossip/replication/writes/proxy-writer.js';
 import type { AckMessage, PutMessage } from '../../../../../src/gossip/wire/message.js';
 import { PROTOCOL } from '../../../../../src/gossip/wire/protocol.js';
 import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../../support/gossip-bench.js';
@@ -182,8 +183,9 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
   });
 
   it('evicts the oldest pending write when there are too many, and counts it', async () => {
-    const maxProxiedWrites = 100;
-    await open(protocol, { maxProxiedWrites });
+    // Filling the default limit is slow, so only one protocol does that.
+    const maxProxiedWrites = protocol === PROTOCOL ? MAX_PROXIED_WRITES : 100;
+    if (protocol !== PROTOCOL) await open(protocol, { maxProxiedWrites });
     bench.gossip.members.leave('a');
     bench.gossip.members.leave('b');
     for (let i = 0; i <= maxProxiedWrites; i++) write(putOf('child', `m${i}`), 'other');
