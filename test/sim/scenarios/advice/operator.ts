@@ -27,7 +27,9 @@ export async function statusOf(world: World, { core }: SimNode) {
   const { assessment, facts } = viewOf(core, problemsOf(core), { answerOf });
   const { state, detail, advice = '' } = assessment;
   const text = `${state}: ${detail}. ${advice}`;
-  return { state, text, command: /"repram-node ([^"]+)"/.exec(text)?.[1], voters: votersOf(facts) };
+  // The detail may quote why another node isn't ready. A command in that quote is meant for the other node.
+  const own = `${detail.replace(/ is not ready \(.*\)/, '')}. ${advice}`;
+  return { state, text, command: /"repram-node ([^"]+)"/.exec(own)?.[1], voters: votersOf(facts) };
 }
 
 /** Runs a command that `status` advises. Returns why it failed, if it did. */

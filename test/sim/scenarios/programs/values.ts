@@ -85,8 +85,10 @@ export function keyvValue(key: string): Subject {
       // The store doesn't say whether its write has reached a quorum, so listen to its client.
       const { code, client } = program;
       let hasQuorum = false;
-      const put = async (...args: Parameters<typeof client.put>): Promise<void> => {
-        hasQuorum = (await client.put(...args)).quorum;
+      const put = async (...args: Parameters<typeof client.put>): ReturnType<typeof client.put> => {
+        const written = await client.put(...args);
+        hasQuorum = written.quorum;
+        return written;
       };
       await new code.KeyvStore(Object.create(client, { put: { value: put } })).set(key, value);
       return hasQuorum;
