@@ -48,7 +48,7 @@ export const INVARIANTS = {
   oneHolder: 'no lock of an open network has two holders',
   rootsStay: 'no root of the newest list is removed',
   selfHealing: 'an open network becomes healthy without an operator',
-  service: 'nodes that differ cost the others no call',
+  service: 'ordinary nodes serve every call beside nodes that differ',
   absence: 'no node says that a confirmed value is absent',
 } as const;
 

@@ -263,7 +263,8 @@ const hasLimit: Excuse = ({ config }) => config.maxStorageBytes > 0;
 
 /**
  * Checks that all repram-node processes in an enclave have the same version and bytes for every unexpired key. Call
- * this at rest. An expiry may have just made room on a small node, so only `firstDifference` checks what it lacks.
+ * this at rest. Nodes with a storage limit may lack values here, because an expiry may have just freed space.
+ * `firstDifference` checks those nodes.
  */
 export function checkReplicas(world: World, ledger: Ledger): void {
   const [difference] = differences(world, ledger, hasLimit);
