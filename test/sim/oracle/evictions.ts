@@ -81,7 +81,9 @@ export class EvictionTakesEvidence implements Invariant {
     if (!isOurs(node) || message === undefined || answer.status !== 200) return;
     this.#tookNews(node, message);
     const sender = this.#cast.at(exchange.from);
-    if (sender?.id !== message.from || !isSignOfLife(node, sender, message)) return;
+    // A late message may be from a previous process on that machine, which says nothing about the present one.
+    if (sender?.id !== message.from || exchange.sentMs < this.#cast.startedMs(sender)) return;
+    if (!isSignOfLife(node, sender, { ...message, type: exchange.type })) return;
     this.#of(node, sender.id).heardMs = this.#world.elapsedMs;
   }
 
@@ -175,8 +177,8 @@ export class EvictionTakesEvidence implements Invariant {
  * - The sender is unknown to the receiver, or is gone. Nodes don't track such senders, because their number is
  *   unbounded.
  * - The receiver knows another process with the same id and a higher incarnation. That process may well be dead.
- * - A new process with the member's id sends an update before it has introduced itself. The receiver drops the update,
- *   and it says nothing about the process that the receiver knows.
+ * - A new process with the member's id sends an update before it has introduced itself, or a join request that doesn't
+ *   make it a member. That says nothing about the process that the receiver knows.
  */
 function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: WireMessage): boolean {
   if (type === 'PUT' && !wantsReply) return false;
@@ -184,7 +186,7 @@ function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: Wire
   if (member === undefined || isGone(member)) return false;
   if (!isOurs(sender) || member.extension === undefined) return true;
   const { incarnation, instance } = sender.self;
-  if (type === 'NEWS' && !mayBeProcessOf(member, instance)) return false;
+  if ((type === 'NEWS' || type === 'BOOTSTRAP') && !mayBeProcessOf(member, instance)) return false;
   return instance === member.extension.instance || incarnation >= member.extension.incarnation;
 }
 

@@ -1,4 +1,5 @@
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
+import { OPTIONS } from '../../../src/node/config/options.js';
 import type { WriteOperation } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';
 import type { Post, PostResult, RequestInTransit } from '../world/network.js';
@@ -142,7 +143,7 @@ export class QuorumIsHeld implements Invariant {
     const held = open?.holders.size ?? 0;
     const isRemoved = (id: string): boolean =>
       this.#removed.has(id) && host.core.gossip.members.get(id)?.state === 'removed';
-    const met = (open?.met ?? []).filter((id) => !isRemoved(id));
+    const met = (open?.met ?? []).filter((id) => !isRemoved(id) && (!isSoleVoter(host) || host.peers.includes(id)));
     const needed = quorum(1 + met.length, host.config.replication);
     if (held >= needed) return;
     const holders = [...(open?.holders ?? [])].join(' ');
@@ -151,6 +152,13 @@ export class QuorumIsHeld implements Invariant {
       `${host.id} had met [${open?.met.join(' ')}], replication ${host.config.replication}`;
     this.#world.violated(INVARIANTS.quorum, detail);
   }
+}
+
+/** Unless `--replication` is set, the only voter doesn't wait for dead replicas (docs/operations.md). */
+function isSoleVoter({ config, core }: SimNode): boolean {
+  const { list, isMixed } = core.gossip.voterTable;
+  const isSet = config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback;
+  return list?.voters.length === 1 && !isSet && !isMixed;
 }
 
 /** A majority of the replicas, counting at most `replication` of them. */

@@ -182,10 +182,12 @@ export class Sides {
     }
   }
 
+  /** A former parent may still list the transient, so the parent that the transient names comes first. */
   #followParent(transient: SimNode): void {
-    const parent = nodesOf(this.#fleet.members).find(({ core }) =>
+    const parents = nodesOf(this.#fleet.members).filter(({ core }) =>
       core.tree.substrate.children.some(({ id }) => id === transient.id),
     );
+    const parent = parents.find(({ id }) => id === transient.core.tree.transient.status.parent?.id) ?? parents[0];
     if (parent !== undefined) this.#move(transient, this.#sideOf(parent));
   }
 
