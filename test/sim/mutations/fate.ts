@@ -18,9 +18,9 @@ const controls = new Map<string, Violation | undefined>();
 
 export async function fateOf(mutation: Mutation, seeds: number = SEEDS): Promise<Fate> {
   const { scenario, caughtBy, seed: known = 1 } = mutation;
-  const isOther = (seed: number): boolean => seed !== known && knownFailureOf({ scenario, seed }) === undefined;
-  const others = Array.from({ length: seeds }, (_, index) => index + 1).filter(isOther);
-  const { seed, last } = await search(mutation, [known, ...others]);
+  const tried = new Set([known, ...Array.from({ length: seeds }, (_, index) => index + 1)]);
+  const passing = [...tried].filter((seed) => knownFailureOf({ scenario, seed }) === undefined);
+  const { seed, last } = await search(mutation, passing);
   if (seed === undefined) return { verdict: 'SURVIVED', text: `${textOf(last)}; expected: ${caughtBy}` };
   const sound = await control(scenario, seed);
   if (sound !== undefined) {

@@ -1,4 +1,4 @@
-// Deliberate bugs that only show among nodes that differ.
+// Deliberate bugs for the checks of nodes that differ.
 
 import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
@@ -11,7 +11,7 @@ export const UNEQUAL: readonly Mutation[] = [
     name: 'a-small-node-uses-half-its-room',
     caughtBy: INVARIANTS.replicas,
     scenario: 'mixed',
-    seed: 9,
+    seed: 11,
     plant: method(MemoryStore, 'put', (store, put, entry, isNew) =>
       store.held.bytes > store.maxBytes / 2 ? 'full' : put(entry, isNew),
     ),
@@ -27,12 +27,14 @@ export const UNEQUAL: readonly Mutation[] = [
     name: 'unequal-volunteers-vote',
     caughtBy: INVARIANTS.service,
     scenario: 'unequal',
+    seed: 15,
     plant: getter(VoterTable, 'isForRoots', () => false),
   },
   {
     name: 'a-restarted-node-copies-no-notes',
     caughtBy: INVARIANTS.absence,
     scenario: 'unequal',
+    seed: 11,
     plant: method(Applier, 'merge', (_, merge, entry) => (entry.key.startsWith('note/') ? 'stale' : merge(entry))),
   },
 ];
