@@ -30,6 +30,7 @@ export const VOTERS: readonly Mutation[] = [
     name: 'a-promise-is-broken',
     caughtBy,
     scenario: 'crossed-ballots',
+    seed: 3,
     plant: method(Registers, 'take', (_, take, step, mayTakeOffer) => {
       const { ballot } = step;
       return take(

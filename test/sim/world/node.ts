@@ -264,7 +264,8 @@ export class SimNode implements SimHost {
 
   /** True if the node attaches to a substrate, because of its settings or because no seed could dial it. */
   get isTransient(): boolean {
-    return this.config.inbound === 'false' || this.core.tree.role === 'transient';
+    const { inbound } = this.config;
+    return inbound === 'false' || (inbound === 'auto' && this.core.tree.role === 'transient');
   }
 
   get isLeaving(): boolean {
