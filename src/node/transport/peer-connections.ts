@@ -150,7 +150,7 @@ export class PeerConnections implements PeerLink {
       if (!opened.shouldKeepAlive && opened.socket !== null) this.#states.set(opened.socket, 'ending');
     });
     opened.on('socket', (socket) => {
-      if (!this.#states.has(socket)) this.#watch(socket);
+      if (!this.#states.has(socket)) this.#watch(socket, options.agent);
     });
     return opened;
   }
@@ -171,7 +171,7 @@ export class PeerConnections implements PeerLink {
   }
 
   /** Calls `onLost` if the connection fails, or if the peer closes it without announcing that in a response. */
-  #watch(socket: Socket): void {
+  #watch(socket: Socket, agent: Agent): void {
     this.#states.set(socket, 'opening');
     const end = (): void => {
       const state = this.#states.get(socket);
@@ -182,6 +182,10 @@ export class PeerConnections implements PeerLink {
     socket.once('agentRemove', () => void this.#states.set(socket, 'ending'));
     for (const event of ['secureConnect', 'agentRemove', 'close']) socket.once(event, this.#advance);
     socket.once('end', end);
+    // If the peer closes an idle connection, Node.js 26 emits only `close`. So does the agent's own idle timeout.
+    const isIdle = (): boolean => Object.values(agent.freeSockets).some((idle) => idle?.includes(socket));
+    socket.on('timeout', () => isIdle() && this.#states.set(socket, 'ending'));
+    socket.prependOnceListener('close', () => isIdle() && end());
     socket.once('error', (error) => {
       if (this.#states.get(socket) === 'opening') this.#tls?.dialFailed(this.#address, error);
       end();

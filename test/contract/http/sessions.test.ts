@@ -137,7 +137,8 @@ describe('a session', () => {
     );
     await waitUntil(() => answers.size === 2);
     const kept = begin.mock.calls.map(([, bytes]) => [Buffer.from(bytes).toString(), bytes.buffer.byteLength]);
-    expect(kept).toEqual([['value', Buffer.poolSize]]);
+    // Newer versions of Node.js pad the pool, so it is longer than `Buffer.poolSize`.
+    expect(kept).toEqual([['value', Buffer.allocUnsafe(1).buffer.byteLength]]);
     ws.close();
   });
 

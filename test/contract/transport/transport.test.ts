@@ -479,6 +479,19 @@ describe('HttpTransport over sockets', () => {
     expect(world.requests[0]?.headers.host).toBe(`localhost:${world.peer.port}`);
   });
 
+  it('does not report its own idle timeout as a lost connection', async () => {
+    const lost: HostPort[] = [];
+    world.transport.onConnectionLost = (address) => void lost.push(address);
+    // The agent closes an idle connection a second before the time that the server announces.
+    world.server.keepAliveTimeout = 2000;
+    expect(await world.transport.send(world.peer, PUT, 5000)).toEqual({ kind: 'ok' });
+    // Keep the server from closing first, even on a busy machine.
+    const sockets = [...world.sockets].map((socket) => socket.setTimeout(0));
+    await Promise.all(sockets.map((socket) => new Promise((resolve) => socket.once('close', resolve))));
+    await world.settle();
+    expect([sockets.length, lost]).toEqual([1, []]);
+  });
+
   it('reconnects after the peer closes an idle connection', async () => {
     world.server.keepAliveTimeout = 1;
     await world.transport.send(world.peer, PUT, 5000);
