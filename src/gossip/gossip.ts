@@ -11,6 +11,7 @@ import { evictionCause, isGone, isQuiet, type Member, type MemberEvent, mayBePro
 import type { MemberTable } from './peers/member-table.js';
 import type { OtherClusters } from './peers/other-clusters.js';
 import { Peers } from './peers/peers.js';
+import type { Roots } from './peers/roots.js';
 import { isForeign, refute, type Self, selfInfo } from './peers/self.js';
 import { countMessages, type MessageCounters, SEND_TIMEOUT_MS } from './peers/sender.js';
 import type { Serving } from './peers/serving.js';
@@ -59,6 +60,8 @@ export interface GossipOptions extends MembershipOptions, WriterOptions, Replica
   readonly claimsFile?: VotingOptions['claimsFile'];
   /** Set if unknown nodes need a join token. */
   readonly invited?: InvitedOnly | undefined;
+  /** Defaults to a network without a root list. */
+  readonly roots?: Roots;
 }
 
 export interface InvitedOnly {
@@ -141,7 +144,7 @@ export class Gossip {
 
   constructor(ports: GossipPorts, self: Self, options: GossipOptions, start?: BelongingStart) {
     const { invited } = options;
-    const peers = new Peers(ports, self, invited && new JoinGate(ports, invited.exempt));
+    const peers = new Peers(ports, self, invited && new JoinGate(ports, invited.exempt), options.roots);
     const { members } = peers;
     this.#ports = ports;
     this.#peers = peers;

@@ -1,6 +1,7 @@
 import type { ClusterFile } from '../gossip/belonging/memory.js';
 import { buildGossip } from '../gossip/build.js';
 import { PROFILES, tuned } from '../gossip/membership/timing.js';
+import { Roots } from '../gossip/peers/roots.js';
 import type { Self } from '../gossip/peers/self.js';
 import { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
@@ -83,6 +84,7 @@ function buildDataPlane(
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });
+  const roots = new Roots(ports.log, self, seeds.roots?.isRequired);
   const transport = new HttpTransport(ports.metrics, ports.dial, { keys, ageBound, tlsMode: config.tlsMode });
 
   const ttl = { minSeconds: config.minTtlSeconds, maxSeconds: config.maxTtlSeconds };
@@ -105,6 +107,7 @@ function buildDataPlane(
       tagOf: entityTag,
       hashOf: keyHash,
       claimsFile,
+      roots,
     },
     {
       seeds,

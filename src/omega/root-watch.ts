@@ -1,8 +1,7 @@
-import { type HostPort, sameHostPort } from '../gossip/basics/address.js';
+import type { HostPort } from '../gossip/basics/address.js';
 import { holdsForMajority } from '../gossip/basics/majority.js';
 import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
-import { isRoot } from '../gossip/wire/voter-list.js';
 import type { RootSource } from './seeds.js';
 
 /** Keeps this node's root list and the members' view of the roots in step. */
@@ -17,14 +16,13 @@ export class RootWatch {
     this.#roots = roots;
   }
 
-  /** Tells the members whether this node is a root. An expired list changes nothing, so the roots keep voting. */
+  /** Passes a new list to the gossip layer. A root tells the members that the list exists. */
   announce(): void {
     const [self, gossip, list] = [this.#self, this.#gossip, this.#roots.current()];
-    if (list === undefined || !this.#roots.isPublic || gossip.uplink !== undefined) return;
-    const rootListS = list.roots.some((root) => sameHostPort(root, self.address)) ? list.expiresS : undefined;
-    if (rootListS === self.rootListS) return;
-    gossip.become({ rootListS });
-    gossip.voterTable.doubts.add(undefined);
+    if (list === undefined || !this.#roots.isPublic || list === gossip.members.roots.list) return;
+    gossip.members.setRootList(list);
+    const rootListS = gossip.members.roots.includesSelf ? list.expiresS : undefined;
+    if (rootListS !== self.rootListS && gossip.uplink === undefined) gossip.become({ rootListS });
   }
 
   /**
@@ -36,7 +34,7 @@ export class RootWatch {
     const runs = (root: HostPort): boolean => isRunningAt(this.#gossip, root);
     const isTrusted =
       list !== undefined &&
-      (isRoot(this.#self) ? list.roots.every(runs) : holdsForMajority(list.roots, runs)) &&
+      (this.#gossip.members.roots.includesSelf ? list.roots.every(runs) : holdsForMajority(list.roots, runs)) &&
       this.#gossip.members.live().every(({ extension }) => (extension?.rootListS ?? 0) <= list.expiresS);
     if (!isTrusted) this.#roots.refresh();
   }

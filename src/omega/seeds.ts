@@ -8,6 +8,8 @@ import { type ResolveName, SeedNames } from './seed-names.js';
 export interface RootSource {
   /** On a private network, roots are only seeds. */
   readonly isPublic: boolean;
+  /** Whether this is a public node without other seeds. */
+  readonly isRequired: boolean;
   /** Returns `undefined` if there is no list, or it has expired. */
   current(): VerifiedRootList | undefined;
   /** Looks for a newer list. */

@@ -6,7 +6,6 @@ import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
 import type { VotersReport } from '../gossip/voting/list/list-changer.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
-import { isRoot } from '../gossip/wire/voter-list.js';
 import type { RejectedFile } from './rejected-files.js';
 
 export const ASSESSMENT_STATES = ['healthy', 'degraded', 'no quorum', 'stalled', 'not ready', 'removed'] as const;
@@ -106,7 +105,7 @@ export function standingOf(member: Member): Pick<NodeFacts, 'standing' | 'isRoot
   const standing = verified ? extension?.learner && 'learner' : 'unverified';
   return {
     ...(standing && { standing }),
-    ...(isRoot(extension) && { isRoot: true }),
+    ...(member.isRoot && { isRoot: true }),
     ...(!supports(member, 'replicaRequests') && { isOlder: true }),
   };
 }

@@ -12,11 +12,10 @@ import {
   supports,
 } from '../gossip/peers/member.js';
 import type { Self } from '../gossip/peers/self.js';
-import { newMember } from '../gossip/peers/transitions.js';
+import { addressOf, newMember } from '../gossip/peers/transitions.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Log } from '../gossip/ports/ports.js';
 import type { NodeInfo, Operation, OperationStep } from '../gossip/wire/message.js';
-import { isRoot } from '../gossip/wire/voter-list.js';
 import { type NodeFacts, standingOf, withVoters } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MIGRATION } from './migration/record.js';
@@ -343,7 +342,7 @@ function removalIdOf(target: string, { isAutomatic }: Pick<RemovalOptions, 'isAu
   return operationIdOf('remove', isAutomatic ? `${target}\nautomatic` : target);
 }
 
-export function ownFacts(self: Self, { serving }: Pick<Gossip, 'serving'>): NodeFacts {
+export function ownFacts(self: Self, { serving, members }: Pick<Gossip, 'serving' | 'members'>): NodeFacts {
   const { id, enclave, zone, learner } = self;
   const state = serving.removal === undefined ? 'alive' : 'removed';
   return {
@@ -353,7 +352,7 @@ export function ownFacts(self: Self, { serving }: Pick<Gossip, 'serving'>): Node
     state,
     ...(zone && { zone }),
     ...(learner && { standing: 'learner' }),
-    ...(isRoot(self) && { isRoot: true }),
+    ...(members.roots.includesSelf && { isRoot: true }),
   };
 }
 
@@ -384,7 +383,12 @@ export function lostMembers(
   for (const info of [...answers.flatMap((answer) => answer?.dead ?? []), ...listed]) {
     const isKnown = info.id === self.id || members.get(info.id) !== undefined;
     if (isKnown || members.tombstones.bars(info)) continue;
-    lost.set(info.id, { ...newMember(info, 'hearsay', Number.NEGATIVE_INFINITY), state: 'dead', verified: true });
+    lost.set(info.id, {
+      ...newMember(info, 'hearsay', Number.NEGATIVE_INFINITY),
+      state: 'dead',
+      verified: true,
+      isRoot: members.roots.has(addressOf(info)),
+    });
   }
   return [...lost.values()];
 }

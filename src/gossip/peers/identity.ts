@@ -60,11 +60,15 @@ export class Identity {
     return !isSameNode && !isSameProcess(info, known);
   }
 
-  /** Processes the identity that a member announced. */
-  seen(theirs: ClusterIdentity | undefined): void {
+  /**
+   * Processes the identity that a member announced.
+   *
+   * @param mayLead false if that member can't make this node change its cluster
+   */
+  seen(theirs: ClusterIdentity | undefined, mayLead = true): void {
     if (theirs === undefined) return;
     if (theirs.id === this.#joining?.identity.id) this.take(this.#joining.identity);
-    this.take(theirs);
+    if (mayLead) this.take(theirs);
   }
 
   /** Adopts `identity` if it outranks the current one. */

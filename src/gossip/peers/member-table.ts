@@ -1,8 +1,10 @@
-import { sameHostPort } from '../basics/address.js';
+import { type HostPort, parseHostPort, sameHostPort } from '../basics/address.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Clock, Metrics, Ports } from '../ports/ports.js';
 import type { NodeInfo, Tombstone } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
+import { hasFeature } from '../wire/protocol.js';
+import type { Voter } from '../wire/voter-list.js';
 import { FlapDamping } from './flap-damping.js';
 import { Identity } from './identity.js';
 import type { JoinGate } from './join-gate.js';
@@ -18,6 +20,7 @@ import {
   verifiedByEnclave,
 } from './member.js';
 import { OtherClusters } from './other-clusters.js';
+import { type RootList, Roots } from './roots.js';
 import { isForeign, type Self } from './self.js';
 import { Tombstones } from './tombstones.js';
 import {
@@ -65,6 +68,7 @@ type MutableMember = { -readonly [Field in keyof Member]: Member[Field] };
  */
 export class MemberTable {
   readonly tombstones: Tombstones;
+  readonly roots: Roots;
   /** Fires for each new tombstone, even if its node isn't in the table. */
   readonly removals: EventQueue<void>;
   readonly otherClusters: OtherClusters;
@@ -88,6 +92,7 @@ export class MemberTable {
    * changes.
    */
   #isCrowded = false;
+  #isNonVoting = false;
   #arrivals = 0;
   #revision = 0;
 
@@ -96,7 +101,9 @@ export class MemberTable {
     self: Self,
     gate?: JoinGate,
     identity: Identity = new Identity(ports.log, self),
+    roots: Roots = new Roots(ports.log, self),
   ) {
+    this.roots = roots;
     this.#identity = identity;
     this.#clock = ports.clock;
     this.#events = new EventQueue(ports.log, 'members');
@@ -140,6 +147,46 @@ export class MemberTable {
     return this.#enclavePeers;
   }
 
+  /** Returns the live members of this node's enclave, except for non-voting volunteers. */
+  votingPeers(): readonly Member[] {
+    return this.enclavePeers().filter(({ isNonVoting }) => !isNonVoting);
+  }
+
+  /** Whether this node is a volunteer in an enclave that the roots run. */
+  get isNonVoting(): boolean {
+    return this.#isNonVoting;
+  }
+
+  setRootList(list: RootList): void {
+    this.roots.setList(list);
+    this.#reviewRoots();
+  }
+
+  /** Called when the voter list has changed. */
+  setSeats(voters: readonly Voter[]): void {
+    this.roots.setSeats(voters);
+    this.#reviewRoots();
+  }
+
+  /** If the id belongs to a root, returns that root's address. It does so even if the root is down. */
+  rootAddressOf(id: string): HostPort | undefined {
+    const seat = this.roots.isOpen ? this.roots.seatOf(id) : undefined;
+    const own = this.#members.get(id)?.address;
+    if (own !== undefined && this.roots.guards(own)) return own;
+    const seated = seat && parseHostPort(seat.address);
+    return seated && this.roots.guards(seated) ? seated : undefined;
+  }
+
+  /** Whether a node uses a root's id at an address that isn't a root's. */
+  hasRootsId(info: NodeInfo): boolean {
+    return this.rootAddressOf(info.id) !== undefined && !this.roots.guards(addressOf(info));
+  }
+
+  /** The number of replicas in this node's enclave, apart from this node. */
+  get otherReplicas(): number {
+    return this.replicaCount() - Number(!this.#isNonVoting);
+  }
+
   /**
    * Returns the enclave size used to calculate the quorum. This counts verified members, even dead ones, and this node
    * if it is in the enclave. The count drops when a member leaves or is removed, but not when it is evicted. Otherwise
@@ -147,7 +194,7 @@ export class MemberTable {
    */
   replicaCount(enclave: string = this.#self.enclave): number {
     this.#verified ??= verifiedByEnclave(this.#members.values());
-    return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave);
+    return (this.#verified.get(enclave) ?? 0) + Number(enclave === this.#self.enclave && !this.#isNonVoting);
   }
 
   /** Whether the member is alive, or a suspect that isn't overdue yet. */
@@ -160,9 +207,9 @@ export class MemberTable {
     return this.#revision;
   }
 
-  /** 1 if this node's own copy counts towards a quorum, or 0 while the node is a learner (see `countsForQuorum`). */
+  /** 1 if this node's own copy counts towards a quorum, or else 0 (see `countsForQuorum`). */
   get ownCopies(): 0 | 1 {
-    return this.#self.learner ? 0 : 1;
+    return this.#self.learner || this.#isNonVoting ? 0 : 1;
   }
 
   /**
@@ -211,8 +258,9 @@ export class MemberTable {
     return this.#take(info, evidence, evidence === 'hearsay');
   }
 
-  #take(info: NodeInfo, evidence: Evidence, isLetIn: boolean): boolean {
-    if (!isDialable(info)) return false;
+  #take(told: NodeInfo, evidence: Evidence, isLetIn: boolean): boolean {
+    const info = this.#withoutAuthority(told);
+    if (!isDialable(info) || this.hasRootsId(info)) return false;
     if (isForeign(this.#self, info.extension)) return this.#keepOut(info);
     if (info.id === this.#self.id || sameHostPort(addressOf(info), this.#self.address)) return false;
     if (this.hasOtherIdentity(info)) return false;
@@ -224,15 +272,35 @@ export class MemberTable {
       this.gate?.refused();
       return false;
     }
-    this.#identity.seen(info.extension?.identity);
+    this.#identity.seen(info.extension?.identity, this.#mayLead(info));
     const known = this.#members.get(info.id);
     if (known === undefined) return this.#add(info, evidence);
+    this.#update(known, info, evidence);
+    return true;
+  }
+
+  /** A root's manager group has only roots, because a volunteer could otherwise take a root's slot. */
+  #withoutAuthority(info: NodeInfo): NodeInfo {
+    if (info.extension?.heldSlot === undefined || !this.roots.includesSelf || this.roots.trusts(addressOf(info)))
+      return info;
+    const { heldSlot: _, ...extension } = info.extension;
+    return { ...info, extension };
+  }
+
+  /** A volunteer's cluster identity counts only if it may vote, and this node has none yet. */
+  #mayLead(info: NodeInfo): boolean {
+    const node = { address: addressOf(info), enclave: info.enclave };
+    return this.roots.trusts(node.address) || (this.#identity.id === '' && this.roots.decides(node));
+  }
+
+  #update(known: MutableMember, info: NodeInfo, evidence: Evidence): void {
+    // A root gets its id back from a volunteer, whatever incarnation that volunteer has announced.
+    const isReclaimed = !known.isRoot && this.roots.has(addressOf(info)) && !isSameProcess(info, known);
     const age = compareIncarnations(info, known);
-    if (age === 'earlier' || isFromBeforeGoodbye(info, known)) return true;
-    if (age === 'later') this.#renew(known, info, evidence);
+    if (!isReclaimed && (age === 'earlier' || isFromBeforeGoodbye(info, known))) return;
+    if (isReclaimed || age === 'later') this.#renew(known, info, evidence);
     else if (evidence === 'direct') this.#introduce(known, info);
     else this.#mention(known, info);
-    return true;
   }
 
   /** Records that the member sent a message to this node. */
@@ -350,6 +418,7 @@ export class MemberTable {
     for (const member of this.#members.values()) {
       if (isLive(member) || member.sinceMs > horizonMs) continue;
       this.#members.delete(member.id);
+      if (member.isRoot) this.#reviewRoots();
       this.#invalidate();
     }
   }
@@ -364,13 +433,14 @@ export class MemberTable {
   }
 
   #add(info: NodeInfo, evidence: Evidence): boolean {
-    if (this.#members.size >= MAX_MEMBERS && !this.#makeRoom(evidence)) {
+    if (this.#members.size >= MAX_MEMBERS && !this.#makeRoom(evidence) && !this.roots.has(addressOf(info))) {
       this.#metrics.refusedFull.inc();
       return false;
     }
     const member: MutableMember = newMember(info, evidence, this.#clock.monotonicMs(), ++this.#arrivals);
     member.protocol = Math.min(member.protocol, this.#self.protocol);
     this.#members.set(member.id, member);
+    this.#classify(member);
     this.#invalidate();
     this.#emit({ kind: 'joined', member });
     return true;
@@ -420,7 +490,7 @@ export class MemberTable {
     const { fields, kind } = verdict;
     const previous = kind && { ...member };
     const entersState = fields.state !== undefined && fields.state !== member.state;
-    const { verified, enclave, protocol } = member;
+    const { verified, enclave, protocol, address } = member;
     const wasGone = isGone(member);
     const wasVoter = countsForQuorum(member);
     Object.assign(member, fields);
@@ -430,11 +500,35 @@ export class MemberTable {
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
     // Every message updates a member, so invalidate the cached lists only if a field they depend on has changed.
     const isOfOtherKind = countsForQuorum(member) !== wasVoter || member.protocol !== protocol;
-    if (entersState || isOfOtherKind || member.verified !== verified || member.enclave !== enclave) this.#invalidate();
+    const hasMoved = member.enclave !== enclave || member.address !== address;
+    if (entersState || isOfOtherKind || member.verified !== verified || hasMoved) {
+      this.#classify(member);
+      this.#invalidate();
+    }
     if (kind === undefined || previous === undefined) return undefined;
     if (arrives(kind, previous, member)) member.arrival = ++this.#arrivals;
     this.#emit({ kind, member, previous });
     return kind;
+  }
+
+  /** Marks a new or changed member as a root or a volunteer. Roots and old releases affect who else may vote. */
+  #classify(member: MutableMember): void {
+    if (this.roots.list === undefined) return;
+    const isOld = !hasFeature(member.protocol, 'rootVoters');
+    if (member.isRoot || this.roots.has(member.address) || isOld) this.#reviewRoots();
+    else member.isNonVoting = this.roots.isNonVoting(member);
+  }
+
+  #reviewRoots(): void {
+    if (this.roots.list === undefined) return;
+    const members = [...this.#members.values()];
+    this.roots.review(members);
+    this.#isNonVoting = this.roots.isNonVoting(this.#self);
+    for (const member of members) {
+      member.isRoot = this.roots.has(member.address);
+      member.isNonVoting = this.roots.isNonVoting(member);
+    }
+    this.#invalidate();
   }
 
   #invalidate(): void {

@@ -33,6 +33,10 @@ export interface Member {
    */
   readonly protocol: number;
   readonly state: MemberState;
+  /** Whether the member's address is on this node's root list. */
+  readonly isRoot?: boolean;
+  /** True for a volunteer in an enclave that the roots run (see `Roots`). */
+  readonly isNonVoting?: boolean;
   /**
    * A counter that increases each time the member joins, returns or restarts. A change means that the member may have
    * missed earlier updates.
@@ -97,10 +101,10 @@ export function isAvailableFor(member: Member, feature: Feature): boolean {
 /**
  * Whether the member's copies count towards a quorum. They don't if it is a learner: a node that is about to replace
  * another, or has been replaced. Learners still count when the quorum size is calculated, so a migration never reduces
- * the number of copies a write needs.
+ * the number of copies a write needs. A non-voting volunteer counts for neither.
  */
-export function countsForQuorum({ verified, extension }: Member): boolean {
-  return verified && extension?.learner === undefined;
+export function countsForQuorum({ verified, extension, isNonVoting }: Member): boolean {
+  return verified && extension?.learner === undefined && !isNonVoting;
 }
 
 /**
@@ -132,11 +136,12 @@ export function longestGone(members: readonly Member[]): Member | undefined {
   return longest;
 }
 
-/** Counts the verified members of each enclave, excluding those that left or were removed. */
+/** Counts the verified members of each enclave, excluding non-voting ones and those that are gone. */
 export function verifiedByEnclave(members: Iterable<Member>): ReadonlyMap<string, number> {
   const verified = new Map<string, number>();
   for (const member of members) {
-    if (member.verified && !isGone(member)) verified.set(member.enclave, (verified.get(member.enclave) ?? 0) + 1);
+    if (member.verified && !isGone(member) && !member.isNonVoting)
+      verified.set(member.enclave, (verified.get(member.enclave) ?? 0) + 1);
   }
   return verified;
 }
@@ -162,7 +167,6 @@ export function memberInfo(member: Member): NodeInfo {
  * - `overdue`: a suspect has had time to answer, and hasn't. No state change, but it stops counting towards a majority.
  * - `cleared`: a suspect answered.
  * - `refuted`: a suspect raised its incarnation to show that it is alive.
- * - `relisted`: the member became a root, or is no longer one. No state change.
  * - `evicted`: the member was marked dead.
  * - `left`: the member announced that it was leaving, or another node took over its address.
  * - `removed`: the member was removed.
@@ -180,7 +184,6 @@ export type MemberEventKind =
   | 'overdue'
   | 'cleared'
   | 'refuted'
-  | 'relisted'
   | 'evicted'
   | 'left'
   | 'removed'
@@ -195,7 +198,6 @@ const QUIET: ReadonlySet<MemberEventKind> = new Set([
   'overdue',
   'cleared',
   'refuted',
-  'relisted',
   'verified',
   'spoke',
   'mentioned',

@@ -3,6 +3,7 @@ import { Composer } from './composer.js';
 import { Identity } from './identity.js';
 import type { JoinGate } from './join-gate.js';
 import { MemberTable } from './member-table.js';
+import type { Roots } from './roots.js';
 import type { Self } from './self.js';
 import { Sender } from './sender.js';
 import { Serving } from './serving.js';
@@ -23,11 +24,11 @@ export class Peers {
   readonly sender: Sender;
   readonly stalls: Stalls;
 
-  constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate) {
+  constructor(ports: Omit<GossipPorts, 'store'>, self: Self, gate?: JoinGate, roots?: Roots) {
     this.self = self;
     this.identity = new Identity(ports.log, self);
     this.serving = new Serving(ports.log);
-    this.members = new MemberTable(ports, self, gate, this.identity);
+    this.members = new MemberTable(ports, self, gate, this.identity, roots);
     this.voters = new VoterTable(ports.log, self, this.members);
     this.composer = new Composer(ports.clock, self);
     this.stalls = new Stalls(ports);

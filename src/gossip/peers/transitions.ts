@@ -1,7 +1,6 @@
 import { type HostPort, sameHostPort } from '../basics/address.js';
 import type { NodeExtension, NodeInfo } from '../wire/message.js';
 import { protocolOf } from '../wire/protocol.js';
-import { isRoot } from '../wire/voter-list.js';
 import { incarnationOf, isGone, isLive, type Member, type MemberEventKind, supports } from './member.js';
 
 /** A member is evicted after this many probes in a row are refused or reset. */
@@ -60,6 +59,8 @@ export function newMember(info: NodeInfo, evidence: Evidence, nowMs: number, arr
     extension: info.extension,
     protocol: protocolOf(info.extension),
     state: 'alive',
+    isRoot: false,
+    isNonVoting: false,
     arrival,
     memberSinceMs: nowMs,
     sinceMs: nowMs,
@@ -108,8 +109,7 @@ export function refuted(known: Member, info: NodeInfo, evidence: Evidence, nowMs
   } as const;
   if (!isLive(known)) return { fields: { ...fields, ...CLEARED }, kind: 'returned' };
   if (moved) return { fields: { ...fields, ...CLEARED }, kind: 'moved' };
-  if (known.state === 'suspect') return { fields, kind: 'refuted' };
-  return isRoot(info.extension) === isRoot(known.extension) ? { fields } : { fields, kind: 'relisted' };
+  return known.state === 'suspect' ? { fields, kind: 'refuted' } : { fields };
 }
 
 /**

@@ -1,18 +1,9 @@
-import { formatHostPort } from '../basics/address.js';
+import { formatHostPort, parseHostPort } from '../basics/address.js';
 import { holdsForMajority, type Majority } from '../basics/majority.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { Log } from '../ports/ports.js';
 import { type Feature, hasFeature } from '../wire/protocol.js';
-import {
-  electorsOf,
-  isIn,
-  isNamed,
-  isRoot,
-  MIN_TOLERANT_VOTERS,
-  type Voter,
-  type VoterList,
-  type Witness,
-} from '../wire/voter-list.js';
+import { electorsOf, isIn, isNamed, type Voter, type VoterList, type Witness } from '../wire/voter-list.js';
 import { countsForQuorum, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
@@ -71,6 +62,7 @@ export class VoterTable {
 
   set(list: VoterList): void {
     this.#list = list;
+    this.#members.setSeats(list.voters);
     this.#witness = { instance: this.#self.instance, list: { era: list.era, number: list.number } };
     this.changes.add();
   }
@@ -160,28 +152,34 @@ export class VoterTable {
     return isRemoved || this.replaced.includes(id);
   }
 
-  /** Returns the voter with its current root status. */
-  updated(voter: Voter): Voter {
-    const known = voter.id === this.#self.id ? this.#self : this.#members.get(voter.id)?.extension;
-    const isOutdated = known?.instance === voter.instance && known.rootListS !== voter.rootListS;
-    return isOutdated ? { ...voter, rootListS: known.rootListS } : voter;
+  /**
+   * Whether the node at this address may get a seat. If the voters were seated by a newer root list than this node has,
+   * it must not undo that, so it only keeps the seats that they gave out.
+   */
+  maySeat(address: string): boolean {
+    const { roots } = this.#members;
+    if (this.#newerRootListS !== undefined)
+      return (this.#list ? electorsOf(this.#list) : []).some((voter) => voter.address === address);
+    const parsed = parseHostPort(address);
+    return !roots.run(this.#self.enclave) || (parsed !== undefined && roots.has(parsed));
   }
 
-  /**
-   * Whether the enclave has enough roots to leave the voting to them. A root counts while it runs or is on the list.
-   * All members know those roots, so they agree even if they hold different root lists.
-   */
-  get isForRoots(): boolean {
-    const running = this.#members.enclavePeers().filter(({ extension }) => isRoot(extension));
-    const listed = (this.#list ? electorsOf(this.#list) : []).filter(
-      (voter) => isRoot(this.updated(voter)) && !this.isWrittenOff(voter),
-    );
-    const roots = new Set([
-      ...running.map(({ address }) => formatHostPort(address)),
-      ...listed.map(({ address }) => address),
-    ]);
-    if (isRoot(this.#self)) roots.add(this.#address);
-    return roots.size >= MIN_TOLERANT_VOTERS && this.allSupport('rootVoters');
+  /** Returns the voter for the next list. A root's row names the root list that gives it its seat. */
+  marked(voter: Voter): Voter {
+    const { roots } = this.#members;
+    const address = parseHostPort(voter.address);
+    const rootListS = this.#newerRootListS ?? (address && roots.has(address) ? roots.list?.expiresS : undefined);
+    return rootListS === undefined ? voter : { ...voter, rootListS };
+  }
+
+  /** Set if every voter was seated by a root list that is newer than this node's, and a running voter has such a list. */
+  get #newerRootListS(): number | undefined {
+    const { voters = [] } = this.#list ?? {};
+    const ownS = this.#members.roots.list?.expiresS ?? 0;
+    const oldestS = Math.min(...voters.map(({ rootListS = 0 }) => rootListS));
+    const hasNewer = (node: Counted): boolean =>
+      typeof node === 'object' && isLive(node) && (node.extension?.rootListS ?? 0) > ownS;
+    return oldestS > ownS && this.nodesOf(voters).some(hasNewer) ? oldestS : undefined;
   }
 
   /** Names the processes that used this node's data directory before. They may have had another `--node-id`. */

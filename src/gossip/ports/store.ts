@@ -51,6 +51,13 @@ export interface Store {
    * have already accepted, and new writes can't use it.
    */
   put(entry: Entry, isNew?: boolean): PutOutcome;
+  /**
+   * Whether a new write from this client address may be stored. It may not use the reserve that `put` describes, nor
+   * more than the address's fair share. A write that doesn't make the store grow is always admitted.
+   */
+  admitsFrom(address: string, key: string, valueBytes: number): boolean;
+  /** Whether `admitsFrom` limits what one address may use. */
+  readonly hasFairShare: boolean;
   /** Returns the key's value. Hides deletions. */
   get(key: string): Entry | undefined;
   /** Returns the key's value or its deletion, for replication. */

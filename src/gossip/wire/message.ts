@@ -49,7 +49,10 @@ export interface NodeExtension {
   readonly canMigrate?: true;
   /** The operator chose the node's id, so it stays the same after a restart. */
   readonly isNamed?: true;
-  /** Set on a root of a public network: the expiry of its newest root list, in Unix seconds. */
+  /**
+   * Sent by a root: the expiry of its newest root list, in Unix seconds. It tells other nodes that a newer list exists,
+   * but never makes the sender a root. Only release 0.5 takes it for that.
+   */
   readonly rootListS?: number;
   /** Nodes in the same zone can fail together. */
   readonly zone?: string;

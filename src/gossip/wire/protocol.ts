@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 10;
+export const PROTOCOL = 11;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -44,6 +44,8 @@ const SINCE = {
   deadlines: 9,
   /** Proposes safely if voters have forgotten the register of a live value. */
   idleData: 10,
+  /** On an open network, proves its address with a pass, and gives no authority to volunteers. */
+  authority: 11,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -142,6 +142,8 @@ export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
     readonly enclave: string;
     /** The sender's cluster name, if it has one. */
     readonly cluster?: string;
+    /** Never sent. The receiver sets it to the sender's client address if `Store.admitsFrom` applies to the request. */
+    readonly source?: string;
   };
 
 /** The reply to each request. */

@@ -15,7 +15,7 @@ export interface Voter {
   readonly address: string;
   /** Set if the node keeps its id when it restarts. No other node can then take its place by using its address. */
   readonly isNamed?: true;
-  /** See `NodeExtension.rootListS`. Nodes that never met the voter rely on this copy. */
+  /** Set for a root: the expiry of the root list that the proposer of this voter list had, in Unix seconds. */
   readonly rootListS?: number | undefined;
 }
 
@@ -67,21 +67,16 @@ export interface Era {
 /** Describes a node's current process as a voter. */
 export function voterOf(
   { id, address }: { readonly id: string; readonly address: HostPort },
-  process: Pick<Voter, 'instance' | 'incarnation' | 'rootListS'> & Naming,
+  process: Pick<Voter, 'instance' | 'incarnation'> & Naming,
 ): Voter {
-  const { instance, incarnation, rootListS } = process;
+  const { instance, incarnation } = process;
   return {
     id,
     instance,
     incarnation,
     address: formatHostPort(address),
     ...(isNamed(process) && { isNamed: true }),
-    ...(rootListS !== undefined && { rootListS }),
   };
-}
-
-export function isRoot(node: Pick<Voter, 'rootListS'> | undefined): boolean {
-  return node?.rootListS !== undefined;
 }
 
 export type ListName = Pick<VoterList, 'era' | 'number'>;

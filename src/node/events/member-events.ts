@@ -37,7 +37,6 @@ const TRANSLATIONS: Readonly<Record<MemberEventKind, Translation>> = {
   verified: () => [],
   spoke: () => [],
   mentioned: () => [],
-  relisted: () => [],
   mute: () => [],
 };
 

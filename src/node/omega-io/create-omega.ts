@@ -125,6 +125,7 @@ export function createOmega(
     isSigned: true,
     roots: {
       isPublic: config.network === 'public',
+      isRequired: config.network === 'public' && !hasSeeds(config),
       current: () => holder.current(),
       refresh: () => refresher.refreshNow(),
     },

@@ -173,6 +173,20 @@ export class MemoryStore implements Store {
     return 'stored';
   }
 
+  admitsFrom(_address: string, key: string, valueBytes: number): boolean {
+    const nowMs = this.#clock.nowMs();
+    const keyBytes = Buffer.byteLength(key);
+    const current = this.#current(key, nowMs);
+    const formerBytes = current === undefined ? undefined : this.#slots.lengthOf(current);
+    const hasRoom = this.#use.hasRoomFor(keyBytes, valueBytes, formerBytes, NEW_SHARE);
+    if (!hasRoom) this.#use.refuse();
+    return hasRoom;
+  }
+
+  get hasFairShare(): boolean {
+    return false;
+  }
+
   keepVersion(key: string, untilMs: number): void {
     const slot = this.#slots.find(key);
     if (slot === undefined) {

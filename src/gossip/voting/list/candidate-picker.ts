@@ -1,3 +1,4 @@
+import { formatHostPort } from '../../basics/address.js';
 import { countsForQuorum, isAvailableFor, isGone, isLive, type Member, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { hasYieldedTo } from '../../peers/self.js';
@@ -6,16 +7,7 @@ import type { Clock } from '../../ports/ports.js';
 import type { ReplicaOutcome } from '../../ports/transport.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { ReplicaReply } from '../../wire/requests.js';
-import {
-  electorsOf,
-  isIn,
-  isRoot,
-  MAX_VOTERS,
-  type Voter,
-  type VoterList,
-  voterOf,
-  votersFor,
-} from '../../wire/voter-list.js';
+import { electorsOf, isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../../wire/voter-list.js';
 import type { ListAdopter } from './list-adopter.js';
 import { improving, nextSeating, type Seating, spread, type ZoneOf } from './next-list.js';
 
@@ -73,7 +65,7 @@ export class CandidatePicker {
   async wanted(list: VoterList): Promise<Wanted> {
     const table = this.#peers.voters;
     const standings = await Promise.all(list.voters.map((voter) => this.#standingOf(voter, list)));
-    const voters = list.voters.map((voter) => table.updated(voter));
+    const { voters } = list;
     const those = (standing: Standing): readonly Voter[] => voters.filter((_, at) => standings[at] === standing);
     const staying = those('stays');
     const most = votersFor(MAX_VOTERS, table.isMixed);
@@ -88,7 +80,7 @@ export class CandidatePicker {
     const { overdue, dueMs } = this.#overdueOf(those('away'));
     const roll = {
       overdue,
-      isForRoots: table.isForRoots,
+      maySeat: ({ address }: Voter) => table.maySeat(address),
       steady,
       zoneOf: this.#zoneOf,
       staying,
@@ -105,7 +97,7 @@ export class CandidatePicker {
       ? this.#maySpread(staying)
       : this.#eligible(able).length < most &&
         this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
-    const seating = nextSeating({ voters, tieBreaker: list.tieBreaker && table.updated(list.tieBreaker) }, roll);
+    const seating = nextSeating(list, roll);
     const isDeferred = seating === undefined && joining.length > 0 && !table.isMixed;
     return { seating, isLater: isLater || isDeferred, dueMs };
   }
@@ -182,7 +174,7 @@ export class CandidatePicker {
 
   /** Returns the nodes that may get a new seat. */
   #eligible(nodes: readonly Voter[]): readonly Voter[] {
-    return this.#peers.voters.isForRoots ? nodes.filter(isRoot) : nodes;
+    return nodes.filter(({ address }) => this.#peers.voters.maySeat(address));
   }
 
   get #departed(): readonly Voter[] {
@@ -258,13 +250,14 @@ export class CandidatePicker {
   /** A verified member without voting support can't become a voter until it restarts. */
   #mayJoin(): readonly string[] {
     const { self, members } = this.#peers;
-    const { isForRoots } = this.#peers.voters;
+    const maySeat = ({ address }: Pick<Member, 'address'>): boolean =>
+      this.#peers.voters.maySeat(formatHostPort(address));
     const others = members
       .enclavePeers()
-      .filter((member) => !isForRoots || isRoot(member.extension))
+      .filter(maySeat)
       .filter((member) => supports(member, 'replicaRequests') || !member.verified)
       .filter(({ id, extension }) => !this.#silent.has(id) && extension?.learner === undefined);
-    const isOut = this.#voters.isLeaving || members.ownCopies === 0 || (isForRoots && !isRoot(self));
+    const isOut = this.#voters.isLeaving || members.ownCopies === 0 || !maySeat(self);
     return others.map(({ id }) => id).concat(isOut ? [] : [self.id]);
   }
 

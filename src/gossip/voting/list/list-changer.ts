@@ -1,3 +1,4 @@
+import { formatHostPort } from '../../basics/address.js';
 import { holdsForMajority, majorityOf } from '../../basics/majority.js';
 import { incarnationOf, isAvailableFor, isLive, type Member, type MemberEvent, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
@@ -12,7 +13,6 @@ import {
   electorsOf,
   FIRST_LONGEST_S,
   isIn,
-  isRoot,
   longestFor,
   MAX_VOTERS,
   type VoterList,
@@ -63,7 +63,6 @@ const CHANGES: ReadonlySet<MemberEvent['kind']> = new Set([
   'moved',
   'cleared',
   'refuted',
-  'relisted',
   'evicted',
   'left',
 ]);
@@ -198,8 +197,8 @@ export class ListChanger {
   #awaitsSeatOn(list: VoterList): boolean {
     const { self, voters } = this.#peers;
     if (isIn(list.voters, self)) return this.#voters.isLearning;
-    if (voters.isForRoots && !isRoot(self)) return false;
-    const taken = voters.isForRoots ? list.voters.filter((voter) => isRoot(voters.updated(voter))) : list.voters;
+    if (!voters.maySeat(formatHostPort(self.address))) return false;
+    const taken = list.voters.filter(({ address }) => voters.maySeat(address));
     return taken.length < MAX_VOTERS || voters.nodesOf(list.voters).includes('self');
   }
 

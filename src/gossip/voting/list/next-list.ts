@@ -2,7 +2,6 @@ import { majorityOf } from '../../basics/majority.js';
 import {
   electorsOf,
   isIn,
-  isRoot,
   isSameNode,
   MAX_VOTERS,
   MIN_TOLERANT_VOTERS,
@@ -36,8 +35,8 @@ export interface Roll {
   readonly departed: readonly Voter[];
   /** Whether the enclave has older nodes or 0.1 nodes. */
   readonly isMixed: boolean;
-  /** Whether only roots should vote. */
-  readonly isForRoots: boolean;
+  /** False for a volunteer in an enclave that the roots run. */
+  readonly maySeat: (voter: Voter) => boolean;
 }
 
 /**
@@ -66,16 +65,14 @@ export function nextSeating(list: Seating, everybody: Roll): Seating | undefined
   return { voters, tieBreaker: voters.length % 2 === 0 ? departed : undefined };
 }
 
-/** Leaves out the nodes that aren't roots, as soon as enough roots are ready to take over. */
+/** Leaves out the volunteers, as soon as enough roots are ready to take over. */
 function withoutVolunteers(list: Seating, roll: Roll): Roll {
-  const [staying, joining] = [roll.staying.filter(isRoot), roll.joining.filter(isRoot)];
-  const listed = without(electorsOf(list).filter(isRoot), joining);
-  const areEnough =
-    listed.length + joining.length >= MIN_TOLERANT_VOTERS &&
-    staying.length + joining.length >= majorityOf(MIN_TOLERANT_VOTERS);
-  if (!roll.isForRoots || !areEnough) return roll;
-  const volunteers = [...electorsOf(list), ...roll.departed].filter((voter) => !isRoot(voter));
-  return { ...roll, staying, joining, away: roll.away.filter(isRoot), writtenOff: [...roll.writtenOff, ...volunteers] };
+  const { maySeat } = roll;
+  const [staying, joining] = [roll.staying.filter(maySeat), roll.joining.filter(maySeat)];
+  const volunteers = [...electorsOf(list), ...roll.departed].filter((voter) => !maySeat(voter));
+  const writtenOff = [...roll.writtenOff, ...volunteers];
+  if (staying.length + joining.length < majorityOf(MIN_TOLERANT_VOTERS)) return { ...roll, writtenOff };
+  return { ...roll, staying, joining, away: roll.away.filter(maySeat), writtenOff };
 }
 
 /** Drops the overdue voters while most voters run. The list stays large enough to survive a failure once they return. */

@@ -1,0 +1,160 @@
+import { formatHostPort, type HostPort } from '../basics/address.js';
+import { EventQueue } from '../ports/event-queue.js';
+import type { Log } from '../ports/ports.js';
+import { hasFeature } from '../wire/protocol.js';
+import { MIN_TOLERANT_VOTERS, type Voter } from '../wire/voter-list.js';
+import { isLive, type Member } from './member.js';
+import type { Self } from './self.js';
+
+/** A root list whose signature this node has verified. */
+export interface RootList {
+  readonly roots: readonly HostPort[];
+  readonly expiresS: number;
+}
+
+type Located = Pick<Member, 'address' | 'enclave'>;
+
+/**
+ * Says who has authority on an open network, which is a public network with a signed root list. A root is the node at an
+ * address on this node's own list, and every other member is a volunteer. Without a list, all members are equal.
+ *
+ * The roots **run** an enclave if three of them belong to it. Its volunteers are then **non-voting**: they get no seat
+ * and don't count for any quorum. Only `MemberTable` calls the methods that change this object.
+ */
+export class Roots {
+  /** Fires when the list has changed, or the roots have started or stopped running an enclave. */
+  readonly changes: EventQueue<void>;
+  readonly #self: Self;
+  readonly #address: string;
+  #list: RootList | undefined;
+  #isRequired: boolean;
+  #listed: ReadonlySet<string> = new Set();
+  /** The voters of this node's enclave. */
+  #seats: readonly Voter[] = [];
+  /** The enclaves that the roots run. `any` means that this node knows no root's enclave yet. */
+  #enclaves: readonly string[] | 'any' = [];
+
+  /** @param isRequired true if only a root list can lead this node to its cluster */
+  constructor(log: Log, self: Self, isRequired = false) {
+    this.changes = new EventQueue(log, 'roots');
+    this.#self = self;
+    this.#address = formatHostPort(self.address);
+    this.#isRequired = isRequired;
+  }
+
+  /** The newest list. It stays in force after it has expired, so that the roots keep their authority. */
+  get list(): RootList | undefined {
+    return this.#list;
+  }
+
+  /** Whether only roots have authority. */
+  get isOpen(): boolean {
+    return (this.#list !== undefined || this.#isRequired) && hasFeature(this.#self.protocol, 'authority');
+  }
+
+  /** True until the first list arrives. This node may be a root, but can't yet tell whom to trust. */
+  get isPending(): boolean {
+    return this.#list === undefined && this.isOpen;
+  }
+
+  get includesSelf(): boolean {
+    return this.#listed.has(this.#address);
+  }
+
+  has(address: HostPort): boolean {
+    return this.#listed.size > 0 && this.#listed.has(formatHostPort(address));
+  }
+
+  /** Whether the node at this address has authority. */
+  trusts(address: HostPort): boolean {
+    return !this.isOpen || this.has(address);
+  }
+
+  run(enclave: string): boolean {
+    return this.#enclaves === 'any' || this.#enclaves.includes(enclave);
+  }
+
+  /** A volunteer that still has a seat from earlier counts until the voters have dropped it. */
+  isNonVoting({ address, enclave }: Located): boolean {
+    return this.run(enclave) && !this.has(address) && !(enclave === this.#self.enclave && this.#isSeat(address));
+  }
+
+  /** Whether the node counts when this node looks for its cluster. A root ignores other enclaves' volunteers. */
+  decides(node: Located): boolean {
+    const isOutsider = this.includesSelf && !this.trusts(node.address) && node.enclave !== this.#self.enclave;
+    return !isOutsider && !this.isNonVoting(node);
+  }
+
+  /** Whether a node must prove that it runs at this address. That applies to roots and to their fellow voters. */
+  guards(address: HostPort): boolean {
+    return this.isOpen && (this.has(address) || (this.run(this.#self.enclave) && this.#isSeat(address)));
+  }
+
+  /** Returns the voter with this id. */
+  seatOf(id: string): Voter | undefined {
+    return this.#seats.find((voter) => voter.id === id);
+  }
+
+  /** Whether a process is on the voter list. */
+  isSeated(instance: string): boolean {
+    return this.#seats.some((voter) => voter.instance === instance);
+  }
+
+  setList(list: RootList): void {
+    this.#list = list;
+    this.#isRequired = true;
+    this.#listed = new Set(list.roots.map(formatHostPort));
+    this.changes.add();
+  }
+
+  setSeats(voters: readonly Voter[]): void {
+    this.#seats = voters;
+  }
+
+  /**
+   * Finds the enclaves that the roots run. The list names no enclaves, so a root that this node hasn't met may belong to
+   * any enclave that has a root. Otherwise the volunteers would vote whenever the roots start one by one.
+   */
+  review(members: readonly Member[]): void {
+    const known = this.#knownRoots(members);
+    const unmet = this.#listed.size - known.size;
+    const homes = [...known.values()].filter((enclave) => enclave !== undefined);
+    const isRun = (enclave: string): boolean =>
+      homes.filter((home) => home === enclave).length + unmet >= MIN_TOLERANT_VOTERS &&
+      !this.#seatsVolunteers(enclave, members);
+    const isUnknown = known.size === 0 && this.#seats.length === 0 && unmet >= MIN_TOLERANT_VOTERS;
+    const enclaves = isUnknown && this.isOpen ? 'any' : [...new Set(homes)].filter(isRun).sort();
+    if (JSON.stringify(enclaves) !== JSON.stringify(this.#enclaves)) this.changes.add();
+    this.#enclaves = enclaves;
+  }
+
+  /** Returns the enclave of each known root, by address. It is `undefined` for an older node, which can't vote. */
+  #knownRoots(members: readonly Member[]): ReadonlyMap<string, string | undefined> {
+    const { enclave } = this.#self;
+    const known = new Map<string, string | undefined>();
+    for (const { address } of this.#seats) if (this.#listed.has(address)) known.set(address, enclave);
+    const roots = members.filter((member) => this.has(member.address) && (member.protocol > 0 || member.verified));
+    for (const root of roots.sort((a, b) => a.arrival - b.arrival))
+      known.set(formatHostPort(root.address), root.protocol > 0 ? root.enclave : undefined);
+    return this.includesSelf ? known.set(this.#address, enclave) : known;
+  }
+
+  /**
+   * Whether a root of an earlier release would give seats to volunteers, which it does beside any node of 0.4 or before.
+   * The other roots must then do the same, or they would undo each other's changes.
+   */
+  #seatsVolunteers(enclave: string, members: readonly Member[]): boolean {
+    const running = [this.#self, ...members.filter(isLive)].filter(
+      (node) => node.enclave === enclave && hasFeature(node.protocol, 'replicaRequests'),
+    );
+    return (
+      running.some(({ address, protocol }) => this.has(address) && !hasFeature(protocol, 'authority')) &&
+      running.some(({ protocol }) => !hasFeature(protocol, 'rootVoters'))
+    );
+  }
+
+  #isSeat(address: HostPort): boolean {
+    const name = formatHostPort(address);
+    return this.#seats.some((voter) => voter.address === name);
+  }
+}
