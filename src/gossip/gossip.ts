@@ -16,6 +16,7 @@ import { isForeign, refute, type Self, selfInfo } from './peers/self.js';
 import { countMessages, type MessageCounters, SEND_TIMEOUT_MS } from './peers/sender.js';
 import type { Serving } from './peers/serving.js';
 import { finalTombstone, tombstoneFor } from './peers/tombstones.js';
+import type { VolunteerFilter } from './peers/volunteer-filter.js';
 import type { VoterTable } from './peers/voter-table.js';
 import type { EventQueue } from './ports/event-queue.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
@@ -28,6 +29,7 @@ import { LocalReplica, type LocalReplicaOptions } from './replication/repair/loc
 import { Repair } from './replication/repair/repair.js';
 import { ReplicaClient } from './replication/replica-client.js';
 import { ReplicaHandler } from './replication/replica-handler.js';
+import { VolunteerRequests } from './replication/volunteer-requests.js';
 import { ProxyWriter } from './replication/writes/proxy-writer.js';
 import { Applier, Receiver } from './replication/writes/receiver.js';
 import { Spreader } from './replication/writes/spreader.js';
@@ -70,6 +72,9 @@ export interface InvitedOnly {
   readonly exempt: readonly HostPort[];
 }
 
+/** Whether a volunteer's write fits into the room that this node gives it. */
+type RoomCheck = (put: PutMessage) => boolean;
+
 const OK: Receipt = { kind: 'ok' };
 
 const FROM_MEMBERS_ONLY: ReadonlySet<Message['type']> = new Set(['PUTS', 'NEWS', 'LEAVE', 'CONSENT', 'MOVE']);
@@ -90,6 +95,9 @@ export class Gossip {
   readonly otherClusters: OtherClusters;
   /** The number of free child slots on this node and on each member. */
   readonly rooms: RoomTable;
+  /** On an open network, these two keep volunteers and attached nodes from doing more than a client could. */
+  readonly filter: VolunteerFilter;
+  readonly volunteers: VolunteerRequests;
   /** Writes values, and waits for the quorum. */
   readonly writer: Writer;
   /** Performs conditional writes and deletes. */
@@ -184,7 +192,9 @@ export class Gossip {
     this.conditional = voting.writer;
     this.voters = voting.changer;
     this.polls = voting.polls;
-    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair);
+    this.filter = peers.filter;
+    this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, options.ttl.maxSeconds);
+    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair, this.volunteers);
     this.replication = options.replication;
     this.voterTable = peers.voters;
     this.quorums = new Quorums(peers, options);
@@ -320,10 +330,23 @@ export class Gossip {
     return this.#ports.transport.forget(address);
   }
 
-  /** Handles one message from a peer. Never throws. */
-  receive(message: Message): Receipt {
+  /**
+   * Handles one message from a peer or a parent. Never throws.
+   *
+   * @param address the client address that the message came from
+   */
+  receive(message: Message, address = ''): Receipt {
     if (message.from !== this.#peers.self.id) this.belonging.reachability.heard(message);
-    return this.#receive(message);
+    const { filter } = this;
+    if (this.uplink !== undefined || filter.trusts(filter.claimIn(message))) return this.#receive(message);
+    const filtered = filter.message(message);
+    if (typeof filtered === 'string') return filtered === 'ignored' ? OK : { kind: filtered };
+    return this.#receive(filtered, (put) => this.volunteers.hasRoomForPut(address, put));
+  }
+
+  /** Returns a PING that asks for nothing, and that any node accepts. */
+  emptyPing(): Message {
+    return this.#peers.composer.barePing('');
   }
 
   /**
@@ -334,14 +357,14 @@ export class Gossip {
     return message.type === 'PING' && message.to !== '' && message.to !== this.#peers.self.id;
   }
 
-  #receive(message: Message): Receipt {
+  #receive(message: Message, hasRoomFor?: RoomCheck): Receipt {
     this.#received[message.type].inc();
     if (this.isMisdirected(message)) return { kind: 'misdirected' };
     const speaker = 'nodeInfo' in message && message.nodeInfo?.id === message.from ? message.nodeInfo : undefined;
     const isOfOtherCluster = speaker !== undefined && isForeign(this.#peers.self, speaker.extension);
     if (isOfOtherCluster) return this.#receiveForeign(message, speaker);
     if (speaker !== undefined && this.members.hasOtherIdentity(speaker)) return this.#receiveOther(message, speaker);
-    return this.#isFromStranger(message) ? OK : this.#dispatch(message);
+    return this.#isFromStranger(message) ? OK : this.#dispatch(message, hasRoomFor);
   }
 
   /**
@@ -368,12 +391,12 @@ export class Gossip {
     return receipt;
   }
 
-  #dispatch(message: Message): Receipt {
+  #dispatch(message: Message, hasRoomFor?: RoomCheck): Receipt {
     switch (message.type) {
       case 'PUTS':
-        return this.#receivePuts(message);
+        return this.#receivePuts(message, hasRoomFor);
       case 'PUT':
-        return this.older.receivePut(message);
+        return hasRoomFor?.(message) === false ? { kind: 'full' } : this.older.receivePut(message);
       case 'ACK':
         this.older.receiveAck(message);
         return OK;
@@ -409,15 +432,18 @@ export class Gossip {
    * Applies a batch of writes, and forwards it if the sender asked for that. If this node returns no ACK, the sender
    * reaches the remaining nodes by another route.
    */
-  #receivePuts(message: PutsMessage): Receipt {
+  #receivePuts(message: PutsMessage, hasRoomFor: RoomCheck | undefined): Receipt {
     const { from, messageId, part } = message;
     this.members.heard(from);
-    const notes = this.receiver.receiveAll(message);
+    const notes = this.receiver.receiveAll(message, hasRoomFor);
     if (notes === undefined) return OK;
     if (part !== undefined) {
       const sender = this.members.get(from);
       if (sender === undefined || isGone(sender)) return OK;
-      if (this.#applier.dedup.add(messageId)) this.#spreader.passOn(message, part);
+      // The other roots would store whatever a root forwards, so it must not forward a volunteer's write that it refused.
+      const refused = new Set(hasRoomFor && this.members.roots.includesSelf ? notes.lacking : []);
+      const puts = refused.size === 0 ? message.puts : message.puts.filter((_, at) => !refused.has(at));
+      if (this.#applier.dedup.add(messageId)) this.#spreader.passOn({ ...message, puts }, part);
     }
     return { kind: 'ok', reply: this.#peers.composer.ackAll(message, notes) };
   }

@@ -85,7 +85,7 @@ function buildDataPlane(
   const tokens = new JoinTokens(ports, self, keys);
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });
   const roots = new Roots(ports.log, self, seeds.roots?.isRequired);
-  const transport = new HttpTransport(ports.metrics, ports.dial, { keys, ageBound, tlsMode: config.tlsMode });
+  const transport = new HttpTransport(ports.metrics, ports.dial, { keys, ageBound, roots, tlsMode: config.tlsMode });
 
   const ttl = { minSeconds: config.minTtlSeconds, maxSeconds: config.maxTtlSeconds };
   const timing = tuned(PROFILES[config.profile], config.pingIntervalMs, config.pingTimeoutMs);

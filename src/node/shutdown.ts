@@ -101,7 +101,7 @@ export async function drainAndStop(
   const isAttached = tree.role === 'transient';
   const { members, repair } = gossip;
   const hasGivenAll = repair.removalHandOver?.isDone === true;
-  const hadOthers = isAttached || members.replicaCount() > 1 || members.enclavePeers().length > 0;
+  const hadOthers = isAttached || members.otherReplicas > 0 || members.enclavePeers().length > 0;
   const over = new AbortController();
   const handOver = repair.handOver();
   let unshared: number | undefined;

@@ -50,6 +50,8 @@ export interface FrameExtension {
    * parent confirms that it does.
    */
   readonly majority?: true;
+  /** In a welcome on an open network: the child must take `sentMs` even if its own time is later. */
+  readonly isTimeBinding?: true;
   /** In a welcome, the parent's `--max-ttl`. Earlier releases don't send it. */
   readonly maxTtlSeconds?: number;
   /** In a welcome, the parent's protocol version, if that is 8 or more. */

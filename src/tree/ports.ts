@@ -53,6 +53,8 @@ export interface Link {
 
 /** An inbound link from a child. */
 export interface ChildLink extends Link {
+  /** The client address of the child, as the limits for clients see it. Defaults to `remote`. */
+  readonly clientAddress?: string | undefined;
   /** Sends several messages in one write. Links that are passed the same array share one buffer. */
   sendAll(messages: readonly (string | Uint8Array)[]): void;
 }
@@ -87,6 +89,8 @@ export interface Signer {
 
 /** Checks the timestamps of frames. A timestamp in the future advances the cluster clock. */
 export interface FrameAge {
+  /** The same checks, but the timestamps don't advance the clock. A parent uses them on an open network. */
+  readonly ofVolunteers: FrameAge;
   /** Returns true if the frame is recent enough. */
   admitsFrom(sender: string, sentMs: number): boolean;
   /**

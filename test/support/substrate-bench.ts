@@ -59,7 +59,14 @@ export class FakeCluster {
       live: () => this.#live(),
       replicaCount: (enclave = SELF.enclave) =>
         Number(enclave === SELF.enclave) + this.members.filter((member) => member.enclave === enclave).length,
-    } satisfies Calls<'members', 'get' | 'live' | 'replicaCount'>,
+      roots: { isOpen: false },
+      rootAddressOf: () => undefined,
+    } satisfies Calls<'members', 'get' | 'live' | 'replicaCount' | 'roots' | 'rootAddressOf'>,
+    volunteers: {
+      ofAttached: (request) => request,
+      hasRoomFor: () => true,
+      hasRoomForPut: () => true,
+    } satisfies Calls<'volunteers', 'ofAttached' | 'hasRoomFor' | 'hasRoomForPut'>,
     voterTable: voterTableOf(this),
     quorums: { replicas: 1 } satisfies Calls<'quorums', 'replicas'>,
     belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,

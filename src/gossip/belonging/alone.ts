@@ -37,7 +37,7 @@ export interface Attachment {
 
 export interface AloneFacts {
   readonly self: Self;
-  readonly members: Pick<MemberTable, 'live' | 'enclavePeers' | 'replicaCount'>;
+  readonly members: Pick<MemberTable, 'live' | 'enclavePeers' | 'otherReplicas'>;
   readonly seeds: Pick<ConfiguredSeeds, 'current'>;
   readonly book: Pick<SeedBook, 'findingOf' | 'oddAnswerOf' | 'onePerMachine'>;
   /** The state of the link to the parent. `undefined` if this node accepts inbound connections. */
@@ -55,7 +55,7 @@ export function whyAlone(facts: AloneFacts): AloneReport | undefined {
   const live = members.live();
   const rejection = live.length === 0 ? rejectionOf(facts) : undefined;
   if (rejection !== undefined) return rejection;
-  const lost = members.replicaCount() - 1;
+  const lost = members.otherReplicas;
   if (lost > 0) return { cause: 'lost', detail: `no other node in its enclave is answering (${lost} known)` };
   return live.length > 0 ? { cause: 'enclave', detail: strangersText(self.enclave, live) } : silenceOf(facts);
 }

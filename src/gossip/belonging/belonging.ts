@@ -212,6 +212,7 @@ export class Belonging {
   /** The addresses at which this node looks for its cluster: the seeds and former members. */
   get places(): readonly Seed[] {
     const seeds = this.#seeds.current();
+    const { roots } = this.#peers.members;
     // Send join requests to a lost member only if another cluster answered at its address. The failure detector already
     // probes the other lost members.
     const absent = this.#state === 'minority' ? this.#roster.absent : [];
@@ -220,7 +221,7 @@ export class Belonging {
     const addresses = [...[...former, ...this.#recentlyLeft].map(({ address }) => address), ...this.#unmetVoters];
     return distinctHostPorts([
       ...seeds,
-      ...addresses.filter((address) => !seeds.some((seed) => seedIsAt(seed, address))),
+      ...addresses.filter((address) => roots.trusts(address) && !seeds.some((seed) => seedIsAt(seed, address))),
     ]);
   }
 
@@ -282,9 +283,9 @@ export class Belonging {
     this.#save();
   }
 
-  /** Starts a new cluster or enclave at the operator's request. Returns false if this node has already settled. */
+  /** Starts a new cluster or enclave at the operator's request. Returns false if this node has settled or can't vote. */
   begin(): boolean {
-    if (!this.#isStarting) return false;
+    if (!this.#isStarting || this.#peers.members.isNonVoting) return false;
     const isInCluster = this.#peers.members.live().some((member) => member.verified && !member.extension?.seeking);
     this.#startOwn(isInCluster ? 'an enclave' : 'a cluster');
     return true;
@@ -329,6 +330,7 @@ export class Belonging {
   called(caller: NodeInfo, links: JoinerLinks): (() => void) | undefined {
     const theirs = caller.extension?.identity;
     if (theirs === undefined || theirs.id === '') return undefined;
+    if (!this.#peers.members.roots.decides({ address: addressOf(caller), enclave: caller.enclave })) return undefined;
     const answer = joinsCaller(this.#mergeFacts, links);
     if (answer === 'yes') return this.#peers.identity.open(theirs);
     if (answer === 'later') this.#calledMs = this.#ports.clock.monotonicMs();
@@ -381,7 +383,7 @@ export class Belonging {
   #reviewStart(): void {
     this.#peers.self.isIdTaken = seedAgainstId({ seeds: this.#seeds, book: this.book }) !== undefined;
     if (this.#peers.identity.id === '' && this.#seedsLeadNowhere) this.#recall();
-    const live = this.#peers.members.live();
+    const live = this.#deciders;
     this.#cameFirst ||= live.length > 0 && live.every(({ verified, extension }) => verified && extension?.seeking);
     const verdict = this.#judgeStart();
     if (verdict.kind === 'arrived') this.#handle('arrived');
@@ -395,12 +397,22 @@ export class Belonging {
 
   #judgeStart(): StartVerdict {
     const { self, members, voters } = this.#peers;
+    const record = this.#record;
     return judgeStart({
-      ...{ self, members, voters, seeds: this.#seeds, book: this.book, remembered: this.#record, quorum: this.#quorum },
+      ...{ self, voters, seeds: this.#seeds, book: this.book, quorum: this.#quorum },
+      members: { live: () => this.#deciders },
+      remembered: record && { ...record, members: record.members.filter((entry) => members.roots.decides(entry)) },
+      isNonVoting: members.isNonVoting,
       hasListened: this.isFirstRun || this.#ageMs >= LISTEN_MS,
       isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
       cameFirst: this.#cameFirst,
     });
+  }
+
+  /** The live members that count when this node looks for its cluster. */
+  get #deciders(): readonly Member[] {
+    const { members } = this.#peers;
+    return members.live().filter((member) => members.roots.decides(member));
   }
 
   #startOwn(what: string): void {
@@ -448,7 +460,7 @@ export class Belonging {
     if (kind === 'removed' && this.#state === 'minority') this.#cutOff = [member, ...this.#cutOff].slice(0, MAX_FORMER);
     this.#roster.update(member.id);
     if (kind === 'evicted' || isGone(member)) this.book.memberGone(member.address);
-    if (member.enclave === this.#peers.self.enclave) this.#metInEnclave(member);
+    if (member.enclave === this.#peers.self.enclave && !member.isNonVoting) this.#metInEnclave(member);
     if (isQuiet(kind) && kind !== 'verified') return;
     this.#reviewMembers();
     this.#save();
@@ -536,7 +548,7 @@ export class Belonging {
   /** Whether this node knows of other nodes in its enclave, but none of them has answered yet. */
   get #isMeeting(): boolean {
     const { members } = this.#peers;
-    return this.#mayLackOthers && members.replicaCount() === 1 && members.enclavePeers().length > 0;
+    return this.#mayLackOthers && members.otherReplicas === 0 && members.votingPeers().length > 0;
   }
 
   get #ageMs(): number {

@@ -88,7 +88,7 @@ export class Roster {
 
   #isMajority(counts: (member: Member) => boolean): boolean {
     const { self, voters } = this.#peers;
-    const { entries } = this;
+    const entries = this.entries.filter((entry) => this.#members.roots.decides(entry));
     const hasList = voters.decidesFor(self.enclave) && entries.every(({ enclave }) => enclave === self.enclave);
     const nodes: readonly Counted[] = hasList
       ? voters.nodesIn(self.enclave)

@@ -27,6 +27,8 @@ export interface StartFacts {
    * too.
    */
   readonly cameFirst: boolean;
+  /** Whether this node is a volunteer in an enclave that the roots run. */
+  readonly isNonVoting?: boolean;
 }
 
 type Started = 'a cluster' | 'an enclave';
@@ -62,8 +64,17 @@ export function judgeStart(facts: StartFacts): StartVerdict {
     const isOpen = self.identity.id === '' && live.some(({ reachable, strikes }) => !reachable && strikes === 0);
     return isOpen ? WAIT : { kind: 'arrived' };
   }
+  if (facts.isNonVoting) return awaitRoots(facts);
   const verdict = settled.length > 0 ? judgeEnclave(facts, settled) : judgeCluster(facts);
   return verdict.kind === 'start' && live.some(({ verified }) => !verified) ? WAIT : verdict;
+}
+
+function awaitRoots(facts: StartFacts): StartVerdict {
+  const { seeds, book, members, hasListened } = facts;
+  const closed = seeds.current().find((seed) => book.stateOf(seed) === 'closed');
+  if (closed !== undefined) return refused(facts, closed);
+  if (!hasListened || members.live().length > 0) return WAIT;
+  return { kind: 'wait', reason: 'no root is answering; this volunteer joins as soon as one does' };
 }
 
 /**

@@ -44,9 +44,9 @@ export class IndirectProbes {
     this.#peers = peers;
   }
 
-  /** Picks random live members that support indirect probes. */
+  /** Picks random live members that support indirect probes. A root asks only roots about another root. */
   helpersFor(target: Member): readonly Member[] {
-    const able = this.#peers.members.live().filter((member) => isAvailableFor(member, 'membership'));
+    const able = this.#peers.members.witnessesOf(target).filter((member) => isAvailableFor(member, 'membership'));
     return sample(
       this.#ports.rng,
       able.filter((member) => member !== target),

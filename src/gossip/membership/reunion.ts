@@ -91,9 +91,9 @@ export class Reunion {
     return isWrong;
   }
 
-  /** Undoes a removal and gossips the change. Returns false if it was already undone. */
+  /** Undoes a removal and gossips the change. Returns false if it was already undone, or is final. */
   lift(tombstone: Tombstone): boolean {
-    if (!this.#peers.members.restore(tombstone)) return false;
+    if (this.#isFinal(tombstone) || !this.#peers.members.restore(tombstone)) return false;
     if (this.#clock.monotonicMs() - this.#liftedMs >= SAME_SPLIT_MS) {
       this.#counters.repram_cluster_splits_total.inc();
       this.splits.add();
@@ -123,6 +123,17 @@ export class Reunion {
     const kept = members.tombstones.all().map((tombstone) => ({ kind: 'removed', tombstone }) as const);
     const ping = composer.ping(speaker, { updates: [...restored, ...kept].slice(0, MAX_UPDATES) });
     void sender.once(speaker, ping, SEND_TIMEOUT_MS);
+  }
+
+  /** Whether a root's operator has removed a volunteer. The two halves can reunite without undoing that. */
+  #isFinal(told: Tombstone): boolean {
+    const { self, members } = this.#peers;
+    const { id, by, isAutomatic } = members.tombstones.get(told.id) ?? told;
+    const isVolunteer = (other: string): boolean => {
+      const node = other === self.id ? self : members.get(other);
+      return node !== undefined && !members.roots.trusts(node.address);
+    };
+    return !isAutomatic && isVolunteer(id) && !isVolunteer(by);
   }
 
   #isHere(id: string): boolean {

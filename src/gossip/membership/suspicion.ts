@@ -374,7 +374,8 @@ export class SuspicionWatch {
   #circumstances(member: Member): Circumstances {
     const { able, isCutOff } = this.#outlook();
     if (isCutOff) return { able: 0, stretch: 1 };
-    return { able, stretch: this.#health.silenceFactor(member.id) };
+    const stretch = this.#health.silenceFactor(member.id);
+    return { able: member.isRoot ? this.#members.witnessesOf(member).filter(isAble).length : able, stretch };
   }
 
   /**

@@ -152,6 +152,11 @@ export class MemberTable {
     return this.enclavePeers().filter(({ isNonVoting }) => !isNonVoting);
   }
 
+  /** Returns the live members whose reports about `member` count. */
+  witnessesOf(member: Member): readonly Member[] {
+    return member.isRoot && this.roots.includesSelf ? this.live().filter(({ isRoot }) => isRoot) : this.live();
+  }
+
   /** Whether this node is a volunteer in an enclave that the roots run. */
   get isNonVoting(): boolean {
     return this.#isNonVoting;
@@ -521,14 +526,21 @@ export class MemberTable {
 
   #reviewRoots(): void {
     if (this.roots.list === undefined) return;
-    const members = [...this.#members.values()];
-    this.roots.review(members);
+    this.roots.review([...this.#members.values()]);
     this.#isNonVoting = this.roots.isNonVoting(this.#self);
-    for (const member of members) {
+    for (const member of this.#members.values()) {
       member.isRoot = this.roots.has(member.address);
       member.isNonVoting = this.roots.isNonVoting(member);
+      if (member.isNonVoting && this.hasRootsId(memberInfo(member))) this.#forgetImpostor(member);
     }
     this.#invalidate();
+  }
+
+  /** A volunteer has taken a root's id before this node knew the voter list. It must not stand in for that voter. */
+  #forgetImpostor(member: MutableMember): void {
+    this.#members.delete(member.id);
+    const previous = { ...member };
+    this.#emit({ kind: 'left', member: Object.assign(member, replaced().fields), previous });
   }
 
   #invalidate(): void {

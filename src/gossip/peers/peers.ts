@@ -8,6 +8,7 @@ import type { Self } from './self.js';
 import { Sender } from './sender.js';
 import { Serving } from './serving.js';
 import { Stalls } from './stalls.js';
+import { VolunteerFilter } from './volunteer-filter.js';
 import { VoterTable } from './voter-table.js';
 
 /**
@@ -20,6 +21,7 @@ export class Peers {
   readonly serving: Serving;
   readonly members: MemberTable;
   readonly voters: VoterTable;
+  readonly filter: VolunteerFilter;
   readonly composer: Composer;
   readonly sender: Sender;
   readonly stalls: Stalls;
@@ -30,8 +32,9 @@ export class Peers {
     this.serving = new Serving(ports.log);
     this.members = new MemberTable(ports, self, gate, this.identity, roots);
     this.voters = new VoterTable(ports.log, self, this.members);
+    this.filter = new VolunteerFilter(ports, self, this.members);
     this.composer = new Composer(ports.clock, self);
     this.stalls = new Stalls(ports);
-    this.sender = new Sender(ports, this.members, this.stalls);
+    this.sender = new Sender(ports, this.members, this.stalls, this.filter);
   }
 }

@@ -9,6 +9,7 @@ import type { Message } from '../wire/message.js';
 import { isGone, type Member } from './member.js';
 import type { MemberTable } from './member-table.js';
 import { hasStalled, type Stalls } from './stalls.js';
+import type { VolunteerFilter } from './volunteer-filter.js';
 
 export type MessageCounters = Readonly<Record<Message['type'], Counter>>;
 
@@ -98,11 +99,13 @@ export class Sender {
   readonly #ports: Omit<GossipPorts, 'store'>;
   readonly #members: MemberTable;
   readonly #stalls: Stalls;
+  readonly #filter: VolunteerFilter;
   readonly #sent: MessageCounters;
   readonly #retries: RetryBudget;
   readonly #counters;
 
-  constructor(ports: Omit<GossipPorts, 'store'>, members: MemberTable, stalls: Stalls) {
+  constructor(ports: Omit<GossipPorts, 'store'>, members: MemberTable, stalls: Stalls, filter: VolunteerFilter) {
+    this.#filter = filter;
     this.#ports = ports;
     this.#stalls = stalls;
     this.#retries = new RetryBudget(budgetsOf(ports).peerQueue);
@@ -162,7 +165,7 @@ export class Sender {
     const { address } = member;
     this.#sent[message.type].inc();
     const probedMs = message.type === 'PING' ? this.#ports.clock.monotonicMs() : undefined;
-    const outcome = await this.#ports.transport.send(address, message, timeoutMs);
+    const outcome = this.#filter.outcome(address, await this.#ports.transport.send(address, message, timeoutMs));
     if (probedMs !== undefined) this.#stalls.probed(member.id, this.#ports.clock.monotonicMs() - probedMs, timeoutMs);
     // Clock skew must not make a member look dead, so a `stale` response to a PING counts as a sign of life. Other
     // messages don't name their receiver, so the response could come from any process at that address.

@@ -24,6 +24,16 @@ export function mostOnItsWayMs(bytes: number): number {
   return 10_000 + bytes / 25;
 }
 
+/**
+ * On an open network, volunteers together can move a node's cluster time by this many milliseconds, plus
+ * `ABSORBED_SHARE` of the time that passes. That covers rounding, transit times and the drift of their clocks.
+ */
+export const ABSORBED_MS = 500;
+export const ABSORBED_SHARE = 1 / 1000;
+
+/** A node keeps its own time if that is at most this far ahead of the roots', whose time is late by its transit. */
+const KEPT_LEAD_MS = 100;
+
 /** A wall clock change of at least this many milliseconds counts as an adjustment rather than rounding or drift. */
 const SET_MS = 100;
 
@@ -48,11 +58,13 @@ export class ClusterClock implements Clock {
    */
   readonly #originMs: number;
   readonly #startedMs: number;
-  /** How far cluster time is ahead of local time. */
+  /** How far cluster time is ahead of local time. Negative only after `setBack`. */
   #leadMs = 0;
   #last: ClockReading = { ms: 0, logical: 0 };
   /** The total adjustment of the wall clock detected since startup. */
   #setMs = 0;
+  /** How far volunteers may still move the cluster time, as of the monotonic time `atMs`. */
+  #allowance = { ms: ABSORBED_MS, atMs: 0 };
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -79,6 +91,28 @@ export class ClusterClock implements Clock {
     if (reading.ms > LATEST_MS) return;
     if (reading.ms > this.clusterMs()) this.#leadMs = reading.ms - this.nowMs();
     if (compareReadings(reading, this.#last) > 0) this.#last = { ms: reading.ms, logical: reading.logical };
+  }
+
+  /** Like `follow`, for a time from a node without authority. Returns false if that time is too far ahead. */
+  absorb(ms: number): boolean {
+    const aheadMs = ms - this.clusterMs();
+    if (aheadMs <= 0) return true;
+    const atMs = this.monotonicMs();
+    const allowedMs = Math.min(ABSORBED_MS, this.#allowance.ms + (atMs - this.#allowance.atMs) * ABSORBED_SHARE);
+    if (aheadMs > allowedMs) return false;
+    this.#allowance = { ms: allowedMs - aheadMs, atMs };
+    this.follow({ ms, logical: 0 });
+    return true;
+  }
+
+  /**
+   * Sets the cluster time back to the roots' time, because they would refuse this node's writes. Call it only while no
+   * ballot of this node can be in use.
+   */
+  setBack(ms: number): void {
+    if (this.clusterMs() - ms <= KEPT_LEAD_MS) return;
+    this.#leadMs = ms - this.nowMs();
+    this.#last = { ms, logical: 0 };
   }
 
   /**

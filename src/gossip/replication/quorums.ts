@@ -37,7 +37,8 @@ export class Quorums {
   get replicas(): number {
     const { members, voters } = this.#peers;
     const isSole = voters.list?.voters.length === 1 && !this.#options.isReplicationSet && !voters.isMixed;
-    return isSole ? 1 + members.enclavePeers().filter(({ verified }) => verified).length : members.replicaCount();
+    if (!isSole) return members.replicaCount();
+    return Number(!members.isNonVoting) + members.votingPeers().filter(({ verified }) => verified).length;
   }
 
   /** The number of copies that a write needs in any case, including the writer's own. */

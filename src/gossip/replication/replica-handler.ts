@@ -13,6 +13,7 @@ import { sameDigest } from '../wire/key-space.js';
 import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from '../wire/requests.js';
 import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES, walkLeaves } from './repair/local-replica.js';
 import type { Repair } from './repair/repair.js';
+import type { LaterReply, VolunteerRequests } from './volunteer-requests.js';
 import type { Applier } from './writes/receiver.js';
 
 /** Maximum number of entries scanned or returned for one reply. */
@@ -42,10 +43,11 @@ export interface VoteAnswers {
  * - `ok`: the request was answered.
  * - `foreign`: the sender is in another enclave or cluster and must not see this data.
  * - `stranger`: the sender is unknown or no longer a member. It may retry once it has introduced itself.
+ * - `early`: the sender isn't a root, and the request has a time from the future.
  */
 export type ReplicaReceipt =
   | { readonly kind: 'ok'; readonly answer: ReplicaAnswer }
-  | { readonly kind: 'foreign' | 'stranger' };
+  | { readonly kind: 'foreign' | 'stranger' | 'early' };
 
 /**
  * Serves the replica channel. It checks that the sender is a member of the enclave, answers `read` and `give` itself,
@@ -60,6 +62,7 @@ export class ReplicaHandler {
   readonly #applier: Applier;
   readonly #local: LocalReplica;
   readonly #voters: VoteAnswers;
+  readonly #volunteers: VolunteerRequests;
   readonly #repair: RepairAnswers;
   readonly #progress: Pick<Repair, 'hasCaughtUp'>;
   readonly #asked;
@@ -72,7 +75,9 @@ export class ReplicaHandler {
     local: LocalReplica,
     voters: VoteAnswers,
     progress: Pick<Repair, 'hasCaughtUp'>,
+    volunteers: VolunteerRequests,
   ) {
+    this.#volunteers = volunteers;
     this.#progress = progress;
     this.#clock = ports.clock;
     this.#store = ports.store;
@@ -107,8 +112,12 @@ export class ReplicaHandler {
     });
   }
 
-  /** Returns a promise only for a job, or for a vote that has to be saved first. Never throws or rejects. */
-  receive(request: ReplicaRequest): ReplicaReceipt | Promise<ReplicaReceipt> {
+  /**
+   * Returns a promise only for a job, or for a vote that has to be saved first. Never throws or rejects.
+   *
+   * @param address the client address that the request came from
+   */
+  receive(request: ReplicaRequest, address = ''): ReplicaReceipt | Promise<ReplicaReceipt> {
     const { self, members } = this.#peers;
     const { enclave } = self;
     const asker = members.get(request.from);
@@ -120,10 +129,19 @@ export class ReplicaHandler {
       return { kind: isRefused ? 'foreign' : 'stranger' };
     }
     members.heard(request.from);
-    if (request.op === 'job' && this.onJob) return this.onJob(request, false).then((reply) => this.#answer(reply));
-    if (request.op !== 'succeed' && request.op !== 'vote') return this.#answer(this.#replyTo(request));
-    const reply = request.op === 'vote' ? this.#voters.receiveVote(request) : this.#voters.receiveSuccession(request);
-    return reply instanceof Promise ? reply.then((saved) => this.#answer(saved)) : this.#answer(reply);
+    const isTrusted = !members.roots.isOpen || asker?.isRoot;
+    const mayVote = isMember && !asker.isNonVoting;
+    const reply = isTrusted
+      ? this.#dispatch(request)
+      : this.#volunteers.receive(request, { address, mayVote }, (allowed) => this.#dispatch(allowed));
+    if (reply === 'early') return { kind: reply };
+    return reply instanceof Promise ? reply.then((later) => this.#answer(later)) : this.#answer(reply);
+  }
+
+  #dispatch(request: ReplicaRequest): LaterReply {
+    if (request.op === 'job' && this.onJob) return this.onJob(request, false);
+    if (request.op === 'vote') return this.#voters.receiveVote(request);
+    return request.op === 'succeed' ? this.#voters.receiveSuccession(request) : this.#replyTo(request);
   }
 
   /**

@@ -74,6 +74,7 @@ export class JoinAdmission {
       return { kind: 'foreign', cluster };
     }
     const joiner = infoOf(request);
+    if (this.#peers.members.hasRootsId(joiner)) return { kind: 'id-taken' };
     // A new process with this node's id has no identity yet, but must still learn that the id is taken.
     const isTwin = joiner.id === this.#peers.self.id && !request.extension?.identity?.id;
     return isTwin || !this.#peers.members.hasOtherIdentity(joiner) ? this.#admit(request) : this.#receiveOther(request);
@@ -128,6 +129,8 @@ export class JoinAdmission {
   #namesakeOf(joiner: NodeInfo): Member | undefined {
     const known = this.#peers.members.get(joiner.id);
     if (known?.state !== 'alive' || known.extension === undefined || joiner.extension === undefined) return undefined;
+    // A root gets its id back from a volunteer.
+    if (!known.isRoot && this.#peers.members.roots.has(addressOf(joiner))) return undefined;
     return isSameProcess(joiner, known) || sameHostPort(addressOf(joiner), known.address) ? undefined : known;
   }
 
@@ -169,7 +172,11 @@ export class JoinAdmission {
     const peers = this.#listWith(this.#asKnown(joiner));
     // If join tokens are required, the other members only accept the joiner once a member vouches for it.
     if (joiner.extension === undefined || (members.gate !== undefined && !isListed)) this.#announce(joiner);
-    return { kind: 'welcome', answer: { peers, ...(joiner.extension && { atMs: this.#ports.clock.clusterMs() + 1 }) } };
+    const time = {
+      atMs: this.#ports.clock.clusterMs() + 1,
+      ...(members.roots.isOpen && { isTimeBinding: true as const }),
+    };
+    return { kind: 'welcome', answer: { peers, ...(joiner.extension && time) } };
   }
 
   #keepOut(joiner: NodeInfo, fault: TokenFault): JoinDecision {

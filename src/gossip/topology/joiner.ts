@@ -138,7 +138,9 @@ export class Joiner {
       .toSorted((a, b) => (a.id < b.id ? -1 : 1))
       .find((info) => {
         const node = ours.get(info.id);
-        return node !== undefined && !sameHostPort(node.address, addressOf(info));
+        if (node === undefined || sameHostPort(node.address, addressOf(info))) return false;
+        // A volunteer can't keep the roots apart.
+        return members.roots.trusts(node.address) && members.roots.trusts(addressOf(info));
       });
     if (twin === undefined || !this.#belonging.isSettled) return false;
     const detail = `both clusters have a node with the id ${twin.id}; ${UNIQUE_IDS}`;
@@ -190,7 +192,7 @@ export class Joiner {
     return false;
   }
 
-  #joined(seed: Seed, { peers, reachable, atMs }: BootstrapAnswer): boolean {
+  #joined(seed: Seed, { peers, reachable, atMs, isTimeBinding }: BootstrapAnswer): boolean {
     const { clock, log } = this.#ports;
     const { book, reachability } = this.#belonging;
     if (reachable === false) {
@@ -206,11 +208,18 @@ export class Joiner {
     const isBelieved = this.#believes(seed, there[0]);
     book.note(seed, { state: 'met' }, there.length === 0 || !isBelieved ? ALIAS_REST_MS : 0);
     if (!isBelieved) return false;
+    if (atMs !== undefined && isTimeBinding && this.#isNewVolunteer) clock.setBack(atMs);
     this.#learn(peers, there.length === 1 ? there[0] : undefined);
     // This node's writes must supersede earlier writes by other nodes, even if its wall clock is behind.
     if (atMs !== undefined) clock.follow({ ms: atMs, logical: 0 });
     log.info('joined through a seed', { seed: formatSeed(seed), peers: peers.length });
     return true;
+  }
+
+  /** Whether this node isn't a root, and has proposed nothing in the cluster that it is joining. */
+  get #isNewVolunteer(): boolean {
+    const { self, members, identity } = this.#peers;
+    return !members.roots.includesSelf && (!this.#belonging.isSettled || identity.offered.id !== self.identity.id);
   }
 
   /**

@@ -407,6 +407,7 @@ export type ReplyMessage = AckMessage | PongMessage;
  * - `full`: the store has no room for the write.
  * - `misdirected`: the PING was addressed to another node.
  * - `declined`: this node refused a CONSENT or MOVE request.
+ * - `early`: a volunteer's write has a version from the future.
  */
 export type Receipt =
   | {
@@ -415,7 +416,7 @@ export type Receipt =
       readonly nodes?: readonly NodeInfo[];
       readonly updates?: readonly MembershipUpdate[];
     }
-  | { readonly kind: 'full' | 'misdirected' | 'declined' };
+  | { readonly kind: 'full' | 'misdirected' | 'declined' | 'early' };
 
 export type DecodedMessage = Message | UnknownMessage;
 
@@ -480,6 +481,8 @@ export interface BootstrapAnswer {
   readonly reachable?: boolean;
   /** The cluster time, which is later than every write that the seed has seen (`x.at`). */
   readonly atMs?: number;
+  /** Set on an open network, where the joiner must take `atMs` even if its own time is later (`x.binding`). */
+  readonly isTimeBinding?: true;
   /** The seed's wall clock, in milliseconds (`x.clock`). */
   readonly clockMs?: number;
 }

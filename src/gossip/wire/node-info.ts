@@ -322,9 +322,12 @@ export function decodeBootstrapAnswer(bytes: Uint8Array): BootstrapAnswerResult 
   return { ok: true, answer: { peers: nodes, ...readAnswerExtension(object['x']) }, skipped };
 }
 
-export function encodeBootstrapAnswer({ peers, other, reachable, atMs, clockMs }: BootstrapAnswer): Uint8Array {
+export function encodeBootstrapAnswer(answer: BootstrapAnswer): Uint8Array {
+  const { peers, other, reachable, atMs, isTimeBinding: binding, clockMs } = answer;
   const isExtended = reachable !== undefined || atMs !== undefined || other !== undefined;
-  const x = isExtended ? { reachable, at: atMs, clock: clockMs, other: other && otherClusterJson(other) } : undefined;
+  const x = isExtended
+    ? { reachable, at: atMs, binding, clock: clockMs, other: other && otherClusterJson(other) }
+    : undefined;
   return Buffer.from(JSON.stringify({ success: true, peers: peers.map(nodeInfoJson), x }));
 }
 
@@ -349,11 +352,12 @@ function readOtherCluster(json: unknown): OtherCluster {
 /** Invalid or unknown fields are ignored, because the peer list is still useful without them. */
 function readAnswerExtension(x: unknown): Omit<BootstrapAnswer, 'peers'> {
   if (!isJsonObject(x)) return {};
-  const { reachable, at, clock, other } = x;
+  const { reachable, at, binding, clock, other } = x;
   return {
     ...(other !== undefined && other !== null && { other: readOtherCluster(other) }),
     ...(typeof reachable === 'boolean' && { reachable }),
     ...(isCount(at, MAX_TIMESTAMP_MS) && { atMs: at }),
+    ...(binding === true && { isTimeBinding: true }),
     ...(isCount(clock, MAX_TIMESTAMP_MS) && { clockMs: clock }),
   };
 }

@@ -159,9 +159,12 @@ const TIME = /^\d{1,15}$/;
  */
 export class AgeBound {
   readonly clock: ClusterClock;
+  /** The same checks for senders without authority, whose timestamps don't advance the clock. */
+  readonly ofVolunteers: AgeBound;
   readonly #log: Log;
   readonly #standstill: { readonly isRecent: boolean } | undefined;
   readonly #maxAgeMs: number;
+  readonly #follows: boolean;
   readonly #counters;
   #warnedMs = Number.NEGATIVE_INFINITY;
   /** Peers already reported for clock skew. Bounded by `MAX_WARNED_PEERS`. */
@@ -180,12 +183,14 @@ export class AgeBound {
       readonly metrics: Metrics;
       readonly standstill?: { readonly isRecent: boolean } | undefined;
     },
-    options: { readonly maxAgeMs: number },
+    options: { readonly maxAgeMs: number; readonly follows?: boolean },
   ) {
     this.clock = ports.clock;
     this.#log = ports.log;
     this.#standstill = ports.standstill;
     this.#maxAgeMs = options.maxAgeMs;
+    this.#follows = options.follows ?? true;
+    this.ofVolunteers = this.#follows ? new AgeBound(ports, { ...options, follows: false }) : this;
     this.#counters = counters(ports.metrics, {
       repram_stale_messages_total:
         'Messages and replies rejected as too old, because they were delayed or the sender had not synced its cluster clock yet.',
@@ -245,7 +250,7 @@ export class AgeBound {
     const aheadMs = Number(header) - this.clock.clusterMs();
     // The header isn't signed. In a cluster with a secret, we take the time from the peer's next signed message
     // instead.
-    if (this.#maxAgeMs === 0) this.clock.follow({ ms: Number(header), logical: 0 });
+    if (this.#maxAgeMs === 0 && this.#follows) this.clock.follow({ ms: Number(header), logical: 0 });
     const message = 'a peer rejected a delayed message as stale; repair will resend any missing data';
     this.#warn(message, { peer: formatHostPort(by), aheadMs });
     return true;
@@ -269,7 +274,7 @@ export class AgeBound {
   }
 
   #admits(sender: string, sentMs: number, maxAgeMs: number): boolean {
-    this.clock.follow({ ms: sentMs, logical: 0 });
+    if (this.#follows) this.clock.follow({ ms: sentMs, logical: 0 });
     const ageMs = this.clock.sinceMs(sentMs);
     if (ageMs <= maxAgeMs) return true;
     this.#counters.repram_stale_messages_total.inc();

@@ -310,6 +310,11 @@ export class RequestAdmission {
     return { status: 429, headers, body: Buffer.from('Rate limit exceeded') };
   }
 
+  /** The address that the limits for clients go by. */
+  addressOf(req: IncomingMessage): string {
+    return clientAddress(req, this.#trustProxy);
+  }
+
   #admit(limiter: RateLimiter, req: IncomingMessage, res: ServerResponse): boolean {
     if (limiter.take(clientAddress(req, this.#trustProxy))) return true;
     replyText(req, res, 429, 'Rate limit exceeded', ['Retry-After', String(limiter.retryAfterSeconds)]);

@@ -1,17 +1,21 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { HostPort } from '../../gossip/basics/address.js';
 import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/basics/limits.js';
 import { counters, type Metrics } from '../../gossip/ports/ports.js';
 import type { ReplicaReceipt } from '../../gossip/replication/replica-handler.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
+import { DIAL_BACK_MS } from '../../gossip/topology/join-admission.js';
 import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
-import type { BootstrapAnswer, DecodedMessage, Receipt } from '../../gossip/wire/message.js';
+import type { BootstrapAnswer, BootstrapRequest, DecodedMessage, Message, Receipt } from '../../gossip/wire/message.js';
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../gossip/wire/message-codec.js';
 import { decodeBootstrapRequest, encodeBootstrapAnswer, isDialable } from '../../gossip/wire/node-info.js';
 import { decodePutsCbor, encodeAckCbor, isPutsCbor } from '../../gossip/wire/puts-cbor.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
+import type { ReplicaRequest } from '../../gossip/wire/requests.js';
 import type { Core } from '../core.js';
 import type { AgeBound } from '../envelope/authentication.js';
 import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/authentication.js';
+import { PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, PassChecker, type PassVerdict } from '../envelope/passes.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, MUX_HEADER, REPLICA_PATH } from '../envelope/paths.js';
 import {
   decodeValueHeader,
@@ -57,18 +61,38 @@ const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connecti
 const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {
   'retry-after': '10',
 });
+const FORGED = textAnswer(403, 'Not that root: the root with this id or address is another process');
+const UNCHECKED = textAnswer(503, 'The root with this id or address has not confirmed the request', {
+  'retry-after': '0',
+});
+const NO_LIST = textAnswer(503, 'This node is waiting for its root list', { 'retry-after': '0' });
+const EARLY = textAnswer(503, "The sender's clock is ahead of the roots' time");
 // Don't change the next three texts: joining nodes look for them (see `refusalFor`).
 const SIGNED = textAnswer(403, NO_SECRET);
 const MISSING_SIGNATURE = textAnswer(403, 'Missing signature');
 const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
 
+/** Where a request comes from. */
+export interface PeerOrigin {
+  /** The client address, as the rate limits see it. */
+  readonly address: string;
+  readonly headers: Readonly<Record<string, string | string[] | undefined>>;
+}
+
+const NO_ORIGIN: PeerOrigin = { address: '', headers: {} };
+
+type LaterReply = PeerReply | Promise<PeerReply>;
+type PeerCore = Pick<Core, 'self' | 'gossip' | 'keys' | 'ageBound' | 'tree' | 'transport'>;
+
 /**
  * Handles peer requests regardless of transport: gossip messages, join requests and replica requests. It verifies and
  * decodes each one, passes it to the gossip layer and encodes the reply. `PeerRoutes` calls it for HTTP, and
- * `MuxServer` for WebSockets. If the cluster has a secret, every request must be signed.
+ * `MuxServer` for WebSockets. If the cluster has a secret, every request must be signed. On an open network,
+ * a request in a root's name must have that root's pass.
  */
 export class PeerHandler {
-  readonly #core: Pick<Core, 'gossip' | 'keys' | 'ageBound' | 'tree'>;
+  readonly #core: PeerCore;
+  readonly #passes: PassChecker;
   readonly #admitsJoiners: () => boolean;
   readonly #counters;
 
@@ -76,17 +100,17 @@ export class PeerHandler {
    * @param admitsJoiners whether nodes may join through this one. On a public network with a root list, only roots
    * admit new nodes.
    */
-  constructor(
-    metrics: Metrics,
-    core: Pick<Core, 'gossip' | 'keys' | 'ageBound' | 'tree'>,
-    admitsJoiners: () => boolean = () => true,
-  ) {
+  constructor(metrics: Metrics, core: PeerCore, admitsJoiners: () => boolean = () => true) {
     this.#core = core;
     this.#admitsJoiners = admitsJoiners;
+    this.#passes = new PassChecker(core.ageBound.clock, (root) =>
+      core.transport.askForPass(root, core.self.address, core.gossip.emptyPing(), DIAL_BACK_MS),
+    );
     this.#counters = counters(metrics, {
       repram_signature_failures_total: 'Gossip rejected because of a missing or invalid signature.',
       repram_malformed_messages_total: 'Gossip rejected as malformed.',
       repram_unknown_messages_total: 'Gossip messages of an unknown type.',
+      repram_root_forgeries_total: 'Requests that were refused because they falsely used the id or address of a root.',
     });
   }
 
@@ -122,26 +146,46 @@ export class PeerHandler {
     body: Uint8Array,
     signature: string | undefined,
     arrivingMs = 0,
-  ): PeerReply | Promise<PeerReply> {
-    if (path === MESSAGE_PATH) return this.message(body, signature, arrivingMs);
-    if (path === REPLICA_PATH) return this.question(body, signature, arrivingMs);
+    origin: PeerOrigin = NO_ORIGIN,
+  ): LaterReply {
     const refusal = this.#checkSignature(body, signature);
     if (refusal !== undefined) return refusal;
-    return this.#isMember ? this.#bootstrap(body, signature) : this.#referElsewhere(body);
+    if (!this.#isMember && path === BOOTSTRAP_PATH) return this.#referElsewhere(body);
+    if (!this.#isMember) return path === MESSAGE_PATH ? MISDIRECTED : ATTACHED_ONLY;
+    const { roots } = this.#core.gossip.members;
+    const passFor = roots.isOpen ? origin.headers[PASS_FOR_HEADER] : undefined;
+    if (typeof passFor === 'string') return this.#passHashFor(passFor);
+    if (path === BOOTSTRAP_PATH) return this.#bootstrap(body, signature, origin);
+    if (roots.isPending) return NO_LIST;
+    return path === MESSAGE_PATH ? this.#message(body, arrivingMs, origin) : this.#replica(body, arrivingMs, origin);
   }
 
-  /** Handles a request from another replica and returns the reply. Never throws. */
-  question(body: Uint8Array, signature: string | undefined, arrivingMs = 0): PeerReply | Promise<PeerReply> {
-    const refusal = this.#checkSignature(body, signature);
-    if (refusal !== undefined) return refusal;
-    return this.#isMember ? this.#replica(body, arrivingMs) : ATTACHED_ONLY;
+  #passHashFor(address: string): PeerReply {
+    return { ...ACCEPTED, headers: { ...JSON_TYPE, [PASS_HASH_HEADER]: this.#core.transport.passes.hashFor(address) } };
   }
 
-  /** Handles a gossip message and returns the reply. Never throws. */
-  message(body: Uint8Array, signature: string | undefined, arrivingMs = 0): PeerReply {
-    const refusal = this.#checkSignature(body, signature);
-    if (refusal !== undefined) return refusal;
-    return this.#isMember ? this.#message(body, arrivingMs) : MISDIRECTED;
+  /**
+   * Calls `handle` unless the sender has falsely claimed a root's address.
+   *
+   * @param handle gets the age check that suits the sender
+   */
+  #ifGenuine(
+    claimed: HostPort | undefined,
+    body: Uint8Array,
+    { headers }: PeerOrigin,
+    handle: (ageBound: AgeBound) => LaterReply,
+  ): LaterReply {
+    const { gossip, ageBound } = this.#core;
+    const age = gossip.filter.trusts(claimed) ? ageBound : ageBound.ofVolunteers;
+    if (claimed === undefined) return handle(age);
+    const conclude = (verdict: PassVerdict): LaterReply => {
+      if (verdict === 'genuine') return handle(age);
+      if (verdict === 'forged') this.#counters.repram_root_forgeries_total.inc();
+      return verdict === 'forged' ? FORGED : UNCHECKED;
+    };
+    const pass = headers[PASS_HEADER];
+    const verdict = this.#passes.check(claimed, typeof pass === 'string' ? pass : undefined, body.byteLength);
+    return verdict instanceof Promise ? verdict.then(conclude) : conclude(verdict);
   }
 
   /** Only nodes that accept inbound connections are members and handle peer requests. */
@@ -156,29 +200,28 @@ export class PeerHandler {
     return check === 'missing' ? MISSING_SIGNATURE : INVALID_SIGNATURE;
   }
 
-  #message(body: Uint8Array, arrivingMs: number): PeerReply {
-    if (isPutsCbor(body)) {
-      const puts = decodePutsCbor(body);
-      return puts === undefined ? this.#refuse('Invalid CBOR') : this.#take(puts, arrivingMs, true);
-    }
-    const decoded = decodeMessage(body);
-    if (!decoded.ok) return this.#refuse(decoded.error);
-    return this.#take(decoded.message, arrivingMs);
-  }
-
-  /** @param isCbor true for a batch of writes in CBOR, which is acknowledged in CBOR too */
-  #take(message: DecodedMessage, arrivingMs: number, isCbor = false): PeerReply {
+  #message(body: Uint8Array, arrivingMs: number, origin: PeerOrigin): LaterReply {
+    const isCbor = isPutsCbor(body);
+    const message = isCbor ? (decodePutsCbor(body) ?? 'Invalid CBOR') : decodedOrError(body);
+    if (typeof message === 'string') return this.#refuse(message);
     if (message.type === 'UNKNOWN') {
       this.#counters.repram_unknown_messages_total.inc();
       return ACCEPTED;
     }
-    const { gossip, ageBound } = this.#core;
+    return this.#ifGenuine(this.#core.gossip.filter.claimIn(message), body, origin, (ageBound) =>
+      this.#take(message, ageBound, arrivingMs, isCbor, origin.address),
+    );
+  }
+
+  /** @param isCbor true for a batch of writes in CBOR, which is acknowledged in CBOR too */
+  #take(message: Message, ageBound: AgeBound, arrivingMs: number, isCbor: boolean, address: string): PeerReply {
+    const { gossip } = this.#core;
     // If a PING was meant for another node, say so even if the PING is stale. Otherwise the sender would think that it
     // reached the intended node. The reply reveals nothing secret.
     if (!ageBound.admits(message, arrivingMs))
       return gossip.isMisdirected(message) ? MISDIRECTED : staleAnswer(ageBound);
     if (gossip.serving.isDraining && (message.type === 'PUT' || message.type === 'PUTS')) return DRAINING;
-    const receipt = gossip.receive(message);
+    const receipt = gossip.receive(message, address);
     switch (receipt.kind) {
       case 'ok':
         if (isCbor && message.type === 'PUTS' && receipt.reply?.type === 'ACK') {
@@ -191,11 +234,13 @@ export class PeerHandler {
         return MISDIRECTED;
       case 'declined':
         return DECLINED;
+      case 'early':
+        return EARLY;
     }
   }
 
-  #bootstrap(body: Uint8Array, signature: string | undefined): PeerReply | Promise<PeerReply> {
-    const { gossip, keys, ageBound } = this.#core;
+  #bootstrap(body: Uint8Array, signature: string | undefined, origin: PeerOrigin): LaterReply {
+    const { gossip, keys } = this.#core;
     if (gossip.serving.isDraining) return DRAINING;
     if (!this.#admitsJoiners()) return NO_ROOT;
     const decoded = decodeBootstrapRequest(body);
@@ -204,6 +249,14 @@ export class PeerHandler {
     // Reject a signed join request if we have no secret, because the joiner would reject all our unsigned replies.
     // Older nodes are the exception. If we rejected them, they would run alone and lose the data written to them.
     if (!keys.areGiven && signature && request.extension) return SIGNED;
+    const address = { host: request.address, port: request.httpPort };
+    // The admission itself turns away a joiner that has only a root's id.
+    const claimed = gossip.members.roots.guards(address) ? address : undefined;
+    return this.#ifGenuine(claimed, body, origin, () => this.#join(request));
+  }
+
+  #join(request: BootstrapRequest): LaterReply {
+    const { gossip, ageBound } = this.#core;
     ageBound.met(request.nodeId, request.clockMs);
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
     const admission = gossip.joinAdmission.receive(request);
@@ -231,17 +284,25 @@ export class PeerHandler {
   }
 
   /** A draining or removed node still serves reads from other replicas, but accepts no new entries. */
-  #replica(body: Uint8Array, arrivingMs: number): PeerReply | Promise<PeerReply> {
+  #replica(body: Uint8Array, arrivingMs: number, origin: PeerOrigin): LaterReply {
     const { gossip, ageBound } = this.#core;
     const decoded = decodeReplicaRequest(body, ageBound.clock);
     if (!decoded.ok) return this.#refuse(decoded.error);
     const { request } = decoded;
-    if (!ageBound.admitsReplica(request.from, request, body.byteLength, arrivingMs)) return staleAnswer(ageBound);
+    return this.#ifGenuine(gossip.filter.claimedAddress(request.from), body, origin, (age) =>
+      age.admitsReplica(request.from, request, body.byteLength, arrivingMs)
+        ? this.#ask(request, origin.address)
+        : staleAnswer(age),
+    );
+  }
+
+  #ask(request: ReplicaRequest, address: string): LaterReply {
+    const { gossip } = this.#core;
     if (request.op === 'give') {
       if (gossip.serving.isDraining) return DRAINING;
       if (gossip.serving.removal !== undefined) return PARTING;
     }
-    const receipt = gossip.replica.receive(request);
+    const receipt = gossip.replica.receive(request, address);
     return receipt instanceof Promise ? receipt.then((late) => this.#replyTo(late)) : this.#replyTo(receipt);
   }
 
@@ -253,6 +314,8 @@ export class PeerHandler {
         return FOREIGN;
       case 'stranger':
         return NOT_A_MEMBER;
+      case 'early':
+        return EARLY;
     }
   }
 
@@ -279,6 +342,11 @@ export class PeerHandler {
 /** Returns true if the reply rejects a request for its signature, which means that the sender is not a peer. */
 export function refusesUnsigned(answer: PeerReply): boolean {
   return answer === MISSING_SIGNATURE || answer === INVALID_SIGNATURE;
+}
+
+function decodedOrError(body: Uint8Array): DecodedMessage | string {
+  const decoded = decodeMessage(body);
+  return decoded.ok ? decoded.message : decoded.error;
 }
 
 function staleAnswer(ageBound: AgeBound): PeerReply {
@@ -353,7 +421,8 @@ export class PeerRoutes {
       const maxBytes = MAX_BYTES[path];
       const body = await this.#bodies.read(req, maxBytes, 'peers');
       if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
-      const answer = await this.#handler.answer(path, body.bytes, signature, performance.now() - sinceMs);
+      const origin = { address: this.#admission.addressOf(req), headers: req.headers };
+      const answer = await this.#handler.answer(path, body.bytes, signature, performance.now() - sinceMs, origin);
       this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
     } finally {
       stopReports?.();

@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache';
 import { formatHostPort, formatSeed, type HostPort, type Seed } from '../../gossip/basics/address.js';
 import { MAX_BOOTSTRAP_ANSWER_BYTES, MAX_REPLICA_BYTES } from '../../gossip/basics/limits.js';
+import type { Roots } from '../../gossip/peers/roots.js';
 import { counters, type Metrics } from '../../gossip/ports/ports.js';
 import type {
   AnswerTimeout,
@@ -21,6 +22,7 @@ import { isLoopback } from '../config/checks.js';
 import type { TlsMode } from '../config/node-config.js';
 import type { ClusterKeys } from '../envelope/authentication.js';
 import { type AgeBound, NO_SECRET, SIGNATURE_HEADER, TIME_HEADER } from '../envelope/authentication.js';
+import { OwnPasses, PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, type PassAnswer } from '../envelope/passes.js';
 import { BOOTSTRAP_PATH, MESSAGE_PATH, REPLICA_PATH, TLS_HEADER } from '../envelope/paths.js';
 import { encodeValueHeader, type NamedValue, VALUE_HEADER, versionName } from '../envelope/transfers.js';
 import { quoted } from '../text.js';
@@ -58,6 +60,8 @@ interface SignedBody {
 export interface TransportOptions {
   readonly keys: ClusterKeys;
   readonly ageBound: AgeBound;
+  /** Omitted if there can be no root list. */
+  readonly roots?: Pick<Roots, 'isOpen' | 'trusts'> | undefined;
   /** Announced to seeds in join requests. */
   readonly tlsMode?: TlsMode | undefined;
 }
@@ -71,8 +75,12 @@ export interface TransportOptions {
  */
 export class HttpTransport implements Transport {
   onConnectionLost: ((address: HostPort) => void) | undefined;
+  readonly passes: OwnPasses = new OwnPasses();
   readonly #keys: ClusterKeys;
   readonly #ageBound: AgeBound;
+  readonly #roots: TransportOptions['roots'];
+  /** The pass for each link's address. */
+  readonly #passOf = new WeakMap<PeerLink, string>();
   readonly #joinHeaders: SignedBody['headers'];
   readonly #dial: DialPeer;
   readonly #peers: LRUCache<string, PeerLink>;
@@ -88,7 +96,8 @@ export class HttpTransport implements Transport {
   });
   #closed = false;
 
-  constructor(metrics: Metrics, dial: DialPeer, { keys, ageBound, tlsMode }: TransportOptions) {
+  constructor(metrics: Metrics, dial: DialPeer, { keys, ageBound, roots, tlsMode }: TransportOptions) {
+    this.#roots = roots;
     this.#keys = keys;
     this.#ageBound = ageBound;
     this.#joinHeaders = tlsMode === undefined ? {} : { [TLS_HEADER]: tlsMode };
@@ -141,7 +150,7 @@ export class HttpTransport implements Transport {
     const signed = triesCbor ? this.#encodedCbor.of(message) : undefined;
     if (link === undefined || signed === undefined) return undefined;
     const request: PeerRequest = { path: MESSAGE_PATH, ...signed, timeoutMs, lane: 'bulk', followsProgress: true };
-    const result = await link.post(request, MAX_REPLY_BYTES.message);
+    const result = await link.post(this.#withPass(link, to, request), MAX_REPLY_BYTES.message);
     if ('failure' in result) return result.failure;
     const { answer } = result;
     if (answer.status === 400) return undefined;
@@ -181,7 +190,7 @@ export class HttpTransport implements Transport {
       this.#isGenuine(result.answer) &&
       decodeReplicaAnswer(result.answer.body, op, this.#ageBound.clock);
     if (!answer) return { kind: 'unreadable' };
-    return this.#ageBound.admitsReplica(answer.from, answer, result.answer.body.byteLength, result.answer.arrivingMs)
+    return this.#ageOf(to).admitsReplica(answer.from, answer, result.answer.body.byteLength, result.answer.arrivingMs)
       ? { kind: 'ok', answer }
       : { kind: 'stale' };
   }
@@ -258,6 +267,18 @@ export class HttpTransport implements Transport {
     return !this.#keys.areRequired && saysNoSecret(result) ? post(JSON_TYPE) : result;
   }
 
+  /**
+   * Asks the process at `root` for the hash of the pass that it sends to `own`. The question travels with a PING, which
+   * every release accepts. It uses its own connection, because the others may be waiting for that root's question.
+   */
+  async askForPass(root: HostPort, own: HostPort, ping: Message, timeoutMs: number): Promise<PassAnswer | undefined> {
+    const signed = this.#sign(encodeMessage(ping));
+    const headers = { ...signed.headers, [PASS_FOR_HEADER]: formatHostPort(own) };
+    const result = await this.#post(root, { path: MESSAGE_PATH, body: signed.body, headers, timeoutMs, lane: 'join' });
+    if (!('answer' in result) || result.answer.status !== 200) return undefined;
+    return { hash: headerText(result.answer.headers[PASS_HASH_HEADER]) };
+  }
+
   /** Does nothing if no message has been sent to the address yet. */
   keepConnected(address: HostPort): void {
     this.#peers.peek(formatHostPort(address))?.keepConnected?.();
@@ -283,7 +304,18 @@ export class HttpTransport implements Transport {
       link = this.#dial(via, () => this.onConnectionLost?.(to));
       this.#peers.set(name, link);
     }
-    return link.post(request, keepBytes);
+    return link.post(this.#withPass(link, to, request), keepBytes);
+  }
+
+  #withPass(link: PeerLink, to: HostPort, request: PeerRequest): PeerRequest {
+    if (!this.#roots?.isOpen) return request;
+    const pass = this.#passOf.get(link) ?? this.passes.to(formatHostPort(to));
+    this.#passOf.set(link, pass);
+    return { ...request, headers: { ...request.headers, [PASS_HEADER]: pass } };
+  }
+
+  #ageOf(responder: HostPort): AgeBound {
+    return this.#roots?.trusts(responder) === false ? this.#ageBound.ofVolunteers : this.#ageBound;
   }
 
   /** Decodes only the kind of reply that the message asked for. */
@@ -293,17 +325,17 @@ export class HttpTransport implements Transport {
     if (replyKind === 'message') {
       const reply = decodeAnswer(answer.body);
       if (reply === undefined) return outcome;
-      return this.#ageBound.admits(reply) ? { kind: 'ok', reply } : { kind: 'stale' };
+      return this.#ageOf(from).admits(reply) ? { kind: 'ok', reply } : { kind: 'stale' };
     }
     const list = decodeNodesAnswer(answer.body);
     if (list === undefined) return outcome;
-    if (!this.#ageBound.admitsFrom(list.nodes[0]?.id ?? '', list.sentMs ?? 0)) return { kind: 'stale' };
+    if (!this.#ageOf(from).admitsFrom(list.nodes[0]?.id ?? '', list.sentMs ?? 0)) return { kind: 'stale' };
     this.#counters.repram_sync_nodes_skipped_total.inc(list.skipped);
     return { kind: 'ok', nodes: list.nodes, ...(list.updates && { updates: list.updates }) };
   }
 
   #statusOf(from: HostPort, { status, headers }: PeerAnswer): SendOutcome {
-    if (status === 403 && this.#ageBound.isStaleRefusal(from, headerText(headers[TIME_HEADER]))) {
+    if (status === 403 && this.#ageOf(from).isStaleRefusal(from, headerText(headers[TIME_HEADER]))) {
       return { kind: 'stale' };
     }
     return outcomeOfStatus(status, headerText(headers['retry-after']));

@@ -3,7 +3,7 @@ import type { RawData, WebSocket } from 'ws';
 import { faultOf } from '../../gossip/basics/error.js';
 import { counters, type Log, type Ports } from '../../gossip/ports/ports.js';
 import { SIGNATURE_HEADER } from '../envelope/authentication.js';
-import { MUX_HEADER, MUX_PATH, MUX_WITH_CBOR } from '../envelope/paths.js';
+import { MESSAGE_PATH, MUX_HEADER, MUX_PATH, MUX_WITH_CBOR, REPLICA_PATH } from '../envelope/paths.js';
 import { FIRST_REPORT_MS } from '../envelope/transfers.js';
 import type { PeerReply } from '../http/replies.js';
 import { clientAddress, type RequestAdmission } from '../http/request-admission.js';
@@ -59,7 +59,7 @@ function reportProgress(ws: WebSocket, socket: Socket): void {
  */
 export class MuxServer extends WebSocketEndpoint {
   readonly #log: Log;
-  readonly #handler: Pick<PeerHandler, 'message' | 'question'>;
+  readonly #handler: Pick<PeerHandler, 'answer'>;
   readonly #admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'serving'>;
   readonly #trustProxy: boolean;
   readonly #counters;
@@ -71,7 +71,7 @@ export class MuxServer extends WebSocketEndpoint {
 
   constructor(
     { log, metrics }: Pick<Ports, 'log' | 'metrics'>,
-    handler: Pick<PeerHandler, 'message' | 'question'>,
+    handler: Pick<PeerHandler, 'answer'>,
     admission: Pick<RequestAdmission, 'refusalOfUpgrade' | 'refusalOfPeer' | 'serving'>,
     options: { readonly trustProxy: boolean },
   ) {
@@ -134,7 +134,7 @@ export class MuxServer extends WebSocketEndpoint {
 
   async #answerLater(ws: WebSocket, socket: Socket, id: number, answer: Promise<PeerReply>): Promise<void> {
     const answers = new FrameBatch();
-    answers.add({ id, ...(await answer) });
+    answers.add({ id, ...(await answer.catch((error: unknown) => this.#failed(error))) });
     if (ws.readyState !== ws.OPEN) return;
     // One round of votes finishes many calls. Their answers share a system call.
     socket.cork();
@@ -165,12 +165,16 @@ export class MuxServer extends WebSocketEndpoint {
     try {
       const refusal = this.#admission.refusalOfPeer(address);
       if (refusal !== undefined) return refusal;
-      const signature = headers[SIGNATURE_HEADER];
-      return status === QUESTION ? this.#handler.question(body, signature) : this.#handler.message(body, signature);
+      const path = status === QUESTION ? REPLICA_PATH : MESSAGE_PATH;
+      return this.#handler.answer(path, body, headers[SIGNATURE_HEADER], 0, { address, headers });
     } catch (error) {
-      this.#log.error('failed to handle a peer message', faultOf(error));
-      return FAILED;
+      return this.#failed(error);
     }
+  }
+
+  #failed(error: unknown): PeerReply {
+    this.#log.error('failed to handle a peer message', faultOf(error));
+    return FAILED;
   }
 
   /** Closes the WebSocket and ignores further messages on it. A well-behaved peer falls back to HTTP requests. */

@@ -46,6 +46,8 @@ export interface WsLinkOptions {
   readonly maxFirstBytes?: number;
   /** Counts bytes before decryption. On a slow line, one TLS record takes long enough to look like silence. */
   readonly countsRawBytes?: boolean;
+  /** See `ChildLink.clientAddress`. */
+  readonly clientAddress?: string | undefined;
 }
 
 /**
@@ -56,6 +58,7 @@ export interface WsLinkOptions {
 class WsLink implements ChildLink {
   readonly codec: LinkCodec;
   readonly remote: string;
+  readonly clientAddress: string | undefined;
   onMessage: ((data: string | Uint8Array, arrivingMs?: number) => void) | undefined;
   onPong: (() => void) | undefined;
   onClose: ((code: number) => void) | undefined;
@@ -81,6 +84,7 @@ class WsLink implements ChildLink {
     this.#socket = socket;
     this.codec = ws.protocol === CBOR_SUBPROTOCOL ? 'cbor' : 'json';
     this.remote = remote;
+    this.clientAddress = options.clientAddress;
     this.#countsRawBytes = options.countsRawBytes ?? false;
     this.#bytesBefore = options.bytesBefore ?? 0;
     this.#maxFirstBytes = options.maxFirstBytes ?? Number.POSITIVE_INFINITY;

@@ -43,6 +43,7 @@ export interface LinkAcceptor {
 export class WsAcceptor extends WebSocketEndpoint {
   readonly #links: WsLinks;
   readonly #tree: LinkAcceptor;
+  readonly #limit: UpgradeLimit;
   protected override readonly started: Promise<void> | undefined;
 
   constructor({ metrics }: Pick<Ports, 'metrics'>, links: WsLinks, limit: UpgradeLimit, tree: LinkAcceptor) {
@@ -52,6 +53,7 @@ export class WsAcceptor extends WebSocketEndpoint {
     });
     this.#links = links;
     this.#tree = tree;
+    this.#limit = limit;
     this.started = tree.started;
   }
 
@@ -59,9 +61,10 @@ export class WsAcceptor extends WebSocketEndpoint {
     return this.#tree.mayAccept;
   }
 
-  protected opened({ ws, socket, head }: Opened): void {
+  protected opened({ ws, req, socket, head }: Opened): void {
     const bytesBefore = socket.bytesRead - head.length;
-    this.#tree.accept(this.#links.open(ws, socket, remoteOf(socket), { bytesBefore, maxFirstBytes: MAX_FIRST_BYTES }));
+    const options = { bytesBefore, maxFirstBytes: MAX_FIRST_BYTES, clientAddress: this.#limit.addressOf?.(req) };
+    this.#tree.accept(this.#links.open(ws, socket, remoteOf(socket), options));
   }
 }
 

@@ -21,6 +21,7 @@ export interface Opened {
 /** Rate-limits new connections per client. Returns the raw error response, or `undefined` if the client may connect. */
 export interface UpgradeLimit {
   refusalOfUpgrade(req: IncomingMessage): string | undefined;
+  addressOf?(req: IncomingMessage): string;
 }
 
 /** Accepts WebSockets at one path on the node's port. */

@@ -229,6 +229,7 @@ function extensionFields(extension: FrameExtension | undefined): PayloadFields |
       clock: extension.clockMs,
       redirected: extension.isRedirected,
       majority: extension.majority,
+      binding: extension.isTimeBinding,
       max_ttl: extension.maxTtlSeconds,
       protocol: extension.protocol,
     }
@@ -245,6 +246,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.has('clock') && { clockMs: x.count('clock', MAX_TIMESTAMP_MS) }),
     ...(x.flag('redirected') && { isRedirected: true as const }),
     ...(x.flag('majority') && { majority: true as const }),
+    ...(x.flag('binding') && { isTimeBinding: true as const }),
     ...(x.has('protocol') && { protocol: x.count('protocol', Number.MAX_SAFE_INTEGER) }),
     ...(x.has('max_ttl') && { maxTtlSeconds: x.count('max_ttl', MAX_WIRE_TTL_S) }),
   }));

@@ -146,9 +146,11 @@ export class ChildAdmission {
       this.#gossip.otherClusters.keptOut({ id, address, httpPort, ...(extension && { extension }) });
       return 'foreign';
     }
-    if (extension !== undefined && !this.#age.admitsFrom(id, extension.sentMs)) return 'outdated';
+    if (extension !== undefined && !childAge(this.#age, this.#gossip).admitsFrom(id, extension.sentMs))
+      return 'outdated';
     this.#age.met(id, extension?.clockMs);
-    if (id === this.#self.id || isAliveMember(this.#gossip, id)) return 'id-taken';
+    const isRoots = this.#gossip.members.rootAddressOf(id) !== undefined;
+    if (id === this.#self.id || isRoots || isAliveMember(this.#gossip, id)) return 'id-taken';
     if (this.#children.isClosed) return 'draining';
     if (extension?.majority && !this.isInMajority(enclave)) return 'no-majority';
     return this.#placeFor(id, enclave, extension);
@@ -173,6 +175,11 @@ export class ChildAdmission {
     const mayBeRedirected = extension !== undefined && extension.isRedirected === undefined;
     return mayBeRedirected && this.#balancer.isUneven(enclave, children) ? 'elsewhere' : 'admitted';
   }
+}
+
+/** Returns the age check for a child's frames. On an open network, a child can't move the cluster time. */
+export function childAge(age: FrameAge, { members }: Gossip): FrameAge {
+  return members.roots.isOpen ? age.ofVolunteers : age;
 }
 
 /** Returns true if the id belongs to a member that is alive and verified. */

@@ -131,6 +131,10 @@ export class ChildSocket {
     return this.#hello?.extension?.instance;
   }
 
+  get clientAddress(): string {
+    return this.#link.clientAddress ?? this.#link.remote;
+  }
+
   get info(): ChildInfo {
     const { id, enclave, isOurs: ours } = this;
     return { id, enclave, codec: this.#link.codec, ours, sinceMs: this.#sinceMs, remote: this.#link.remote };

@@ -12,11 +12,12 @@ import {
   type Timer,
 } from '../../gossip/ports/ports.js';
 import { Dedup } from '../../gossip/replication/writes/dedup.js';
+import { latestInPuts } from '../../gossip/wire/latest-time.js';
 import type { AckMessage, PutMessage } from '../../gossip/wire/message.js';
 import { withRemark } from '../../gossip/wire/remarks.js';
 import { costOf, MAX_QUEUED_UP_BYTES, type PutFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
-import { isAliveMember } from './child-admission.js';
+import { childAge, isAliveMember } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 import type { ClusterView } from './cluster-view.js';
@@ -24,7 +25,7 @@ import type { ClusterView } from './cluster-view.js';
 /**
  * - `held`: this node has stored the write, or has a newer version of the key.
  * - `passed`: the write was forwarded but not stored, because it belongs to another enclave or the store is full.
- * - `dropped`: the write has expired or is too old to accept.
+ * - `dropped`: the write has expired, is too old or too new to accept, or exceeds the room that the child may use.
  * - `misplaced`: the write was dropped because its enclave differs from the child's.
  */
 type ChildWriteResult = 'held' | 'passed' | 'dropped' | 'misplaced';
@@ -93,18 +94,31 @@ export class ChildWrites {
     const { id, enclave } = child;
     if (put.enclave !== undefined && put.enclave !== enclave) return 'misplaced';
     const bytes = MAX_QUEUED_UP_BYTES + put.data.byteLength;
-    if (put.sentMs !== undefined && !this.#age.admitsData(id, put.sentMs, bytes, child.arrivingMs)) {
+    if (
+      put.sentMs !== undefined &&
+      !childAge(this.#age, this.#gossip).admitsData(id, put.sentMs, bytes, child.arrivingMs)
+    ) {
       // The pong carries the cluster time, so the child can correct its clock before it resends the write.
       child.send({ type: 'pong', message: this.#composer.pong(id) });
       return 'dropped';
     }
+    if (!this.#isAllowed(child, put)) return 'dropped';
     const proxied = { ...put, from: this.#self.id, enclave };
     const outcome = this.#gossip.proxyWriter.write(proxied, enclave, (ack) => this.#acknowledge(id, ack));
     if (outcome === 'dropped') return outcome;
     this.sendDown(proxied, id);
     if (outcome === 'passed') return outcome;
-    this.#acknowledge(id, withRemark(this.#composer.ack(proxied), this.#gossip.receiver.remarkOn(proxied)));
+    // A non-voting volunteer's copy doesn't count.
+    if (!this.#gossip.members.isNonVoting)
+      this.#acknowledge(id, withRemark(this.#composer.ack(proxied), this.#gossip.receiver.remarkOn(proxied)));
     return 'held';
+  }
+
+  /** This node forwards the write under its own name, so nobody else can check it. */
+  #isAllowed({ enclave, clientAddress }: ChildSocket, put: PutMessage): boolean {
+    const { members, filter, volunteers } = this.#gossip;
+    if (members.roots.isOpen && !filter.admitsTime(latestInPuts([put]))) return false;
+    return enclave !== this.#self.enclave || volunteers.hasRoomForPut(clientAddress, put);
   }
 
   /** The child may have reconnected since the write. If it is detached, it will resend the write when it reattaches. */

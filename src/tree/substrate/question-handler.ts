@@ -8,6 +8,7 @@ import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/rep
 import type { ReplicaReply, ReplicaRequest } from '../../gossip/wire/requests.js';
 import { ANSWER_STATUSES, type AnswerStatus, type AskFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
+import { childAge } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 
@@ -63,7 +64,8 @@ export class QuestionHandler {
       this.#counters.repram_tree_questions_excessive_total.inc();
       return this.#reply(child, ask.id, REFUSED);
     }
-    const request = this.#requestIn(child, ask);
+    const asked = this.#requestIn(child, ask);
+    const request = asked && this.#gossip.volunteers.ofAttached(asked, child.clientAddress);
     if (request === undefined) return this.#reply(child, ask.id, REFUSED);
     // A repeated call must get a later version than its earlier attempts, whose deadlines are on the child's clock.
     if (request.op === 'change' || request.op === 'job') this.#clock.follow({ ms: request.clusterMs ?? 0, logical: 0 });
@@ -92,7 +94,9 @@ export class QuestionHandler {
    */
   #isRecent({ op, from, clusterMs }: ReplicaRequest, body: Uint8Array, arrivingMs: number): boolean {
     return (
-      op !== 'give' || clusterMs === undefined || this.#age.admitsData(from, clusterMs, body.byteLength, arrivingMs)
+      op !== 'give' ||
+      clusterMs === undefined ||
+      childAge(this.#age, this.#gossip).admitsData(from, clusterMs, body.byteLength, arrivingMs)
     );
   }
 
@@ -137,7 +141,10 @@ export class QuestionHandler {
 
   async #change(child: ChildSocket, id: number, change: ConditionalChange): Promise<void> {
     child.questionsUnderWay++;
-    const outcome = await this.#gossip.conditional.make(change);
+    const { conditional, volunteers } = this.#gossip;
+    const fits =
+      change.value === undefined || volunteers.hasRoomFor(child.clientAddress, change.key, change.value.bytes);
+    const outcome = fits ? await conditional.make(change) : ({ kind: 'full' } as const);
     child.questionsUnderWay--;
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'change'>({ op: 'change', outcome }) });
   }

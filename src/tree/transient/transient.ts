@@ -359,6 +359,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
+    if (welcome.extension?.isTimeBinding) this.#ports.clock.setBack(welcome.extension.sentMs);
     this.#quorum.attached(info, welcome);
     this.#parentProtocol = Math.min(welcome.extension?.protocol ?? 0, this.#self.protocol);
     // A parent in another enclave doesn't store this node's values.

@@ -5,7 +5,7 @@ import { Cluster } from './cluster.js';
 import { jobBatches, jobs, outcomes } from './jobs.js';
 import { digests, membership } from './membership.js';
 import { deadlines, lines, outcomesOfChildren } from './transients.js';
-import { listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
+import { authority, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
 import { blockedKeys, holds, idleData, offers } from './votes.js';
 import { batches, listsInWrites, remarks, replicaRequests, seats } from './writes.js';
 
@@ -33,6 +33,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   rootVoters: { since: 9, cases: rootVoters },
   deadlines: { since: 9, cases: deadlines },
   idleData: { since: 10, cases: idleData },
+  authority: { since: 11, cases: authority },
 };
 
 test('every feature has a case', () => {

@@ -70,22 +70,41 @@ export const lowerLimits: Case[] = [
   },
 ];
 
+/** `n1`, `n2` and `peer` are the roots. */
+async function openNetwork(version: number, volunteerVersion?: number): Promise<Cluster> {
+  const cluster = new Cluster({ config: { network: 'public', omegaDomain: DOMAIN, omegaPublicKeys: [PUBLIC_KEY] } });
+  cluster.world.discovery.publish([at(1), at(2), at(3)], cluster.world.trueMs / 1000 + 86_400);
+  await cluster.join('n1 n2 peer', version);
+  cluster.launch('volunteer', volunteerVersion);
+  await cluster.run(10);
+  return cluster;
+}
+
+async function whoVotes(cluster: Cluster) {
+  await cluster.run(5);
+  return cluster.voters.includes('volunteer') ? 'volunteers vote too' : cluster.voters.sort();
+}
+
 export const rootVoters: Case[] = [
   {
-    name: 'leaves the voting to three roots',
-    async start(version) {
-      const cluster = new Cluster({
-        config: { network: 'public', omegaDomain: DOMAIN, omegaPublicKeys: [PUBLIC_KEY] },
-      });
-      cluster.world.discovery.publish([at(1), at(2), at(3)], cluster.world.trueMs / 1000 + 86_400);
-      await cluster.join('n1 n2 n3 peer', version);
-      return cluster;
-    },
-    async observeIn(cluster) {
-      await cluster.run(5);
-      return cluster.voters.includes('peer') ? 'volunteers vote too' : cluster.voters.sort();
-    },
+    name: 'leaves the voting to three roots, one of which is an earlier release',
+    start: openNetwork,
+    observeIn: whoVotes,
     unused: 'volunteers vote too',
-    used: ['n1', 'n2', 'n3'],
+    used: ['n1', 'n2', 'peer'],
+  },
+];
+
+export const authority: Case[] = [
+  {
+    name: 'gives no vote to a volunteer of version 8',
+    async observe(version) {
+      const cluster = await openNetwork(version, 8);
+      const { number } = cluster.list;
+      const voters = await whoVotes(cluster);
+      return { voters, isSteady: cluster.list.number === number };
+    },
+    unused: { voters: 'volunteers vote too', isSteady: true },
+    used: { voters: ['n1', 'n2', 'peer'], isSteady: true },
   },
 ];

@@ -7,7 +7,7 @@ import { formatMessageId } from '../../../src/gossip/basics/version.js';
 import { encodeMessage } from '../../../src/gossip/wire/message-codec.js';
 import { decodeAckCbor, encodePutsCbor } from '../../../src/gossip/wire/puts-cbor.js';
 import { signBody } from '../../../src/node/envelope/authentication.js';
-import { MUX_PATH } from '../../../src/node/envelope/paths.js';
+import { MUX_PATH, REPLICA_PATH } from '../../../src/node/envelope/paths.js';
 import { HttpServer } from '../../../src/node/http/http-server.js';
 import { type PeerReply, rawResponse } from '../../../src/node/http/replies.js';
 import type { RunningNode } from '../../../src/node/node.js';
@@ -64,7 +64,12 @@ describe('the mux server', () => {
     questions = [];
     const question = (body: Uint8Array) =>
       new Promise<PeerReply>((resolve) => questions.push(() => resolve(answer(body))));
-    muxes = new MuxServer({ metrics, log }, { message: (body) => answer(body), question }, gate, { trustProxy: false });
+    muxes = new MuxServer(
+      { metrics, log },
+      { answer: (path, body, signature) => (path === REPLICA_PATH ? question(body, signature) : answer(body)) },
+      gate,
+      { trustProxy: false },
+    );
     const handlers = { request: () => undefined, expectation: () => undefined, unknownExpectation: () => undefined };
     port = await server.listen(0, '127.0.0.1', () => ({ ...handlers, upgrade: muxes.upgrade }));
   });

@@ -1,5 +1,7 @@
 // Deliberate bugs in what `status` says, and in how a network recovers.
+
 import { Gossip } from '../../../src/gossip/gossip.js';
+import { Roots } from '../../../src/gossip/peers/roots.js';
 import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
 import { ListChanger } from '../../../src/gossip/voting/list/list-changer.js';
@@ -30,7 +32,7 @@ export const OPERATIONS: readonly Mutation[] = [
     name: 'volunteers-vote',
     caughtBy: INVARIANTS.openWrites,
     scenario: 'vanished-volunteers',
-    plant: getter(VoterTable, 'isForRoots', () => false),
+    plant: method(Roots, 'run', () => false),
   },
   {
     name: 'dropped-roots-stay-members',

@@ -1,10 +1,10 @@
 // Deliberate bugs for the checks of nodes that differ.
 
-import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
+import { Roots } from '../../../src/gossip/peers/roots.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { INVARIANTS } from '../oracle/invariant.js';
-import { getter, type Mutation, method } from './patch.js';
+import { type Mutation, method } from './patch.js';
 
 export const UNEQUAL: readonly Mutation[] = [
   {
@@ -28,7 +28,7 @@ export const UNEQUAL: readonly Mutation[] = [
     caughtBy: INVARIANTS.service,
     scenario: 'unequal',
     seed: 15,
-    plant: getter(VoterTable, 'isForRoots', () => false),
+    plant: method(Roots, 'run', () => false),
   },
   {
     name: 'a-restarted-node-copies-no-notes',

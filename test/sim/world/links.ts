@@ -67,6 +67,8 @@ export interface HostRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
+  /** The name of the sender's machine. The network sets it. */
+  readonly address?: string;
 }
 
 export interface HostAnswer {

@@ -221,7 +221,7 @@ export class Network {
     };
     this.#whenServed(target, () =>
       listener.process.input(() => {
-        const answer = listener.answer(received);
+        const answer = listener.answer({ ...received, address: exchange.from.name });
         if (answer instanceof Promise) void answer.then(answered);
         else if (answer !== undefined) answered(answer);
       }),

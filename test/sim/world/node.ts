@@ -324,9 +324,9 @@ export class SimNode implements SimHost {
     this.core.autoRemoval.start();
   }
 
-  answer({ path, headers, body }: HostRequest): HostAnswer | Promise<HostAnswer> {
+  answer({ path, headers, body, address = '' }: HostRequest): HostAnswer | Promise<HostAnswer> {
     const route = path === MESSAGE_PATH || path === REPLICA_PATH ? path : BOOTSTRAP_PATH;
-    return this.#peers.answer(route, body, headers[SIGNATURE_HEADER]);
+    return this.#peers.answer(route, body, headers[SIGNATURE_HEADER], 0, { address, headers });
   }
 
   async put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<PutStatus> {

@@ -24,10 +24,18 @@ export class UnversionedWrites {
    * @param derived the version that `versionOf` derived from the message's id and timestamp
    */
   entryOf(message: PutMessage, derived: Version, ttlSeconds: number): Entry {
-    const version = this.#versionOf(message, derived);
+    const version = this.#versionOf(message, this.#notLaterThanNow(derived));
     const createdMs = this.#ports.clock.nowMs();
     const expiresAtMs = createdMs + ttlSeconds * 1000;
     return { key: message.key, bytes: message.data, createdMs, ttlSeconds, expiresAtMs, version };
+  }
+
+  /** On an open network, an older node's clock must not move the cluster time. */
+  #notLaterThanNow(derived: Version): Version {
+    const ms = this.#ports.clock.clusterMs();
+    return this.#peers.members.roots.isOpen && derived.ms > ms
+      ? { ms, logical: RAISED, origin: derived.origin }
+      : derived;
   }
 
   /**

@@ -14,8 +14,9 @@ import type { MemberTable } from '../../peers/member-table.js';
 import type { Peers } from '../../peers/peers.js';
 import { FULL_FAN_OUT } from '../../peers/quorum.js';
 import type { Stalls } from '../../peers/stalls.js';
+import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { type Clock, type Ports, type Rng, randomInt } from '../../ports/ports.js';
+import { type Rng, randomInt } from '../../ports/ports.js';
 import type { HintedHandoff } from '../older/hinted-handoff.js';
 import type { ReplicaClient } from '../replica-client.js';
 import {
@@ -30,6 +31,7 @@ import {
 import {
   AntiEntropySession,
   type AskReplica,
+  SETTLING_MS,
   type SessionOptions,
   type SessionOutcome,
 } from './anti-entropy-session.js';
@@ -183,6 +185,16 @@ export class Repair {
     return (await session.run()) !== 'failed';
   }
 
+  /**
+   * Whether this node has compared its data with every running root since this version was written. If not, it does so
+   * soon.
+   */
+  hasAskedRootsFor({ ms }: Version): boolean {
+    const hasAsked = !this.#peers.voters.isMinority && ms < this.#partners.comparedWithRootsMs;
+    if (!hasAsked) this.#antiEntropy.hurry();
+    return hasAsked;
+  }
+
   /** Runs sessions more often for a while. */
   hurry(): void {
     this.#antiEntropy.hurry();
@@ -260,7 +272,7 @@ const CATCH_UP = { periodMs: 50, only: 'take' } as const;
 
 /** Picks anti-entropy partners from the members of the enclave. */
 class MemberPartners implements Partners {
-  readonly #clock: Clock;
+  readonly #clock: ClusterClock;
   readonly #rng: Rng;
   readonly #members: MemberTable;
   readonly #stalls: Stalls;
@@ -274,13 +286,23 @@ class MemberPartners implements Partners {
    */
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
+  /** By root id: the cluster time before which the last complete session has covered all writes. */
+  readonly #comparedMs = new Map<string, number>();
+  /** Cluster time at which the latest partner was picked. */
+  #chosenMs = 0;
 
-  constructor(ports: Pick<Ports, 'clock' | 'rng'>, { members, stalls }: Peers, client: ReplicaClient) {
+  constructor(ports: Pick<GossipPorts, 'clock' | 'rng'>, { members, stalls }: Peers, client: ReplicaClient) {
     this.#clock = ports.clock;
     this.#rng = ports.rng;
     this.#members = members;
     this.#stalls = stalls;
     this.#client = client;
+  }
+
+  /** This node has had the chance to copy every earlier write from the running roots of its enclave. */
+  get comparedWithRootsMs(): number {
+    const roots = this.#members.enclavePeers().filter((member) => member.isRoot && supports(member, 'replicaRequests'));
+    return Math.min(...roots.map(({ id }) => this.#comparedMs.get(id) ?? 0));
   }
 
   get exist(): boolean {
@@ -311,8 +333,10 @@ class MemberPartners implements Partners {
   choose(phase: RepairPhase, again: string | undefined): Partner | undefined {
     const nowMs = this.#clock.monotonicMs();
     for (const [id, untilMs] of this.#newcomers) if (untilMs <= nowMs) this.#newcomers.delete(id);
-    const able = this.#members
-      .enclavePeers()
+    this.#chosenMs = this.#clock.clusterMs();
+    // A root starts sessions only with nodes that vote. A volunteer sends it what it lacks (see `VolunteerRequests`).
+    const peers = this.#members.roots.includesSelf ? this.#members.votingPeers() : this.#members.enclavePeers();
+    const able = peers
       .filter(
         (member) => isAvailableFor(member, 'replicaRequests') && (phase !== 'catching-up' || this.#awaits(member)),
       )
@@ -330,6 +354,7 @@ class MemberPartners implements Partners {
   compared({ id, instance }: Partner, outcome: SessionOutcome, unheld: number): void {
     if (outcome === 'failed') return;
     this.#stalls.succeeded(id);
+    if (this.#members.get(id)?.isRoot) this.#comparedMs.set(id, this.#chosenMs - SETTLING_MS);
     if (this.#through.size < FULL_FAN_OUT) this.#through.add(instance);
     this.#unheld.set(id, unheld);
     this.#hasHeldAll ||= this.unheld === 0 && this.awaited().length === 0;
@@ -343,6 +368,7 @@ class MemberPartners implements Partners {
     if (kind !== 'evicted' && !isGone(member)) return;
     this.#newcomers.delete(member.id);
     this.#unheld.delete(member.id);
+    this.#comparedMs.delete(member.id);
   }
 
   forgetNewcomers(): void {
@@ -351,6 +377,8 @@ class MemberPartners implements Partners {
 
   /** Whether this node must still sync with the member. */
   #awaits(member: Member): boolean {
+    // A volunteer's `--max-ttl` may have cut its copies short.
+    if (member.isNonVoting) return false;
     if (supports(member, 'replicaRequests')) return !this.#through.has(member.extension.instance);
     // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may
     // turn out to run repram-node.

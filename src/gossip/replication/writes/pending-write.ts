@@ -143,7 +143,7 @@ export class PendingWrite implements AckWaiter {
   get #hasVoters(): boolean {
     const { self, members, voters } = this.#context.peers;
     const { list } = voters;
-    if (list === undefined && !voters.isUnlisted && members.replicaCount() > 1) return false;
+    if (list === undefined && !voters.isUnlisted && members.otherReplicas > 0) return false;
     let count = this.#isHeld && (list === undefined || isIn(list.voters, self)) ? 1 : 0;
     for (const { witness } of this.#holders) {
       if (witness === undefined || isLater(witness.list, list)) continue;

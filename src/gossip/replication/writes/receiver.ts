@@ -69,13 +69,30 @@ export class Applier {
     ttlSeconds: number,
     untilMs?: number,
   ): Entry | 'late' | undefined {
+    const entry = this.#newEntry(origin, key, bytes, ttlSeconds, untilMs);
+    return entry !== 'late' && this.#store.put(entry, true) === 'full' ? undefined : entry;
+  }
+
+  /** Like `create`, but doesn't store the entry. Returns `undefined` if the store might have no room for it. */
+  draft(
+    origin: string,
+    key: string,
+    bytes: Uint8Array,
+    ttlSeconds: number,
+    untilMs?: number,
+  ): Entry | 'late' | undefined {
+    return bytes.byteLength < this.#store.capacity
+      ? this.#newEntry(origin, key, bytes, ttlSeconds, untilMs)
+      : undefined;
+  }
+
+  #newEntry(origin: string, key: string, bytes: Uint8Array, ttlSeconds: number, untilMs?: number): Entry | 'late' {
     const ttl = Math.min(ttlSeconds, this.#ttl.maxSeconds);
     const version = this.#clock.version(origin, this.#store.lastVersion(key));
     // Checked after the version is chosen, because the process can freeze between any two lines.
     if (this.#clock.isPast(untilMs)) return 'late';
     const createdMs = this.#clock.nowMs();
-    const entry = { key, bytes, createdMs, ttlSeconds: ttl, expiresAtMs: createdMs + ttl * 1000, version };
-    return this.#store.put(entry, true) === 'full' ? undefined : entry;
+    return { key, bytes, createdMs, ttlSeconds: ttl, expiresAtMs: createdMs + ttl * 1000, version };
   }
 
   /** Applies a write. Its expiry may be shortened, but is never extended. */
@@ -197,15 +214,18 @@ export class Receiver {
   /**
    * Applies a batch of writes and returns the notes for its ACK. Returns `undefined` if the batch is for another
    * enclave or cluster.
+   *
+   * @param hasRoomFor set if the sender may use less room than the store has
    */
-  receiveAll({ from, puts }: PutsMessage): AckNotes | undefined {
+  receiveAll({ from, puts }: PutsMessage, hasRoomFor?: (put: PutMessage) => boolean): AckNotes | undefined {
     const { self } = this.#peers;
     const lacking: number[] = [];
     const overtaken: number[] = [];
     let isOutdated = false;
     for (const [at, put] of puts.entries()) {
       if (!this.accepts(put)) return undefined;
-      const outcome = put.from === self.id ? 'repeated' : this.take(put);
+      const isOwn = put.from === self.id;
+      const outcome = hasRoomFor?.(put) === false ? 'full' : isOwn ? 'repeated' : this.take(put);
       if (outcome === 'full' || outcome === 'ignored') lacking.push(at);
       else if (this.#mayBeOvertaken(put)) overtaken.push(at);
       isOutdated ||= outcome === 'outdated' || this.#seemsLate(put);

@@ -93,7 +93,20 @@ export class Spreader implements BatchListener {
       return this.#older.send(route.members, [write]);
     }
     this.#start([write], 0, this.#quorums.replication - 1 - wanted);
-    this.#ask(write, wanted, route.members);
+    // The relays may be volunteers, so the roots don't depend on them.
+    const areRoots = members.roots.run(this.#peers.self.enclave);
+    this.#ask(write, areRoots ? Math.max(wanted, route.voters) : wanted, route.members);
+  }
+
+  /** Sends a write at once to these members, and to no others. */
+  sendNow(write: OutgoingWrite, members: readonly Member[]): void {
+    write.asked = members.map(({ id }) => id);
+    for (const member of members) this.#batcher.add(member, undefined, [write], 'now');
+  }
+
+  /** Has a member forward a write to the whole enclave. */
+  relayThrough(member: Member, message: PutMessage): void {
+    this.#batcher.add(member, this.#everybody, [{ message }], 'now');
   }
 
   /** Sends a write at once to the voters that haven't been asked for an ACK. */
@@ -170,7 +183,8 @@ export class Spreader implements BatchListener {
   #routeFor(list: VoterList): Route {
     const { self, members: table } = this.#peers;
     if (this.#route?.list === list && this.#route.revision === table.revision) return this.#route;
-    const isVoter = ({ extension }: Member): boolean => extension !== undefined && isIn(list.voters, extension);
+    const isVoter = ({ extension, isNonVoting }: Member): boolean =>
+      extension !== undefined && !isNonVoting && isIn(list.voters, extension);
     const { members } = this.#place;
     const voters = members.filter(isVoter);
     this.#route = {
@@ -233,7 +247,7 @@ export class Spreader implements BatchListener {
     const most = asked.length + count;
     for (const member of members) {
       if (asked.length >= most) return;
-      if (!this.#canRelay(member) || asked.includes(member.id)) continue;
+      if (!this.#canRelay(member) || member.isNonVoting || asked.includes(member.id)) continue;
       asked.push(member.id);
       this.#batcher.add(member, undefined, [write], 'now');
     }

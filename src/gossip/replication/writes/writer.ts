@@ -3,7 +3,7 @@ import { faultOf } from '../../basics/error.js';
 import { textBytes } from '../../basics/text.js';
 import { compareVersions, DELETED } from '../../basics/version.js';
 import type { Belonging } from '../../belonging/belonging.js';
-import { countsForQuorum, type Member, type MemberEvent } from '../../peers/member.js';
+import { countsForQuorum, type Member, type MemberEvent, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { forwards } from '../../peers/quorum.js';
 import { type Budgets, budgetsOf } from '../../ports/budgets.js';
@@ -21,6 +21,7 @@ import type { Repair } from '../repair/repair.js';
 import type { OutgoingWrite } from './outgoing-write.js';
 import { PendingWrite, type WriteContext } from './pending-write.js';
 import type { Applier } from './receiver.js';
+import { RootAnswers } from './root-answers.js';
 import type { Spreader } from './spreader.js';
 
 /**
@@ -296,8 +297,10 @@ export class Writer {
     });
   }
 
-  #write({ key, bytes, ttlSeconds, untilMs, origin }: Value, done: OnAttempt): void {
-    const { self, composer } = this.#peers;
+  #write(value: Value, done: OnAttempt): void {
+    const { key, bytes, ttlSeconds, untilMs, origin } = value;
+    const { self, composer, members } = this.#peers;
+    if (members.isNonVoting && this.#uplink === undefined && this.#writeToRoots(value, done)) return;
     const entry = this.#applier.create(origin ?? self.id, key, bytes, ttlSeconds, untilMs);
     if (entry === 'late') return done(entry, undefined);
     if (entry === undefined) return done('full', undefined);
@@ -312,6 +315,31 @@ export class Writer {
       remarks = bothRemarks(remarks, remark);
     };
     void this.#uplink.write(message, entry, onRemark).then((outcome) => done(outcome, entry, remarks));
+  }
+
+  /**
+   * Sends a non-voting volunteer's write to the roots first, and stores it unless they are full. Returns false if the
+   * write must take the normal path, because the roots can't give it a quorum or this node is nearly full.
+   */
+  #writeToRoots({ key, bytes, ttlSeconds, untilMs, origin }: Value, done: OnAttempt): boolean {
+    const { self, composer, members, voters } = this.#peers;
+    const roots = members.votingPeers().filter((member) => countsForQuorum(member) && supports(member, 'lists'));
+    if (voters.isMixed || !voters.hasVoters || roots.length < this.#context.quorums.copies) return false;
+    const entry = this.#applier.draft(origin ?? self.id, key, bytes, ttlSeconds, untilMs);
+    if (entry === undefined || entry === 'late') return false;
+    const message = composer.put(key, bytes, entry.ttlSeconds, entry.version);
+    const ids = roots.map(({ id }) => id);
+    const onSettled = (reached: boolean): void => {
+      this.#pending.delete(deadline);
+      if (answers.isRefused) return done('full', undefined);
+      this.#spreader.announce(this.keep(entry), (id) => !ids.includes(id));
+      done(reached ? 'quorum' : 'pending', entry, waiter.remark);
+    };
+    const waiter: PendingWrite = new PendingWrite(this.#context, ids, onSettled, false);
+    const answers: RootAnswers = new RootAnswers(this.#clock, this.#spreader, message, waiter, roots);
+    const deadline = this.#pending.add({ message, waiter, asked: [...ids] });
+    answers.send();
+    return true;
   }
 
   /** Sends the write to the enclave and waits for the quorum. Unverified members are neither counted nor waited for. */

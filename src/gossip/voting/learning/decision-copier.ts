@@ -4,6 +4,7 @@ import type { Peers } from '../../peers/peers.js';
 import { FULL_FAN_OUT } from '../../peers/quorum.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { sample } from '../../ports/ports.js';
+import { within } from '../../ports/timers.js';
 import { GIVE_UP_MS } from '../../replication/repair/anti-entropy.js';
 import type { Repair } from '../../replication/repair/repair.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
@@ -176,7 +177,16 @@ export class DecisionCopier {
       const outcome = await this.#client.ask(member, { op: 'voters', list, gone: [] }, VOTE_TIMEOUT_MS);
       if (outcome.kind === 'ok') await this.values(member, outcome.answer.instance, signal);
     };
-    await Promise.all(sample(this.#ports.rng, peers, FULL_FAN_OUT).map(copy));
+    const voting = peers.filter(({ isNonVoting }) => !isNonVoting);
+    await Promise.all(sample(this.#ports.rng, voting, FULL_FAN_OUT).map(copy));
+    // The volunteers come last, because their `--max-ttl` may have cut their copies short. A slow one can't stop a root.
+    const volunteers = peers.filter(({ isNonVoting }) => isNonVoting);
+    if (volunteers.length === 0) return;
+    await within(
+      this.#ports.clock,
+      Promise.all(sample(this.#ports.rng, volunteers, FULL_FAN_OUT).map(copy)),
+      GIVE_UP_MS,
+    );
   }
 
   #forgetOldFailures(): void {

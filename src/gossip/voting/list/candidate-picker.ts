@@ -104,12 +104,12 @@ export class CandidatePicker {
 
   /** Returns the nodes for a first list, or for the list that an operator starts. Current voters come first. */
   first(voters: readonly Voter[] = []): readonly Voter[] {
-    const { self } = this.#peers;
+    const { self, voters: table } = this.#peers;
     const own = voterOf(self, self);
-    if (this.#peers.voters.isMixed) return [own];
+    if (table.isMixed) return [table.marked(own)];
     const isOther = ({ instance }: Voter): boolean => instance !== self.instance;
     const seated = [own, ...voters.filter((voter) => isOther(voter) && this.#voters.isRunning(voter))];
-    return [...seated, ...this.#candidates(voters, seated)].slice(0, MAX_VOTERS);
+    return [...seated, ...this.#candidates(voters, seated)].slice(0, MAX_VOTERS).map((voter) => table.marked(voter));
   }
 
   /** Returns the voters that no longer count even without a majority, because an operator or the healer said so. */

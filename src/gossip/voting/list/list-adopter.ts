@@ -458,7 +458,9 @@ export class ListAdopter implements VotersView, ElectorView {
   #supersedes(list: VoterList, own: VoterList): boolean {
     const isLater = compareLists(list, own) > 0;
     const isRelated = haveNodeInCommon(list, own) || haveNodeInCommon(own, list);
-    if (isRelated || compareEras(list.era, own.era) === 0) return isLater;
+    // A non-voting volunteer follows the roots, also if they have all forgotten its list and started anew.
+    const isContinued = isRelated && !this.#peers.members.isNonVoting;
+    if (isContinued || compareEras(list.era, own.era) === 0) return isLater;
     // Don't count this node towards an earlier list's majority, because it has already given up that list.
     const [strength, ownStrength] = [this.#strengthOf(list, isLater), this.#strengthOf(own, true)];
     if (strength > ownStrength || (strength === ownStrength && strength > 0 && isLater)) return true;

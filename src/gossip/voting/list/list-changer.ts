@@ -8,6 +8,7 @@ import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { sample, type Timer } from '../../ports/ports.js';
 import type { ReplicaOutcome } from '../../ports/transport.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
+import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
 import {
   compareLists,
   electorsOf,
@@ -134,6 +135,7 @@ export class ListChanger {
     peers.voters.doubts.subscribe((member) => (member === undefined ? this.#doubt() : void this.#askOnce(member)));
     void voters.settled.then(() => this.#reviewSoon());
     peers.identity.changes.subscribe(() => this.#doubt());
+    peers.members.roots.changes.subscribe(() => this.#doubt());
     // A removed voter may be missing from the member table, which then reports no event.
     peers.members.removals.subscribe(() => this.#reviewSoon());
     peers.members.subscribe(({ kind, member }) => {
@@ -205,7 +207,7 @@ export class ListChanger {
   /** Whether this node is about to hear of a list, or its enclave is about to elect the first one. */
   get #isListDue(): boolean {
     const isLate = this.#ports.clock.monotonicMs() - (this.#unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
-    const isAlone = this.#peers.members.enclavePeers().length === 0 && this.#voters.memory.leftMs === 0;
+    const isAlone = this.#peers.members.votingPeers().length === 0 && this.#voters.memory.leftMs === 0;
     return (this.#capable.length > 0 || isAlone) && !isLate;
   }
 
@@ -272,7 +274,7 @@ export class ListChanger {
   async unite(signal: AbortSignal): Promise<boolean> {
     while (!signal.aborted) {
       const { list } = this;
-      const members = this.#peers.members.enclavePeers().filter((member) => supports(member, 'replicaRequests'));
+      const members = this.#peers.members.votingPeers().filter((member) => supports(member, 'replicaRequests'));
       const haveAgreed = (await this.#askAt(members)).every((outcome) => agreesWith(list, outcome));
       if (haveAgreed && this.list === list && !this.#voters.hasRival) return true;
       await this.#ports.clock.sleep(AGAIN_MS, signal);
@@ -294,6 +296,24 @@ export class ListChanger {
       if (!isAllowed()) await clock.sleep(AGAIN_MS * rng.next());
     }
     return isAllowed();
+  }
+
+  /**
+   * Answers a non-voting volunteer that tries to elect the next list. All it may get is a higher TTL limit, which any
+   * client can ask for. This node raises that limit itself. Its promise binds it to nothing, and it accepts no list, so
+   * the volunteer never has a majority.
+   */
+  async receiveWish(
+    { after, ballot, next }: QuestionOf<'succeed'>,
+    maxSeconds: number,
+  ): Promise<ReplicaReply<'succeed'>> {
+    const before = this.list;
+    if (before !== undefined && compareLists(before, after) === 0 && isIn(before.voters, this.#peers.self)) {
+      if (next === undefined) return { op: 'succeed', promised: ballot };
+      await this.allow(Math.min(next.longestSeconds, maxSeconds));
+    }
+    const { list } = this;
+    return { op: 'succeed', ...(list && { list }) };
   }
 
   /** Records which dead managers the healer has replaced. They no longer count, even without a majority. */
@@ -339,7 +359,7 @@ export class ListChanger {
       list === undefined
         ? memory.leftMs > 0 || !hasFormerVoters || (isSettled && !voters.isUnlisted && members.dead().length > 0)
         : isAnyWaiting || !voters.hasVoters || isLost || this.awaited.length > 0;
-    if (!isStuck || this.#isStopped) return false;
+    if (!isStuck || this.#isStopped || members.isNonVoting) return false;
     memory.forget();
     const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
     const longestSeconds = list?.longestSeconds ?? FIRST_LONGEST_S;
@@ -459,6 +479,7 @@ export class ListChanger {
   async #complete(list: VoterList): Promise<number | undefined> {
     const { voters: table } = this.#peers;
     this.#hasHadMajority ||= this.#hasMajority && !this.#awaitsSeatOn(list);
+    if (this.#peers.members.isNonVoting) return undefined;
     const alive = table.nodesOf(electorsOf(list)).filter(isAlive).length;
     const left = list.voters.length - this.#picker.writtenOff(list).length;
     if (left > 0 && alive < majorityOf(left)) return undefined;
@@ -493,7 +514,8 @@ export class ListChanger {
   /** @param mayStartEra whether to start a new era if that is the only way to replace the list */
   async #change(before: VoterList, change: ListChange, mayStartEra = false): Promise<void> {
     const { succession } = this.#voters;
-    const next: VoterList = { ...before, ...change, number: before.number + 1, former: before.voters };
+    const voters = (change.voters ?? before.voters).map((voter) => this.#peers.voters.marked(voter));
+    const next: VoterList = { ...before, ...change, voters, number: before.number + 1, former: before.voters };
     const writtenOff = this.#picker.writtenOff(before);
     // A sole voter needs nobody's vote, so it wouldn't notice that its saved list is outdated. Ask the members first.
     if (before.voters.length === 1 && !isIn(before.voters, this.#peers.self)) await this.#askAround();
@@ -525,7 +547,7 @@ export class ListChanger {
       this.#ports.log.warn(`${blockedText({ seconds })}; ${BEGIN_ADVICE}`, { seconds });
     }
     if (savedWaitMs > 0 || !hasFormerVoters) return Math.min(savedWaitMs || LOST_MS, LOST_MS);
-    if (isNew || this.#isFirstRun || this.#peers.members.enclavePeers().length > 0) return 0;
+    if (isNew || this.#isFirstRun || this.#peers.members.votingPeers().length > 0) return 0;
     return Math.max(0, (this.#startedMs ?? 0) + ALONE_MS - this.#ports.clock.monotonicMs());
   }
 
@@ -549,13 +571,15 @@ export class ListChanger {
   }
 
   get #capable(): readonly Member[] {
-    return this.#peers.members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
+    return this.#peers.members.votingPeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
   }
 
   /** Adopts a list and announces it to the enclave. */
   #decided(list: VoterList): void {
     this.#voters.heard(list);
-    void this.#askAt(this.#capable);
+    const { members } = this.#peers;
+    if (!members.isNonVoting)
+      void this.#askAt(members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests')));
   }
 
   /** Asks a few members for a later list. Returns the delay if it is too early for that. */
@@ -608,14 +632,17 @@ export class ListChanger {
   get #likelyVoters(): readonly Member[] {
     const { self, members } = this.#peers;
     const mayVote = (member: Member): boolean =>
-      member.enclave === self.enclave && supports(member, 'replicaRequests') && !member.extension.seeking;
+      member.enclave === self.enclave &&
+      supports(member, 'replicaRequests') &&
+      !member.extension.seeking &&
+      !member.isNonVoting;
     return oldestOf([...members.all()].filter(mayVote), MAX_VOTERS);
   }
 
   /** Asks up to ten members for their list, including suspects. Returns whether all of them answered. */
   async #askAround(): Promise<boolean> {
     const askable = this.#peers.members
-      .enclavePeers()
+      .votingPeers()
       .filter((member) => member.verified && supports(member, 'replicaRequests'));
     return (await this.#askAt(sample(this.#ports.rng, askable, FULL_FAN_OUT))).every(isAnswer);
   }

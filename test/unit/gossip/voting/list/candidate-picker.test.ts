@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { Roots } from '../../../../../src/gossip/peers/roots.js';
 import { VoterTable } from '../../../../../src/gossip/peers/voter-table.js';
 import { CandidatePicker, DROP_AFTER_MS } from '../../../../../src/gossip/voting/list/candidate-picker.js';
 import { PROTOCOL } from '../../../../../src/gossip/wire/protocol.js';
@@ -22,6 +23,8 @@ function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
     return { ...placeOf(id), state: 'alive', verified: true, protocol, extension: processOf(id), ...fields };
   });
   const members = {
+    roots: new Roots(new RecordingLog(), self),
+    setSeats: () => undefined,
     ownCopies: 1,
     revision: 0,
     tombstones: new Map(),

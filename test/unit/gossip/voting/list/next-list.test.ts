@@ -22,6 +22,7 @@ function next(text, { out = '', away = '', joining = '', removed = '', departed 
     writtenOff: named(removed),
     overdue: [],
     isMixed: false,
+    maySeat: () => true,
   };
   const { voters, tieBreaker } =
     nextSeating(list, { ...roll, departed: named(departed), steady: [], zoneOf: () => undefined }) ?? list;
@@ -63,7 +64,7 @@ test.each([
 const zoneOf = ({ id }) => id[0];
 const inZones = (zones) => [...zones].map((zone, at) => voterNamed(zone + at));
 const seatsIn = (voters, zone) => voters.filter((voter) => zoneOf(voter) === zone).length;
-const QUIET = { away: [], departed: [], writtenOff: [], overdue: [], isMixed: false, zoneOf };
+const QUIET = { away: [], departed: [], writtenOff: [], overdue: [], isMixed: false, maySeat: () => true, zoneOf };
 
 test('a free seat goes to the emptiest zone, but a running voter gives way only to a steady node', () => {
   const nodes = inZones('aaaabbbabc');

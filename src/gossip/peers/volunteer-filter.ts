@@ -1,0 +1,203 @@
+import { type HostPort, sameHostPort } from '../basics/address.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
+import { EventQueue } from '../ports/event-queue.js';
+import { counters, type Ports } from '../ports/ports.js';
+import type { ReplicaOutcome, SendOutcome } from '../ports/transport.js';
+import { latestInAnswer, latestInPuts } from '../wire/latest-time.js';
+import type { AckMessage, MembershipUpdate, Message, NodeInfo } from '../wire/message.js';
+import type { ReplicaAnswer, ReplicaOp } from '../wire/requests.js';
+import type { Member } from './member.js';
+import type { MemberTable } from './member-table.js';
+import type { Self } from './self.js';
+import { addressOf } from './transitions.js';
+
+/**
+ * - `early`: the message has a version from the future.
+ * - `declined`: only a root may ask for this.
+ * - `ignored`: nothing is left of the message.
+ */
+export type Filtered = Message | 'early' | 'declined' | 'ignored';
+
+/**
+ * Takes out of a volunteer's messages and responses whatever only a root may say. The code behind this filter can
+ * therefore believe every sender. Outside open networks, everything passes. `VolunteerRequests` does the same for replica
+ * requests.
+ *
+ * The filter goes by the sender that a message names. Whoever receives a request must first check that the sender really
+ * runs at `claimedAddress`.
+ */
+export class VolunteerFilter {
+  /** Emits the id of a root that should be probed, because a volunteer's word doesn't count. */
+  readonly rumours: EventQueue<string>;
+  readonly #clock: Pick<ClusterClock, 'absorb'>;
+  readonly #self: Self;
+  readonly #members: MemberTable;
+  readonly #counters;
+
+  constructor(
+    ports: Pick<Ports, 'log' | 'metrics'> & { readonly clock: Pick<ClusterClock, 'absorb'> },
+    self: Self,
+    members: MemberTable,
+  ) {
+    this.rumours = new EventQueue(ports.log, 'rumours');
+    this.#clock = ports.clock;
+    this.#self = self;
+    this.#members = members;
+    this.#counters = counters(ports.metrics, {
+      repram_volunteer_messages_early_total:
+        'Messages from volunteers and attached nodes that were refused because they had a time from the future.',
+    });
+  }
+
+  /** If the sender uses a root's id or address, returns the address that it must prove. */
+  claimedAddress(id: string, address?: HostPort): HostPort | undefined {
+    const { roots } = this.#members;
+    if (!roots.isOpen) return undefined;
+    return address !== undefined && roots.guards(address) ? address : this.#members.rootAddressOf(id);
+  }
+
+  claimIn(message: Message): HostPort | undefined {
+    const info = 'nodeInfo' in message && message.nodeInfo?.id === message.from ? message.nodeInfo : undefined;
+    return this.claimedAddress(message.from, info && addressOf(info));
+  }
+
+  /** Whether the sender with this claim has authority. */
+  trusts(claimed: HostPort | undefined): boolean {
+    const { roots } = this.#members;
+    return claimed === undefined ? !roots.isOpen : roots.trusts(claimed);
+  }
+
+  /** Whether this node can accept a version or deadline of this cluster time from a node that isn't a root. */
+  admitsTime(ms: number): boolean {
+    if (!this.#members.roots.isOpen || this.#clock.absorb(ms)) return true;
+    this.#counters.repram_volunteer_messages_early_total.inc();
+    // The sender may have the time from a root that this node hasn't heard from lately.
+    const root = this.#members.live().find(({ isRoot }) => isRoot);
+    if (root !== undefined) this.rumours.add(root.id);
+    return false;
+  }
+
+  /** Filters a message from a volunteer. */
+  message(message: Message): Filtered {
+    switch (message.type) {
+      case 'PUT':
+      case 'PUTS':
+        return this.admitsTime(latestInPuts(message.type === 'PUT' ? [message] : message.puts)) ? message : 'early';
+      case 'ACK':
+        return this.#ack(message);
+      case 'MOVE':
+      case 'CONSENT':
+        return this.#isRoot ? 'declined' : message;
+      case 'PINGACK':
+        return message;
+      case 'SYNC':
+        return message.nodeInfo.id === message.from || this.#mayDescribe(message.nodeInfo) ? message : 'ignored';
+      case 'PONG': {
+        // Its `known` would make a root raise its incarnation, or give up its id.
+        const { known: _, knownIsGone: __, ...rest } = message;
+        return this.#withUpdates(this.#isRoot ? rest : message);
+      }
+      default:
+        return this.#withUpdates(message);
+    }
+  }
+
+  /** Filters the response from `address` to a message. */
+  outcome(address: HostPort, outcome: SendOutcome): SendOutcome {
+    if (outcome.kind !== 'ok' || this.#members.roots.trusts(address)) return outcome;
+    const { reply, nodes, updates } = outcome;
+    const claimed = reply && this.claimIn(reply);
+    if (claimed !== undefined && !sameHostPort(claimed, address)) return { kind: 'misdirected' };
+    const filtered = reply && this.message(reply);
+    const isOwn = (info: NodeInfo): boolean => sameHostPort(addressOf(info), address);
+    return {
+      kind: 'ok',
+      ...(typeof filtered === 'object' && { reply: filtered }),
+      ...(nodes && { nodes: nodes.filter((info) => isOwn(info) || !this.#isAboutRoot(info)) }),
+      ...(updates && { updates: updates.filter((update) => this.#counts(update)) }),
+    };
+  }
+
+  /** Filters a member's answer to a replica request. */
+  answer<Op extends ReplicaOp>(member: Member, outcome: ReplicaOutcome<Op>): ReplicaOutcome<Op> {
+    if (outcome.kind !== 'ok' || this.#members.roots.trusts(member.address)) return outcome;
+    const said = outcome.answer as ReplicaAnswer;
+    if (!this.admitsTime(latestInAnswer(said))) return { kind: 'unreadable' };
+    if (!member.isNonVoting || (said.op !== 'voters' && said.op !== 'vote' && said.op !== 'succeed')) return outcome;
+    const { op, from, instance, sentMs, clusterMs } = said;
+    const reply = op === 'voters' ? { op, isReady: false, gone: [] } : { op };
+    const blank: ReplicaAnswer = { ...reply, from, instance, sentMs, clusterMs };
+    return { kind: 'ok', answer: blank as ReplicaAnswer<Op> };
+  }
+
+  get #isRoot(): boolean {
+    return this.#members.roots.includesSelf;
+  }
+
+  /** An ACK counts as the vote of the process that its witness names. */
+  #ack(ack: AckMessage): AckMessage {
+    const { witness, clusterMs, overtaken, ...plain } = ack;
+    const member = this.#members.get(ack.from);
+    if (member === undefined || member.isNonVoting) return plain;
+    const { roots } = this.#members;
+    const isOwn =
+      witness && (!roots.isSeated(witness.instance) || roots.seatOf(ack.from)?.instance === witness.instance);
+    return {
+      ...plain,
+      ...(isOwn && { witness }),
+      ...(overtaken && { overtaken }),
+      ...(clusterMs !== undefined && this.admitsTime(clusterMs) && { clusterMs }),
+    };
+  }
+
+  #withUpdates<Told extends { readonly updates?: readonly MembershipUpdate[] }>(message: Told): Told {
+    return message.updates
+      ? { ...message, updates: message.updates.filter((update) => this.#counts(update)) }
+      : message;
+  }
+
+  #counts(update: MembershipUpdate): boolean {
+    switch (update.kind) {
+      case 'alive':
+        return this.#mayDescribe(update.info);
+      case 'left':
+        return !this.#isRumour(update.id);
+      case 'suspect':
+      case 'dead':
+      case 'heard':
+        // They only start a suspicion. A volunteer needs them, because it seldom hears from a root in a large network.
+        return !(this.#isRoot && this.#isRumour(update.id));
+      case 'removed':
+      case 'restored':
+        return this.#mayRemove(update.tombstone.id);
+      case 'task':
+        return !this.#isRoot;
+    }
+  }
+
+  /** Whether a report is about another root, which is then probed. This node refutes reports about itself. */
+  #isRumour(id: string): boolean {
+    const isRumour = id !== this.#self.id && this.#members.rootAddressOf(id) !== undefined;
+    if (isRumour) this.rumours.add(id);
+    return isRumour;
+  }
+
+  #mayDescribe(info: NodeInfo): boolean {
+    if (!this.#isAboutRoot(info)) return true;
+    const known = this.#members.get(info.id);
+    const isNews = known?.state !== 'alive' || known.extension?.incarnation !== info.extension?.incarnation;
+    if (isNews) this.#isRumour(info.id);
+    return false;
+  }
+
+  #isAboutRoot(info: NodeInfo): boolean {
+    return this.claimedAddress(info.id, addressOf(info)) !== undefined;
+  }
+
+  /** Volunteers may remove each other only in an enclave in which they vote. */
+  #mayRemove(id: string): boolean {
+    const { roots } = this.#members;
+    const node = id === this.#self.id ? this.#self : this.#members.get(id);
+    return node !== undefined && !roots.has(node.address) && !roots.run(node.enclave) && roots.decides(node);
+  }
+}

@@ -1,0 +1,151 @@
+import type { Entry } from '../basics/entry.js';
+import { compareVersions, DELETED, type Version, writeIdOf } from '../basics/version.js';
+import type { Peers } from '../peers/peers.js';
+import type { ClusterClock } from '../ports/cluster-clock.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import type { Store } from '../ports/store.js';
+import { latestInRequest } from '../wire/latest-time.js';
+import type { PutMessage } from '../wire/message.js';
+import type { ReplicaReply, ReplicaRequest } from '../wire/requests.js';
+import { type StepResult, TRANSIT_MS, type VoteStep } from '../wire/votes.js';
+import type { Repair } from './repair/repair.js';
+
+export type LaterReply = ReplicaReply | Promise<ReplicaReply>;
+
+/** The part of `ListChanger` that raises the voter list's TTL limit for a node that may not change the list. */
+export interface LimitRaiser {
+  receiveWish(question: ReplicaRequest<'succeed'>, maxSeconds: number): Promise<ReplicaReply<'succeed'>>;
+}
+
+/** A volunteer or an attached node. */
+export interface Requester {
+  /** The client address that the request came from. */
+  readonly address: string;
+  /** Whether it has a say in the voter list. */
+  readonly mayVote: boolean;
+}
+
+const FULL: StepResult = { kind: 'full' };
+
+/**
+ * Limits the writes and replica requests of volunteers and attached nodes to what a client could do. They may propose
+ * values, but can't change the voter list, move the clock, or use more of a root's storage than a client.
+ */
+export class VolunteerRequests {
+  readonly #clock: ClusterClock;
+  readonly #store: Store;
+  readonly #peers: Peers;
+  readonly #repair: Pick<Repair, 'hasAskedRootsFor'>;
+  readonly #raiser: LimitRaiser;
+  readonly #maxSeconds: number;
+
+  /** @param maxSeconds this node's maximum TTL */
+  constructor(
+    ports: Pick<GossipPorts, 'clock' | 'store'>,
+    peers: Peers,
+    repair: Pick<Repair, 'hasAskedRootsFor'>,
+    raiser: LimitRaiser,
+    maxSeconds: number,
+  ) {
+    this.#clock = ports.clock;
+    this.#store = ports.store;
+    this.#peers = peers;
+    this.#repair = repair;
+    this.#raiser = raiser;
+    this.#maxSeconds = maxSeconds;
+  }
+
+  /** Whether the store would take this value from a client at `address`. */
+  hasRoomFor(address: string, key: string, value: Uint8Array): boolean {
+    return !this.#limitsRoom || this.#store.admitsFrom(address, key, value.byteLength);
+  }
+
+  /** Like `hasRoomFor`. A write that the store already has takes no room, and isn't charged to its sender. */
+  hasRoomForPut(address: string, put: PutMessage): boolean {
+    return (
+      !this.#limitsRoom || this.#knows(put.key, writeIdOf(put)?.version) || this.hasRoomFor(address, put.key, put.data)
+    );
+  }
+
+  #knows(key: string, version: Version | undefined): boolean {
+    const known = version && this.#store.lastVersion(key);
+    return version !== undefined && known !== undefined && compareVersions(known, version) >= 0;
+  }
+
+  /** Passes the allowed part of a member's request to `answer`. Returns `early` if it has a time from the future. */
+  receive(
+    request: ReplicaRequest,
+    sender: Requester,
+    answer: (request: ReplicaRequest) => LaterReply,
+  ): LaterReply | 'early' {
+    const allowed = this.#allowedOf(request, sender);
+    if (allowed === 'early') return allowed;
+    if (allowed === undefined) return { op: 'learn' };
+    if (allowed.op === 'vote') return this.#vote(allowed, sender.address, answer);
+    const isWish = allowed.op === 'succeed' && !sender.mayVote;
+    return isWish ? this.#raiser.receiveWish(allowed, this.#maxSeconds) : answer(allowed);
+  }
+
+  /** Returns the allowed part of an attached node's request, if any. */
+  ofAttached(request: ReplicaRequest, address: string): ReplicaRequest | undefined {
+    const allowed = this.#allowedOf(request, { address, mayVote: !this.#peers.members.roots.isOpen });
+    return allowed === 'early' ? undefined : allowed;
+  }
+
+  #allowedOf(request: ReplicaRequest, sender: Requester): ReplicaRequest | 'early' | undefined {
+    if (!this.#peers.filter.admitsTime(latestInRequest(request))) return 'early';
+    if (request.op === 'job') return this.#limitsRoom ? { ...request, source: sender.address } : request;
+    if (request.op === 'give')
+      return { ...request, entries: request.entries.filter((entry) => this.#takes(entry, request, sender)) };
+    if (sender.mayVote) return request;
+    if (request.op !== 'voters') return request.op === 'learn' ? undefined : request;
+    const { from, enclave, sentMs, clusterMs } = request;
+    return { op: 'voters', gone: [], from, enclave, sentMs, clusterMs };
+  }
+
+  get #limitsRoom(): boolean {
+    return this.#peers.members.roots.includesSelf || this.#store.hasFairShare;
+  }
+
+  /**
+   * The sender's `--max-ttl` may have cut its copy of another node's write short. So a root takes such a copy only if the
+   * other roots have none.
+   */
+  #takes(entry: Entry, { from, instance }: ReplicaRequest, { address, mayVote }: Requester): boolean {
+    const { key, bytes, version, createdMs } = entry;
+    const { members, filter } = this.#peers;
+    if (members.roots.isOpen && (createdMs > this.#clock.nowMs() + TRANSIT_MS || !filter.admitsTime(version.ms)))
+      return false;
+    if (!this.#limitsRoom || this.#knows(key, version)) return true;
+    const isOwn = version.origin === from || version.origin === DELETED + instance;
+    const mayBeCut = members.roots.includesSelf && !mayVote && !isOwn;
+    return (!mayBeCut || this.#repair.hasAskedRootsFor(version)) && this.hasRoomFor(address, key, bytes);
+  }
+
+  #vote(request: ReplicaRequest<'vote'>, address: string, answer: (request: ReplicaRequest) => LaterReply): LaterReply {
+    const { steps } = request;
+    if (this.#peers.members.roots.includesSelf && steps.some((step) => this.#outlivesLimit(step)))
+      return { op: 'vote' };
+    const fits = steps.map(({ key, decided }) => !decided?.bytes || this.hasRoomFor(address, key, decided.bytes));
+    if (!fits.includes(false)) return answer(request);
+    const complete = (reply: ReplicaReply): ReplicaReply => {
+      const others = reply.op === 'vote' ? reply.results?.values() : undefined;
+      return others ? { op: 'vote', results: fits.map((does) => (does && others.next().value) || FULL) } : reply;
+    };
+    const reply = answer({ ...request, steps: steps.filter((_, at) => fits[at]) });
+    return reply instanceof Promise ? reply.then(complete) : complete(reply);
+  }
+
+  /** A register would keep such a value, or its key, for longer than any client can ask for. */
+  #outlivesLimit({ decided }: VoteStep): boolean {
+    if (decided === undefined) return false;
+    const nowMs = this.#clock.nowMs() + MAX_DRIFT_MS;
+    return (
+      decided.expiresAtMs > nowMs + decided.ttlSeconds * 1000 ||
+      Math.max(decided.expiresAtMs, decided.untilMs) > nowMs + this.#maxSeconds * 1000
+    );
+  }
+}
+
+/** Each hop adds its transit time to an expiry, and a proposer adds its timeout. */
+const MAX_DRIFT_MS = 60_000;
