@@ -159,7 +159,7 @@ const OUTCOMES = {
   // The rest mean the same as in `ChangeOutcome`.
   undecided: { why: isText, blockedMs: optional(isNatural) },
   unknown: {},
-  full: {},
+  full: { isOverShare: optional(isFlag) },
   overloaded: {},
   late: {},
 };

@@ -9,6 +9,7 @@ import { PendingValues } from '../gossip/replication/writes/writer.js';
 import type { JsonObject } from '../gossip/wire/fields.js';
 import type { ReplicaReply, ReplicaRequest } from '../gossip/wire/requests.js';
 import { VOTE_TIMEOUT_MS } from '../gossip/wire/votes.js';
+import { type AdmittingStore, admit } from './admission.js';
 import {
   bytesOf,
   FINISH_VOTES,
@@ -55,7 +56,9 @@ interface JobsOptions {
 
 export interface JobsPorts extends Ports {
   readonly clock: ClusterClock;
-  readonly store: TurnPorts['store'] & IndexedStore & { observeReserved(observer: StoreObserver): void };
+  readonly store: TurnPorts['store'] &
+    IndexedStore &
+    AdmittingStore & { observeReserved(observer: StoreObserver): void };
   readonly standstill?: { readonly isThawing: boolean };
 }
 
@@ -71,6 +74,7 @@ export class Jobs {
   readonly turns: ClaimTurns;
   readonly queues: Pick<Queues, 'listed'>;
   readonly #clock: ClusterClock;
+  readonly #store: AdmittingStore;
   readonly #standstill: JobsPorts['standstill'];
   readonly #coordinator: Coordinator;
   readonly #forwarding: Forwarding;
@@ -87,6 +91,7 @@ export class Jobs {
     const { writeTimeoutMs, maxTtlSeconds, pingTimeoutMs, hasChildren } = options;
     const timeoutMs = writeTimeoutMs || SEND_TIMEOUT_MS;
     this.#clock = ports.clock;
+    this.#store = ports.store;
     this.#standstill = ports.standstill;
     this.index = new TaskIndex(ports);
     const queues = new Queues(ports.clock, new TaskKeys(ports, gossip.conditional, maxTtlSeconds), this.index);
@@ -113,8 +118,13 @@ export class Jobs {
     gossip.replica.onJob = (request, isAttached) => this.#receive(request, isAttached);
   }
 
-  /** Runs a call of a client or an attached node. Never rejects. */
-  run(call: JobCall): Promise<JobOutcome> {
+  /**
+   * Runs a call of a client or an attached node. Never rejects.
+   *
+   * @param source the caller's address, if `Store.admitsFrom` applies to the call
+   */
+  run(call: JobCall, source?: string): Promise<JobOutcome> {
+    if (source !== undefined) return admit(this.#store, source, call, (admitted) => this.run(admitted));
     if (isTimed(call) && call.untilMs === undefined && this.#standstill?.isThawing) return Promise.resolve(THAWING);
     if (call.kind === 'increment') return this.#increments.add(call);
     const run = (): Promise<JobOutcome> => this.#limited(call, () => this.#send(call));
@@ -143,8 +153,8 @@ export class Jobs {
   }
 
   async #receive(request: ReplicaRequest<'job'>, isAttached: boolean): Promise<ReplicaReply<'job'>> {
-    const { call, ticket, instance, clusterMs = 0 } = request;
-    if (isAttached) return this.#receiveOfAttached(call);
+    const { call, ticket, instance, clusterMs = 0, source } = request;
+    if (isAttached) return this.#receiveOfAttached(call, source);
     if (call['kind'] === FINISH_VOTES.kind) return this.#coordinator.finishVotes().then(() => ({ op: 'job' }));
     if (ticket === undefined || instance === undefined) return replyOf(UNSUPPORTED);
     // The sender of an old request may have moved on to another coordinator. If it hasn't, it asks again.
@@ -153,23 +163,24 @@ export class Jobs {
     const outcomes: (JobOutcome | undefined)[] = [];
     const running = (rows ?? [{ serial: ticket.serial, call }]).map(async ({ serial, call: each }, at) => {
       outcomes[at] = undefined;
-      outcomes[at] = await this.#tickets.once(instance, { to, serial, oldest }, () => this.#coordinate(each));
+      outcomes[at] = await this.#tickets.once(instance, { to, serial, oldest }, () => this.#coordinate(each, source));
     });
     await within(this.#clock, Promise.all(running), rows ? REPLY_MS : SINGLE_REPLY_MS);
     if (rows !== undefined) return encodeOutcomes(outcomes);
     return outcomes[0] === undefined ? { op: 'job' } : replyOf(outcomes[0]);
   }
 
-  async #receiveOfAttached(call: JsonObject): Promise<ReplicaReply<'job'>> {
-    if (isJobCall(call)) return replyOf(await this.run(call));
+  async #receiveOfAttached(call: JsonObject, source: string | undefined): Promise<ReplicaReply<'job'>> {
+    if (isJobCall(call)) return replyOf(await this.run(call, source));
     if (!isPlace(call)) return replyOf(UNSUPPORTED);
-    this.#places.publish(call);
+    this.#places.publish(call, source);
     return { op: 'job' };
   }
 
-  #coordinate(call: JsonObject | undefined): Promise<JobOutcome> {
+  #coordinate(call: JsonObject | undefined, source: string | undefined): Promise<JobOutcome> {
     if (call === undefined || !isJobCall(call)) return Promise.resolve(call ? UNSUPPORTED : UNKNOWN);
-    return this.#limited(call, () => this.#coordinator.run(call));
+    const run = (job: JobCall): Promise<JobOutcome> => this.#limited(job, () => this.#coordinator.run(job));
+    return source === undefined ? run(call) : admit(this.#store, source, call, run);
   }
 }
 

@@ -80,7 +80,8 @@ function buildDataPlane(
   const clock = new ClusterClock(platform.clock);
   const ports = { ...platform, clock };
   const seeds = new Seeds(config.peers, sources, platform.resolveName && { clock, resolve: platform.resolveName });
-  const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes }, config.maxTtlSeconds);
+  const hasFairShare = (): boolean => (config.fairShare === 'auto' ? roots.includesSelf : config.fairShare === 'true');
+  const store = new MemoryStore(ports, { maxBytes: config.maxStorageBytes, hasFairShare }, config.maxTtlSeconds);
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const tokens = new JoinTokens(ports, self, keys);
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });

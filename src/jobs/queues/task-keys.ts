@@ -84,6 +84,6 @@ export function entryIn(outcome: UpdateOutcome): Entry | undefined {
 }
 
 /** No queue's name contains `!`, so this is never a task's key. */
-function keyOfMessage({ queue, id }: TaskName, { requestId }: Task): string {
+export function keyOfMessage({ queue, id }: TaskName, { requestId }: Task): string {
   return `${RESERVED_PREFIX}${queue}!${markOf(`${requestId} ${id}`)}`;
 }

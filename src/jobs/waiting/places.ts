@@ -45,8 +45,12 @@ export class Places implements StoreObserver {
     this.#hasChildren = hasChildren;
   }
 
-  /** Publishes a place of this node or of an attached node. */
-  publish({ line, by, sinceMs }: Place): void {
+  /**
+   * Publishes a place of this node or of an attached node.
+   *
+   * @param source the attached node's address, if `Store.admitsFrom` applies to it
+   */
+  publish({ line, by, sinceMs }: Place, source?: string): void {
     const { uplink, members, voterTable } = this.#gossip;
     if (uplink) return void uplink.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } }, 'lines');
     // Releases before 0.3.0 would show the key to their clients.
@@ -54,6 +58,7 @@ export class Places implements StoreObserver {
     const { clock, store } = this.#ports;
     const key = `${PLACE_PREFIX}${by}/${markOf(line)}`;
     const [text, ttlSeconds] = sinceMs === undefined ? ['', 1] : [`place1 ${sinceMs} ${line}`, PLACE_TTL_S];
+    if (source !== undefined && !store.admitsFrom(source, key, Buffer.byteLength(text))) return;
     const [version, createdMs] = [clock.version(this.#self.id, store.lastVersion(key)), clock.nowMs()];
     // A node must not learn that it is next before it learns that the claim is taken.
     const claim = line.startsWith(CLAIM_LINE) ? store.get(line.slice(CLAIM_LINE.length)) : undefined;

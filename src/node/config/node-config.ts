@@ -13,6 +13,9 @@ type LogFormat = (typeof LOG_FORMATS)[number];
 export const INBOUND_MODES = ['auto', 'true', 'false'] as const;
 type InboundMode = (typeof INBOUND_MODES)[number];
 
+export const FAIR_SHARE_MODES = ['auto', 'true', 'false'] as const;
+type FairShareMode = (typeof FAIR_SHARE_MODES)[number];
+
 export const JOIN_POLICIES = ['open', 'token'] as const;
 type JoinPolicy = (typeof JOIN_POLICIES)[number];
 
@@ -118,6 +121,11 @@ export interface NodeConfig {
   readonly logFormat: LogFormat;
   /** Storage limit for values, including their overhead. 0 means unlimited. */
   readonly maxStorageBytes: number;
+  /**
+   * Whether the addresses that use most are refused first when storage is scarce. With `auto`, only the roots of a
+   * public network do that.
+   */
+  readonly fairShare: FairShareMode;
   /** Limit on the entry data that repair transfers, in bytes per second in each direction. 0 means unlimited. */
   readonly repairBandwidth: number;
   /**

@@ -28,6 +28,7 @@ interface FlagForms {
   adminTokenFile: string;
   healTokenFile: string;
   maxStorageMb: number | string;
+  fairShare: boolean | NodeConfig['fairShare'];
   /** In MiB per second. In a complete `NodeConfig`, a number means bytes per second. */
   repairBandwidth: number | string;
   /** This manager's slot in its group, such as `'L1'`. */

@@ -4,7 +4,15 @@ import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import { START_ID } from '../../gossip/wire/node-info.js';
 import { KEEP_ALIVE_HINT_S, KEEP_ALIVE_MS } from '../http/replies.js';
 import { accept, refuse } from '../text.js';
-import { INBOUND_MODES, JOIN_POLICIES, LOG_FORMATS, LOG_LEVELS, NETWORKS, TLS_MODES } from './node-config.js';
+import {
+  FAIR_SHARE_MODES,
+  INBOUND_MODES,
+  JOIN_POLICIES,
+  LOG_FORMATS,
+  LOG_LEVELS,
+  NETWORKS,
+  TLS_MODES,
+} from './node-config.js';
 import { documentUrl, domainName, publicKeyList, resolverList, rootListLine } from './omega-types.js';
 import {
   advertisedHost,
@@ -261,6 +269,12 @@ export const OPTIONS: OptionsOf<SettingName> = {
       // `resolveConfig` replaces this with a share of the available memory.
       fallback: 0,
       unset: 'half the process memory limit, or a quarter of system memory',
+    },
+    fairShare: {
+      name: 'fair-share',
+      summary: 'Refuse the largest users first when storage is scarce: true, false or auto (on public roots)',
+      type: choice(FAIR_SHARE_MODES, 'mode', YES_NO_WORDS),
+      fallback: 'auto',
     },
     repairBandwidth: {
       name: 'repair-bandwidth',

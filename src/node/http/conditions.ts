@@ -28,6 +28,8 @@ export function refusedChange(code: RefusalCode, text: string): ChangeAnswer {
   return { status: statusOfCode(code), code, text: Buffer.from(text) };
 }
 
+export const OVER_SHARE_TEXT = 'Node storage capacity exceeded: this address has used its share';
+
 /** The texts for 201, 202 and 507 are part of wire v1 and must not change. */
 const WRITE_ANSWERS: Readonly<Record<WriteOutcome, ChangeAnswer>> = {
   quorum: { status: 201, text: Buffer.from('OK') },

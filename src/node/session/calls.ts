@@ -201,7 +201,8 @@ export class SessionCalls {
     session.begin();
     const pending = { session, id, operation, key };
     const variant = call.isCache && declared.takesValue ? CACHE_PUT : declared;
-    this.#parts.changes.start(variant, key, value, ttl.value, condition, session.deadline, pending, this.#endChange);
+    const { deadline, address } = session;
+    this.#parts.changes.start(variant, key, value, ttl.value, condition, deadline, address, pending, this.#endChange);
   }
 
   readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {

@@ -7,6 +7,7 @@ import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store, StoreObserver } f
 import { Ticker } from '../../gossip/ports/timers.js';
 import { isReceipt } from '../../jobs/queues/receipts.js';
 import { ExpiredVersions, ExpiryIndex } from './expiry.js';
+import { FairShare } from './fair-share.js';
 import { KeyIndex } from './key-index.js';
 import { RangeIndex } from './range-index.js';
 import { NONE } from './slot-lists.js';
@@ -64,6 +65,8 @@ class Sweeper {
 const NEW_SHARE = 0.95;
 /** Cache values stop here, which leaves room for sessions and counters. */
 const CACHE_SHARE = 0.8;
+/** Fair share limits each address from here on. */
+const SCARCE_SHARE = 0.8;
 
 /** Maximum number of expired entries freed before digests are read. About ten milliseconds of work. */
 const FREED_FOR_DIGESTS = 5000;
@@ -84,6 +87,8 @@ export class MemoryStore implements Store {
   readonly #ranges: RangeIndex;
   readonly #expiredVersions: ExpiredVersions;
   readonly #sweeper: Sweeper;
+  readonly #shares: FairShare;
+  readonly #hasFairShare: StorageCaps['hasFairShare'];
   readonly #counters;
   /** The number of values under clients' keys. */
   #values = 0;
@@ -98,6 +103,8 @@ export class MemoryStore implements Store {
     const { clock, metrics } = ports;
     this.#clock = clock;
     this.#use = new StorageUse(ports, caps);
+    this.#shares = new FairShare(metrics);
+    this.#hasFairShare = caps.hasFairShare;
     this.#expiredVersions = new ExpiredVersions(ports, maxTtlSeconds);
     this.#ranges = new RangeIndex(ports, this.#slots, () => this.#sweep(FREED_FOR_DIGESTS));
     this.#sweeper = new Sweeper({ clock }, (limit) => this.#sweep(limit));
@@ -108,6 +115,7 @@ export class MemoryStore implements Store {
     );
     this.#counters = counters(metrics, {
       repram_store_expired_total: 'Entries removed because they expired.',
+      repram_store_rejected_share_total: 'Writes rejected because their address had used its fair share.',
       repram_store_stale_writes_total: 'Writes ignored because a newer version was already stored.',
     });
   }
@@ -161,30 +169,54 @@ export class MemoryStore implements Store {
     }
     const formerEndMs = current === undefined ? 0 : this.#slots.endMs(current);
     if (nowMs >= entry.expiresAtMs) {
+      const owner = current === undefined ? undefined : this.#shares.ownerOf(current);
       if (current !== undefined) this.#remove(current);
-      return this.#remember(ownedText(entry.key), entry, Math.max(formerEndMs, endOf(entry)));
+      return this.#remember(ownedText(entry.key), entry, Math.max(formerEndMs, endOf(entry)), owner);
     }
     if (!this.#makeRoom(entry, current, nowMs, isNew ? NEW_SHARE : 1)) {
       this.#use.refuse();
       return 'full';
     }
-    if (current === undefined) this.#tellStored(this.#add(entry), entry.key);
-    else this.#replace(current, entry, formerEndMs);
+    const slot = current ?? this.#add(entry);
+    if (current === undefined) this.#tellStored(slot, entry.key);
+    else this.#replace(slot, entry, formerEndMs);
+    if (!this.#shares.isIdle) this.#shares.stored(slot, this.#slots.hashOf(entry.key), this.#footprintOf(slot), nowMs);
     return 'stored';
   }
 
-  admitsFrom(_address: string, key: string, valueBytes: number): boolean {
+  admitsFrom(address: string, key: string, valueBytes: number): boolean {
+    return this.refusalOf(address, key, valueBytes) === undefined;
+  }
+
+  /** Like `admitsFrom`, but says why a write is refused. An admitted write is charged to the address once it is stored. */
+  refusalOf(address: string, key: string, valueBytes: number): 'full' | 'share' | undefined {
     const nowMs = this.#clock.nowMs();
-    const keyBytes = Buffer.byteLength(key);
     const current = this.#current(key, nowMs);
-    const formerBytes = current === undefined ? undefined : this.#slots.lengthOf(current);
-    const hasRoom = this.#use.hasRoomFor(keyBytes, valueBytes, formerBytes, NEW_SHARE);
-    if (!hasRoom) this.#use.refuse();
-    return hasRoom;
+    const keyBytes = Buffer.byteLength(key);
+    if (!this.#freeFor(keyBytes, valueBytes, current, nowMs, NEW_SHARE)) {
+      this.#use.refuse();
+      return 'full';
+    }
+    if (!this.hasFairShare) return undefined;
+    const bytes = footprint(keyBytes, valueBytes);
+    const growth = bytes - (current === undefined ? 0 : footprint(keyBytes, this.#slots.lengthOf(current)));
+    let isFair = this.#isWithinShare(address, current, bytes, growth);
+    if (!isFair && this.#sweep(SWEEP_SLICE) > 0) isFair = this.#isWithinShare(address, current, bytes, growth);
+    // An address beyond its share can't take over entries, or two addresses could take turns to fill the store.
+    if (isFair) this.#shares.note(this.#slots.hashOf(key), address, bytes, nowMs);
+    if (isFair || growth <= 0) return undefined;
+    this.#counters.repram_store_rejected_share_total.inc();
+    return 'share';
   }
 
   get hasFairShare(): boolean {
-    return false;
+    return this.#hasFairShare?.() ?? false;
+  }
+
+  /** When room is scarce, an address may hold only as much as stays free. So the largest users are refused first. */
+  #isWithinShare(address: string, current: number | undefined, bytes: number, growth: number): boolean {
+    if (growth <= this.#use.roomBelow(SCARCE_SHARE)) return true;
+    return this.#shares.bytesOf(address, current) + bytes <= this.#use.roomBelow(NEW_SHARE) - growth;
   }
 
   keepVersion(key: string, untilMs: number): void {
@@ -337,12 +369,15 @@ export class MemoryStore implements Store {
 
   /** Returns whether the entry fits if it replaces the one in `current`. Frees as many expired entries as necessary. */
   #makeRoom(entry: Entry, current: number | undefined, nowMs: number, share: number): boolean {
-    const keyBytes = Buffer.byteLength(entry.key);
     let { byteLength } = entry.bytes;
     if (isReservedKey(entry.key))
       for (const observer of this.#reservedObservers) byteLength += observer.bytesFor?.(entry) ?? 0;
+    return this.#freeFor(Buffer.byteLength(entry.key), byteLength, current, nowMs, share);
+  }
+
+  #freeFor(keyBytes: number, valueBytes: number, current: number | undefined, nowMs: number, share: number): boolean {
     const formerBytes = current === undefined ? undefined : this.#slots.lengthOf(current);
-    while (!this.#use.hasRoomFor(keyBytes, byteLength, formerBytes, share)) {
+    while (!this.#use.hasRoomFor(keyBytes, valueBytes, formerBytes, share)) {
       const expired = this.#expiry.firstExpired(nowMs);
       if (expired === NONE) return false;
       this.#expire(expired);
@@ -370,17 +405,24 @@ export class MemoryStore implements Store {
   /**
    * Remembers the version of an expired entry whose key has no slot. An older write may still be alive until
    * `keptUntilMs`, so a marker is stored if that time is in the future. Returns `full` if the marker doesn't fit.
+   *
+   * @param owner the address that is charged for the marker
    */
   #remember(
     key: string,
     { version, expiresAtMs, ttlSeconds }: Omit<Entry, 'bytes'>,
     keptUntilMs: number,
+    owner?: string,
   ): 'expired' | 'full' {
     const needsMarker = keptUntilMs > this.#clock.nowMs();
     const getsMarker = needsMarker && this.#use.hasRoomFor(Buffer.byteLength(key), 0, undefined, 1);
-    if (getsMarker) this.#add({ ...expiredEntry(key, { version, expiresAtMs }, ttlSeconds), keptUntilMs }, true);
-    else this.#expiredVersions.add(key, { version, expiresAtMs });
-    return needsMarker && !getsMarker ? 'full' : 'expired';
+    if (!getsMarker) {
+      this.#expiredVersions.add(key, { version, expiresAtMs });
+      return needsMarker ? 'full' : 'expired';
+    }
+    const slot = this.#add({ ...expiredEntry(key, { version, expiresAtMs }, ttlSeconds), keptUntilMs }, true);
+    this.#shares.charge(slot, owner, this.#footprintOf(slot));
+    return 'expired';
   }
 
   #remove(slot: number, why: 'expired' | 'deleted' = 'expired'): void {
@@ -389,6 +431,7 @@ export class MemoryStore implements Store {
     this.#onRelease?.(this.#slots.peekAt(slot, key));
     this.#keys.delete(key, slot);
     this.#unlink(slot, key);
+    this.#shares.release(slot);
     this.#slots.remove(slot);
     if (isValue) for (const observer of this.#observersOf(key)) observer.removed(key, why);
   }
@@ -401,9 +444,12 @@ export class MemoryStore implements Store {
     this.#use.add(this.#slots.keyLengthOf(slot), this.#slots.lengthOf(slot));
   }
 
+  #footprintOf(slot: number): number {
+    return footprint(this.#slots.keyLengthOf(slot), this.#slots.lengthOf(slot));
+  }
+
   #count(slot: number, key: string, sign: 1 | -1): void {
-    const length = this.#slots.lengthOf(slot);
-    const bytes = sign * footprint(this.#slots.keyLengthOf(slot), length);
+    const bytes = sign * this.#footprintOf(slot);
     if (isReservedKey(key)) {
       const isFinished = !this.#slots.isValue(slot) || isReceipt(this.#slots.peekAt(slot, key));
       this.#bytesByKind[isFinished ? 'finishedTasks' : 'tasks'] += bytes;
@@ -441,8 +487,9 @@ export class MemoryStore implements Store {
   #expire(slot: number): void {
     const entry = this.#slots.peekAt(slot, this.#slots.keyOf(slot));
     if (!this.#slots.isMarker(slot)) this.#counters.repram_store_expired_total.inc();
+    const owner = this.#shares.ownerOf(slot);
     this.#remove(slot);
-    this.#remember(entry.key, entry, endOf(entry));
+    this.#remember(entry.key, entry, endOf(entry), owner);
   }
 
   #sweep(limit: number): number {

@@ -7,8 +7,8 @@ interface Origin {
 }
 
 /**
- * Numbers the origins of stored versions, so that an entry holds a number instead of a string. An origin is dropped
- * with its last entry, so the store's size bounds this table.
+ * Numbers the origins of stored entries, such as node ids, so that an entry holds a number instead of a string. An
+ * origin is dropped with its last entry, so the store's size bounds this table.
  */
 export class Origins {
   readonly #byName = new Map<string, Origin>();

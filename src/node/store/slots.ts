@@ -86,6 +86,11 @@ export class Slots {
     this.#free.push(slot);
   }
 
+  /** Returns a 32-bit hash that clients can't predict. */
+  hashOf(key: string): number {
+    return this.#key.take(key).hash;
+  }
+
   keyOf(slot: number): string {
     return this.#values.keyOf(slot);
   }

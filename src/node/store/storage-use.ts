@@ -46,6 +46,8 @@ export interface StorageCaps {
   readonly maxBytes: number;
   /** Maximum heap bytes for all entries. The default is derived from V8's heap limit. */
   readonly maxHeapBytes?: number;
+  /** Whether to limit what one client address may use. The answer may change at any time. */
+  readonly hasFairShare?: () => boolean;
 }
 
 /** A warning is logged at `NEARLY_FULL` of a cap. It is not repeated until usage has fallen below `RELIEVED`. */
@@ -119,6 +121,12 @@ export class StorageUse {
     const growth = footprint(keyBytes, valueBytes) - (isAdded ? 0 : footprint(keyBytes, formerBytes));
     if (growth > 0 && this.#bytes + growth > this.maxBytes * share) return false;
     return !isAdded || this.#hasHeapFor(keyBytes, share);
+  }
+
+  /** Returns the bytes that are free below this fraction of the caps. The heap cap assumes entries like those stored. */
+  roomBelow(share: number): number {
+    const byHeap = this.#heapBytes > 0 ? (this.#maxHeapBytes * this.#bytes) / this.#heapBytes : this.maxBytes;
+    return Math.min(this.maxBytes, byHeap) * share - this.#bytes;
   }
 
   add(keyBytes: number, valueBytes: number): void {

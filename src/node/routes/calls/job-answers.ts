@@ -4,7 +4,7 @@ import type { Failure, JobOutcome, ListedTask, OutcomeOf, QueueStats } from '../
 import { MAX_TASK_BYTES } from '../../../jobs/calls.js';
 import { decodeTask, nameOfTask, type Task } from '../../../jobs/queues/task.js';
 import type { QueueStatsJson, SetAsideTaskJson, TakenTaskJson, TaskStatusJson } from '../../api-client/job-answers.js';
-import { retryAfterOf, undecidedCode } from '../../http/conditions.js';
+import { OVER_SHARE_TEXT, retryAfterOf, undecidedCode } from '../../http/conditions.js';
 import { LATE_TEXT } from '../../http/deadlines.js';
 import { valueJson } from './inline-values.js';
 
@@ -64,7 +64,7 @@ export function failure(
     case 'late':
       return refusal('deadline_passed', LATE_TEXT);
     case 'full':
-      return refusal('storage_full', 'Node storage capacity exceeded');
+      return refusal('storage_full', outcome.isOverShare ? OVER_SHARE_TEXT : 'Node storage capacity exceeded');
     default:
       return refusal('outcome_unknown', unknownText);
   }

@@ -10,7 +10,7 @@ import {
 import type { Names } from '../../config/scope.js';
 import type { Core } from '../../core.js';
 import type { Permission } from '../../http/client-tokens.js';
-import { type ChangeAnswer, refusedChange } from '../../http/conditions.js';
+import { answerToChange, type ChangeAnswer, OVER_SHARE_TEXT, refusedChange } from '../../http/conditions.js';
 
 /** Seconds, or `KEEP_TTL`. */
 export type Ttl = NewValue['ttlSeconds'];
@@ -18,6 +18,8 @@ export type Ttl = NewValue['ttlSeconds'];
 export type CallCore = Pick<Core, 'clock' | 'store' | 'gossip' | 'jobs'>;
 
 const OTHERS_WAIT: ChangeAnswer = refusedChange('condition_failed', 'Precondition failed: other claims are waiting');
+
+const NO_ROOM = { full: answerToChange('full'), share: refusedChange('storage_full', OVER_SHARE_TEXT) } as const;
 
 /** Replaces 507 in the metrics, because a full cache is normal and must not raise an alert. */
 export const CACHE_REFUSAL = 1;
@@ -72,6 +74,7 @@ export interface ChangeCall extends Call {
     condition: Condition | undefined,
     onWritten: OnWritten,
     untilMs: number | undefined,
+    address: string,
   ): Promise<ChangeOutcome | ChangeAnswer> | undefined;
 }
 
@@ -123,8 +126,10 @@ export const VALUE_CALLS = {
     statuses: [200, 201, 202, 400, 408, 412, 413, 501, 504, 507],
     takesValue: true,
     takesTtl: true,
-    run: ({ gossip, jobs }, key, value, ttl, condition, onWritten, untilMs) => {
+    run: ({ gossip, jobs, store }, key, value, ttl, condition, onWritten, untilMs, address) => {
       if (condition === IF_FIRST_IN_LINE && jobs.turns.mustWait(key, value)) return Promise.resolve(OTHERS_WAIT);
+      const refusal = store.hasFairShare ? store.refusalOf(address, key, value.byteLength) : undefined;
+      if (refusal !== undefined) return Promise.resolve(NO_ROOM[refusal]);
       if (condition !== undefined || ttl === KEEP_TTL)
         return gossip.conditional.write(key, value, ttl, condition ?? {}, untilMs);
       gossip.writer.begin(key, value, ttl, onWritten, untilMs);

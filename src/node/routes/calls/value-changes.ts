@@ -22,6 +22,7 @@ export class ValueChanges {
   /**
    * Starts a change. An internal error becomes an answer with status 500, which the caller must log.
    *
+   * @param address the client's address, as the rate limiter sees it
    * @param caller passed on to `onAnswer`, so that sessions need no closure per call
    * @param onAnswer called once, possibly synchronously. Plain writes share their answers, so the entry that was
    *   written is a separate argument.
@@ -33,6 +34,7 @@ export class ValueChanges {
     ttl: Ttl,
     condition: Condition | undefined,
     deadline: Deadline | undefined,
+    address: string,
     caller: Caller,
     onAnswer: (answer: ChangeAnswer, written: Entry | undefined, caller: Caller) => void,
   ): void {
@@ -49,7 +51,7 @@ export class ValueChanges {
     if (isMissed(deadline, this.#core.clock)) return end('late');
     try {
       void call
-        .run(this.#core, key, value, ttl, condition, end, deadline?.untilMs)
+        .run(this.#core, key, value, ttl, condition, end, deadline?.untilMs, address)
         ?.then(end, (error: unknown) => end(failure(error)));
     } catch (error) {
       end(failure(error));

@@ -45,7 +45,7 @@ import {
   replyRemoved,
   replyText,
 } from '../../http/replies.js';
-import { clientAddress, type RequestAdmission } from '../../http/request-admission.js';
+import { clientAddress, networkOf, type RequestAdmission } from '../../http/request-admission.js';
 import {
   countMalformed,
   encodedValuesIn,
@@ -291,6 +291,7 @@ export class DataRoutes {
   ): Promise<void> {
     const deadline = parseDeadline(req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0]);
     if (!deadline.ok) return this.#refuse(req, res, deadline.detail ?? 'Invalid deadline');
+    const address = clientAddress(req, this.#trustProxy);
     let value = NO_VALUE;
     if (call.takesValue) {
       const body = await this.#bodies.read(req, MAX_VALUE_BYTES, 'clients');
@@ -300,7 +301,7 @@ export class DataRoutes {
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start(call, key, value, ttl, condition, deadline.value, undefined, (answer, written) => {
+      this.changes.start(call, key, value, ttl, condition, deadline.value, address, undefined, (answer, written) => {
         if (answer.status === 500) return reject(answer.error);
         if (answer.countedAs !== undefined) countAs(res, answer.countedAs);
         resolve(this.replyTo(answer, written, deadline.value));
@@ -481,8 +482,9 @@ export class PlainRoutes implements PlainHandler {
     const change = parseChange(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
     if (!change.ok || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
     const { call: variant, ttl, condition } = change.value;
+    const address = networkOf(socket);
     access.follow(socket, token, socket);
-    data.changes.start(variant, key, body, ttl, condition, fields.deadline, undefined, (answer, written) => {
+    data.changes.start(variant, key, body, ttl, condition, fields.deadline, address, undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
       this.#parts.counts.count(call, answer.countedAs ?? answer.status);

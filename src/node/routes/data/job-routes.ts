@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../../gossip/basics/reserved-keys.js';
 import type { Metrics } from '../../../gossip/ports/ports.js';
-import { type CallOf, type JobCall, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../../jobs/calls.js';
+import { type CallOf, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../../jobs/calls.js';
 import type { TaskName } from '../../../jobs/queues/task.js';
 import type { Waiting } from '../../../jobs/waiting/outcomes.js';
 import type { Taken } from '../../../jobs/waiting/takes.js';
@@ -45,7 +45,7 @@ interface TurnRequest {
   readonly waitedMs: number;
 }
 
-type JobCore = Pick<Core, 'clock' | 'jobs' | 'serving' | 'tree' | 'ttl'>;
+type JobCore = Pick<Core, 'clock' | 'jobs' | 'serving' | 'store' | 'tree' | 'ttl'>;
 type JobConfig = Pick<NodeConfig, 'trustProxy'>;
 
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
@@ -126,6 +126,7 @@ export class JobRoutes {
     if (call.isChange && isMissed(request.deadline, this.#core.clock)) return failure(LATE);
     const take = (taking: CallOf<'take'>, waitMs: number): Promise<Taken> => this.#take(taking, waitMs, request);
     const waitForEnd = (name: TaskName, waitMs: number): Promise<JobOutcome> => this.#waitForEnd(name, waitMs, request);
+    const { jobs, store } = this.#core;
     this.#data.writes.begin();
     try {
       return await call.run(args.value, {
@@ -134,7 +135,7 @@ export class JobRoutes {
         ttlSeconds: ttl.value,
         ttlRange: this.#core.ttl,
         untilMs: request.deadline?.untilMs,
-        run: this.#run,
+        run: (job) => jobs.run(job, store.hasFairShare ? request.address : undefined),
         take,
         waitForEnd,
         hasTasks: this.#hasTasks,
@@ -145,8 +146,6 @@ export class JobRoutes {
       this.#data.writes.end();
     }
   }
-
-  readonly #run = (call: JobCall): Promise<JobOutcome> => this.#core.jobs.run(call);
 
   readonly #hasTasks = (queue: string): boolean => (this.#core.jobs.index.queue(queue)?.waiting ?? 0) > 0;
 

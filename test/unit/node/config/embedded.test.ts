@@ -33,8 +33,8 @@ describe.each([
       { drainTimeoutMs: 500, maxStorageBytes: 2 ** 20 },
     ],
     [
-      { inbound: false, httpPort: '81' },
-      { inbound: 'false', httpPort: 81 },
+      { inbound: false, fairShare: true, httpPort: '81' },
+      { inbound: 'false', fairShare: 'true', httpPort: 81 },
     ],
     [{ peers: [{ host: '::1', port: 1 }, 'b:2'] }, { peers: [{ host: '::1' }, { host: 'b', port: 2 }] }],
     [{ clusterSecret: SECRET, alsoAcceptSecret: 'a,b' }, { clusterSecrets: [SECRET, 'a,b'] }],

@@ -45,6 +45,7 @@ const GOOD: Partial<Record<SettingName, Readonly<Record<string, unknown>>>> = {
   logLevel: { debug: 'debug', WARNING: 'warn', trace: 'debug' },
   logFormat: { json: 'json' },
   maxStorageBytes: { 0: 0, 64: 67_108_864, '64 MB': 67_108_864 },
+  fairShare: { auto: 'auto', on: 'true', 0: 'false' },
   repairBandwidth: { 0: 0, 4: 4_194_304 },
   inbound: { false: 'false', 0: 'false' },
   cacheDir: { './cache': './cache' },
