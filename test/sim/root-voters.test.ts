@@ -1,52 +1,8 @@
 import { expect, test } from 'vitest';
-import { DOMAIN, PUBLIC_KEY } from './world/discovery.js';
-import { SimDisk, type SimNode } from './world/node.js';
-import { ALL_WORK, NONE_WORK, OperatedSite } from './world/operated-site.js';
-import { at, isReady } from './world/site.js';
-
-const CONFIG = { network: 'public', omegaDomain: DOMAIN, omegaPublicKeys: [PUBLIC_KEY] } as const;
-const WEEK_S = 7 * 86_400;
-
-class OpenSite extends OperatedSite {
-  publish(...machines: number[]): void {
-    this.world.discovery.publish(
-      machines.map((machine) => at(machine)),
-      this.world.trueMs / 1000 + WEEK_S,
-    );
-  }
-
-  async join(machines: number[], options = {}): Promise<void> {
-    await this.startAll('n', machines, () => ({ config: CONFIG, ...options }));
-  }
-
-  node(machine: number): SimNode {
-    return this.world.nodes.find(({ id }) => id === `n${machine}`) as SimNode;
-  }
-
-  vanish(...machines: number[]): Promise<void> {
-    return this.kill(machines.map((machine) => this.node(machine)));
-  }
-
-  votersOf(machine: number): string | undefined {
-    return this.node(machine)
-      .core.gossip.voters.list?.voters.map(({ id }) => id)
-      .sort()
-      .join(' ');
-  }
-
-  get removed(): string[] {
-    return [
-      ...new Set(this.world.nodes.flatMap(({ core }) => core.gossip.members.tombstones.all().map(({ id }) => id))),
-    ].sort();
-  }
-}
-
-async function network(roots: number[], volunteers: number[], site = new OpenSite()): Promise<OpenSite> {
-  site.publish(...roots);
-  await site.join([...roots, ...volunteers]);
-  await site.run(10);
-  return site;
-}
+import { SimDisk } from './world/node.js';
+import { network, OpenSite } from './world/open-site.js';
+import { ALL_WORK, NONE_WORK } from './world/operated-site.js';
+import { isReady } from './world/site.js';
 
 test('only roots vote, so volunteers can vanish without a trace', async () => {
   const site = await network([1, 2, 3], [4, 5, 6, 7]);

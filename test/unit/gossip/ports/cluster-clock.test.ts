@@ -8,7 +8,7 @@ import {
   MAX_LOGICAL,
   type Version,
 } from '../../../../src/gossip/basics/version.js';
-import { ClusterClock, LATEST_MS } from '../../../../src/gossip/ports/cluster-clock.js';
+import { ABSORBED_MS, ABSORBED_SHARE, ClusterClock, LATEST_MS } from '../../../../src/gossip/ports/cluster-clock.js';
 import { forAll } from '../../../support/property.js';
 import { VIRTUAL_START_MS, VirtualClock } from '../../../support/virtual-clock.js';
 
@@ -111,5 +111,27 @@ describe('versions', () => {
     clock.follow(held);
     expect(compareVersions(clock.version('n', held), held)).toBeGreaterThan(0);
     expect(clock.version('n').ms).toBe(VIRTUAL_START_MS);
+  });
+});
+
+describe('times from nodes without authority', () => {
+  it('move the clock only within the allowance, however many there are', () => {
+    const { here, there, advance } = pair(0);
+    expect(here.absorb(here.clusterMs() + HOUR_MS)).toBe(false);
+    expect(here.clusterMs()).toBe(there.clusterMs());
+    for (let second = 0; second < 100; second++) {
+      advance(1000);
+      while (here.absorb(here.clusterMs() + 1));
+    }
+    expect(here.clusterMs() - there.clusterMs()).toBe(ABSORBED_MS + 99_000 * ABSORBED_SHARE);
+    expect(here.absorb(here.clusterMs())).toBe(true);
+  });
+
+  it('a clock that is set back issues versions from the new time on, and keeps its local time', () => {
+    const { here, there } = pair(HOUR_MS);
+    const localMs = there.nowMs();
+    there.version('there');
+    there.setBack(here.clusterMs());
+    expect([there.version('there').ms, there.nowMs()]).toEqual([here.clusterMs(), localMs]);
   });
 });
