@@ -158,6 +158,10 @@ function buildDataPlane(
     seeds,
     tree,
     belonging: gossip.belonging,
+    askedTokens: {
+      client: (config.clientToken ?? config.clientTokensFile) !== undefined,
+      admin: config.adminToken !== undefined,
+    },
     rejectedFiles: () => platform.reloads?.rejected ?? [],
   };
 }

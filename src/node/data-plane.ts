@@ -8,6 +8,7 @@ import type { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { Jobs } from '../jobs/jobs.js';
 import type { SeedSearch } from '../omega/seed-search.js';
 import type { Seeds } from '../omega/seeds.js';
+import type { AskedTokens } from '../operations/assessment.js';
 import type { RejectedFile } from '../operations/rejected-files.js';
 import type { TreeManager } from '../tree/tree-manager.js';
 import type { AgeBound, ClusterKeys } from './envelope/authentication.js';
@@ -33,5 +34,6 @@ export interface DataPlane {
   readonly tree: TreeManager;
   readonly seeds: Seeds;
   readonly belonging: Belonging;
+  readonly askedTokens: AskedTokens;
   readonly rejectedFiles: () => readonly RejectedFile[];
 }

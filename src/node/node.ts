@@ -311,7 +311,7 @@ function assemble(
   // anyone who can reach the node.
   const notes = (token: string | undefined): Repram => clientWith(false, token);
   const client = lazy(() => ownClient(false));
-  const router = new Router({ ...ports, clientTokens, askNode, notes }, config, self, core, events, omega);
+  const router = new Router({ ...ports, clientTokens, askNode, notes, dialTls }, config, self, core, events, omega);
   const OwnSocket = ownSocket(router.sessions);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
     started: core.gossip.belonging.released,

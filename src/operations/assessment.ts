@@ -42,6 +42,14 @@ export interface Problems {
   readonly loss?: { readonly age: number };
   /** Set while the node can't reload some of its files. */
   readonly rejected?: readonly RejectedFile[];
+  /** Earlier releases don't report this. */
+  readonly tokens?: AskedTokens;
+}
+
+/** Which tokens a node asks for. */
+export interface AskedTokens {
+  readonly client: boolean;
+  readonly admin: boolean;
 }
 
 /** What the assessment needs to know about one node. */
@@ -52,7 +60,7 @@ export interface NodeFacts {
   readonly zone?: string | undefined;
   readonly state: MemberState;
   /** Set if the node's copies don't count towards a quorum. A learner still counts towards the enclave's size. */
-  readonly standing?: 'unverified' | 'learner';
+  readonly standing?: 'unverified' | 'learner' | 'non-voting';
   readonly isVoter?: true;
   /** Set on a root of a public network. The other nodes of such a network are volunteers. */
   readonly isRoot?: true;
@@ -101,8 +109,9 @@ export interface EnclaveCount {
 }
 
 export function standingOf(member: Member): Pick<NodeFacts, 'standing' | 'isRoot' | 'isOlder'> {
-  const { verified, extension } = member;
-  const standing = verified ? extension?.learner && 'learner' : 'unverified';
+  const { verified, extension, isNonVoting } = member;
+  const asReplica = verified ? extension?.learner && 'learner' : 'unverified';
+  const standing = isNonVoting ? 'non-voting' : asReplica;
   return {
     ...(standing && { standing }),
     ...(member.isRoot && { isRoot: true }),
@@ -150,7 +159,7 @@ export function withVoters<Facts extends NodeFacts>(
  * @param attachment pass this if the assessing node is a transient
  */
 export function assess(known: readonly NodeFacts[], replication: number, attachment?: ParentFacts): Assessment {
-  const nodes = withoutDeparted(known, replication);
+  const nodes = relevantNodes(known, replication);
   const self = nodes.find(({ isSelf }) => isSelf);
   const own = self && ownProblem(self);
   if (own !== undefined) return own;
@@ -161,10 +170,10 @@ export function assess(known: readonly NodeFacts[], replication: number, attachm
   const home = enclaves.find(({ name }) => name === self?.enclave);
   const blocked = mostBlocked(nodes)?.answer?.blocked;
   const tips = [
-    adviceOnMissing(nodes),
+    adviceOnRoots(nodes) ?? adviceOnMissing(nodes),
     adviceOnOlder(nodes, home, replication),
     adviceOnStorage(nodes),
-    blocked && BEGIN_ADVICE,
+    adviceOnBlocked(nodes, self),
   ].filter((tip) => tip !== undefined);
   const advice = { ...(tips.length > 0 && { advice: tips.join('; ') }), ...(blocked && { blocked }) };
   const failing = home === undefined ? '' : failingCalls(nodes, home, replication);
@@ -172,19 +181,32 @@ export function assess(known: readonly NodeFacts[], replication: number, attachm
     const result = `writes return 202${failing && `, and ${failing} fail`}`;
     return { state: 'no quorum', detail: [...problems, result].join('; '), ...advice };
   }
-  if (problems.length === 0 && failing === '') return { state: 'healthy', detail: allUp(nodes) };
+  if (problems.length === 0 && failing === '') return { state: 'healthy', detail: allUp(known) };
   const others = enclaves.filter((enclave) => enclave !== home);
   return { state: 'degraded', detail: [...problems, whatWorks(nodes, failing, others)].join('; '), ...advice };
+}
+
+/** Returns the nodes that the cluster's health depends on. Without a root list, those are all nodes. */
+export function relevantNodes<Facts extends NodeFacts>(nodes: readonly Facts[], replication: number): readonly Facts[] {
+  return withoutDeparted(withoutBystanders(nodes), replication);
+}
+
+/**
+ * Leaves out the volunteers that the assessing node doesn't depend on, because they may report anything. Those are the
+ * non-voting ones and, on a root, those of other enclaves.
+ */
+export function withoutBystanders<Facts extends NodeFacts>(nodes: readonly Facts[]): readonly Facts[] {
+  const self = nodes.find(({ isSelf }) => isSelf);
+  const isBystander = ({ standing, enclave }: NodeFacts): boolean =>
+    standing === 'non-voting' || (self?.isRoot === true && enclave !== self.enclave);
+  return nodes.filter((node) => node.isSelf || node.isRoot || !isBystander(node));
 }
 
 /**
  * Leaves out the volunteers that have departed, because that is normal on a public network. They stay if a running node
  * of their enclave needs them.
  */
-export function withoutDeparted<Facts extends NodeFacts>(
-  nodes: readonly Facts[],
-  replication: number,
-): readonly Facts[] {
+function withoutDeparted<Facts extends NodeFacts>(nodes: readonly Facts[], replication: number): readonly Facts[] {
   if (!nodes.some((node) => node.isRoot)) return nodes;
   const home = nodes.find(({ isSelf }) => isSelf)?.enclave;
   const isNeedy = (enclave: EnclaveCount): boolean =>
@@ -203,7 +225,10 @@ export function withoutDeparted<Facts extends NodeFacts>(
 export function stopWarning(nodes: readonly NodeFacts[], replication: number): string | undefined {
   const self = nodes.find(({ isSelf }) => isSelf);
   if (self === undefined || self.state !== 'alive' || self.standing !== undefined) return undefined;
-  const others = nodes.filter(({ isSelf, enclave }) => !isSelf && enclave === self.enclave);
+  const peers = nodes.filter(({ isSelf, enclave }) => !isSelf && enclave === self.enclave);
+  const others = peers.filter(({ standing }) => standing !== 'non-voting');
+  if (!others.some(isUp) && peers.some(({ state, standing }) => state === 'alive' && standing === 'non-voting'))
+    return 'no other root in its enclave is up, so only volunteers will have its values';
   const after = afterStop(self, others);
   const [left] = enclavesOf(after, replication);
   if (left === undefined) return 'it is the only node in its enclave, so its values will be lost';
@@ -226,9 +251,14 @@ function afterStop(self: NodeFacts, others: readonly NodeFacts[]): readonly Node
   return [{ ...stopped, rules: { ...rules, copies: undefined, seats: others.filter(isUp).length } }, ...next];
 }
 
-/** Counts the replicas of each enclave, in the order of `nodes`. Enclaves without replicas are left out. */
+/**
+ * Counts the replicas of each enclave, in the order of `nodes`. Enclaves without replicas are left out, except for a
+ * non-voting node's own.
+ */
 export function enclavesOf(nodes: readonly NodeFacts[], replication: number): readonly EnclaveCount[] {
-  const names = new Set(nodes.filter((node) => isReplica(node) || node.isVoter).map(({ enclave }) => enclave));
+  const isListed = (node: NodeFacts) =>
+    isReplica(node) || node.isVoter || (node.isSelf && node.standing === 'non-voting');
+  const names = new Set(nodes.filter(isListed).map(({ enclave }) => enclave));
   return [...names].map((name) => {
     const voters = votersForWrites(nodes, name);
     const replicas = nodes.filter((node) => node.enclave === name && (isReplica(node) || (voters && node.isVoter)));
@@ -289,7 +319,8 @@ function isUnable({ id, state, answer }: NodeFacts): boolean {
 }
 
 export function isReplica({ state, standing, isSelf }: NodeFacts): boolean {
-  return !(standing === 'unverified' || state === 'left' || (state === 'removed' && !isSelf));
+  if (standing === 'unverified' || standing === 'non-voting') return false;
+  return !(state === 'left' || (state === 'removed' && !isSelf));
 }
 
 export function isUp({ state, standing }: NodeFacts): boolean {
@@ -428,6 +459,31 @@ function adviceOnOlder(
 function adviceOnStorage(nodes: readonly NodeFacts[]): string | undefined {
   const [full] = reporting(nodes, 'contents');
   return full && `store less, or add memory and raise --max-storage-mb; ${full.id} uses ${full.answer?.contents}`;
+}
+
+/** Whether the assessing node is a volunteer, and only a root can do something about `node`. */
+function isUpToRoots(node: NodeFacts, self: NodeFacts | undefined): boolean {
+  if (self === undefined || self.isRoot) return false;
+  return node.isRoot === true || (self.standing === 'non-voting' && node.enclave === self.enclave);
+}
+
+/** A volunteer that is offline sees the roots as dead, so it must never advise removing them. */
+function adviceOnRoots(nodes: readonly NodeFacts[]): string | undefined {
+  const self = nodes.find(({ isSelf }) => isSelf);
+  const theirs = nodes.filter((node) => isUpToRoots(node, self));
+  if (theirs.length === 0) return undefined;
+  if (!theirs.some(({ isRoot, state }) => isRoot && state === 'alive'))
+    return "this node can't reach the roots; if its network works, it needs no action and will catch up when they answer";
+  const isAmiss = theirs.some(isMissing) || (self?.standing === 'non-voting' && adviceOnStrayVoters(nodes));
+  if (!isAmiss) return undefined;
+  const own = nodes.filter((node) => isMissing(node) && !theirs.includes(node)).map(({ id }) => id);
+  const rest = own.length === 0 ? 'this node needs no action' : `only restart or remove ${listed(own)}`;
+  return `the network's owner looks after the roots, so ${rest}`;
+}
+
+function adviceOnBlocked(nodes: readonly NodeFacts[], self: NodeFacts | undefined): string | undefined {
+  const blocked = mostBlocked(nodes);
+  return blocked === undefined || isUpToRoots(blocked, self) ? undefined : BEGIN_ADVICE;
 }
 
 function adviceOnMissing(nodes: readonly NodeFacts[]): string | undefined {

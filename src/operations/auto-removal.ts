@@ -9,6 +9,7 @@ import { Ticker } from '../gossip/ports/timers.js';
 import { electorsOf, type Voter } from '../gossip/wire/voter-list.js';
 import type { RootSource } from '../omega/seeds.js';
 import { isMissing } from './assessment.js';
+import { isVolunteer, mayRemove, needsRoot } from './authority.js';
 import { lostMembers, type Operations } from './operations.js';
 
 const TICK_MS = 1000;
@@ -34,7 +35,7 @@ export interface AutoRemovalParts {
  * Runs the forced removal without an operator, in the two cases that somebody has allowed in advance:
  *
  * - The enclave has had no majority for `--remove-dead-after`.
- * - The owner of a public network has signed a newer root list without a dead root.
+ * - The owner of a public network has signed a newer root list without a dead root. Only roots act on that.
  *
  * The removed nodes may only be cut off, so `Reunion` undoes such a removal when they return.
  */
@@ -66,12 +67,18 @@ export class AutoRemoval {
     const { gossip, self, log, operations } = this.#parts;
     if (gossip.uplink !== undefined || gossip.serving.refusal !== undefined) return this.stop();
     const isLost = this.#isLostTooLong();
-    const due = this.#missing.filter(
-      (member) => (isLost && member.enclave === self.enclave) || this.#isDropped(member),
-    );
+    const { members } = gossip;
+    const isDue = (member: Member): boolean =>
+      (isLost && member.enclave === self.enclave) || (!isVolunteer(members) && this.#isDropped(member));
+    const due = this.#missing.filter((member) => mayRemove(members, member) && isDue(member));
     this.#ticks = due.length === 0 ? 0 : this.#ticks + 1;
-    // The members take turns, because one removal is enough.
-    if (this.#ticks <= 0 || this.#ticks <= gossip.members.live().filter(({ id }) => id < self.id).length) return;
+    if (this.#ticks <= 0) return;
+    // The members that may act take turns, because one removal is enough.
+    const isForRoots = !isLost || due.some((member) => needsRoot(members, member));
+    const ahead = members
+      .live()
+      .filter(({ id, address }) => id < self.id && (!isForRoots || members.roots.trusts(address)));
+    if (this.#ticks <= ahead.length) return;
     this.#ticks = -AGAIN_TICKS;
     const why = isLost
       ? 'the majority has been lost for longer than --remove-dead-after'

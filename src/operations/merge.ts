@@ -3,10 +3,12 @@ import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import type { Clock } from '../gossip/ports/ports.js';
 import { within } from '../gossip/ports/timers.js';
+import { isVolunteer } from './authority.js';
 
 const MERGE_TIMEOUT_MS = 8000;
 
 export type MergeAnswer =
+  | { readonly kind: 'needs-root' }
   | { readonly kind: 'merged' | 'same-cluster'; readonly hasOneList: boolean }
   | { readonly kind: 'cannot-merge' | 'refused' | 'no-answer'; readonly detail: string };
 
@@ -25,6 +27,7 @@ export async function mergeWith({ clock, self, gossip }: MergeParts, address: Ho
   if (serving.refusal !== undefined || belonging.attachment() !== undefined) {
     return { kind: 'cannot-merge', detail: 'This node is not a cluster member; send the request to another node' };
   }
+  if (isVolunteer(members)) return { kind: 'needs-root' };
   const [identity, peers] = [self.identity.id, members.live().length];
   const endMs = clock.monotonicMs() + MERGE_TIMEOUT_MS;
   const inTime = async (run: (signal: AbortSignal) => Promise<boolean>): Promise<boolean> => {

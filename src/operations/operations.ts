@@ -17,6 +17,7 @@ import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
 import type { Log } from '../gossip/ports/ports.js';
 import type { NodeInfo, Operation, OperationStep } from '../gossip/wire/message.js';
 import { type NodeFacts, standingOf, withVoters } from './assessment.js';
+import { isRoot, isVolunteer, mayRemove } from './authority.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { MIGRATION } from './migration/record.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
@@ -42,12 +43,13 @@ export interface NodeReport extends NodeFacts {
  *
  * - `alive`: the node appears to be running; see `detail`. `force` overrides this.
  * - `outside`: this node has been removed itself, so other nodes ignore it.
+ * - `needs-root`: this node is a volunteer, and only a root may remove that node.
  * - `below-quorum`: only `live` other voters or nodes in the enclave answer, but `needed` make a majority. `force`
  *   overrides this.
  */
 export type RemovalAnswer =
   | { readonly kind: 'accepted'; readonly operation: Operation }
-  | { readonly kind: 'already-removed' | 'unknown' | 'self' | 'outside' }
+  | { readonly kind: 'already-removed' | 'unknown' | 'self' | 'outside' | 'needs-root' }
   | { readonly kind: 'alive'; readonly detail: string }
   | BelowQuorum;
 
@@ -95,7 +97,7 @@ export type Stop = (onStep: (step: OperationStep, isLast: boolean) => void) => v
 /**
  * Implements the operator commands that list, remove and drain nodes. Removals and drains are operations, which
  * `OperationRunner` replicates to all members. If the node running an operation dies, the live member with the lowest
- * id finishes the operation or records its outcome.
+ * id finishes the operation or records its outcome. On an open network, roots and volunteers each do so among themselves.
  */
 export class ClusterOperations implements Operations {
   readonly #parts: OperationsParts;
@@ -121,8 +123,7 @@ export class ClusterOperations implements Operations {
   async nodes(): Promise<readonly NodeReport[]> {
     const { gossip, self } = this.#parts;
     const known = await Promise.all([...gossip.members.all()].map((member) => this.#reportOf(member)));
-    const answers = known.map(({ answer }) => answer);
-    const lost = await Promise.all(lostMembers(gossip, self, answers).map((member) => this.#reportOf(member)));
+    const lost = await Promise.all(lostMembers(gossip, self, known).map((member) => this.#reportOf(member)));
     return withVoters([this.#ownReport(), ...[...known, ...lost].sort((a, b) => (a.id < b.id ? -1 : 1))], gossip);
   }
 
@@ -136,8 +137,8 @@ export class ClusterOperations implements Operations {
   /** Returns the dead members that other nodes know about but this node doesn't. */
   async #lost(): Promise<readonly Member[]> {
     const { self, gossip, askNode } = this.#parts;
-    const answers = await Promise.all(gossip.members.live().map(({ address }) => askNode(address, ASK_MS)));
-    return lostMembers(gossip, self, answers);
+    const ask = async ({ address }: Member) => ({ address, answer: await askNode(address, ASK_MS) });
+    return lostMembers(gossip, self, await Promise.all(gossip.members.live().map(ask)));
   }
 
   async remove(id: string, options: RemovalOptions): Promise<RemovalAnswer> {
@@ -151,12 +152,14 @@ export class ClusterOperations implements Operations {
     const { self, gossip } = this.#parts;
     if (id === self.id) return { kind: 'self' };
     if (gossip.serving.removal !== undefined) return { kind: 'outside' };
+    const { members } = gossip;
+    if (members.get(id) !== undefined && !mayRemove(members, members.get(id))) return { kind: 'needs-root' };
     const known = gossip.operations.get(removalIdOf(id, options));
     if (known?.state === 'running') return { kind: 'accepted', operation: known };
-    const { members } = gossip;
     const lost = members.get(id) === undefined ? await this.#lost() : [];
     const member = members.get(id) ?? lost.find((other) => other.id === id);
     if (member === undefined || member.state === 'removed') return this.#removeAgain(id, options, known);
+    if (!mayRemove(members, member)) return { kind: 'needs-root' };
     const finding = isLive(member) ? await gossip.presence.find(member, LIVES_MS) : undefined;
     const objection = force ? undefined : await this.#objection(member, finding, lost, isReplaced);
     return objection ?? this.#beginRemoval(id, options, finding, member);
@@ -234,6 +237,8 @@ export class ClusterOperations implements Operations {
   }
 
   #beginRemoval(target: string, options: RemovalOptions, finding?: PresenceFinding, member?: Member): RemovalAnswer {
+    const { members } = this.#parts.gossip;
+    if (!mayRemove(members, member ?? members.get(target))) return { kind: 'needs-root' };
     const parts = { ...this.#parts, endOperationsOf: (id: string) => this.#endOperationsOf(id) };
     const id = removalIdOf(target, options);
     this.#parts.log.info('removing a node', { peer: target, task: id, forced: options.force });
@@ -258,7 +263,7 @@ export class ClusterOperations implements Operations {
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
     const isAnother = (kind === 'restarted' || kind === 'returned') && isAnotherProcess(event);
-    if ((kind === 'evicted' || isGone(member) || isAnother) && this.#isHeir) this.#endOperationsOf(member.id);
+    if ((kind === 'evicted' || isGone(member) || isAnother) && this.#isHeirOf(member)) this.#endOperationsOf(member.id);
   }
 
   /**
@@ -270,7 +275,7 @@ export class ClusterOperations implements Operations {
     if (operation.state !== 'running' || this.#runner.isRunning(operation.id)) return;
     const by = gossip.members.get(operation.by);
     const isOwn = operation.by === self.id && operation.id !== this.#drainId;
-    const isOrphan = isOwn || (by !== undefined && !isLive(by) && this.#isHeir);
+    const isOrphan = isOwn || (by !== undefined && !isLive(by) && this.#isHeirOf(by));
     if (isOrphan) this.#inherit(operation);
   }
 
@@ -288,8 +293,8 @@ export class ClusterOperations implements Operations {
     if (operation.kind === 'remove') {
       const force = this.#isRemoved(operation.target);
       const isAutomatic = operation.id === removalIdOf(operation.target, { isAutomatic: true });
-      this.#beginRemoval(operation.target, { force, ...(isAutomatic && { isAutomatic }) });
-      return;
+      const { kind } = this.#beginRemoval(operation.target, { force, ...(isAutomatic && { isAutomatic }) });
+      if (kind === 'accepted') return;
     }
     const hasLeft = operation.kind === 'drain' && gossip.members.get(operation.by)?.saidGoodbye === true;
     const end: OperationStep = hasLeft
@@ -299,13 +304,25 @@ export class ClusterOperations implements Operations {
     this.#runner.note(operation, steps, outcomeOf(steps));
   }
 
-  /** Whether this node is the live node with the lowest id, which makes it responsible for orphaned operations. */
-  get #isHeir(): boolean {
+  /**
+   * Whether this node is responsible for the orphaned operations of `former`. That is the live node with the lowest id.
+   *
+   * Roots ignore what volunteers say about operations. So a root inherits every operation that the roots know, and a
+   * volunteer only those of volunteers.
+   */
+  #isHeirOf(former: Member): boolean {
     const { self, gossip } = this.#parts;
+    const { members } = gossip;
     if (gossip.serving.removal !== undefined) return false;
-    return !gossip.members
+    const wasRoot = former.isRoot || former.extension?.rootListS !== undefined;
+    if (wasRoot && isVolunteer(members)) return false;
+    const isRival = (member: Member): boolean => !members.roots.isOpen || Boolean(member.isRoot) === isRoot(members);
+    return !members
       .live()
-      .some((member) => supports(member, 'membership') && member.state === 'alive' && member.id < self.id);
+      .some(
+        (member) =>
+          supports(member, 'membership') && member.state === 'alive' && member.id < self.id && isRival(member),
+      );
   }
 
   #ownReport(): NodeReport {
@@ -342,7 +359,10 @@ function removalIdOf(target: string, { isAutomatic }: Pick<RemovalOptions, 'isAu
   return operationIdOf('remove', isAutomatic ? `${target}\nautomatic` : target);
 }
 
-export function ownFacts(self: Self, { serving, members }: Pick<Gossip, 'serving' | 'members'>): NodeFacts {
+export function ownFacts(
+  self: Self,
+  { serving, members, uplink }: Pick<Gossip, 'serving' | 'members' | 'uplink'>,
+): NodeFacts {
   const { id, enclave, zone, learner } = self;
   const state = serving.removal === undefined ? 'alive' : 'removed';
   return {
@@ -352,19 +372,22 @@ export function ownFacts(self: Self, { serving, members }: Pick<Gossip, 'serving
     state,
     ...(zone && { zone }),
     ...(learner && { standing: 'learner' }),
+    ...(members.isNonVoting && uplink === undefined && { standing: 'non-voting' }),
     ...(members.roots.includesSelf && { isRoot: true }),
   };
 }
 
 /**
  * Returns the dead members that only the voter list or other nodes know about, because they died before this node
- * started. They count towards the quorum, so they are marked dead and verified here too.
+ * started. They count towards the quorum, so they are marked dead and verified here too. A root believes only roots.
  */
 export function lostMembers(
   { members, voterTable, voters: { awaited } }: Pick<Gossip, 'members' | 'voterTable' | 'voters'>,
   self: Pick<Self, 'id' | 'enclave'>,
-  answers: readonly (NodeAnswer | undefined)[],
+  reports: readonly { readonly address: HostPort; readonly answer?: NodeAnswer | undefined }[],
 ): readonly Member[] {
+  const { roots } = members;
+  const believed = reports.filter(({ address }) => !isRoot(members) || roots.has(address));
   const lost = new Map<string, Member>();
   const { voters = [], former = [] } = voterTable.list ?? {};
   const listed = [...voters, ...former.filter(({ id }) => awaited.includes(id))].flatMap(
@@ -380,14 +403,15 @@ export function lostMembers(
       return address === undefined ? [] : [{ ...info, address: address.host, httpPort: address.port }];
     },
   );
-  for (const info of [...answers.flatMap((answer) => answer?.dead ?? []), ...listed]) {
+  for (const info of [...believed.flatMap(({ answer }) => answer?.dead ?? []), ...listed]) {
     const isKnown = info.id === self.id || members.get(info.id) !== undefined;
     if (isKnown || members.tombstones.bars(info)) continue;
     lost.set(info.id, {
       ...newMember(info, 'hearsay', Number.NEGATIVE_INFINITY),
       state: 'dead',
       verified: true,
-      isRoot: members.roots.has(addressOf(info)),
+      isRoot: roots.has(addressOf(info)),
+      isNonVoting: roots.isNonVoting({ address: addressOf(info), enclave: info.enclave }),
     });
   }
   return [...lost.values()];

@@ -3,6 +3,7 @@ import type { Gossip } from '../gossip/gossip.js';
 import type { PresenceFinding } from '../gossip/membership/presence.js';
 import { type Member, supports } from '../gossip/peers/member.js';
 import type { Clock } from '../gossip/ports/ports.js';
+import { mustConfirm } from './authority.js';
 import type { AskNode, NodeAnswer } from './node-answer.js';
 import type { RunnableStep, StepResult } from './operation-runner.js';
 
@@ -98,7 +99,8 @@ export class Removal {
         state: 'failed',
         detail: `${presence}: ${detail}; use --force (force=true in the API) to remove it anyway`,
       };
-    if (presence !== 'unknown') this.#children = (await askNode(member.address, ASK_MS))?.children ?? [];
+    if (presence !== 'unknown' && this.#mustConfirm(member.id))
+      this.#children = (await askNode(member.address, ASK_MS))?.children ?? [];
     return { state: 'done', detail: `${presence}: ${detail}; removed by force` };
   }
 
@@ -120,15 +122,20 @@ export class Removal {
       ? gossip.members.tombstones.get(this.#id)
       : gossip.remove(this.#id, this.#member, this.#isAutomatic);
     if (tombstone === undefined) return { state: 'failed', detail: 'the node is no longer known' };
-    let taken = 0;
+    let detail = '';
     const lacking = await this.#untilNone(async () => {
       const reach = await gossip.notices.announce(tombstone);
-      taken = reach.taken;
-      return reach.lacking;
+      detail = `${reach.taken} of ${reach.taken + reach.lacking.length} members acknowledged the removal`;
+      return reach.lacking.filter((id) => this.#mustConfirm(id));
     });
-    const detail = `${taken} of ${taken + lacking.length} members acknowledged the removal`;
     if (lacking.length === 0) return { state: 'done', detail };
     return { state: 'failed', detail: `${detail}; missing: ${listed(lacking)}` };
+  }
+
+  #mustConfirm(id: string): boolean {
+    const { members } = this.#parts.gossip;
+    const member = members.get(id);
+    return member === undefined ? !members.roots.isOpen : mustConfirm(members, member, this.#member);
   }
 
   async #disconnect(): Promise<StepResult> {
@@ -174,13 +181,13 @@ export class Removal {
 
   /**
    * Checks that no member still lists the node. Older nodes don't support removal, and list it until their own probes
-   * fail.
+   * fail. On an open network, only roots and voters are asked.
    */
   async #verify(): Promise<StepResult> {
     let older: readonly string[] = [];
     let asked = 0;
     const wrong = await this.#untilNone(async () => {
-      const answers = await this.#answers();
+      const answers = await this.#answers(({ id }) => this.#mustConfirm(id));
       asked = answers.length;
       const listing = answers.filter(({ answer }) => answer === undefined || answer.peers.includes(this.#id));
       older = listing.filter(({ member }) => !supports(member, 'membership')).map(({ member }) => member.id);
@@ -191,9 +198,11 @@ export class Removal {
     return { state: 'done', detail: `no member lists the node (${asked - older.length} checked)${note}` };
   }
 
-  async #answers(): Promise<readonly { readonly member: Member; readonly answer: NodeAnswer | undefined }[]> {
+  async #answers(
+    isAsked: (member: Member) => boolean = () => true,
+  ): Promise<readonly { readonly member: Member; readonly answer: NodeAnswer | undefined }[]> {
     const { gossip, askNode } = this.#parts;
-    const members = gossip.members.live();
+    const members = gossip.members.live().filter(isAsked);
     return Promise.all(members.map(async (member) => ({ member, answer: await askNode(member.address, ASK_MS) })));
   }
 

@@ -1,8 +1,8 @@
 import { formatHostPort, sameHostPort } from '../gossip/basics/address.js';
 import { RETURN_MS } from '../gossip/belonging/belonging.js';
 import type { Operation } from '../gossip/wire/message.js';
-import { MIN_TOLERANT_VOTERS, votersFor } from '../gossip/wire/voter-list.js';
-import { assess, withoutDeparted } from './assessment.js';
+import { votersFor } from '../gossip/wire/voter-list.js';
+import { assess, relevantNodes } from './assessment.js';
 import { PAUSE } from './healing/cluster-groups.js';
 import { sizeText } from './migration/progress.js';
 import type { NodeReport } from './operations.js';
@@ -17,6 +17,7 @@ export interface NextAnswer {
 /**
  * Decides whether a rolling update may stop the next node. That is safe if the cluster is healthy, every node answers,
  * knows all the others, has room for the data and could start again, every voter can vote, and no operation is running.
+ * Volunteers that don't vote are ignored.
  *
  * @param known all nodes known to the reporting node, including itself
  */
@@ -25,7 +26,7 @@ export function nextNode(
   operations: readonly Operation[],
   replication: number,
 ): NextAnswer {
-  const nodes = withoutDeparted(known, replication);
+  const nodes = relevantNodes(known, replication);
   // Full storage must not block the update, because raising the limit takes a restart.
   // Single blocked keys don't either, because a restarted node learns which they are.
   // Nor do older nodes, because the update may replace them. `votersObjection` checks who can vote.
@@ -64,7 +65,8 @@ export function nextNode(
   const single = here.find(({ enclave }) => enclaves.indexOf(enclave) === enclaves.lastIndexOf(enclave));
   const but =
     single === undefined ? '' : `, but do not stop ${single.id}: it is the only node in enclave ${single.enclave}`;
-  return { ok: true, detail: `all ${here.length} nodes are ready${but}` };
+  const kind = here.every(({ isRoot }) => isRoot) ? 'roots' : 'nodes';
+  return { ok: true, detail: `all ${here.length} ${kind} are ready${but}` };
 }
 
 function firstOf(
@@ -116,10 +118,7 @@ function votersObjection({ id, enclave, answer }: NodeReport, here: readonly Nod
   const reporting = here.filter((node) => node.enclave === enclave && node.answer?.voters !== undefined);
   const votes = ({ answer: other }: NodeReport): boolean => other?.voters?.list === list && other.voters.canVote;
   const learning = reporting.find((node) => running.includes(node.id) && !votes(node));
-  const isForRoots =
-    reporting.filter((node) => node.isRoot).length >= MIN_TOLERANT_VOTERS &&
-    reporting.every((node) => node.isRoot || !running.includes(node.id));
-  const spares = reporting.filter((node) => !running.includes(node.id) && (node.isRoot || !isForRoots));
+  const spares = reporting.filter((node) => !running.includes(node.id) && node.standing !== 'non-voting');
   // A new voter is needed if a voter's process has exited, or if the voter list still has to grow.
   const isMixed = here.some((node) => node.enclave === enclave && node.isEarlier);
   const hasVacancy = running.length < Math.max(seats, votersFor(running.length + spares.length, isMixed));

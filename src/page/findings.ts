@@ -10,6 +10,7 @@ const NEARLY_FULL = 0.9;
 export type Topic =
   | 'down'
   | 'lost'
+  | 'roots'
   | 'slow'
   | 'alone'
   | 'adrift'
@@ -117,6 +118,10 @@ function topicOf({ assessment: { state, advice = '' }, role, nodes }: Overview):
   const topic = TOPICS[state];
   if (topic !== 'down') return topic;
   if (role === 'transient') return state === 'no quorum' || advice === '' ? 'adrift' : undefined;
+  // A volunteer can't remove a root.
+  const isVolunteer = !nodes.some(({ self, root }) => self && root);
+  const missesRoot = nodes.some((node) => node.root && (node.state === 'suspect' || node.state === 'dead'));
+  if (isVolunteer && (missesRoot || advice.includes('needs no action'))) return 'roots';
   // This article is about missing nodes, so it doesn't fit a full store or disk.
   return advice !== '' || nodes.some((node) => node.state === 'suspect') ? topic : undefined;
 }

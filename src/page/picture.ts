@@ -241,7 +241,7 @@ function drawSubstrate(
   drawMark(group, {
     ...{ x, y, size, ...label },
     className: `mark ${item.state}${item.self ? ' self' : ''}`,
-    title: `${item.id}: ${stateText(item)}`,
+    title: `${item.id}${item.root ? ' (root)' : ''}: ${stateText(item)}`,
     place: isAcross ? across(angle, size) : along(angle, size),
   });
 }

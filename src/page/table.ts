@@ -13,6 +13,7 @@ interface NodeRow {
   readonly enclave: string;
   readonly zone: string;
   readonly voter: string;
+  readonly root: string;
   readonly keys: string;
   readonly version: string;
 }
@@ -44,6 +45,7 @@ export class NodeTable {
     const enclaves = new Set(substrates.map(({ enclave }) => enclave));
     this.#body.parentElement?.classList.toggle('one-enclave', enclaves.size < 2);
     this.#body.parentElement?.classList.toggle('no-zones', !substrates.some(({ zone }) => zone));
+    this.#body.parentElement?.classList.toggle('no-roots', !substrates.some(({ root }) => root));
     const known = new Set(substrates.map(({ id }) => id));
     const others = transients.filter(({ parent }) => parent === undefined || !known.has(parent)).map(rowOfTransient);
     this.#rows.show(
@@ -61,6 +63,7 @@ function rowOf(node: OverviewNode, areVotersKnown: boolean): NodeRow {
   return {
     ...{ id, enclave, zone, version, state: stateText(node), place: `${host}:${port}` },
     voter: areVotersKnown ? voter : '',
+    root: node.root ? 'yes' : 'no',
     keys: keys === undefined || !isLive(node) ? '' : count(keys),
     className: `${state}${self ? ' self' : ''}`,
   };
@@ -76,6 +79,7 @@ function rowOfTransient(transient: Transient): NodeRow {
     enclave: '',
     zone: '',
     voter: '',
+    root: '',
     keys: '',
     version: '',
   };
@@ -84,7 +88,9 @@ function rowOfTransient(transient: Transient): NodeRow {
 function newRow(id: string): HTMLElement {
   const head = html('th', 'id', html('span'), html('b'), html('span'));
   head.setAttribute('scope', 'row');
-  const cells = ['state', 'place', 'enclave', 'zone', 'voter', 'keys', 'version'].map((name) => html('td', name));
+  const cells = ['state', 'place', 'enclave', 'zone', 'voter', 'root', 'keys', 'version'].map((name) =>
+    html('td', name),
+  );
   const row = html('tr', '', head, ...cells);
   row.dataset['id'] = id;
   return row;
@@ -92,7 +98,7 @@ function newRow(id: string): HTMLElement {
 
 function drawRow(
   row: HTMLElement,
-  { id, className, state, place, enclave, zone, voter, keys, version }: NodeRow,
+  { id, className, state, place, enclave, zone, voter, root, keys, version }: NodeRow,
   names: ShortNames,
 ): void {
   if (row.className !== className) row.className = className;
@@ -100,7 +106,7 @@ function drawRow(
     const part = row.firstElementChild?.children[index];
     if (part !== undefined) setText(part, text);
   }
-  for (const [index, text] of [names.inText(state), place, enclave, zone, voter, keys, version].entries()) {
+  for (const [index, text] of [names.inText(state), place, enclave, zone, voter, root, keys, version].entries()) {
     const cell = row.children[index + 1];
     if (cell !== undefined) setText(cell, text);
   }

@@ -13,7 +13,7 @@ test('only roots vote, so volunteers can vanish without a trace', async () => {
   await site.vanish(4, 5, 6, 9, 10);
   await site.stop(site.node(7));
   await site.expectHealthy(1);
-  expect(await site.next(site.node(1))).toEqual({ ok: true, detail: 'all 4 nodes are ready' });
+  expect(await site.next(site.node(1))).toEqual({ ok: true, detail: 'all 3 roots are ready' });
 });
 
 test('volunteers vote until there is a third root, and again when there is none', async () => {
@@ -67,7 +67,9 @@ test.each([
   await site.join(roots.filter((machine) => machine > 5));
   await site.expectHealthy(120);
   expect(site.clusters).toEqual([site.holders('kept')]);
-  expect(site.removed).toEqual(dead.filter((machine) => machine <= 3).map((machine) => `n${machine}`));
+  // Only roots remove dropped roots, and roots that started afterwards have never heard of them.
+  const known = roots.some((machine) => machine <= 5) ? dead.filter((machine) => machine <= 3) : [];
+  expect(site.removed).toEqual(known.map((machine) => `n${machine}`));
 });
 
 test('new roots get rid of dead voters that only a data directory remembers', async () => {

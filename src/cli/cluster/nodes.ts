@@ -58,13 +58,15 @@ function inOrder(a: ClusterNode, b: ClusterNode): number {
 /** `nodes ls`: prints all nodes in the cluster, starting with the queried node. */
 export async function runNodesLs(io: CliIo, flags: ClientFlags): Promise<number> {
   const nodes = await askAny(operatorClients(io, flags), (client) => client.nodes());
+  const hasRoots = nodes.some(({ root }) => root);
   const rows = [...nodes.slice(0, 1), ...nodes.slice(1).sort(inOrder)].map((node) => [
     ...[node.id, addressOf(node), node.enclave, stateText(node), heardText(node)],
     ...[node.role ?? '-', String(node.children?.length ?? '-'), node.version ?? '-'],
     ...[node.zone ?? '-', voterText(node, nodes)],
+    ...(hasRoots ? [node.root ? 'yes' : 'no'] : []),
   ]);
   const header = ['ID', 'ADDRESS', 'ENCLAVE', 'STATE', 'HEARD', 'ROLE', 'CHILDREN', 'VERSION', 'ZONE', 'VOTER'];
-  return print(io, flags, { nodes }, header, rows);
+  return print(io, flags, { nodes }, hasRoots ? [...header, 'ROOT'] : header, rows);
 }
 
 /** `nodes show`: prints the details of one node. */

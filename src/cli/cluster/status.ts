@@ -1,4 +1,5 @@
 import { formatHostPort, normaliseHost } from '../../gossip/basics/address.js';
+import { listed } from '../../gossip/basics/text.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
 import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
 import type { EventMember } from '../../node/events/event-json.js';
@@ -32,6 +33,11 @@ function votersText({ total, live, needed, may_fail: mayFail }: NonNullable<Node
   return `${live} of ${total} up, ${needed} needed; ${live < needed ? 'locks fail' : margin}`;
 }
 
+function rootsText({ total, up, self }: NonNullable<NodeStatus['roots']>): string {
+  const ids = up.length === 0 ? '' : ` (${listed(up)})`;
+  return `${up.length} of ${total} up${ids}; this node is a ${self ? 'root' : 'volunteer'}`;
+}
+
 function zoneRows({ detail, advice, list }: NonNullable<NodeStatus['zones']>): StatusRow[] {
   const rows = list.map(({ name, voting, standby, down }) => {
     const groups = Object.entries({ voting, 'not voting': standby, down }).filter(([, ids]) => ids.length > 0);
@@ -57,9 +63,11 @@ function readableRows({
   assessment,
   loss,
   rejected,
+  token_gaps: tokenGaps,
   members,
   quorum,
   voters,
+  roots,
   zones,
   storage,
   usage,
@@ -69,10 +77,12 @@ function readableRows({
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
+  if (tokenGaps !== undefined) rows.push(['warning', tokenGaps.detail]);
   if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);
   if (voters !== undefined) rows.push(['voters', votersText(voters)]);
+  if (roots !== undefined) rows.push(['roots', rootsText(roots)]);
   if (zones !== undefined) rows.push(...zoneRows(zones));
   if (storage !== undefined) rows.push(['keys', `${storage.keys}, ${storageText(storage)}`]);
   if (usage !== undefined) rows.push(['storage', usage.detail]);

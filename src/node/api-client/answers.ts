@@ -79,6 +79,9 @@ export const topology = openObject({
     .array(object({ file: z.string(), reason: z.string() }))
     .optional()
     .describe('The files that the node cannot reload.'),
+  tokens: object({ client: z.boolean(), admin: z.boolean() })
+    .optional()
+    .describe('Whether the node asks for a client token, and for an admin token.'),
   /** Attached nodes omit this field. */
   voters: object({ list: z.string(), seats: whole, running: z.array(z.string()), can_vote: z.boolean() })
     .optional()
@@ -123,6 +126,7 @@ export const clusterNode = openObject({
   last_heard_ms: z.number().optional().describe('Milliseconds since the node was last heard from.'),
   zone: z.string().optional().describe('Absent if the node has no zone.'),
   voter: z.boolean().optional().describe('True if the responding node counts this node as a voter.'),
+  root: z.boolean().optional().describe("True if the node is on the responding node's root list."),
   failed_probes: whole,
   /** `substrate` or `transient`. This field, `children` and `version` are omitted if the node doesn't respond. */
   role: z.string().optional(),

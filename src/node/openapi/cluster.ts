@@ -24,6 +24,11 @@ const MIGRATION = inPath('id', 'Migration id.', MAX_ID_BYTES, 'move-5f2a9c01b7de
 const BAD_NAME = text('Invalid name or id.');
 const BAD_BODY = { 408: text('The request body arrived too slowly.'), 413: text('The request body is too large.') };
 const BUSY = text('Too many concurrent uploads.', 'Retry-After');
+/** The responses of a volunteer that passes a command on to a root. */
+const RELAYED = {
+  503: text('This node is a volunteer, and cannot reach a root. Nothing was changed.', 'Retry-After'),
+  504: text('This node is a volunteer, and the root did not answer. Check whether the command ran.'),
+};
 
 /** A response whose Location header points to the operation's progress. */
 function begun(description: string, schema: SchemaName): ApiResponse {
@@ -34,6 +39,11 @@ function begun(description: string, schema: SchemaName): ApiResponse {
 function one(operationId: string, summary: string, name: typeof NODE, schema: SchemaName): ApiOperation {
   const responses = { 200: json('The requested resource.', schema), 400: BAD_NAME, 404: text('Not found.') };
   return { operationId, summary, parameters: [name], responses };
+}
+
+function onGroup(operationId: string, summary: string, schema: SchemaName): ApiOperation {
+  const operation = one(operationId, summary, GROUP, schema);
+  return { ...operation, responses: { ...operation.responses, ...RELAYED } };
 }
 
 /** The admin API. */
@@ -58,7 +68,8 @@ export const CLUSTER_PATHS: Paths = {
         400: text('The id is invalid or is this node’s own, or `force` is not `true` or `false`.'),
         404: text('Node not found.'),
         409: text('The node may be alive, or its enclave would have too few live nodes for a quorum.'),
-        503: text('This node has itself been removed.', 'Retry-After'),
+        ...RELAYED,
+        503: text('This node has itself been removed, or is a volunteer that cannot reach a root.', 'Retry-After'),
       },
     },
   },
@@ -85,7 +96,7 @@ export const CLUSTER_PATHS: Paths = {
     post: {
       operationId: 'beginCluster',
       summary: 'Make a waiting node start a new cluster or enclave',
-      responses: { 200: json('`begun`, or `in_a_cluster` if there was nothing to start.', 'Begun') },
+      responses: { 200: json('`begun`, or `in_a_cluster` if there was nothing to start.', 'Begun'), ...RELAYED },
     },
   },
   [MERGE_PATH]: {
@@ -100,7 +111,8 @@ export const CLUSTER_PATHS: Paths = {
         ),
         400: text('`with` is not a valid `host:port`.'),
         409: text('The other node rejected this one, or this node is not a member.'),
-        504: text('No node responded at that address.'),
+        ...RELAYED,
+        504: text('No node responded at that address, or the root did not answer this volunteer.'),
       },
     },
   },
@@ -147,13 +159,13 @@ export const CLUSTER_PATHS: Paths = {
   },
   [`${GROUPS_PATH}/{name}`]: { get: one('getGroup', 'Get a manager group', GROUP, 'Group') },
   [`${GROUPS_PATH}/{name}/plan`]: {
-    get: one('getGroupPlan', 'Show which managers would be started next, and by whom', GROUP, 'GroupPlan'),
+    get: onGroup('getGroupPlan', 'Show which managers would be started next, and by whom', 'GroupPlan'),
   },
   [`${GROUPS_PATH}/{name}/pause`]: {
-    post: one('pauseGroup', 'Stop managers from starting replacements, for up to a day', GROUP, 'Group'),
+    post: onGroup('pauseGroup', 'Stop managers from starting replacements, for up to a day', 'Group'),
   },
   [`${GROUPS_PATH}/{name}/resume`]: {
-    post: one('resumeGroup', 'Allow managers to start replacements again', GROUP, 'Group'),
+    post: onGroup('resumeGroup', 'Allow managers to start replacements again', 'Group'),
   },
   [MIGRATIONS_PATH]: {
     get: {
@@ -179,8 +191,8 @@ export const CLUSTER_PATHS: Paths = {
         400: text('Invalid request body.'),
         404: text('The source or target node was not found.'),
         409: text('The migration is not possible. The response body explains why.'),
-        503: BUSY,
-        504: text('The target did not respond. Check whether the migration has started.'),
+        503: text('Too many concurrent uploads, or this node is a volunteer that cannot reach a root.', 'Retry-After'),
+        504: text('The target or the root did not respond. Check whether the migration has started.'),
         ...BAD_BODY,
       },
     },
@@ -196,7 +208,8 @@ export const CLUSTER_PATHS: Paths = {
         400: BAD_NAME,
         404: text('Migration not found.'),
         409: text('The migration has reached its cutover or has already finished.'),
-        504: text('The target is not responding.'),
+        ...RELAYED,
+        504: text('The target or the root is not responding.'),
       },
     },
   },

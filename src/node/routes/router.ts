@@ -32,12 +32,14 @@ import type { PrometheusMetrics } from '../runtime/metrics.js';
 import { SessionServer } from '../session/session-server.js';
 import { registerQueueGauges } from '../status/queue-gauges.js';
 import { readinessOf } from '../status/readiness.js';
+import type { DialTls } from '../transport/dialing.js';
 import { MuxServer } from '../transport/mux-server.js';
 import { ClusterRoutes } from './admin/cluster-routes.js';
 import { GroupRoutes } from './admin/group-routes.js';
 import { InvitationRoutes } from './admin/invitation-routes.js';
 import { MigrationRoutes } from './admin/migration-routes.js';
 import { RolloutRoutes } from './admin/rollout-routes.js';
+import { RootRelay } from './admin/root-relay.js';
 import { CallCounts, countedStatusOf } from './calls/call-counts.js';
 import { ClientAccess } from './calls/client-access.js';
 import { JOB_BY_PATH } from './calls/job-calls.js';
@@ -103,6 +105,7 @@ export interface RouterPorts {
   readonly notes: (token: string | undefined) => Repram;
   /** Set if peers use TLS. */
   readonly peerCertificates?: PeerCertificates | undefined;
+  readonly dialTls?: DialTls | undefined;
 }
 
 /**
@@ -215,10 +218,11 @@ export class Router {
     };
     const { clock, operations } = core;
     const invitations = new InvitationRoutes(core.invitations, this.#bodies);
-    const groups = new GroupRoutes(core.groups);
-    const migrations = new MigrationRoutes(clock, core.migrations, this.#bodies);
-    const rollout = new RolloutRoutes(core);
-    const routes = { invitations, groups, migrations, rollout };
+    const relay = new RootRelay(core.gossip.members, ports.dialTls);
+    const groups = new GroupRoutes(core.groups, relay);
+    const migrations = new MigrationRoutes(clock, core.migrations, this.#bodies, relay);
+    const rollout = new RolloutRoutes(core, relay);
+    const routes = { invitations, groups, migrations, rollout, relay };
     this.#cluster = new ClusterRoutes({ ...ports, clock }, config, operations, routes);
     this.#page = new PageRoutes({
       metrics: ports.metrics,

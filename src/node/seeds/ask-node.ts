@@ -48,7 +48,17 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
   };
 }
 
-function problemsIn({ waiting, stalled, full, contents, unwritable, blocked, loss, rejected }: Topology): Problems {
+function problemsIn({
+  waiting,
+  stalled,
+  full,
+  contents,
+  unwritable,
+  blocked,
+  loss,
+  rejected,
+  tokens,
+}: Topology): Problems {
   return {
     ...(waiting !== undefined && { waiting }),
     ...(stalled !== undefined && { stalled }),
@@ -58,6 +68,7 @@ function problemsIn({ waiting, stalled, full, contents, unwritable, blocked, los
     ...(blocked && { blocked }),
     ...(loss && { loss }),
     ...(rejected && { rejected }),
+    ...(tokens && { tokens }),
   };
 }
 

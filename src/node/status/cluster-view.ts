@@ -1,7 +1,15 @@
 import type { Member } from '../../gossip/peers/member.js';
-import { type Assessment, assess, type NodeFacts, standingOf, withVoters } from '../../operations/assessment.js';
+import {
+  type Assessment,
+  assess,
+  type NodeFacts,
+  standingOf,
+  withoutBystanders,
+  withVoters,
+} from '../../operations/assessment.js';
 import { lostMembers, ownFacts } from '../../operations/operations.js';
 import { type RejectionReport, rejectionReport } from '../../operations/rejected-files.js';
+import { type TokenGaps, tokenGaps } from '../../operations/token-gaps.js';
 import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
 import { type Loss, latestLoss } from './loss.js';
@@ -18,6 +26,7 @@ export interface ClusterView {
   readonly assessment: Assessment;
   readonly loss: Loss | undefined;
   readonly rejected: RejectionReport | undefined;
+  readonly tokenGaps: TokenGaps | undefined;
 }
 
 /** Polls the live members. On a transient, those are its possible parents. */
@@ -49,7 +58,7 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
       ...noticesOf([own, ...known]),
     };
   }
-  const answers = gossip.members.live().map(({ id }) => survey.answerOf(id));
+  const answers = gossip.members.live().map(({ id, address }) => ({ address, answer: survey.answerOf(id) }));
   const members = [...gossip.members.all(), ...lostMembers(gossip, self, answers)].sort(byId);
   const others = members.map((member): NodeFacts => {
     const { id, enclave, state } = member;
@@ -67,8 +76,9 @@ export function viewOf(core: Core, answer: NodeFacts['answer'], survey: Pick<Sur
   return { members, facts, assessment: assess(facts, gossip.replication), ...noticesOf(facts) };
 }
 
-function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rejected'> {
-  return { loss: latestLoss(nodes), rejected: rejectionReport(nodes) };
+function noticesOf(nodes: readonly NodeFacts[]): Pick<ClusterView, 'loss' | 'rejected' | 'tokenGaps'> {
+  const believed = withoutBystanders(nodes);
+  return { loss: latestLoss(believed), rejected: rejectionReport(believed), tokenGaps: tokenGaps(nodes) };
 }
 
 /** The view for a client, which names nothing outside its token's scope. */

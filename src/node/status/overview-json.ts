@@ -16,6 +16,7 @@ const overviewNode = z.object({
   self: z.boolean(),
   zone: z.string().exactOptional(),
   voter: z.boolean().exactOptional().describe('True if the responding node counts this node as a voter.'),
+  root: z.boolean().exactOptional().describe("True if the node is on the responding node's root list."),
   /** Ids of the node's children. This field, `keys` and `version` are absent until the node has responded. */
   children: z.array(z.string()).exactOptional(),
   keys: whole.exactOptional(),

@@ -1,5 +1,6 @@
 import { formatHostPort } from '../../gossip/basics/address.js';
 import { lastSignMs, type Member } from '../../gossip/peers/member.js';
+import type { Roots } from '../../gossip/peers/roots.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { enclavesOf, type NodeFacts } from '../../operations/assessment.js';
 import type { AskNode, NodeAnswer } from '../../operations/node-answer.js';
@@ -75,7 +76,7 @@ export class ClusterOverview {
       voters: votersOf(facts),
       zones: zoneReport(facts),
       ...this.#queues(scope),
-      nodes: withZonesAndVotes([this.#own(), ...others], facts),
+      nodes: withRoles([this.#own(), ...others], facts, core.gossip.members.roots),
     };
   }
 
@@ -150,11 +151,12 @@ export class ClusterOverview {
   }
 }
 
-function withZonesAndVotes(nodes: readonly OverviewNode[], facts: readonly NodeFacts[]): readonly OverviewNode[] {
+function withRoles(nodes: readonly OverviewNode[], facts: readonly NodeFacts[], roots: Roots): readonly OverviewNode[] {
   const known = new Map(facts.map((node) => [node.id, node]));
   return nodes.map((node) => {
     const { zone, isVoter } = known.get(node.id) ?? {};
-    return { ...node, ...(zone && { zone }), ...(isVoter && { voter: true }) };
+    const isRoot = roots.has({ host: node.address, port: node.http_port });
+    return { ...node, ...(zone && { zone }), ...(isVoter && { voter: true }), ...(isRoot && { root: true }) };
   });
 }
 

@@ -199,5 +199,6 @@ export function problemsOf(core: DataPlane): Problems {
     ...(blocked && { blocked }),
     ...ownLoss(core),
     ...(rejected.length > 0 && { rejected }),
+    tokens: core.askedTokens,
   };
 }

@@ -78,6 +78,17 @@ export const STATUS_FIELDS = {
         ? view.rejected
         : rejectionReport([{ id: core.self.id, state: 'alive', answer: { rejected: core.rejectedFiles() } }]),
   }),
+  token_gaps: field({
+    description:
+      'Present if some nodes ask for a token and others do not. Never affects `assessment`. Sent only with `verbose`.',
+    schema: ({ object, list, text }) =>
+      object({
+        detail: text,
+        client: list(text).describe('Ids of the nodes that ask for no client token, although others do.'),
+        admin: list(text).describe('Ids of the nodes that have no admin token, although others do.'),
+      }),
+    value: ({ view }) => view?.tokenGaps,
+  }),
   uptime: field({
     schema: ({ text }) => text,
     value: ({ uptimeMs }) => `${Math.floor(uptimeMs / 1000)}s`,
@@ -117,6 +128,21 @@ export const STATUS_FIELDS = {
       "The voters of the node's enclave. Locks fail while `live` is below `needed`. Absent on an attached node, and until the node knows the voters.",
     schema: ({ voters }) => voters,
     value: ({ core, view }) => votersOf(factsOf(core, view)),
+  }),
+  roots: field({
+    description: 'The roots of a public network. Absent without a root list, and on an attached node.',
+    schema: ({ object, list, text, whole, flag }) =>
+      object({
+        total: whole.describe('The number of addresses on the root list.'),
+        up: list(text).describe('Ids of the roots that are up.'),
+        self: flag.describe('Whether this node is a root.'),
+      }),
+    value: ({ core, view }) => {
+      const { list, includesSelf } = core.gossip.members.roots;
+      if (list === undefined || core.tree.role === 'transient') return undefined;
+      const up = factsOf(core, view).filter(({ isRoot, state }) => isRoot && state === 'alive');
+      return { total: list.roots.length, up: up.map(({ id }) => id).sort(), self: includesSelf };
+    },
   }),
   storage: field({
     schema: ({ storage }) => storage,

@@ -8,6 +8,7 @@ import { type Clock, type Log, type Rng, randomInt } from '../../gossip/ports/po
 import { Ticker } from '../../gossip/ports/timers.js';
 import type { ConsentMessage, HeldSlot } from '../../gossip/wire/message.js';
 import type { TreeManager } from '../../tree/tree-manager.js';
+import { mayRemove } from '../authority.js';
 import type { AskNode } from '../node-answer.js';
 import type { RemovalAnswer } from '../operations.js';
 import { ASK_MS } from '../removal.js';
@@ -313,9 +314,9 @@ class FormerManagers {
   }
 
   look(group: GroupNow): void {
-    const { clock, self } = this.#parts;
-    const replaced = replacedIn(group, self.enclave);
-    this.#parts.gossip.voters.replace(replaced.map(({ former }) => former.id));
+    const { clock, self, gossip } = this.#parts;
+    const replaced = replacedIn(group, self.enclave).filter(({ former }) => mayRemove(gossip.members, former));
+    gossip.voters.replace(replaced.map(({ former }) => former.id));
     if (this.#isLooking || replaced.length === 0 || clock.monotonicMs() < this.#notBeforeMs) return;
     this.#isLooking = true;
     void this.#removeAll(replaced).then((pauseMs) => {

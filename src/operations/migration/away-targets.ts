@@ -4,6 +4,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import type { Operation } from '../../gossip/wire/message.js';
+import { mayMigrate } from '../authority.js';
 import type { OperationRunner } from '../operation-runner.js';
 import { MIGRATION } from './record.js';
 
@@ -51,7 +52,8 @@ export class AwayTargets {
     this.#timer?.cancel();
     const orphans = gossip.operations
       .all()
-      .filter((operation) => operation.kind === MIGRATION && operation.state === 'running');
+      .filter((operation) => operation.kind === MIGRATION && operation.state === 'running')
+      .filter((operation) => mayMigrate(gossip.members, operation));
     const leftMs = Math.min(...orphans.filter(({ by }) => this.#isAway(by)).map((operation) => this.#judge(operation)));
     this.#timer = Number.isFinite(leftMs) ? clock.setTimer(leftMs, () => this.#look()) : undefined;
   }

@@ -3,6 +3,7 @@ import { isLive } from '../../gossip/peers/member.js';
 import { isAlive } from '../../gossip/peers/voter-table.js';
 import { randomHex } from '../../gossip/ports/ports.js';
 import type { HeldSlot, MigrationMessage, Operation, OperationStep } from '../../gossip/wire/message.js';
+import { isRoot, mayMigrate } from '../authority.js';
 import type { Storage } from '../node-answer.js';
 import { ASK_MS } from '../removal.js';
 import { AwayTargets } from './away-targets.js';
@@ -42,21 +43,24 @@ export interface MigrationWish {
  * The response to a migration request. `reason` is human-readable.
  *
  * - `possible`: the dry run succeeded.
+ * - `needs-root`: this node is a volunteer, and one of the nodes is a root.
  * - `unknown`: one of the nodes is unknown.
  * - `no-answer`: the target didn't answer, but may have started the migration.
  */
 export type MigrationAnswer =
   | { readonly kind: 'accepted'; readonly operation: Operation }
   | { readonly kind: 'possible' }
+  | { readonly kind: 'needs-root' }
   | { readonly kind: 'unknown' | 'refused' | 'no-answer'; readonly reason: string };
 
-export type CancelAnswer = 'cancelled' | 'unknown' | 'too-late' | 'unreachable';
+export type CancelAnswer = 'cancelled' | 'unknown' | 'too-late' | 'unreachable' | 'needs-root';
 
 /** The facts that decide whether a node can take part in a migration. */
 interface Participant {
   readonly id: string;
   readonly enclave: string;
   readonly isLive: boolean;
+  readonly isRoot: boolean;
   readonly canMigrate: boolean;
   readonly heldSlot: HeldSlot | undefined;
 }
@@ -115,6 +119,7 @@ export class Migrations {
     const { gossip, self } = this.#parts;
     const operation = this.get(id);
     if (operation === undefined) return 'unknown';
+    if (!mayMigrate(gossip.members, operation)) return 'needs-root';
     if (operation.state !== 'running') return 'too-late';
     if (operation.by === self.id) return this.#cancels(id) ? 'cancelled' : 'too-late';
     const target = gossip.members.get(operation.by);
@@ -164,9 +169,11 @@ export class Migrations {
 
   #objection({ source, target }: MigrationWish): MigrationAnswer | undefined {
     if (source === target) return refused('a node cannot replace itself');
+    if (!mayMigrate(this.#parts.gossip.members, { by: target, target: source })) return { kind: 'needs-root' };
     const [from, to] = [this.#nodeOf(source), this.#nodeOf(target)];
     if (from === undefined) return unknown(source);
     if (to === undefined) return unknown(target);
+    if (isRoot(this.#parts.gossip.members) && !to.isRoot) return volunteerTarget(from, to);
     if (!from.isLive) return refused(`${source} is dead; remove it and let the new node join instead`);
     if (!to.isLive) return refused(`${target} is not answering`);
     if (from.enclave !== to.enclave)
@@ -236,7 +243,14 @@ export class Migrations {
   #nodeOf(id: string): Participant | undefined {
     const { self, gossip } = this.#parts;
     if (id === self.id)
-      return { id, enclave: self.enclave, isLive: true, canMigrate: self.canMigrate ?? false, heldSlot: self.heldSlot };
+      return {
+        id,
+        enclave: self.enclave,
+        isLive: true,
+        isRoot: isRoot(gossip.members),
+        canMigrate: self.canMigrate ?? false,
+        heldSlot: self.heldSlot,
+      };
     const member = gossip.members.get(id);
     if (member === undefined) return undefined;
     const { enclave, extension } = member;
@@ -244,6 +258,7 @@ export class Migrations {
       id,
       enclave,
       isLive: isLive(member),
+      isRoot: member.isRoot ?? false,
       canMigrate: extension?.canMigrate ?? false,
       heldSlot: extension?.heldSlot,
     };
@@ -278,9 +293,10 @@ export class Migrations {
   }
 
   #take(id: string, sourceId: string): boolean {
-    const { self, memory, clock } = this.#parts;
+    const { self, memory, clock, gossip } = this.#parts;
     const source = this.#migrationNode(sourceId);
     if (this.#asTarget?.record.id === id) return true;
+    if (!mayMigrate(gossip.members, { by: self.id, target: sourceId })) return false;
     if (memory === undefined || source === undefined || this.#isTarget) return false;
     if (this.#asSource !== undefined && !this.#asSource.isOver) return false;
     const nowMs = clock.wallMs();
@@ -369,6 +385,15 @@ function unknown(id: string): MigrationAnswer {
 
 function refused(reason: string): MigrationAnswer {
   return { kind: 'refused', reason };
+}
+
+/** The target drives a migration, and the roots would ignore a volunteer. */
+function volunteerTarget(source: Participant, { id: target }: Participant): MigrationAnswer {
+  return refused(
+    source.isRoot
+      ? `${source.id} is a root, but ${target} is not; first publish a root list that includes ${target}`
+      : `${source.id} and ${target} are volunteers; run the command on one of them`,
+  );
 }
 
 /** A manager can only be replaced by a spare of the same group. */

@@ -159,7 +159,16 @@ describe('node information', () => {
       running: expect.any(Array),
       can_vote: expect.any(Boolean),
     };
-    const alone = { node_id: 'api', enclave: 'lab', peers: [], dead: [], role: 'substrate', children: [], storage };
+    const alone = {
+      node_id: 'api',
+      enclave: 'lab',
+      tokens: { client: false, admin: false },
+      peers: [],
+      dead: [],
+      role: 'substrate',
+      children: [],
+      storage,
+    };
     expect(json(await ask(node.port, 'GET', '/v1/topology'))).toEqual({ ...alone, voters });
     const joiner = { node_id: 'b', address: '127.0.0.1', gossip_port: 1, http_port: 1, enclave: 'other' };
     expect(await ask(node.port, 'POST', '/v1/bootstrap', { body: JSON.stringify(joiner) })).toMatchObject({

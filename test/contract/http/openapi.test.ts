@@ -1,3 +1,4 @@
+import { createServer } from 'node:http';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Writer } from '../../../src/gossip/replication/writes/writer.js';
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
@@ -11,9 +12,11 @@ import { CLUSTER_PATHS } from '../../../src/node/openapi/cluster.js';
 import { JOB_PATHS } from '../../../src/node/openapi/jobs.js';
 import { STATE_PATHS } from '../../../src/node/openapi/state.js';
 import { valuePaths } from '../../../src/node/openapi/values.js';
+import { RootRelay } from '../../../src/node/routes/admin/root-relay.js';
 import { PageRoutes } from '../../../src/node/routes/monitoring/page-routes.js';
 import { Invitations } from '../../../src/operations/invitations.js';
-import type { RemovalAnswer } from '../../../src/operations/operations.js';
+import { ClusterOperations, type RemovalAnswer } from '../../../src/operations/operations.js';
+import { listening } from '../../support/listening.js';
 import { DAY_S, KEYS, signedLine } from '../../support/root-lists.js';
 import { groupReport } from '../../support/scripted-groups.js';
 import { moveOperation } from '../../support/scripted-migrations.js';
@@ -419,6 +422,28 @@ describe('responses match the description for', () => {
     stopping.refuseClients();
     for (const { operationId, responses, path } of api.calls)
       if (503 in responses && !path.startsWith('/v1/cluster/')) await api.call(stopping.port, operationId, 503);
+  });
+
+  test('a volunteer whose roots do not answer', async () => {
+    const roots = [1, 2, 3].map(() => createServer((_, res) => res.destroy()));
+    const stopRoots = () => Promise.all(roots.map((root) => new Promise((resolve) => root.close(resolve))));
+    const nodes = (await Promise.all(roots.map(listening))).map((port) => `127.0.0.1:${port}`);
+    const volunteer = await startTestNode({
+      network: 'public',
+      omegaList: signedLine({ nodes, expiresS: Math.floor(Date.now() / 1000) + DAY_S }),
+      omegaPublicKeys: [Buffer.from(KEYS.publicKey).toString('base64')],
+    });
+    onTestFinished(() => volunteer.stop());
+    await expect.poll(async () => json(await ask(volunteer.port, 'GET', '/v1/status'))).toHaveProperty('roots');
+    answerWith(ClusterOperations.prototype, 'remove', async () => ({ kind: 'needs-root' }));
+    for (const method of ['isNeededForGroup', 'hasStarted']) answerWith(RootRelay.prototype, method, () => true);
+    const callRelayed = async (status: number) => {
+      for (const id of ['removeNode', 'beginCluster', 'getGroupPlan', 'pauseGroup', 'resumeGroup', 'cancelMigration'])
+        await api.call(volunteer.port, id, status);
+      await api.call(volunteer.port, 'mergeClusters', status, { with: { with: `127.0.0.1:${node.port}` } });
+    };
+    await callRelayed(504).finally(stopRoots);
+    await callRelayed(503);
   });
 
   // This test relies on the calls made by the tests above.

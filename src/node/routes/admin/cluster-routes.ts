@@ -26,6 +26,7 @@ import type { GroupRoutes } from './group-routes.js';
 import type { InvitationRoutes } from './invitation-routes.js';
 import { type MigrationRoutes, type OperationClock, operationJson } from './migration-routes.js';
 import type { RolloutRoutes } from './rollout-routes.js';
+import type { RootRelay } from './root-relay.js';
 
 /** Handles a request. `id` is the value of the route's path parameter. */
 type ClusterRouteHandler = (
@@ -50,6 +51,7 @@ export class ClusterRoutes {
   readonly #malformed;
   readonly #access: AdminAccess;
   readonly #operations: Operations;
+  readonly #relay: RootRelay;
 
   constructor(
     ports: { readonly clock: OperationClock; readonly metrics: Metrics },
@@ -60,17 +62,20 @@ export class ClusterRoutes {
       groups,
       migrations,
       rollout,
+      relay,
     }: {
       readonly invitations: InvitationRoutes;
       readonly groups: GroupRoutes;
       readonly migrations: MigrationRoutes;
       readonly rollout: RolloutRoutes;
+      readonly relay: RootRelay;
     },
   ) {
     this.#clock = ports.clock;
     this.#malformed = countMalformed(ports.metrics);
     this.#access = new AdminAccess(adminToken);
     this.#operations = operations;
+    this.#relay = relay;
     const answers: readonly (readonly [string, ClusterRouteHandler])[] = [
       [NODES_PATH, (req, res) => this.#nodes(req, res)],
       [`${NODES_PATH}/{id}`, (req, res, query, id) => this.#node(req, res, id, query)],
@@ -138,6 +143,7 @@ export class ClusterRoutes {
     if (!force.ok) return this.#refuse(req, res, force.detail);
     const answer = await this.#operations.remove(id, { force: force.value });
     if (answer.kind === 'accepted') return this.#accepted(req, res, answer.operation);
+    if (answer.kind === 'needs-root') return this.#relay.pass(req, res, { subject: id });
     if (answer.kind === 'outside') return replyRemoved(req, res);
     if (answer.kind === 'already-removed') return replyJson(req, res, 200, { status: 'already_removed' });
     const [status, text] = refusalOf(id, answer);
@@ -151,8 +157,9 @@ export class ClusterRoutes {
     });
   }
 
-  #showOperation(req: IncomingMessage, res: ServerResponse, id: string): void {
+  async #showOperation(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (await this.#relay.follow(req, res, id)) return;
     const operation = this.#operations.get(id);
     if (operation === undefined) return replyText(req, res, 404, `Operation ${quoted(id)} not found`);
     replyJson(req, res, 200, operationJson(this.#clock, operation));
@@ -229,6 +236,7 @@ function nodeJson({ answer, ...report }: NodeReport): ClusterNode {
     version: answer?.version,
     zone: report.zone,
     voter: report.isVoter,
+    root: report.isRoot,
     self: report.isSelf,
   };
 }

@@ -3,14 +3,17 @@ import type { GroupPlan, GroupReport, Groups } from '../../../operations/healing
 import type { ClusterGroup, ClusterGroupPlan } from '../../api-client/answers.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../../http/replies.js';
 import { quoted } from '../../text.js';
+import type { RootRelay } from './root-relay.js';
 
 /**
  * Admin routes to inspect manager groups and to pause or resume healing. `ClusterRoutes` has already checked access.
  */
 export class GroupRoutes {
   readonly #groups: Groups;
+  readonly #relay: RootRelay;
 
-  constructor(groups: Groups) {
+  constructor(groups: Groups, relay: RootRelay) {
+    this.#relay = relay;
     this.#groups = groups;
   }
 
@@ -24,8 +27,9 @@ export class GroupRoutes {
     this.#report(req, res, name);
   }
 
-  plan(req: IncomingMessage, res: ServerResponse, name: string): void {
+  async plan(req: IncomingMessage, res: ServerResponse, name: string): Promise<void> {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (this.#relay.isNeededForGroup(name)) return this.#relay.pass(req, res);
     const plan = this.#groups.plan(name);
     if (plan === undefined) return this.#unknown(req, res, name);
     replyJson(req, res, 200, planJson(plan));
@@ -33,6 +37,7 @@ export class GroupRoutes {
 
   async order(req: IncomingMessage, res: ServerResponse, name: string, order: 'pause' | 'resume'): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
+    if (this.#relay.isNeededForGroup(name)) return this.#relay.pass(req, res);
     if (!(await this.#groups[order](name))) return this.#unknown(req, res, name);
     this.#report(req, res, name);
   }

@@ -18,6 +18,7 @@ import type { BodyReader } from '../../http/bodies.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../../http/replies.js';
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import { replyToBadBody } from '../data/data-routes.js';
+import type { RootRelay } from './root-relay.js';
 
 /** Converts operation timestamps from cluster time to this machine's wall clock. */
 export type OperationClock = Pick<ClusterClock, 'ownAt' | 'wallAt'>;
@@ -51,7 +52,9 @@ const MAX_WISH_BYTES = 4096;
 const FIELDS = ['source', 'target', 'dry_run'] as const;
 const FORM = '{ "source": ID, "target": ID, "dry_run": false }';
 
-const REFUSAL_STATUS: Readonly<Record<Exclude<MigrationAnswer['kind'], 'accepted' | 'possible'>, number>> = {
+const REFUSAL_STATUS: Readonly<
+  Record<Exclude<MigrationAnswer['kind'], 'accepted' | 'possible' | 'needs-root'>, number>
+> = {
   unknown: 404,
   refused: 409,
   'no-answer': 504,
@@ -62,11 +65,13 @@ export class MigrationRoutes {
   readonly #clock: OperationClock;
   readonly #migrations: MigrationControl;
   readonly #bodies: Pick<BodyReader, 'read'>;
+  readonly #relay: RootRelay;
 
-  constructor(clock: OperationClock, migrations: MigrationControl, bodies: Pick<BodyReader, 'read'>) {
+  constructor(clock: OperationClock, migrations: MigrationControl, bodies: Pick<BodyReader, 'read'>, relay: RootRelay) {
     this.#clock = clock;
     this.#migrations = migrations;
     this.#bodies = bodies;
+    this.#relay = relay;
   }
 
   async all(req: IncomingMessage, res: ServerResponse): Promise<void> {
@@ -75,8 +80,9 @@ export class MigrationRoutes {
     replyJson(req, res, 200, { migrations: this.#migrations.all().map((operation) => this.#json(operation)) });
   }
 
-  one(req: IncomingMessage, res: ServerResponse, id: string): void {
+  async one(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
     if (!isRead(req)) return replyMethodNotAllowed(req, res, READ_METHODS);
+    if (await this.#relay.follow(req, res, id)) return;
     const operation = this.#migrations.get(id);
     if (operation === undefined) return replyText(req, res, 404, unknownMigration(id));
     replyJson(req, res, 200, this.#json(operation));
@@ -89,6 +95,7 @@ export class MigrationRoutes {
     if (!wish.ok) return replyText(req, res, 400, wish.detail ?? 'Bad request');
     const { source, target, dryRun } = wish.value;
     const answer = await this.#migrations.begin({ source, target }, { dryRun });
+    if (answer.kind === 'needs-root') return this.#relay.pass(req, res, { body: body.bytes, subject: source });
     if (answer.kind === 'possible') return replyJson(req, res, 200, { status: 'possible', source, target });
     if (answer.kind !== 'accepted')
       return replyText(req, res, REFUSAL_STATUS[answer.kind], `Cannot migrate: ${answer.reason}`);
@@ -98,7 +105,8 @@ export class MigrationRoutes {
 
   async cancel(req: IncomingMessage, res: ServerResponse, id: string): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
-    const answer = await this.#migrations.cancel(id);
+    const answer = this.#relay.hasStarted(id) ? 'needs-root' : await this.#migrations.cancel(id);
+    if (answer === 'needs-root') return this.#relay.pass(req, res);
     const operation = this.#migrations.get(id);
     if (answer === 'unknown' || operation === undefined) return replyText(req, res, 404, unknownMigration(id));
     if (answer === 'cancelled') return replyJson(req, res, 202, this.#json(operation));
@@ -116,7 +124,7 @@ function unknownMigration(id: string): string {
 }
 
 function cancelRefusal(
-  answer: Exclude<CancelAnswer, 'cancelled' | 'unknown'>,
+  answer: Exclude<CancelAnswer, 'cancelled' | 'unknown' | 'needs-root'>,
   { by, state }: Operation,
 ): readonly [status: number, text: string] {
   if (answer === 'unreachable') return [504, `The migration target ${quoted(by)} is not responding: try again`];

@@ -6,6 +6,7 @@ import { type NextAnswer, nextNode } from '../../../operations/rollout.js';
 import type { Core } from '../../core.js';
 import { isRead, READ_METHODS, replyJson, replyMethodNotAllowed, replyText } from '../../http/replies.js';
 import { quoted } from '../../text.js';
+import type { RootRelay } from './root-relay.js';
 
 const STOPPING: NextAnswer = { ok: false, detail: 'the node you asked is shutting down' };
 const MERGING: NextAnswer = {
@@ -13,7 +14,7 @@ const MERGING: NextAnswer = {
   detail: 'two clusters, or two sides of a partition, have just merged and are still syncing their values',
 };
 
-const MERGE_STATUS: Readonly<Record<Exclude<MergeAnswer['kind'], 'merged' | 'same-cluster'>, number>> = {
+const MERGE_STATUS: Readonly<Record<Exclude<MergeAnswer['kind'], 'merged' | 'same-cluster' | 'needs-root'>, number>> = {
   'cannot-merge': 409,
   refused: 409,
   'no-answer': 504,
@@ -24,9 +25,11 @@ type RolloutCore = Pick<Core, 'clock' | 'self' | 'gossip' | 'operations'>;
 /** Admin routes for rolling restarts, and for starting or merging clusters. */
 export class RolloutRoutes {
   readonly #core: RolloutCore;
+  readonly #relay: RootRelay;
 
-  constructor(core: RolloutCore) {
+  constructor(core: RolloutCore, relay: RootRelay) {
     this.#core = core;
+    this.#relay = relay;
   }
 
   async next(req: IncomingMessage, res: ServerResponse): Promise<void> {
@@ -40,9 +43,10 @@ export class RolloutRoutes {
     replyJson(req, res, 200, { ...answer, cluster_id: self.identity.id || undefined, stop_warning: warning });
   }
 
-  begin(req: IncomingMessage, res: ServerResponse): void {
+  async begin(req: IncomingMessage, res: ServerResponse): Promise<void> {
     if (req.method !== 'POST') return replyMethodNotAllowed(req, res, 'POST, OPTIONS');
-    const { belonging, voters } = this.#core.gossip;
+    const { belonging, voters, members, uplink } = this.#core.gossip;
+    if (members.isNonVoting && uplink === undefined) return this.#relay.pass(req, res);
     const hasBegun = [belonging.begin(), voters.beginNow()].includes(true);
     replyJson(req, res, 200, { status: hasBegun ? 'begun' : 'in_a_cluster' });
   }
@@ -60,6 +64,7 @@ export class RolloutRoutes {
       );
     }
     const answer = await mergeWith(this.#core, address);
+    if (answer.kind === 'needs-root') return this.#relay.pass(req, res);
     if ('detail' in answer) return replyText(req, res, MERGE_STATUS[answer.kind], answer.detail);
     const status = answer.kind === 'merged' ? 'merged' : 'same_cluster';
     replyJson(req, res, 200, { status, cluster_id: this.#core.self.identity.id, complete: answer.hasOneList });

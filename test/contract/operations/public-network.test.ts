@@ -1,0 +1,85 @@
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { encodeBase64 } from '../../../src/gossip/wire/fields.js';
+import { ApiClient } from '../../../src/node/api-client/api-client.js';
+import { createHttpRequest } from '../../../src/node/api-client/http.js';
+import type { RunningNode } from '../../../src/node/node.js';
+import { DAY_S, KEYS, signedLine } from '../../support/root-lists.js';
+import { startTestNode } from '../support/test-node.js';
+
+const TOKEN = 'a-token-of-the-tests';
+const folder = mkdtempSync(join(tmpdir(), 'public-network-'));
+const omegaFile = join(folder, 'roots');
+const running: RunningNode[] = [];
+
+afterAll(async () => {
+  await Promise.all(running.map((node) => node.stop()));
+  rmSync(folder, { recursive: true });
+});
+
+async function start(nodeId: string, adminToken?: string): Promise<RunningNode> {
+  const omega = { network: 'public', omegaFile, omegaPublicKeys: [encodeBase64(KEYS.publicKey)] } as const;
+  const node = await startTestNode({ ...omega, nodeId, adminToken, recoveryIntervalMs: 500 });
+  running.push(node);
+  return node;
+}
+
+function clientOf({ port }: RunningNode, adminToken?: string): ApiClient {
+  return new ApiClient({ request: createHttpRequest() }, { url: `127.0.0.1:${port}`, timeoutMs: 60_000, adminToken });
+}
+
+function refusal(status: number, text: string) {
+  return { meta: { status }, message: expect.stringContaining(text) };
+}
+
+test("a volunteer passes commands on to a root, which asks for the roots' admin token", async () => {
+  // The list names the ports that the system has picked, so it appears after the roots have started.
+  const roots = [await start('r1', TOKEN), await start('r2', TOKEN), await start('r3', TOKEN)] as const;
+  const nodes = roots.map(({ port }) => `127.0.0.1:${port}`);
+  writeFileSync(`${omegaFile}.new`, signedLine({ nodes, expiresS: Math.floor(Date.now() / 1000) + DAY_S }));
+  renameSync(`${omegaFile}.new`, omegaFile);
+  const atRoot = clientOf(roots[0], TOKEN);
+  await expect.poll(() => atRoot.next()).toMatchObject({ ok: true, detail: 'all 3 roots are ready' });
+  const [volunteer, other] = [await start('v1'), await start('v2')];
+  const [stranger, owner] = [clientOf(volunteer), clientOf(volunteer, TOKEN)];
+  await Promise.all([volunteer.ready, other.ready]);
+
+  const marks = async (client: ApiClient) => (await client.nodes()).map(({ id, root }) => (root ? `${id} root` : id));
+  await expect.poll(() => marks(stranger)).toEqual(['v1', 'r1 root', 'r2 root', 'r3 root', 'v2']);
+  for (const root of roots) await expect.poll(() => marks(clientOf(root, TOKEN))).toHaveLength(5);
+  await expect
+    .poll(() => stranger.status({ verbose: true }))
+    .toMatchObject({
+      assessment: { state: 'healthy' },
+      quorum: { needed: 2, live: 3 },
+      roots: { total: 3, up: ['r1', 'r2', 'r3'], self: false },
+      token_gaps: { client: [], admin: ['v1', 'v2'] },
+    });
+
+  for (const command of [
+    () => stranger.removeNode('r2', { force: true }),
+    () => stranger.removeNode('v2', { force: true }),
+    () => stranger.migrate({ source: 'r3', target: 'v1' }),
+    () => stranger.merge(`127.0.0.1:${other.port}`),
+    () => stranger.begin(),
+  ])
+    await expect(command()).rejects.toMatchObject(refusal(401, 'the root at 127.0.0.1:'));
+  await expect(clientOf(volunteer, 'a-wrong-token-of-the-tests').begin()).rejects.toMatchObject(refusal(403, 'root'));
+  expect(await stranger.operations()).toEqual([]);
+
+  expect(await owner.begin()).toEqual({ status: 'in_a_cluster' });
+  await expect(owner.migrate({ source: 'r3', target: 'v1' })).rejects.toMatchObject(
+    refusal(409, 'publish a root list'),
+  );
+  await expect(atRoot.migrate({ source: 'v2', target: 'v1' })).rejects.toMatchObject(refusal(409, 'on one of them'));
+  const removal = await owner.removeNode('v2', { force: true });
+  if (removal === 'already-removed') throw new Error('the node was already removed');
+  expect(removal.by).toMatch(/^r/);
+  expect(await owner.operation(removal.id)).toBeDefined();
+  await expect.poll(async () => (await owner.operation(removal.id))?.state).toBe('done');
+
+  await Promise.all(roots.map((root) => root.stop()));
+  await expect(owner.removeNode('r1', { force: true })).rejects.toMatchObject(refusal(503, 'cannot reach any root'));
+});
