@@ -145,8 +145,10 @@ export function withVoters<Facts extends NodeFacts>(
     isMixed: voterTable.isMixed,
     copies: quorums.copies,
   };
+  const { rootsByList } = voterTable;
   return nodes.map((node) => ({
     ...node,
+    ...(rootsByList.includes(node.id) && { isRoot: true }),
     ...(ids.get(node.enclave)?.includes(node.id) && { isVoter: true }),
     ...(node.isSelf && rules && { rules }),
   }));

@@ -164,6 +164,17 @@ export class VoterTable {
     return !roots.run(this.#self.enclave) || (parsed !== undefined && roots.has(parsed));
   }
 
+  /**
+   * For a node without a root list, the ids of the voters that got their seats as roots. It only helps `status`, because
+   * such a node gives nobody authority.
+   */
+  get rootsByList(): readonly string[] {
+    if (this.#members.roots.list !== undefined) return [];
+    const isRoot = ({ id, rootListS }: Voter): boolean =>
+      rootListS !== undefined && this.#members.get(id)?.extension?.rootListS !== undefined;
+    return this.#list?.voters.filter(isRoot).map(({ id }) => id) ?? [];
+  }
+
   /** Returns the voter for the next list. A root's row names the root list that gives it its seat. */
   marked(voter: Voter): Voter {
     const { roots } = this.#members;

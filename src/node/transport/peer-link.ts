@@ -33,7 +33,7 @@ export type Lane = keyof typeof LANE_CONNECTIONS;
 
 export interface PeerRequest {
   /** Defaults to `POST`. */
-  readonly method?: 'GET' | 'POST';
+  readonly method?: string | undefined;
   readonly path: string;
   readonly body: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;

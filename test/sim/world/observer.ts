@@ -220,9 +220,9 @@ export function watchNode(node: SimNode, observer: WorldObserver): void {
     return outcome;
   };
   const receive = gossip.replica.receive.bind(gossip.replica);
-  gossip.replica.receive = (request) => {
+  gossip.replica.receive = (request, address) => {
     observer.asked?.(node, request);
-    return receive(request);
+    return receive(request, address);
   };
   gossip.members.subscribe((event) => observer.memberChanged?.(node, event));
 }

@@ -115,8 +115,7 @@ export class RootRelay {
     const connections = new PeerConnections(root, () => undefined, ATTEMPT_MS.wan, this.#tls);
     const result = await connections.post(
       {
-        // The type lists only the methods that peers use, but any method works.
-        method: method as 'POST',
+        method,
         path: query === '' ? path : `${path}?${query}`,
         headers: { via: VIA, ...(authorization !== undefined && { authorization }) },
         body,
