@@ -25,6 +25,8 @@ import { transientsGroup } from './cluster/transients.js';
 import { treesGroup } from './cluster/trees.js';
 import { ListBench, ListCommands, listedNode } from './lists/list-bench.js';
 import { publishingGroup, signingGroup, verifyingGroup } from './lists/lists.js';
+import { OpenNetwork } from './open/open-network.js';
+import { volunteersGroup } from './open/volunteers.js';
 import { type CompatOptions, HELP, parseOptions, Selection } from './options.js';
 import { childrenGroup, childWritesGroup } from './single/children.js';
 import { headersGroup, identityGroup, limitsGroup } from './single/control.js';
@@ -63,6 +65,8 @@ const SINGLE_GROUPS: readonly CheckGroup<Subject>[] = SOLO_RUNS.flatMap(({ group
 
 const LIST_GROUPS: readonly CheckGroup<ListBench>[] = [signingGroup, verifyingGroup, publishingGroup];
 
+const OPEN_GROUPS: readonly CheckGroup<OpenNetwork>[] = [volunteersGroup];
+
 /** Each inner list is a lane, and lanes run in parallel. Only the check groups in the first lane share nodes. */
 const CLUSTER_LANES: readonly (readonly CheckGroup<Arena>[])[] = [
   [formationGroup, replicationGroup, overwritesGroup, enclavesGroup, idlenessGroup],
@@ -77,8 +81,9 @@ const CLUSTER_LANES: readonly (readonly CheckGroup<Arena>[])[] = [
 function listChecks(selection: Selection): string {
   const single = section('Single node', selection.of(SINGLE_GROUPS));
   const lists = section('Signed root lists', selection.of(LIST_GROUPS));
+  const open = section('Open network', selection.of(OPEN_GROUPS));
   const cluster = section('Cluster', selection.of(CLUSTER_LANES.flat()));
-  return [...single, ...lists, ...cluster].join('\n');
+  return [...single, ...lists, ...open, ...cluster].join('\n');
 }
 
 function section<Context>(title: string, groups: readonly CheckGroup<Context>[]): readonly string[] {
@@ -131,6 +136,7 @@ class Targets {
     // harness can't run those.
     const own = kinds.find((kind) => kind.own);
     if (own !== undefined && this.#selects(LIST_GROUPS)) started.push(this.#runLists(own));
+    if (own !== undefined && this.#selects(OPEN_GROUPS)) started.push(this.#runOpen(own));
     if (kinds.length > 0 && this.#selects(CLUSTER_LANES.flat())) started.push(this.#runCluster(kinds));
     return [...given, ...(await Promise.all(started))];
   }
@@ -218,6 +224,25 @@ class Targets {
     } finally {
       section.end();
       await Promise.all([arena.stop(), bench.close()]);
+    }
+  }
+
+  async #runOpen(kind: Kind): Promise<TargetReport> {
+    const about = { mode: 'cluster', name: `${kind.label}, an open network`, commands: [kind.template] } as const;
+    const section = this.#console.section(about.name);
+    const network = await OpenNetwork.open();
+    try {
+      await network.start();
+      const checks = await runGroups(this.#selection.of(OPEN_GROUPS), network, section);
+      const hasFailed = checks.some((check) => check.status === 'failed');
+      for (const node of hasFailed ? network.nodes : []) this.#console.log(node.id, node.lastLines(15));
+      return { ...about, checks };
+    } catch (error) {
+      section.failed(errorText(error));
+      return { ...about, error: errorText(error), checks: [] };
+    } finally {
+      section.end();
+      await network.close();
     }
   }
 

@@ -115,7 +115,7 @@ WebSockets and process signals.
 
 Usage: npm run wire-compat -- [--node URL]... [--spawn 'COMMAND']... [options]
 
-By default, tests a single repram-node, its signed root lists and a cluster of three.
+By default, tests a single repram-node, its signed root lists, an open network and a cluster of three.
 
 Targets
   --node URL              Test a running node at http://host:port (repeatable). The checks write to the node and join
