@@ -57,6 +57,8 @@ export interface DrillOptions extends DrillSettings {
   readonly former?: string;
   /** Makes the `upgrade` drill wait for old claims to expire after a full stop, instead of running `begin`. */
   readonly patient?: boolean;
+  /** Makes the `upgrade` drill use an open network, in which `nodes` counts the roots. */
+  readonly open?: boolean;
 }
 
 export interface CommandLine {
@@ -80,6 +82,7 @@ const FLAGS = {
   only: { type: 'string' },
   former: { type: 'string' },
   patient: { type: 'boolean' },
+  open: { type: 'boolean' },
   env: { type: 'string', multiple: true },
   json: { type: 'string' },
   help: { type: 'boolean', short: 'h' },
@@ -142,6 +145,7 @@ const DRILLS_OF_FLAG = [
   ['only', ['changes']],
   ['former', ['changes', 'upgrade']],
   ['patient', ['upgrade']],
+  ['open', ['upgrade']],
 ] as const;
 
 const MAX_NODES = 100;
@@ -160,7 +164,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   const [first] = args;
   const drill = first === undefined || first.startsWith('-') ? undefined : drillOf(first);
   const values = parseFlags(drill === undefined ? args : args.slice(1), FLAGS);
-  const { json, only, former, patient } = values;
+  const { json, only, former, patient, open } = values;
   if (json === '') throw new UsageError('--json needs a file name');
   for (const [flag, drills] of DRILLS_OF_FLAG) {
     if (values[flag] !== undefined && !drills.some((name) => name === drill))
@@ -174,6 +178,7 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
       ...(only !== undefined && { only }),
       ...(former !== undefined && { former: parseFormer(former) }),
       ...(patient !== undefined && { patient }),
+      ...(open !== undefined && { open }),
     },
     ...(json !== undefined && { json }),
     help: values.help ?? false,
@@ -199,7 +204,8 @@ export function commandOf(drill: DrillName, options: DrillOptions): string {
   const only = options.only === undefined ? [] : [`--only ${options.only}`];
   const former = options.former === undefined ? [] : [`--former ${options.former}`];
   const patient = options.patient ? ['--patient'] : [];
-  return [drill, ...only, ...former, ...patient, ...flags.map((flag) => `--${flag} ${given[flag]}`)].join(' ');
+  const open = options.open ? ['--open'] : [];
+  return [drill, ...only, ...former, ...patient, ...open, ...flags.map((flag) => `--${flag} ${given[flag]}`)].join(' ');
 }
 
 function drillOf(text: string): DrillName {
@@ -399,11 +405,12 @@ Drills, with their options and defaults
       Targets: every confirmed task is done or set aside; no task has two leases at once; a counter ends between
       its confirmed calls and those plus its unknown calls; no number is returned twice; no limit is passed;
       neither tasks nor counters stall for 20 s.
-  upgrade --former PATH [--nodes ${DEFAULTS.upgrade.nodes}] [--seed ${DEFAULTS.upgrade.seed}] [--patient]
+  upgrade --former PATH [--nodes ${DEFAULTS.upgrade.nodes}] [--seed ${DEFAULTS.upgrade.seed}] [--patient] [--open]
       Upgrade 3 or 5 nodes with data directories one by one, and downgrade them again, with stops and kills. Then
       do both with a stop of all nodes. Clients hold locks, compete for them and write values. PATH is the
       dist/node/cli/main.js of an earlier release. After a full stop, the drill runs "begin"; with --patient it
-      waits the minute until old claims have expired.
+      waits the minute until old claims have expired. --open makes the nodes the roots of an open network, adds two
+      volunteers and locks of over a minute, and skips the full stops. It needs release 0.5.0 or later.
       Targets: no value that returned 201 is lost, except in a full stop; no lock is granted twice; every node
       grants locks within 10 s of each step.
 

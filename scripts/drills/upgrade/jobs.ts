@@ -20,21 +20,24 @@ const TERMS = { ttl: '1h', lease: '20s' } as const;
  */
 export class UpgradeJobs {
   readonly #urls: readonly string[];
+  readonly #otherUrls: readonly string[];
   readonly #errors = new CallErrors();
   /** Neither list is trimmed, because a run is finite. */
   readonly #confirmed: number[] = [];
   readonly #leases: LeaseRecord[] = [];
   #tasks = 0;
 
-  constructor(urls: readonly string[]) {
+  /** The first client uses `urls`, and the second `otherUrls`. */
+  constructor(urls: readonly string[], otherUrls: readonly string[]) {
     this.#urls = urls;
+    this.#otherUrls = otherUrls;
   }
 
   /** Runs only `rounds` if the nodes' release has no queues. */
   async during(rounds: () => Promise<void>, print: Progress): Promise<readonly Figure[]> {
     const { status } = await fetch(`${this.#urls[0]}/v1/queues/${QUEUE}`);
     if (status === 404) return rounds().then(() => []);
-    const clients = [clientOf(this.#urls, 0), clientOf(this.#urls, 1)] as const;
+    const clients = [clientOf(this.#urls, 0), clientOf(this.#otherUrls, 1)] as const;
     const [first] = clients;
     const counters = new CounterLoad(this.#errors);
     const stop = new AbortController();

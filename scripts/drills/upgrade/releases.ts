@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { withDataDir } from '../changes/changes.js';
+import { type VariablesOf, withDataDir } from '../changes/changes.js';
 import { ADMIN, clusterIdOf, command, expect, order } from '../changes/operator.js';
 import { idOf, RolledCluster } from '../changes/rolled-cluster.js';
 import type { ChangeFixtures } from '../changes/stage.js';
@@ -11,6 +11,7 @@ import { type DrillNode, msUntil } from '../nodes.js';
 import type { DrillOptions, Progress } from '../options.js';
 import { UpgradeClients } from './clients.js';
 import { UpgradeJobs } from './jobs.js';
+import { OpenNetwork } from './open-network.js';
 
 export interface Release {
   readonly name: string;
@@ -37,19 +38,25 @@ export class ReleaseChanges {
   readonly #stage: ChangeFixtures;
   readonly #cluster: RolledCluster;
   readonly #choices: Choices;
+  readonly #open: OpenNetwork | undefined;
+  readonly #variablesOf: VariablesOf;
   readonly #isPatient: boolean;
   readonly #progress: Progress;
   readonly #lost: number[] = [];
   readonly #grantsMs: number[] = [];
   readonly #fullStopsMs: number[] = [];
+  readonly #longLocksMs: number[] = [];
   readonly #clusterIds = new Set<string>();
   #jobFigures: readonly Figure[] = [];
   #labels = 0;
 
-  constructor(stage: ChangeFixtures, { environment, patient }: DrillOptions, choices: Choices, progress: Progress) {
+  constructor(stage: ChangeFixtures, options: DrillOptions, choices: Choices, progress: Progress) {
+    const { environment, patient, open } = options;
     this.#stage = stage;
     this.#cluster = new RolledCluster(stage, { REPRAM_MIN_TTL: '1', ...environment, ...ADMIN });
     this.#choices = choices;
+    this.#open = open ? new OpenNetwork(stage, this.recorder) : undefined;
+    this.#variablesOf = (_, number) => this.#open?.variablesOf(number) ?? withDataDir(stage, number);
     this.#isPatient = patient === true;
     this.#progress = progress;
   }
@@ -58,7 +65,9 @@ export class ReleaseChanges {
     return [
       figureOf('values lost, on the worst node', '', this.#lost, NONE),
       figureOf('until a lock is granted', 'ms', this.#grantsMs),
-      figureOf(`the same after ${this.#isPatient ? 'a full stop' : 'begin'}`, 'ms', this.#fullStopsMs),
+      this.#open
+        ? figureOf('the same for a long lock through a volunteer', 'ms', this.#longLocksMs)
+        : figureOf(`the same after ${this.#isPatient ? 'a full stop' : 'begin'}`, 'ms', this.#fullStopsMs),
       ...this.#jobFigures,
     ];
   }
@@ -66,25 +75,32 @@ export class ReleaseChanges {
   async start({ program }: Release): Promise<void> {
     const cluster = this.#cluster;
     cluster.program = program;
-    await cluster.start(withDataDir);
+    await cluster.start(this.#variablesOf);
     await this.#untilEachGrants('after the first start', BLOCKED_MS);
     await this.#untilNext();
   }
 
-  /** Restarts one node at a time on each release in turn. Every node is stopped in one round and killed in the next. */
+  /**
+   * Restarts one node at a time on each release in turn. Every node is stopped in one round and killed in the next. On an
+   * open network the roots go first, so that each release's volunteers meet the other release's roots.
+   */
   async roll(releases: readonly Release[], print: Progress): Promise<void> {
     const clients = await this.#newClients();
     const offset = this.#choices.between(0, 1);
+    const { roots = [...this.#stage.places.keys()], volunteers = [] } = this.#open ?? {};
     const rounds = async (): Promise<void> => {
       for (const [round, release] of releases.entries()) {
-        for (const number of this.#choices.shuffled([...this.#stage.places.keys()])) {
+        for (const number of [...this.#choices.shuffled(roots), ...this.#choices.shuffled(volunteers)]) {
           await delay(MIXED_MS);
+          if (volunteers.includes(number)) await this.#takeLongLock(number);
           await this.#restart(number, release, (number + round + offset) % 2 === 0 ? 'stop' : 'kill');
         }
         await this.#countLost([...clients.written]);
       }
     };
-    const jobs = new UpgradeJobs(this.#cluster.nodes.map(({ url }) => url));
+    const urlsOf = (numbers: readonly number[]): readonly string[] =>
+      numbers.map((number) => this.#cluster.node(number).url);
+    const jobs = new UpgradeJobs(urlsOf(roots), urlsOf(this.#open ? volunteers : roots));
     this.#jobFigures = await jobs.during(() => clients.contesting(() => clients.writing(rounds)), print);
   }
 
@@ -96,7 +112,7 @@ export class ReleaseChanges {
     await clients.contesting(async () => {
       await Promise.all(cluster.nodes.map((node) => cluster.stop(node, ending)));
       cluster.program = release.program;
-      await cluster.start(withDataDir);
+      await cluster.start(this.#variablesOf);
       await delay(CONTEST_MS);
     });
     if (this.#isPatient) await clients.contesting(() => this.#expectLocksAfterFullStop(CLAIMS_WAIT_MS));
@@ -141,9 +157,14 @@ export class ReleaseChanges {
     await cluster.stop(cluster.node(number), ending);
     this.#grantsMs.push(await this.#untilEachGrants(`while ${id} is down`, BLOCKED_MS));
     cluster.program = release.program;
-    await cluster.admit(await cluster.add(idOf(number), place, withDataDir(this.#stage, number)));
+    await cluster.admit(await cluster.add(idOf(number), place, await this.#variablesOf(this.#stage, number)));
     await this.#untilNext();
     this.#grantsMs.push(await this.#untilEachGrants(`after the restart of ${id}`, BLOCKED_MS));
+    await this.#open?.expectOnlyRootsVote(cluster.node(0));
+  }
+
+  async #takeLongLock(number: number): Promise<void> {
+    if (this.#open) this.#longLocksMs.push(await this.#open.takeLongLock(this.#cluster.node(number)));
   }
 
   async #expectLocksAfterFullStop(timeoutMs: number): Promise<void> {
@@ -158,10 +179,13 @@ export class ReleaseChanges {
   async #untilEachGrants(when: string, timeoutMs: number): Promise<number> {
     const untilGrants = async (node: DrillNode): Promise<number> => {
       const tookMs = await msUntilGranted(this.recorder, [node], `probe/${this.#newLabel()}`, timeoutMs);
-      if (tookMs !== undefined) return tookMs;
-      throw new Error(
-        `${node.id} granted no lock for ${timeoutMs} ms ${when}. Its log ends with:\n${node.lastLines(5)}`,
-      );
+      if (tookMs === undefined) {
+        throw new Error(
+          `${node.id} granted no lock for ${timeoutMs} ms ${when}. Its log ends with:\n${node.lastLines(5)}`,
+        );
+      }
+      await this.#open?.expectServes(node);
+      return tookMs;
     };
     return Math.max(...(await Promise.all(this.#cluster.nodes.map(untilGrants))));
   }

@@ -6,6 +6,7 @@ import { figureOf, NONE } from '../../figures.js';
 import { Choices } from '../../history/choices.js';
 import { judge } from '../../history/verdict.js';
 import type { Drill } from '../../options.js';
+import { VOLUNTEERS } from '../../upgrade/open-network.js';
 import { type Release, ReleaseChanges } from '../../upgrade/releases.js';
 
 const CURRENT: Release = { name: 'this build', program: CLI };
@@ -23,14 +24,16 @@ export const upgrade: Drill = {
       ['stop', 'kill'],
       ['kill', 'stop'],
     ] as const);
-    const stage = await ChangeFixtures.open(options.nodes);
+    const stage = await ChangeFixtures.open(options.nodes + (options.open ? VOLUNTEERS : 0));
     const changes = new ReleaseChanges(stage, options, choices, progress);
     let failedSteps = 0;
     try {
       await changes.start(former);
       await changes.roll([CURRENT, former], print);
-      await changes.restartAll(CURRENT, up);
-      await changes.restartAll(former, down);
+      if (!options.open) {
+        await changes.restartAll(CURRENT, up);
+        await changes.restartAll(former, down);
+      }
     } catch (error) {
       // The history is still checked, because a wrong answer may explain the failure.
       print(`Stopping the run: ${errorText(error)}`);
