@@ -1,7 +1,7 @@
 import { Resolver } from 'node:dns/promises';
 import { readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { eventually } from '../../lib/node-process.js';
+import { eventually, freePorts } from '../../lib/node-process.js';
 import { expect, expectEqual, group, passed, show } from '../check.js';
 import { nowSeconds } from '../wire/message.js';
 import {
@@ -220,7 +220,8 @@ export const publishingGroup = group<ListBench>('Publishing, caching and using l
     },
   'omega.root: A public node answers bootstrap with 403 until it is on the list, then with 200, and caches the list with mode 0600 (Bootstrap; Signed root list)':
     async (bench) => {
-      const content = bench.content();
+      // The node dials the roots on its list, so they must be on this machine.
+      const content = bench.content((await freePorts(NODES.length)).map((port) => `127.0.0.1:${port}`));
       const cache = join(bench.folder, 'node-cache');
       const list = await bench.file('list', `${bench.key.line({ ...content, expires: content.expires - 1 })}\n`);
       const node = await bench.startNode({
