@@ -211,6 +211,10 @@ export const volunteersGroup = group<OpenNetwork>('A volunteer that lies', {
       expectEqual(await second.node.put(`${writeKey}-down`, 'down'), 201, "a root's write");
       await recorder.inbox.waitFor("a root's write", 0, WAIT_MS, ({ key }) => key === `${writeKey}-down`);
       expectEqual(await first.node.metric('repram_quorum_basis'), roots.length, 'replicas that count');
+      const { quorum } = await first.node.json<{ quorum: { live: number } }>('/v1/status');
+      expectEqual(quorum.live, roots.length, 'live replicas in the status');
+      const mayGoOn = async (): Promise<boolean> => (await first.node.json<{ ok: boolean }>('/v1/cluster/next')).ok;
+      await eventually(mayGoOn, 'a rolling update to be allowed', WAIT_MS);
     },
   ),
   "volunteer.root-down: A volunteer can't replace or remove a root that is down, or cut its values short when it returns (Open networks)":
