@@ -58,6 +58,11 @@ export class ReadableMetrics implements Metrics {
   readonly #gauges = new Map<string, () => number>();
   readonly #observations = new Map<string, number[]>();
 
+  /** The name and labels of every counter. */
+  get counterIds(): readonly string[] {
+    return [...this.#counters.keys()];
+  }
+
   counter(name: string, _help: string, labels: Labels = {}): Counter {
     const id = seriesId(name, labels);
     const series = this.#counters.get(id) ?? { value: 0 };

@@ -35,6 +35,7 @@ import type { Mutation } from './patch.js';
 import { both, getter, method, type Plant } from './patch.js';
 import { PROGRAMS } from './programs.js';
 import { UNEQUAL } from './unequal.js';
+import { VOLUNTEERS } from './volunteers.js';
 import { VOTERS } from './voters.js';
 
 const HOUR_MS = 3_600_000;
@@ -433,4 +434,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LIFE_CYCLE,
   ...OPERATIONS,
   ...UNEQUAL,
+  ...VOLUNTEERS,
 ];

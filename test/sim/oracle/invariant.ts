@@ -48,6 +48,13 @@ export const INVARIANTS = {
   oneHolder: 'no lock of an open network has two holders',
   rootsStay: 'no root of the newest list is removed',
   selfHealing: 'an open network becomes healthy without an operator',
+  rootsAreReady: 'a running root stays ready, and a restarted root gets its seat back',
+  rootsAreListed: 'roots list the running roots, and no dead root',
+  rootsVote: 'only roots vote, and their era stays',
+  rootsKeepTime: 'no volunteer moves the time of the roots',
+  rootsKeepValues: 'values keep their TTL on the roots',
+  rootsHold: '201 means that most roots hold the value',
+  volunteersServe: 'honest volunteers serve every call beside a liar',
   service: 'ordinary nodes serve every call beside nodes that differ',
   absence: 'no node says that a confirmed value is absent',
 } as const;

@@ -9,6 +9,7 @@ import { mixed, rough } from './drawn.js';
 import { cleanStart, enclaves, fullStorage, joinStorm } from './gatherings.js';
 import { healing } from './healing.js';
 import { jobs } from './jobs/jobs.js';
+import { lyingVolunteer } from './liar/lying-volunteer.js';
 import { lossyWrites } from './lossy-writes.js';
 import { moves } from './moves.js';
 import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
@@ -115,7 +116,7 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines, programs, unequal);
+  .concat(lostMachines, programs, unequal, lyingVolunteer);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [

@@ -67,6 +67,7 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   healing: [2, 10],
   'root-lists': [1, 5],
   'open-network': [1, 5],
+  'lying-volunteer': [3, 12],
 };
 
 /** Returns the runs of one level. The full level has only the runs that the usual level lacks. */

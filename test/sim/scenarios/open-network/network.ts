@@ -8,6 +8,8 @@ import { chance, pick, wholeBetween } from '../random.js';
 
 const MAX_VOLUNTEERS = 6;
 const MAX_TRANSIENTS = 2;
+/** A failure prints this many of the latest events. */
+const STORY_LINES = 30;
 
 /** The machines of a public network, and its owner, who only starts roots and publishes lists. */
 export class OpenNetwork {
@@ -50,6 +52,13 @@ export class OpenNetwork {
     this.world.note('fault', text);
   }
 
+  fail(invariant: string, summary: string): void {
+    const { world, journal } = this;
+    const lists = world.members.map(({ id, core }) => `${id} [${idsOf(core.gossip.voters.list?.voters ?? [])}]`);
+    const story = [journal[0], ...journal.slice(1).slice(-STORY_LINES)];
+    world.violated(invariant, [summary, `voters: ${lists.join(', ')}`, ...story].join('\n'));
+  }
+
   some(nodes: readonly SimNode[], min: number, max = nodes.length): readonly SimNode[] {
     return shuffled(this.rng, nodes).slice(0, wholeBetween(this.rng, min, max));
   }
@@ -74,22 +83,23 @@ export class OpenNetwork {
   }
 
   startRoots(count: number): readonly SimNode[] {
-    return Array.from({ length: count }, () => this.#start('r', this.#rootsHaveDisks));
+    return Array.from({ length: count }, () => this.start('r', this.#rootsHaveDisks));
   }
 
-  restartRoot(root: SimNode): void {
+  restartRoot(root: SimNode): SimNode {
     const { address, disk, config } = root;
     const id = root.self.isNamed ? root.id : `r${++this.#ids}`;
     this.log(`${root.id} restarts as ${id}`);
     const next = this.world.startNode({ id, address, config: { ...config, nodeId: id }, ...(disk && { disk }) });
     this.roots = this.roots.map((each) => (each === root ? next : each));
+    return next;
   }
 
   /** Starts a group of volunteers, and a transient. */
   welcome(): void {
     const count = Math.min(wholeBetween(this.rng, 2, 5), MAX_VOLUNTEERS - this.volunteers.length);
-    for (let started = 0; started < count; started++) this.#start('v', chance(this.rng, 0.3));
-    if (this.world.transients.length < MAX_TRANSIENTS) this.#start('t', false, { inbound: 'false' });
+    for (let started = 0; started < count; started++) this.start('v', chance(this.rng, 0.3));
+    if (this.world.transients.length < MAX_TRANSIENTS) this.start('t', false, { inbound: 'false' });
   }
 
   /** Ends most or all volunteers at once, and some transients. They never return. */
@@ -107,7 +117,7 @@ export class OpenNetwork {
     await this.world.runUntil(() => nodes.every(({ process }) => process.hasEnded), 120_000);
   }
 
-  #start(prefix: string, hasDisk: boolean, config: Partial<SimConfig> = {}): SimNode {
+  start(prefix: string, hasDisk: boolean, config: Partial<SimConfig> = {}): SimNode {
     const id = `${prefix}${++this.#ids}`;
     this.log(`${id} starts`);
     return this.world.startNode({

@@ -149,7 +149,7 @@ async function firstTrouble({ world }: OpenNetwork): Promise<string | undefined>
   return undefined;
 }
 
-async function settle(network: OpenNetwork, users: Users): Promise<void> {
+async function settle(network: OpenNetwork): Promise<void> {
   const { world } = network;
   const sinceMs = world.elapsedMs;
   for (;;) {
@@ -158,7 +158,7 @@ async function settle(network: OpenNetwork, users: Users): Promise<void> {
     const waitedMs = world.elapsedMs - sinceMs;
     if (trouble === undefined || waitedMs > RETURN_MS) network.excused = [];
     if (trouble === undefined) return;
-    if (waitedMs > HEALTHY_MS) users.fail(INVARIANTS.selfHealing, `${trouble}\n${await describeNodes(world)}`);
+    if (waitedMs > HEALTHY_MS) network.fail(INVARIANTS.selfHealing, `${trouble}\n${await describeNodes(world)}`);
   }
 }
 
@@ -189,13 +189,13 @@ async function play(world: World, { incidents, lastsMs, listLifetimeMs, pauseMs,
   network.publish(network.startRoots(pick(rng, [3, 3, 3, 4, 5]) ?? 3));
   network.keepSigning();
   users.start();
-  await settle(network, users);
+  await settle(network);
   do {
     for (const incident of shuffled(rng, incidents)) {
       network.welcome();
       await pass(network, 10 * SECOND_MS, pauseMs);
       await incident(network);
-      await settle(network, users);
+      await settle(network);
     }
   } while (world.elapsedMs < lastsMs);
   users.isRunning = false;

@@ -11,8 +11,6 @@ const VISITS_PER_SECOND = 0.25;
 /** The time that a transient gets to replace a parent that has vanished. */
 const REATTACH_MS = 75_000;
 const RETRY_MS = 5000;
-/** A failure prints this many of the latest events. */
-const STORY_LINES = 30;
 
 /** Clients that write and compete for one lock, through any node that says that it is ready. */
 export class Users {
@@ -41,13 +39,6 @@ export class Users {
     });
   }
 
-  fail(invariant: string, summary: string): void {
-    const { world, journal } = this.#network;
-    const lists = world.members.map(({ id, core }) => `${id} [${idsOf(core.gossip.voters.list?.voters ?? [])}]`);
-    const story = [journal[0], ...journal.slice(1).slice(-STORY_LINES)];
-    world.violated(invariant, [summary, `voters: ${lists.join(', ')}`, ...story].join('\n'));
-  }
-
   #mustServe(node: SimNode): boolean {
     const { excused } = this.#network;
     return this.isRunning && excused !== 'all' && !excused.includes(node) && !node.isLeaving;
@@ -61,7 +52,7 @@ export class Users {
       if (outcome === 'done') world.count('writes that got 201');
       else if (!wasDue || !this.#mustServe(node)) world.count('writes that failed without most roots');
       else if (world.elapsedMs < retryUntilMs) world.after(RETRY_MS, () => this.#write(node, retryUntilMs));
-      else this.fail(INVARIANTS.openWrites, `the write of ${key} through ${node.id} got no 201`);
+      else this.#network.fail(INVARIANTS.openWrites, `the write of ${key} through ${node.id} got no 201`);
     });
   }
 
@@ -74,7 +65,10 @@ export class Users {
       if (outcome !== 'done' || world.elapsedMs >= untilMs) return;
       world.count('locks granted');
       if (world.elapsedMs < this.#holder.untilMs) {
-        this.fail(INVARIANTS.oneHolder, `${node.id} granted the lock while a client of ${this.#holder.via} held it`);
+        this.#network.fail(
+          INVARIANTS.oneHolder,
+          `${node.id} granted the lock while a client of ${this.#holder.via} held it`,
+        );
       }
       this.#holder = { via: node.id, untilMs };
     });
@@ -84,7 +78,7 @@ export class Users {
     const { world, roots } = this.#network;
     for (const { id, core } of world.members) {
       const removed = roots.filter((root) => core.gossip.members.get(root.id)?.state === 'removed');
-      if (removed.length > 0) this.fail(INVARIANTS.rootsStay, `${id} has removed ${idsOf(removed)}`);
+      if (removed.length > 0) this.#network.fail(INVARIANTS.rootsStay, `${id} has removed ${idsOf(removed)}`);
     }
   }
 }
