@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
+import type { Message } from '../../src/gossip/wire/message.js';
+import { encodeMessage } from '../../src/gossip/wire/message-codec.js';
+import { MESSAGE_PATH } from '../../src/node/envelope/paths.js';
 import { watch } from './oracle/oracle.js';
 import { FRAMES, MESSAGES, QUESTIONS, UPDATES } from './scenarios/liar/lies.js';
 import { playWith } from './scenarios/liar/lying-volunteer.js';
+import { OpenNetwork } from './scenarios/open-network/network.js';
 import type { SimNode } from './world/node.js';
 import { World } from './world/world.js';
 
@@ -19,4 +23,29 @@ test('the liar sends every kind of message in a form that the nodes can decode',
   const kinds = [MESSAGES, UPDATES, QUESTIONS].flatMap(Object.keys);
   const frames = Object.keys(FRAMES).map((type) => `${type} frame`);
   expect([...liar.sent].sort()).toEqual([...kinds, ...frames, 'join'].sort());
+});
+
+test("a new root doesn't spread a goodbye that a volunteer has sent under another root's id", async () => {
+  const world = new World(1);
+  const network = new OpenNetwork(world, 'lan', 3_600_000);
+  const start = (): SimNode => network.start('r', false);
+  const [victim, witness, lost] = [start(), start(), start()];
+  network.publish([victim, witness, lost]);
+  await world.run(8000);
+  world.kill(lost);
+  await world.run(5000);
+  world.network.partition([[lost.machine], [victim.machine, witness.machine]], 'refused');
+  const fresh = network.restartRoot(lost);
+  await world.run(700);
+
+  const send = (message: Message) => fresh.answer({ path: MESSAGE_PATH, headers: {}, body: encodeMessage(message) });
+  const envelope = { from: victim.id, timestampS: Math.floor(world.trueMs / 1000), messageId: 'lie' };
+  const incarnation = Number.MAX_SAFE_INTEGER;
+  const elsewhere = { address: '10.9.0.1', port: 0, httpPort: 8080, enclave: 'default' };
+  const nodeInfo = { id: victim.id, ...elsewhere, extension: { incarnation, instance: 'bad0' } };
+  void send({ type: 'PING', ...envelope, to: fresh.id, nodeInfo });
+  void send({ type: 'LEAVE', ...envelope, incarnation });
+  world.network.heal();
+  await world.run(10_000);
+  expect([witness, fresh].map(({ core }) => core.gossip.members.get(victim.id)?.state)).toEqual(['alive', 'alive']);
 });
