@@ -72,7 +72,7 @@ export interface InvitedOnly {
   readonly exempt: readonly HostPort[];
 }
 
-/** Whether a volunteer's write fits into the room that this node gives it. */
+/** Whether this node stores a volunteer's write. See `VolunteerRequests.takesPut`. */
 type RoomCheck = (put: PutMessage) => boolean;
 
 const OK: Receipt = { kind: 'ok' };
@@ -341,7 +341,8 @@ export class Gossip {
     if (this.uplink !== undefined || filter.trusts(filter.claimIn(message))) return this.#receive(message);
     const filtered = filter.message(message);
     if (typeof filtered === 'string') return filtered === 'ignored' ? OK : { kind: filtered };
-    return this.#receive(filtered, (put) => this.volunteers.hasRoomForPut(address, put));
+    if ((filtered.type === 'PUT' || filtered.type === 'PUTS') && this.volunteers.isBehind) return { kind: 'early' };
+    return this.#receive(filtered, (put) => this.volunteers.takesPut(address, put, message.from));
   }
 
   /** Returns a PING that asks for nothing, and that any node accepts. */
@@ -440,9 +441,11 @@ export class Gossip {
     if (part !== undefined) {
       const sender = this.members.get(from);
       if (sender === undefined || isGone(sender)) return OK;
-      // The other roots would store whatever a root forwards, so it must not forward a volunteer's write that it refused.
-      const refused = new Set(hasRoomFor && this.members.roots.includesSelf ? notes.lacking : []);
-      const puts = refused.size === 0 ? message.puts : message.puts.filter((_, at) => !refused.has(at));
+      // A root must not forward a volunteer's write that it refused.
+      const refused = hasRoomFor && this.members.roots.includesSelf ? new Set(notes.lacking) : undefined;
+      const mayForward = (put: PutMessage, at: number): boolean =>
+        !refused?.has(at) && this.volunteers.mayForward(put, from);
+      const puts = refused === undefined ? message.puts : message.puts.filter(mayForward);
       if (this.#applier.dedup.add(messageId)) this.#spreader.passOn({ ...message, puts }, part);
     }
     return { kind: 'ok', reply: this.#peers.composer.ackAll(message, notes) };

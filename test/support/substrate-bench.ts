@@ -65,8 +65,9 @@ export class FakeCluster {
     volunteers: {
       ofAttached: (request) => request,
       hasRoomFor: () => true,
-      hasRoomForPut: () => true,
-    } satisfies Calls<'volunteers', 'ofAttached' | 'hasRoomFor' | 'hasRoomForPut'>,
+      takesPut: () => true,
+      mayForward: () => true,
+    } satisfies Calls<'volunteers', 'ofAttached' | 'hasRoomFor' | 'takesPut' | 'mayForward'>,
     voterTable: voterTableOf(this),
     quorums: { replicas: 1 } satisfies Calls<'quorums', 'replicas'>,
     belonging: { doubt: undefined } satisfies Calls<'belonging', 'doubt'>,

@@ -35,7 +35,7 @@ const TIME_TOLERANCE_MS = 5000;
 const LOCK_TTL_S = 60;
 const SHOWN_FAULTS = 3;
 /** The second text comes with 503, if the receiver couldn't ask the root about the pass. */
-const NOT_THAT_ROOT = /^(403 Not that root|503 The root with this id or address has not confirmed)/;
+const NOT_THAT_ROOT = /^(403 Not that node|503 The member with this id or address has not confirmed)/;
 
 type VoterRow = readonly [id: string, instance: string, incarnation: number, address: string, ...rest: unknown[]];
 export type ListRow = readonly [

@@ -313,6 +313,13 @@ export class UpdateReceiver {
     return true;
   }
 
+  /** Only a root's own goodbye counts. Another root may have just started, and have believed a volunteer. */
+  #takeLeft(id: string, incarnation: number): void {
+    if (id === this.#self.id) this.accused(incarnation);
+    else if (this.#members.rootAddressOf(id) !== undefined) this.#detector.hint(id);
+    else this.goodbye(id, incarnation);
+  }
+
   #take(update: MembershipUpdate): void {
     switch (update.kind) {
       case 'alive':
@@ -323,9 +330,7 @@ export class UpdateReceiver {
       case 'heard':
         return this.#takeHeard(update.id, update.incarnation, update.silentMs);
       case 'left':
-        return update.id === this.#self.id
-          ? this.accused(update.incarnation)
-          : this.goodbye(update.id, update.incarnation);
+        return this.#takeLeft(update.id, update.incarnation);
       case 'removed':
         return this.#takeRemoved(update.tombstone);
       case 'restored':

@@ -6,7 +6,7 @@ import type { ReplicaOutcome, SendOutcome } from '../ports/transport.js';
 import { latestInAnswer, latestInPuts } from '../wire/latest-time.js';
 import type { AckMessage, MembershipUpdate, Message, NodeInfo } from '../wire/message.js';
 import type { ReplicaAnswer, ReplicaOp } from '../wire/requests.js';
-import type { Member } from './member.js';
+import { isAvailableFor, type Member } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
 import { addressOf } from './transitions.js';
@@ -27,15 +27,15 @@ export type Filtered = Message | 'early' | 'declined' | 'ignored';
  * runs at `claimedAddress`.
  */
 export class VolunteerFilter {
-  /** Emits the id of a root that should be probed, because a volunteer's word doesn't count. */
+  /** Emits the id of a member that should be probed, because a volunteer's word doesn't count. */
   readonly rumours: EventQueue<string>;
-  readonly #clock: Pick<ClusterClock, 'absorb'>;
+  readonly #clock: Pick<ClusterClock, 'absorb' | 'clusterMs'>;
   readonly #self: Self;
   readonly #members: MemberTable;
   readonly #counters;
 
   constructor(
-    ports: Pick<Ports, 'log' | 'metrics'> & { readonly clock: Pick<ClusterClock, 'absorb'> },
+    ports: Pick<Ports, 'log' | 'metrics'> & { readonly clock: Pick<ClusterClock, 'absorb' | 'clusterMs'> },
     self: Self,
     members: MemberTable,
   ) {
@@ -49,15 +49,22 @@ export class VolunteerFilter {
     });
   }
 
-  /** If the sender uses a root's id or address, returns the address that it must prove. */
+  /** If the sender uses a root's address or a guarded id, returns the address that it must prove. */
   claimedAddress(id: string, address?: HostPort): HostPort | undefined {
     const { roots } = this.#members;
     if (!roots.isOpen) return undefined;
-    return address !== undefined && roots.guards(address) ? address : this.#members.rootAddressOf(id);
+    return address !== undefined && roots.guards(address) ? address : this.#homeOf(id);
+  }
+
+  /** Every node guards the roots' ids. A root also guards the id of each running volunteer that may send passes. */
+  #homeOf(id: string): HostPort | undefined {
+    const member = this.#isRoot ? this.#members.get(id) : undefined;
+    const isGuarded = member?.verified && isAvailableFor(member, 'authority');
+    return this.#members.rootAddressOf(id) ?? (isGuarded ? member.address : undefined);
   }
 
   claimIn(message: Message): HostPort | undefined {
-    const info = 'nodeInfo' in message && message.nodeInfo?.id === message.from ? message.nodeInfo : undefined;
+    const info = speakerOf(message);
     return this.claimedAddress(message.from, info && addressOf(info));
   }
 
@@ -79,6 +86,7 @@ export class VolunteerFilter {
 
   /** Filters a message from a volunteer. */
   message(message: Message): Filtered {
+    if (!this.#canOutrank(incarnationIn(message))) return 'ignored';
     switch (message.type) {
       case 'PUT':
       case 'PUTS':
@@ -113,7 +121,9 @@ export class VolunteerFilter {
     return {
       kind: 'ok',
       ...(typeof filtered === 'object' && { reply: filtered }),
-      ...(nodes && { nodes: nodes.filter((info) => isOwn(info) || !this.#isAboutRoot(info)) }),
+      ...(nodes && {
+        nodes: nodes.filter((info) => this.#isPlausible(info) && (isOwn(info) || !this.#isGuarded(info))),
+      }),
       ...(updates && { updates: updates.filter((update) => this.#counts(update)) }),
     };
   }
@@ -161,7 +171,7 @@ export class VolunteerFilter {
       case 'alive':
         return this.#mayDescribe(update.info);
       case 'left':
-        return !this.#isRumour(update.id);
+        return !this.#isRumour(update.id) && this.#canOutrank(update.incarnation);
       case 'suspect':
       case 'dead':
       case 'heard':
@@ -175,22 +185,32 @@ export class VolunteerFilter {
     }
   }
 
-  /** Whether a report is about another root, which is then probed. This node refutes reports about itself. */
+  /** Whether a report is about another guarded id, whose node is then probed. This node refutes reports about itself. */
   #isRumour(id: string): boolean {
-    const isRumour = id !== this.#self.id && this.#members.rootAddressOf(id) !== undefined;
+    const isRumour = id !== this.#self.id && this.#homeOf(id) !== undefined;
     if (isRumour) this.rumours.add(id);
     return isRumour;
   }
 
+  /** A node must be able to refute a lie about it. Incarnations begin at the start time, so the limit keeps rising. */
+  #canOutrank(incarnation: number): boolean {
+    return incarnation < 2 * this.#clock.clusterMs();
+  }
+
+  #isPlausible({ extension }: NodeInfo): boolean {
+    return this.#canOutrank(extension?.incarnation ?? 0);
+  }
+
   #mayDescribe(info: NodeInfo): boolean {
-    if (!this.#isAboutRoot(info)) return true;
+    if (!this.#isPlausible(info)) return false;
+    if (!this.#isGuarded(info)) return true;
     const known = this.#members.get(info.id);
     const isNews = known?.state !== 'alive' || known.extension?.incarnation !== info.extension?.incarnation;
     if (isNews) this.#isRumour(info.id);
     return false;
   }
 
-  #isAboutRoot(info: NodeInfo): boolean {
+  #isGuarded(info: NodeInfo): boolean {
     return this.claimedAddress(info.id, addressOf(info)) !== undefined;
   }
 
@@ -200,4 +220,13 @@ export class VolunteerFilter {
     const node = id === this.#self.id ? this.#self : this.#members.get(id);
     return node !== undefined && !roots.has(node.address) && !roots.run(node.enclave) && roots.decides(node);
   }
+}
+
+function speakerOf(message: Message): NodeInfo | undefined {
+  return 'nodeInfo' in message && message.nodeInfo?.id === message.from ? message.nodeInfo : undefined;
+}
+
+/** The incarnation that the sender claims. */
+function incarnationIn(message: Message): number {
+  return message.type === 'LEAVE' ? message.incarnation : (speakerOf(message)?.extension?.incarnation ?? 0);
 }

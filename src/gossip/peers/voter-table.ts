@@ -105,6 +105,14 @@ export class VoterTable {
     return hasFeature(counts.protocol, feature);
   }
 
+  /** Like `allSupport`, but a non-voting volunteer can't take a feature away from the others. */
+  allReplicasSupport(feature: Feature): boolean {
+    const has = (member: Member): boolean => supports(member, feature) || !supports(member, 'replicaRequests');
+    return (
+      this.allSupport(feature) || (hasFeature(this.#self.protocol, feature) && this.#members.votingPeers().every(has))
+    );
+  }
+
   /** Whether the list says who counts in this enclave. */
   decidesFor(enclave: string): boolean {
     return enclave === this.#self.enclave && this.#list !== undefined && !this.isMixed;

@@ -25,7 +25,7 @@ export function mostOnItsWayMs(bytes: number): number {
 }
 
 /**
- * On an open network, volunteers together can move a node's cluster time by this many milliseconds, plus
+ * On an open network, volunteers together can move the cluster time through each root by this many milliseconds, plus
  * `ABSORBED_SHARE` of the time that passes. That covers rounding, transit times and the drift of their clocks.
  */
 export const ABSORBED_MS = 500;

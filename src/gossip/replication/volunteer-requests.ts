@@ -1,5 +1,5 @@
 import type { Entry } from '../basics/entry.js';
-import { compareVersions, DELETED, type Version, writeIdOf } from '../basics/version.js';
+import { compareVersions, DELETED, isDeletion, type Version, writeIdOf } from '../basics/version.js';
 import type { Peers } from '../peers/peers.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -35,7 +35,7 @@ export class VolunteerRequests {
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #peers: Peers;
-  readonly #repair: Pick<Repair, 'hasAskedRootsFor'>;
+  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'hasAskedRootsFor'>;
   readonly #raiser: LimitRaiser;
   readonly #maxSeconds: number;
 
@@ -43,7 +43,7 @@ export class VolunteerRequests {
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'store'>,
     peers: Peers,
-    repair: Pick<Repair, 'hasAskedRootsFor'>,
+    repair: Pick<Repair, 'hasCaughtUp' | 'hasAskedRootsFor'>,
     raiser: LimitRaiser,
     maxSeconds: number,
   ) {
@@ -60,11 +60,49 @@ export class VolunteerRequests {
     return !this.#limitsRoom || this.#store.admitsFrom(address, key, value.byteLength);
   }
 
-  /** Like `hasRoomFor`. A write that the store already has takes no room, and isn't charged to its sender. */
-  hasRoomForPut(address: string, put: PutMessage): boolean {
+  /**
+   * Whether to store a write from `from`. A write that the store already has takes no room, and isn't charged to its
+   * sender.
+   */
+  takesPut(address: string, put: PutMessage, from: string): boolean {
+    const version = writeIdOf(put)?.version;
+    if (!this.#limitsRoom || this.#knows(put.key, version)) return true;
+    // A member may be forwarding the write of an attached node.
+    const isWhole = !version || this.#isWhole(version, version.origin === from || !this.#isMember(version.origin));
+    return isWhole && this.hasRoomFor(address, put.key, put.data);
+  }
+
+  /** The other roots store whatever a root forwards, so it forwards only the sender's own writes. */
+  mayForward(put: PutMessage, from: string, isAttached = false): boolean {
+    const version = writeIdOf(put)?.version;
+    if (version === undefined || !this.#isGuarded) return true;
     return (
-      !this.#limitsRoom || this.#knows(put.key, writeIdOf(put)?.version) || this.hasRoomFor(address, put.key, put.data)
+      !this.isBehind && (isDeletion(version) || (version.origin === from && !(isAttached && this.#isMember(from))))
     );
+  }
+
+  #isMember(id: string): boolean {
+    const { members, self } = this.#peers;
+    return id === self.id || (members.get(id) ?? members.rootAddressOf(id)) !== undefined;
+  }
+
+  /** True for a root that may lack earlier writes. It can't tell a new write from a shortened copy of those. */
+  get isBehind(): boolean {
+    const { members, voters } = this.#peers;
+    return this.#isGuarded && (!this.#repair.hasCaughtUp || voters.isMinority || members.votingPeers().length === 0);
+  }
+
+  get #isGuarded(): boolean {
+    const { members, self } = this.#peers;
+    return members.roots.includesSelf && members.roots.run(self.enclave);
+  }
+
+  /**
+   * Whether to trust the TTL of a version that this node lacks. The sender may have cut another node's write short. So a
+   * root takes such a copy only if the other roots have none.
+   */
+  #isWhole(version: Version, isOwn: boolean): boolean {
+    return !this.#isGuarded || (!this.isBehind && (isOwn || this.#repair.hasAskedRootsFor(version)));
   }
 
   #knows(key: string, version: Version | undefined): boolean {
@@ -81,7 +119,7 @@ export class VolunteerRequests {
     const allowed = this.#allowedOf(request, sender);
     if (allowed === 'early') return allowed;
     if (allowed === undefined) return { op: 'learn' };
-    if (allowed.op === 'vote') return this.#vote(allowed, sender.address, answer);
+    if (allowed.op === 'vote') return this.#vote(allowed, sender, answer);
     const isWish = allowed.op === 'succeed' && !sender.mayVote;
     return isWish ? this.#raiser.receiveWish(allowed, this.#maxSeconds) : answer(allowed);
   }
@@ -95,8 +133,7 @@ export class VolunteerRequests {
   #allowedOf(request: ReplicaRequest, sender: Requester): ReplicaRequest | 'early' | undefined {
     if (!this.#peers.filter.admitsTime(latestInRequest(request))) return 'early';
     if (request.op === 'job') return this.#limitsRoom ? { ...request, source: sender.address } : request;
-    if (request.op === 'give')
-      return { ...request, entries: request.entries.filter((entry) => this.#takes(entry, request, sender)) };
+    if (request.op === 'give') return this.#give(request, sender);
     if (sender.mayVote) return request;
     if (request.op !== 'voters') return request.op === 'learn' ? undefined : request;
     const { from, enclave, sentMs, clusterMs } = request;
@@ -107,25 +144,35 @@ export class VolunteerRequests {
     return this.#peers.members.roots.includesSelf || this.#store.hasFairShare;
   }
 
-  /**
-   * The sender's `--max-ttl` may have cut its copy of another node's write short. So a root takes such a copy only if the
-   * other roots have none.
-   */
-  #takes(entry: Entry, { from, instance }: ReplicaRequest, { address, mayVote }: Requester): boolean {
+  #give(request: ReplicaRequest<'give'>, sender: Requester): ReplicaRequest<'give'> {
+    const entries = request.entries.filter((entry) => this.#takes(entry, request, sender));
+    const expired = request.expired?.filter(({ version }) => this.#mayCopy(version, request, sender));
+    return { ...request, entries, ...(expired && { expired }) };
+  }
+
+  #takes(entry: Entry, request: ReplicaRequest, sender: Requester): boolean {
     const { key, bytes, version, createdMs } = entry;
     const { members, filter } = this.#peers;
     if (members.roots.isOpen && (createdMs > this.#clock.nowMs() + TRANSIT_MS || !filter.admitsTime(version.ms)))
       return false;
     if (!this.#limitsRoom || this.#knows(key, version)) return true;
-    const isOwn = version.origin === from || version.origin === DELETED + instance;
-    const mayBeCut = members.roots.includesSelf && !mayVote && !isOwn;
-    return (!mayBeCut || this.#repair.hasAskedRootsFor(version)) && this.hasRoomFor(address, key, bytes);
+    return this.#mayCopy(version, request, sender) && this.hasRoomFor(sender.address, key, bytes);
   }
 
-  #vote(request: ReplicaRequest<'vote'>, address: string, answer: (request: ReplicaRequest) => LaterReply): LaterReply {
+  #mayCopy(version: Version, { from, instance }: ReplicaRequest, { mayVote }: Requester): boolean {
+    return mayVote || this.#isWhole(version, version.origin === from || version.origin === DELETED + instance);
+  }
+
+  #vote(
+    request: ReplicaRequest<'vote'>,
+    { address, mayVote }: Requester,
+    answer: (request: ReplicaRequest) => LaterReply,
+  ): LaterReply {
     const { steps } = request;
     if (this.#peers.members.roots.includesSelf && steps.some((step) => this.#outlivesLimit(step)))
       return { op: 'vote' };
+    // Only voters send commits, which are stored without a vote.
+    if (!mayVote && this.#isGuarded && steps.some(({ kind }) => kind === 'commit')) return { op: 'vote' };
     const fits = steps.map(({ key, decided }) => !decided?.bytes || this.hasRoomFor(address, key, decided.bytes));
     if (!fits.includes(false)) return answer(request);
     const complete = (reply: ReplicaReply): ReplicaReply => {

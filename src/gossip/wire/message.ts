@@ -407,7 +407,7 @@ export type ReplyMessage = AckMessage | PongMessage;
  * - `full`: the store has no room for the write.
  * - `misdirected`: the PING was addressed to another node.
  * - `declined`: this node refused a CONSENT or MOVE request.
- * - `early`: a volunteer's write has a version from the future.
+ * - `early`: a volunteer's write has a version from the future, or this root hasn't caught up yet.
  */
 export type Receipt =
   | {

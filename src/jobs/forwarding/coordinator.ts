@@ -102,7 +102,8 @@ export class Coordinator {
       return { kind: 'declined', why };
     }
     if (call.kind === 'increment') return this.#increments.add(call);
-    if (call.kind === 'add' && featureFor(call) && !this.#gossip.voterTable.allSupport('outcomes')) return MIXED;
+    if (call.kind === 'add' && featureFor(call) && !this.#gossip.voterTable.allReplicasSupport('outcomes'))
+      return MIXED;
     return await this.#runOnQueue(call);
   }
 
@@ -158,7 +159,8 @@ export class Coordinator {
   async #survey({ cursor }: CallOf<'clear'>): Promise<boolean> {
     const { voterTable, replicaClient, repair } = this.#gossip;
     // Releases without queues can't take part.
-    if ((cursor !== undefined && cursor === this.#surveyedCursor) || !voterTable.allSupport('jobs')) return true;
+    if ((cursor !== undefined && cursor === this.#surveyedCursor) || !voterTable.allReplicasSupport('jobs'))
+      return true;
     const stop = new AbortController();
     const copy = async ({ member, instance }: Candidate): Promise<boolean> => {
       if (member === undefined) return this.finishVotes().then(() => true);

@@ -54,7 +54,7 @@ export class Places implements StoreObserver {
     const { uplink, members, voterTable } = this.#gossip;
     if (uplink) return void uplink.job({ op: 'job', call: { kind: 'place', line, by, sinceMs } }, 'lines');
     // Releases before 0.3.0 would show the key to their clients.
-    if (!voterTable.allSupport('jobs') || !(members.enclavePeers().length > 0 || this.#hasChildren())) return;
+    if (!voterTable.allReplicasSupport('jobs') || !(members.enclavePeers().length > 0 || this.#hasChildren())) return;
     const { clock, store } = this.#ports;
     const key = `${PLACE_PREFIX}${by}/${markOf(line)}`;
     const [text, ttlSeconds] = sinceMs === undefined ? ['', 1] : [`place1 ${sinceMs} ${line}`, PLACE_TTL_S];

@@ -1,13 +1,16 @@
 /**
- * Proves that a request comes from the process at a root's address. A response needs no proof, because its receiver has
+ * Proves that a request comes from the process at a member's address. A response needs no proof, because its receiver has
  * dialled that address.
  *
  * On an open network, a node sends a secret **pass** with every request, and has a different pass for each address that
- * it dials. The receiver checks a pass once: it dials the root, and asks for the hash of the pass that the root sends
- * to it. A volunteer only ever sees its own passes, which no other node accepts.
+ * it dials. The receiver checks a pass once: it dials the sender, and asks for the hash of the pass that the
+ * sender sends to it. A volunteer only ever sees its own passes, which no other node accepts.
  */
+
 import { createHash, createHmac, randomBytes } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import { formatHostPort, type HostPort } from '../../gossip/basics/address.js';
+import { MAX_MEMBERS } from '../../gossip/peers/member-table.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 
 export const PASS_HEADER = 'x-repram-pass';
@@ -34,43 +37,43 @@ function hashOf(pass: string): string {
   return createHash('sha256').update(pass).digest('base64url');
 }
 
-/** Minimum time between two questions to one root, so that forged requests can't make this node flood it. */
+/** Minimum time between two questions to one sender, so that forged requests can't make this node flood it. */
 const ASK_AGAIN_MS = 250;
-/** How long to believe a root that has said that it sends no passes. */
+/** How long to believe a sender that has said that it sends no passes. */
 const NO_PASS_MS = 30_000;
-/** Maximum number of requests that wait for a root's answer. */
+/** Maximum number of requests that wait for a sender's answer. */
 export const MAX_WAITING = 256;
 /** A larger request doesn't wait. Its sender retries once the answer has arrived. */
 export const MAX_WAITING_BYTES: number = 64 * 1024;
 
-/** A root's answer. It has no `hash` if the root sends no passes, like earlier releases. */
+/** A sender's answer. It has no `hash` if the sender sends no passes, like earlier releases. */
 export interface PassAnswer {
   readonly hash: string | undefined;
 }
 
 /** Asks the process at an address about its pass. Resolves with `undefined` if it doesn't answer. Never rejects. */
-export type AskForPass = (root: HostPort) => Promise<PassAnswer | undefined>;
+export type AskForPass = (sender: HostPort) => Promise<PassAnswer | undefined>;
 
-/** `unknown` means that the root can't be asked right now. */
+/** `unknown` means that the sender can't be asked right now. */
 export type PassVerdict = 'genuine' | 'forged' | 'unknown';
 
-interface KnownRoot {
+interface KnownSender {
   answer?: PassAnswer;
   answeredMs: number;
   /** The pass that matches the answer. It saves hashing every request. */
   pass?: string | undefined;
   /** When the latest question was or will be sent. */
   askedMs: number;
-  /** The question that hasn't been sent yet. It resolves with whether the root has answered. */
+  /** The question that hasn't been sent yet. It resolves with whether the sender has answered. */
   next?: Promise<boolean> | undefined;
 }
 
-/** Checks the passes of requests that claim to come from a root. */
+/** Checks the passes of requests that claim to come from a guarded address. */
 export class PassChecker {
   readonly #clock: Clock;
   readonly #ask: AskForPass;
-  /** By address. Bounded by the addresses on the root lists and voter lists that this process has seen. */
-  readonly #roots = new Map<string, KnownRoot>();
+  /** By address. */
+  readonly #senders = new LRUCache<string, KnownSender>({ max: MAX_MEMBERS });
   #waiting = 0;
 
   constructor(clock: Clock, ask: AskForPass) {
@@ -78,48 +81,48 @@ export class PassChecker {
     this.#ask = ask;
   }
 
-  /** Returns a promise if the root has to be asked first, as after its restart. Never rejects. */
+  /** Returns a promise if the sender has to be asked first, as after its restart. Never rejects. */
   check(address: HostPort, pass: string | undefined, bytes: number): PassVerdict | Promise<PassVerdict> {
-    const root = this.#rootAt(address);
-    if (this.#matches(root, pass)) return 'genuine';
-    root.next ??= this.#askSoon(address, root);
+    const sender = this.#senderAt(address);
+    if (this.#matches(sender, pass)) return 'genuine';
+    sender.next ??= this.#askSoon(address, sender);
     if (this.#waiting >= MAX_WAITING || bytes > MAX_WAITING_BYTES) return 'unknown';
     this.#waiting++;
-    return root.next.then((hasAnswered) => {
+    return sender.next.then((hasAnswered) => {
       this.#waiting--;
-      if (this.#matches(root, pass)) return 'genuine';
+      if (this.#matches(sender, pass)) return 'genuine';
       return hasAnswered ? 'forged' : 'unknown';
     });
   }
 
-  #rootAt(address: HostPort): KnownRoot {
+  #senderAt(address: HostPort): KnownSender {
     const name = formatHostPort(address);
-    let root = this.#roots.get(name);
-    if (root === undefined) {
-      root = { answeredMs: 0, askedMs: Number.NEGATIVE_INFINITY };
-      this.#roots.set(name, root);
+    let sender = this.#senders.get(name);
+    if (sender === undefined) {
+      sender = { answeredMs: 0, askedMs: Number.NEGATIVE_INFINITY };
+      this.#senders.set(name, sender);
     }
-    return root;
+    return sender;
   }
 
-  #matches(root: KnownRoot, pass: string | undefined): boolean {
-    if (root.answer === undefined) return false;
-    const { hash } = root.answer;
-    if (pass === undefined) return hash === undefined && this.#clock.monotonicMs() - root.answeredMs < NO_PASS_MS;
-    if (root.pass !== undefined) return isSame(root.pass, pass);
+  #matches(sender: KnownSender, pass: string | undefined): boolean {
+    if (sender.answer === undefined) return false;
+    const { hash } = sender.answer;
+    if (pass === undefined) return hash === undefined && this.#clock.monotonicMs() - sender.answeredMs < NO_PASS_MS;
+    if (sender.pass !== undefined) return isSame(sender.pass, pass);
     if (hashOf(pass) !== hash) return false;
-    root.pass = pass;
+    sender.pass = pass;
     return true;
   }
 
-  /** A request can't share a question that was sent before it arrived, because the root may have restarted since. */
-  async #askSoon(address: HostPort, root: KnownRoot): Promise<boolean> {
+  /** A request can't share a question that was sent before it arrived, because the sender may have restarted since. */
+  async #askSoon(address: HostPort, sender: KnownSender): Promise<boolean> {
     const nowMs = this.#clock.monotonicMs();
-    root.askedMs = Math.max(nowMs, root.askedMs + ASK_AGAIN_MS);
-    await this.#clock.sleep(root.askedMs - nowMs);
-    root.next = undefined;
+    sender.askedMs = Math.max(nowMs, sender.askedMs + ASK_AGAIN_MS);
+    await this.#clock.sleep(sender.askedMs - nowMs);
+    sender.next = undefined;
     const answer = await this.#ask(address);
-    if (answer !== undefined) Object.assign(root, { answer, answeredMs: this.#clock.monotonicMs(), pass: undefined });
+    if (answer !== undefined) Object.assign(sender, { answer, answeredMs: this.#clock.monotonicMs(), pass: undefined });
     return answer !== undefined;
   }
 }

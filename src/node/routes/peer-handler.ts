@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { HostPort } from '../../gossip/basics/address.js';
+import { type HostPort, sameHostPort } from '../../gossip/basics/address.js';
 import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/basics/limits.js';
 import { counters, type Metrics } from '../../gossip/ports/ports.js';
 import type { ReplicaReceipt } from '../../gossip/replication/replica-handler.js';
@@ -61,12 +61,12 @@ const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connecti
 const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {
   'retry-after': '10',
 });
-const FORGED = textAnswer(403, 'Not that root: the root with this id or address is another process');
-const UNCHECKED = textAnswer(503, 'The root with this id or address has not confirmed the request', {
+const FORGED = textAnswer(403, 'Not that node: the member with this id or address is another process');
+const UNCHECKED = textAnswer(503, 'The member with this id or address has not confirmed the request', {
   'retry-after': '0',
 });
 const NO_LIST = textAnswer(503, 'This node is waiting for its root list', { 'retry-after': '0' });
-const EARLY = textAnswer(503, "The sender's clock is ahead of the roots' time");
+const EARLY = textAnswer(503, "The sender's clock is ahead of the roots' time, or this root is catching up");
 // Don't change the next three texts: joining nodes look for them (see `refusalFor`).
 const SIGNED = textAnswer(403, NO_SECRET);
 const MISSING_SIGNATURE = textAnswer(403, 'Missing signature');
@@ -110,7 +110,8 @@ export class PeerHandler {
       repram_signature_failures_total: 'Gossip rejected because of a missing or invalid signature.',
       repram_malformed_messages_total: 'Gossip rejected as malformed.',
       repram_unknown_messages_total: 'Gossip messages of an unknown type.',
-      repram_root_forgeries_total: 'Requests that were refused because they falsely used the id or address of a root.',
+      repram_root_forgeries_total:
+        'Requests that were refused because they falsely used the id or address of a root or a volunteer.',
     });
   }
 
@@ -165,7 +166,7 @@ export class PeerHandler {
   }
 
   /**
-   * Calls `handle` unless the sender has falsely claimed a root's address.
+   * Calls `handle` unless the sender has falsely claimed an address.
    *
    * @param handle gets the age check that suits the sender
    */
@@ -250,8 +251,14 @@ export class PeerHandler {
     // Older nodes are the exception. If we rejected them, they would run alone and lose the data written to them.
     if (!keys.areGiven && signature && request.extension) return SIGNED;
     const address = { host: request.address, port: request.httpPort };
-    // The admission itself turns away a joiner that has only a root's id.
-    const claimed = gossip.members.roots.guards(address) ? address : undefined;
+    const known = gossip.members.get(request.nodeId);
+    const isKnown =
+      known && (known.extension?.instance === request.extension?.instance || sameHostPort(known.address, address));
+    // The admission itself turns away another process that has only a member's id.
+    const claimed =
+      gossip.members.roots.guards(address) || isKnown
+        ? gossip.filter.claimedAddress(request.nodeId, address)
+        : undefined;
     return this.#ifGenuine(claimed, body, origin, () => this.#join(request));
   }
 

@@ -115,10 +115,11 @@ export class ChildWrites {
   }
 
   /** This node forwards the write under its own name, so nobody else can check it. */
-  #isAllowed({ enclave, clientAddress }: ChildSocket, put: PutMessage): boolean {
+  #isAllowed({ enclave, clientAddress, info }: ChildSocket, put: PutMessage): boolean {
     const { members, filter, volunteers } = this.#gossip;
     if (members.roots.isOpen && !filter.admitsTime(latestInPuts([put]))) return false;
-    return enclave !== this.#self.enclave || volunteers.hasRoomForPut(clientAddress, put);
+    if (enclave !== this.#self.enclave) return true;
+    return volunteers.mayForward(put, info.id, true) && volunteers.takesPut(clientAddress, put, info.id);
   }
 
   /** The child may have reconnected since the write. If it is detached, it will resend the write when it reattaches. */
