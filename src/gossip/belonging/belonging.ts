@@ -403,6 +403,7 @@ export class Belonging {
       members: { live: () => this.#deciders },
       remembered: record && { ...record, members: record.members.filter((entry) => members.roots.decides(entry)) },
       isNonVoting: members.isNonVoting,
+      isRoot: members.roots.includesSelf,
       hasListened: this.isFirstRun || this.#ageMs >= LISTEN_MS,
       isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
       cameFirst: this.#cameFirst,

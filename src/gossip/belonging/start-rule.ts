@@ -29,6 +29,8 @@ export interface StartFacts {
   readonly cameFirst: boolean;
   /** Whether this node is a volunteer in an enclave that the roots run. */
   readonly isNonVoting?: boolean;
+  /** Whether this node is on its own root list. */
+  readonly isRoot?: boolean;
 }
 
 type Started = 'a cluster' | 'an enclave';
@@ -92,7 +94,8 @@ function judgeEnclave(facts: StartFacts, settled: readonly Member[]): StartVerdi
 function judgeCluster(facts: StartFacts): StartVerdict {
   const { members, seeds, book, remembered } = facts;
   const closed = seeds.current().find((seed) => book.stateOf(seed) === 'closed');
-  if (closed !== undefined) return refused(facts, closed);
+  // No cluster can work without most roots, so one badly configured root must not hold up the others.
+  if (closed !== undefined && !(facts.isRoot && areMostSeedsHere(facts))) return refused(facts, closed);
   const isReturning = remembered !== undefined && (remembered.members.length > 0 || facts.voters.list !== undefined);
   if (isReturning) return judgeReturn(facts, remembered, 'a cluster');
   const returning = members.live().find(({ extension }) => extension?.returning);
@@ -105,11 +108,16 @@ function judgeCluster(facts: StartFacts): StartVerdict {
  * Whether most seeds are running and have no saved cluster. Such seeds are enough to start a cluster, so they needn't
  * wait for a node that has a saved one.
  */
-function areMostSeedsNew({ members, seeds, book }: StartFacts): boolean {
-  const returning = members.live().filter(({ extension }) => extension?.returning);
+function areMostSeedsNew(facts: StartFacts): boolean {
+  const returning = facts.members.live().filter(({ extension }) => extension?.returning);
+  return areMostSeedsHere(facts, returning.length);
+}
+
+/** Whether most seeds are this node or have admitted it, even without `except` of them. */
+function areMostSeedsHere({ seeds, book }: StartFacts, except = 0): boolean {
   const all = book.onePerMachine(seeds.current());
   const here = all.filter((seed) => book.stateOf(seed) === 'met' || book.stateOf(seed) === 'itself');
-  return 2 * (here.length - returning.length) > all.length;
+  return 2 * (here.length - except) > all.length;
 }
 
 /** A node that a returning node waits for. */
