@@ -86,7 +86,8 @@ export class TreeManager {
    * would wrongly treat its own copy of a child's write as a quorum.
    */
   get mayAccept(): boolean {
-    return this.role === 'substrate' && !this.#gossip.belonging.isHolding && this.substrate.mayAccept;
+    const { belonging, volunteers } = this.#gossip;
+    return this.role === 'substrate' && !belonging.isHolding && !volunteers.isCatchingUp && this.substrate.mayAccept;
   }
 
   /** Takes ownership of an inbound link. */

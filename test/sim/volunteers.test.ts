@@ -209,3 +209,21 @@ test('two roots start their cluster although the third has a wrong address and r
   await site.join([1, 2]);
   expect([site.votersOf(1), await site.put(site.node(2), 'key')]).toEqual(['n1 n2', 201]);
 });
+
+test('a former volunteer can write as an attached node', async () => {
+  const site = await network([1, 2, 3], [4]);
+  await site.stop(site.node(4));
+  await site.join([4], { config: { ...OPEN, inbound: 'false' } });
+  expect(await site.put(site.node(4), 'key')).toBe(201);
+});
+
+test('a root accepts no attached node until it can take its writes', async () => {
+  const site = await network([1, 2, 3], []);
+  await site.vanish(1);
+  site.cut([1]);
+  await site.join([1]);
+  expect(site.node(1).core.tree.mayAccept).toBe(false);
+  site.heal();
+  await site.run(10);
+  expect(site.node(1).core.tree.mayAccept).toBe(true);
+});

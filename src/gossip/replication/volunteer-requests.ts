@@ -1,5 +1,6 @@
 import type { Entry } from '../basics/entry.js';
 import { compareVersions, DELETED, isDeletion, type Version, writeIdOf } from '../basics/version.js';
+import { isLive } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -81,15 +82,22 @@ export class VolunteerRequests {
     );
   }
 
+  /** A volunteer that has left or died may return as an attached node. */
   #isMember(id: string): boolean {
     const { members, self } = this.#peers;
-    return id === self.id || (members.get(id) ?? members.rootAddressOf(id)) !== undefined;
+    const member = members.get(id);
+    return id === self.id || (member !== undefined && isLive(member)) || members.rootAddressOf(id) !== undefined;
   }
 
   /** True for a root that may lack earlier writes. It can't tell a new write from a shortened copy of those. */
   get isBehind(): boolean {
     const { members, voters } = this.#peers;
-    return this.#isGuarded && (!this.#repair.hasCaughtUp || voters.isMinority || members.votingPeers().length === 0);
+    return this.isCatchingUp || (this.#isGuarded && (voters.isMinority || members.votingPeers().length === 0));
+  }
+
+  /** True for a root that is still starting. It would drop an attached node's writes, so it accepts no such node. */
+  get isCatchingUp(): boolean {
+    return this.#isGuarded && !this.#repair.hasCaughtUp;
   }
 
   get #isGuarded(): boolean {
