@@ -227,3 +227,12 @@ test('a root accepts no attached node until it can take its writes', async () =>
   await site.run(10);
   expect(site.node(1).core.tree.mayAccept).toBe(true);
 });
+
+test("the last root takes a volunteer's writes after an operator has removed the other roots", async () => {
+  const site = await network(ROOTS, [4]);
+  await site.vanish(2, 3);
+  await site.run(10);
+  for (const id of ['n2', 'n3']) site.node(1).remove(id);
+  await site.run(30);
+  expect([site.votersOf(4), await site.put(site.node(4), 'key')]).toEqual(['n1', 201]);
+});

@@ -91,8 +91,7 @@ export class VolunteerRequests {
 
   /** True for a root that may lack earlier writes. It can't tell a new write from a shortened copy of those. */
   get isBehind(): boolean {
-    const { members, voters } = this.#peers;
-    return this.isCatchingUp || (this.#isGuarded && (voters.isMinority || members.votingPeers().length === 0));
+    return this.isCatchingUp || (this.#isGuarded && this.#peers.voters.isMinority);
   }
 
   /** True for a root that is still starting. It would drop an attached node's writes, so it accepts no such node. */
