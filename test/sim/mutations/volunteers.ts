@@ -2,12 +2,12 @@
 
 import { VolunteerFilter } from '../../../src/gossip/peers/volunteer-filter.js';
 import { ClusterClock } from '../../../src/gossip/ports/cluster-clock.js';
-import { Repair } from '../../../src/gossip/replication/repair/repair.js';
+
 import { VolunteerRequests } from '../../../src/gossip/replication/volunteer-requests.js';
 import { PendingWrite } from '../../../src/gossip/replication/writes/pending-write.js';
 import { PassChecker } from '../../../src/node/envelope/passes.js';
 import { INVARIANTS } from '../oracle/invariant.js';
-import { type Mutation, method } from './patch.js';
+import { getter, type Mutation, method } from './patch.js';
 
 const scenario = 'lying-volunteer';
 
@@ -50,11 +50,11 @@ export const VOLUNTEERS: readonly Mutation[] = [
     }),
   },
   {
-    name: 'a-root-catches-up-from-volunteers',
+    name: 'a-root-takes-shortened-copies',
     caughtBy: INVARIANTS.rootsKeepValues,
     scenario,
-    seed: 3,
-    plant: method(Repair, 'hasAskedRootsFor', () => true),
+    seed: 8,
+    plant: getter(VolunteerRequests, 'isCatchingUp', () => false),
   },
   {
     name: 'the-first-answer-confirms-a-write',
