@@ -20,6 +20,7 @@ import type { NodeConfig } from './config/node-config.js';
 import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from './config/options.js';
 import type { DataPlane } from './data-plane.js';
 import { AgeBound, ClusterKeys } from './envelope/authentication.js';
+import type { LocalNetwork } from './local-network.js';
 import type { Reloads } from './runtime/reloads.js';
 import { problemsOf } from './status/readiness.js';
 import { entityTag, keyHash } from './store/entry-facts.js';
@@ -40,6 +41,8 @@ export interface CorePorts extends OperationsPorts {
   readonly clusterFile?: ClusterFile | undefined;
   /** If omitted, a seed's host name is dialled without resolving it first. */
   readonly resolveName?: ResolveName | undefined;
+  /** If omitted, the node never changes its address. */
+  readonly localNetwork?: LocalNetwork | undefined;
   readonly reloads?: Pick<Reloads, 'rejected'>;
   /** Reports whether this process was paused a moment ago. */
   readonly standstill?: { readonly isRecent: boolean; readonly isThawing: boolean };

@@ -1,31 +1,15 @@
-import { createSocket } from 'node:dgram';
-import { once } from 'node:events';
 import { isIP } from 'node:net';
-import { networkInterfaces } from 'node:os';
 import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
-import { within } from '../gossip/ports/timers.js';
 import { hasRootListSource, hasSeeds, isAddressGiven, isLoopbackOrWildcard, isWildcard } from './config/checks.js';
 import type { NodeConfig } from './config/node-config.js';
-import { systemClock } from './runtime/system-clock.js';
-import { mayDial, resolveName } from './transport/dialing.js';
-
-/** How long the start waits for the seed sources, and then for the seeds' names. */
-export const LOOKUP_MS = 1500;
+import { type LocalNetwork, systemNetwork } from './local-network.js';
+import { mayDial } from './transport/dialing.js';
 
 /** Lookups share a few threads, so a long list of names would delay the join. */
 const MAX_SEEDS_ROUTED = 16;
 
 /** Addresses reserved for documentation (RFC 5737, RFC 3849). Only a default route should lead to them. */
 const ELSEWHERE = ['203.0.113.1', '2001:db8::1'];
-
-/** What the operating system knows about this machine's network. No method rejects. */
-export interface LocalNetwork {
-  addresses(): readonly string[];
-  /** Returns no addresses if the lookup fails or is slow. */
-  resolve(name: string): Promise<readonly string[]>;
-  /** The local address that packets to `ip` would come from, if there is a route. */
-  sourceFor(ip: string): Promise<string | undefined>;
-}
 
 export interface AddressFacts {
   /** The seeds from all sources. Only called if the options leave the choice open. */
@@ -134,28 +118,3 @@ class Routes {
 function ipv4First(ips: readonly string[]): readonly string[] {
   return ips.toSorted((a, b) => isIP(a) - isIP(b));
 }
-
-const systemNetwork: LocalNetwork = {
-  addresses() {
-    try {
-      return Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
-    } catch {
-      // Sandboxes may forbid the call, as systemd does without AF_NETLINK.
-      return [];
-    }
-  },
-  resolve: async (name) => (await within(systemClock, resolveName(name), LOOKUP_MS)) ?? [],
-  async sourceFor(ip) {
-    const socket = createSocket(isIP(ip) === 6 ? 'udp6' : 'udp4');
-    try {
-      // Connecting a UDP socket only selects a route. It sends nothing, so the port doesn't matter.
-      socket.connect(9, ip);
-      await once(socket, 'connect');
-      return socket.address().address;
-    } catch {
-      return undefined;
-    } finally {
-      socket.close();
-    }
-  },
-};

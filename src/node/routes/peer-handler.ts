@@ -76,6 +76,8 @@ const INVALID_SIGNATURE = textAnswer(403, 'Invalid signature');
 export interface PeerOrigin {
   /** The client address, as the rate limits see it. */
   readonly address: string;
+  /** The IP address that the request came from. */
+  readonly ip?: string | undefined;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 

@@ -2,7 +2,8 @@ import { expect, test } from 'vitest';
 import { resolveOptions } from '../../../src/node/config/embedded.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
-import { chooseAddress, type LocalNetwork } from '../../../src/node/own-address.js';
+import type { LocalNetwork } from '../../../src/node/local-network.js';
+import { chooseAddress } from '../../../src/node/own-address.js';
 
 const NAMES: Record<string, string[]> = {
   both: ['fd00::2', '10.0.0.2'],
