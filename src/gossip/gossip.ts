@@ -1,4 +1,5 @@
 import { type HostPort, sameHostPort } from './basics/address.js';
+import { AddressWatch } from './belonging/address-watch.js';
 import { Belonging, type BelongingStart } from './belonging/belonging.js';
 import { Membership, type MembershipOptions } from './membership/membership.js';
 import { Notices } from './membership/notices.js';
@@ -16,7 +17,7 @@ import { isForeign, refute, type Self, selfInfo } from './peers/self.js';
 import { countMessages, type MessageCounters, SEND_TIMEOUT_MS } from './peers/sender.js';
 import type { Serving } from './peers/serving.js';
 import { finalTombstone, tombstoneFor } from './peers/tombstones.js';
-import type { VolunteerFilter } from './peers/volunteer-filter.js';
+import { speakerOf, type VolunteerFilter } from './peers/volunteer-filter.js';
 import type { VoterTable } from './peers/voter-table.js';
 import type { EventQueue } from './ports/event-queue.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
@@ -116,7 +117,7 @@ export class Gossip {
   readonly polls: Pick<Voting['polls'], 'hurryCommits'>;
   /** Sends requests to other replicas. */
   readonly replicaClient: ReplicaClient;
-  /** Set once this node has given up its membership. */
+  /** Set while this node is attached instead of being a member. */
   uplink: Uplink | undefined;
   /** Keeps replicas in sync. */
   readonly repair: Repair;
@@ -131,6 +132,8 @@ export class Gossip {
    */
   readonly writes: EventQueue<PutMessage>;
   readonly belonging: Belonging;
+  /** Keeps running while this node is attached. */
+  readonly addressWatch: AddressWatch;
   readonly serving: Serving;
   /** The operations that operators have requested. */
   readonly operations: OperationBook;
@@ -223,6 +226,15 @@ export class Gossip {
       options.maxProxiedWrites,
     );
 
+    this.addressWatch = new AddressWatch(ports, peers, {
+      belonging,
+      reachability: belonging.reachability,
+      check: belonging.addressCheck,
+      addresses: start?.addresses,
+      periodMs: options.timing.periodMs,
+      giveUpSeat: (signal) => this.voters.giveUpSeat(signal),
+    });
+
     const help = 'Gossip messages received, by type.';
     this.#received = countMessages(ports.metrics, 'repram_messages_received_total', help);
     voting.replicas = this.writer;
@@ -230,6 +242,7 @@ export class Gossip {
     members.subscribe((event) => this.#memberChanged(event));
     this.serving.removals.subscribe((tombstone) => this.#removed(tombstone));
     this.#membership.reunion.splits.subscribe(() => this.repair.merged());
+    belonging.addressCheck.moves.subscribe(() => this.become({}));
     belonging.actions.subscribe((action) => {
       if (action === 'announce') this.become({});
       if (action === 'catch-up') this.repair.catchUpAgain();
@@ -248,10 +261,12 @@ export class Gossip {
     this.repair.start();
     this.voters.start();
     this.belonging.start();
+    this.addressWatch.start();
   }
 
   stop(): void {
     this.#quit();
+    this.addressWatch.stop();
     this.#ports.transport.onConnectionLost = undefined;
   }
 
@@ -272,13 +287,27 @@ export class Gossip {
    * members and then forgets them. Never rejects.
    */
   async resign(uplink: Uplink): Promise<void> {
+    this.#goThrough(uplink);
+    this.#quit();
+    await this.leave();
+    if (this.uplink !== undefined) for (const { id } of this.members.live()) this.members.leave(id);
+  }
+
+  /** Undoes `resign`. This node keeps its values, and the higher incarnation outranks its goodbye. */
+  rejoin(): void {
+    this.#goThrough(undefined);
+    this.#peers.self.leaving = undefined;
+    this.members.forgetAbsent();
+    this.start();
+    this.repair.catchUpAgain();
+    this.become({});
+  }
+
+  #goThrough(uplink: Uplink | undefined): void {
     this.uplink = uplink;
     this.writer.goThrough(uplink);
     this.reader.goThrough(uplink);
     this.conditional.goThrough(uplink);
-    this.#quit();
-    await this.leave();
-    for (const { id } of this.members.live()) this.members.leave(id);
   }
 
   /** Changes this node's role and announces the change with a higher incarnation. */
@@ -336,13 +365,29 @@ export class Gossip {
    * @param address the client address that the message came from
    */
   receive(message: Message, address = ''): Receipt {
-    if (message.from !== this.#peers.self.id) this.belonging.reachability.heard(message);
+    if (message.from !== this.#peers.self.id && !this.isMisdirected(message))
+      this.belonging.reachability.heard(message);
     const { filter } = this;
     if (this.uplink !== undefined || filter.trusts(filter.claimIn(message))) return this.#receive(message);
     const filtered = filter.message(message);
     if (typeof filtered === 'string') return filtered === 'ignored' ? OK : { kind: filtered };
     if ((filtered.type === 'PUT' || filtered.type === 'PUTS') && this.volunteers.isBehind) return { kind: 'early' };
     return this.#receive(filtered, (put) => this.volunteers.takesPut(address, put, message.from));
+  }
+
+  /**
+   * Answers a PING with which a peer tests an address. That changes nothing, so it needs no pass, and an attached node
+   * may answer it too. Returns `undefined` for any other message.
+   */
+  receiveDialBack(message: Message): Receipt | undefined {
+    if (message.type !== 'PING' || message.nodeInfo !== undefined) return undefined;
+    const { reachability, addressCheck } = this.belonging;
+    // The dial-back of an earlier release looks like an older node's probe, which an attached node must fail.
+    const isEarlier = message.dialed === undefined;
+    if (this.uplink === undefined ? isEarlier : !addressCheck.isRunning) return undefined;
+    if (this.isMisdirected(message)) return { kind: 'misdirected' };
+    if (this.uplink === undefined) reachability.heard(message);
+    return isEarlier ? OK : { kind: 'ok', reply: this.#peers.composer.barePong(message.from) };
   }
 
   /** Returns a PING that asks for nothing, and that any node accepts. */
@@ -361,7 +406,7 @@ export class Gossip {
   #receive(message: Message, hasRoomFor?: RoomCheck): Receipt {
     this.#received[message.type].inc();
     if (this.isMisdirected(message)) return { kind: 'misdirected' };
-    const speaker = 'nodeInfo' in message && message.nodeInfo?.id === message.from ? message.nodeInfo : undefined;
+    const speaker = speakerOf(message);
     const isOfOtherCluster = speaker !== undefined && isForeign(this.#peers.self, speaker.extension);
     if (isOfOtherCluster) return this.#receiveForeign(message, speaker);
     if (speaker !== undefined && this.members.hasOtherIdentity(speaker)) return this.#receiveOther(message, speaker);
@@ -460,6 +505,7 @@ export class Gossip {
     this.#spreader.stop();
     this.#sync.stop();
     this.belonging.stop();
+    this.addressWatch.stop();
     log.warn('this node was removed from the cluster; handing off values that no other node has', { by });
     void this.repair.giveAll().then((isDone) => {
       if (!isDone) return;

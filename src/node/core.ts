@@ -21,6 +21,8 @@ import { HEAL_AFTER_MS, HEAL_TIMEOUT_MS, OPTIONS } from './config/options.js';
 import type { DataPlane } from './data-plane.js';
 import { AgeBound, ClusterKeys } from './envelope/authentication.js';
 import type { LocalNetwork } from './local-network.js';
+import { loopbackTrap } from './loopback-trap.js';
+import { type AddressFacts, knownSeeds, ownAddresses } from './own-address.js';
 import type { Reloads } from './runtime/reloads.js';
 import { problemsOf } from './status/readiness.js';
 import { entityTag, keyHash } from './store/entry-facts.js';
@@ -55,6 +57,9 @@ interface CoreOptions {
   readonly localHealth: boolean;
   readonly isFixture?: boolean | undefined;
   readonly sources: readonly SeedSource[];
+  /** The address that the server listens on. */
+  readonly boundIp?: string;
+  readonly isCertified?: AddressFacts['isCertified'];
 }
 
 /** Builds the core from the bottom layer up. Each layer subscribes to the layers that were built before it. */
@@ -78,7 +83,7 @@ function buildDataPlane(
   config: NodeConfig,
   self: Self,
   platform: CorePorts,
-  { localHealth, isFixture = false, sources }: CoreOptions,
+  { localHealth, isFixture = false, sources, boundIp, isCertified = () => true }: CoreOptions,
 ): DataPlane {
   const clock = new ClusterClock(platform.clock);
   const ports = { ...platform, clock };
@@ -96,7 +101,7 @@ function buildDataPlane(
   const requiresToken = config.joinPolicy === 'token';
   // A program that embeds a node sets `replication` without the flag.
   const isReplicationSet = config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback;
-  const { claimsFile } = platform;
+  const { claimsFile, localNetwork } = platform;
   const gossip = buildGossip(
     { ...ports, transport, store },
     self,
@@ -122,6 +127,9 @@ function buildDataPlane(
         isFixture && config.httpPort === 0 && config.peers.length + sources.length === 0 && !platform.clusterFile,
       file: platform.clusterFile,
       checksReachability: config.inbound === 'auto',
+      addresses:
+        localNetwork && ownAddresses(config, { seeds: async () => knownSeeds(seeds), isCertified }, localNetwork),
+      deafness: localNetwork && loopbackTrap(ports, config, boundIp, seeds, localNetwork),
     },
   );
   const { search, parentSeeds } = buildDiscovery(ports, self, { intervalMs: config.recoveryIntervalMs }, gossip, seeds);

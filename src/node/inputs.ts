@@ -72,7 +72,7 @@ export async function checkStart(config: NodeConfig): Promise<void> {
   const ports = { clock: new ClusterClock(systemClock), rng: systemRng, metrics };
   const self = createSelf(config, config.httpPort, ports);
   const log = createLog({ level: 'error', format: config.logFormat }, self.id, metrics);
-  createOmega?.(config, self.address, { ...ports, log });
+  createOmega?.(config, self, { ...ports, log });
   if (joinToken === undefined) return;
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const holder = { tokens: new JoinTokens({ ...ports, log }, self, keys), joiner: { token: undefined } };

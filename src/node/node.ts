@@ -20,6 +20,7 @@ import { logFailure } from './http/replies.js';
 import { countMalformed } from './http/request-target.js';
 import { createNodeId, createSelf } from './identity.js';
 import { type Inputs, readInputs } from './inputs.js';
+import { systemNetwork } from './local-network.js';
 import { type Omega, refusalOf } from './omega-io/create-omega.js';
 import { createHttpGet } from './omega-io/list-sources.js';
 import { type ChosenAddress, chooseAddress } from './own-address.js';
@@ -189,8 +190,8 @@ export async function startNodeWith(config: NodeConfig, replaced: Replaced): Pro
   const identity = { given: config.nodeId, create: () => createNodeId(systemRng) };
   const dataDir = config.dataDir === undefined ? undefined : await openDataDir(config.dataDir, identity);
   let node: NodeParts | undefined;
-  const listening = server.listen(config.httpPort, config.host, (port) => {
-    node = assemble(config, server, { host: chosen?.address ?? config.address, port }, inputs, dataDir, replaced);
+  const listening = server.listen(config.httpPort, config.host, (port, ip) => {
+    node = assemble(config, server, { host: chosen?.address ?? config.address, port, ip }, inputs, dataDir, replaced);
     return node.handlers;
   });
   await listening.catch(async (error: unknown) => {
@@ -219,7 +220,7 @@ type NodeParts = ReturnType<typeof assemble>;
 function assemble(
   config: NodeConfig,
   server: HttpServer,
-  { host: address, port }: HostPort,
+  { host: address, port, ip: boundIp }: HostPort & { readonly ip: string },
   { clientTokens, tls, createOmega, joinToken }: Inputs,
   dataDir: DataDir | undefined,
   replaced: Replaced,
@@ -239,7 +240,7 @@ function assemble(
   const attemptMs = ATTEMPT_MS[config.profile];
   const isSeed = (host: string): boolean => core.seeds.current().some((seed) => seed.host === host);
   const proxy = new ForwardProxy(ports, env, isSeed);
-  const omega: Omega | undefined = createOmega?.(config, self.address, ports, { http: createHttpGet(proxy) });
+  const omega: Omega | undefined = createOmega?.(config, self, ports, { http: createHttpGet(proxy) });
   const dialTls = tls?.mode === 'allow' ? undefined : peerTls;
   const dialer = new WsDialer(links, attemptMs, dialTls, proxy);
   const proxyCheck: ProxyCheck = new ProxyCheck(ports, dialer, () => core.belonging.reachability);
@@ -259,7 +260,8 @@ function assemble(
     log.warn('cannot lock the data directory; make sure that no other node uses it', { reason });
   const askNode = createAskNode(config, dialTls);
   const standstill = new Standstill(ports, replaced.detectsThaw);
-  const platform = { dial, dialer, resolveName, askNode, standstill, provisioner: createProvisioner(config) };
+  const network = { dial, dialer, resolveName, askNode, localNetwork: systemNetwork };
+  const platform = { ...network, standstill, provisioner: createProvisioner(config) };
   const core = createCore(
     config,
     self,
@@ -271,7 +273,13 @@ function assemble(
       clusterFile: dataDir?.cluster,
       ...(reached && { reached }),
     },
-    { localHealth: true, isFixture: replaced.isFixture, sources: sources.filter((source) => source !== undefined) },
+    {
+      localHealth: true,
+      boundIp,
+      isCertified: (host) => tls?.covers(host) ?? true,
+      isFixture: replaced.isFixture,
+      sources: sources.filter((source) => source !== undefined),
+    },
   );
   if (joinToken !== undefined) {
     tokenSource?.start({ tokens: core.tokens, joiner: core.gossip.joiner }, joinToken.read, joinToken.isOnlyWay);
@@ -314,7 +322,9 @@ function assemble(
   const router = new Router({ ...ports, clientTokens, askNode, notes, dialTls }, config, self, core, events, omega);
   const OwnSocket = ownSocket(router.sessions);
   const acceptor = new WsAcceptor(ports, links, router.admission, {
-    started: core.gossip.belonging.released,
+    get started() {
+      return core.gossip.belonging.released;
+    },
     get mayAccept() {
       return core.tree.mayAccept;
     },
@@ -419,7 +429,7 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): R
   node.collector.start(config.maxStorageBytes);
   standstill.start();
   clientTokens.start(node, tokensPollMs);
-  tls?.start(node, config.inbound === 'false' ? undefined : self.address.host);
+  tls?.start(node, () => (config.inbound === 'false' ? undefined : self.address.host));
   if (config.clusterSecrets.length > 0) {
     log.info('message signing is enabled', { secrets: config.clusterSecrets.length, maxAgeMs: config.maxMessageAgeMs });
   }
@@ -501,7 +511,7 @@ function refusal(
 
 function logAddress(log: Log, { isGuess, ...fields }: ChosenAddress): void {
   if (isGuess)
-    log.warn('found no route to a seed, so the advertised address is a guess; set --address if it is wrong', fields);
+    log.info('found no route to another seed, so the advertised address is a guess until a peer confirms it', fields);
   else log.info('chose the address to advertise; set --address to override it', fields);
 }
 

@@ -1,5 +1,7 @@
 import { isIP } from 'node:net';
 import { formatHostPort, type HostPort } from '../gossip/basics/address.js';
+import type { ConfiguredSeeds } from '../gossip/belonging/seed-book.js';
+import type { OwnAddresses } from '../gossip/ports/own-addresses.js';
 import { hasRootListSource, hasSeeds, isAddressGiven, isLoopbackOrWildcard, isWildcard } from './config/checks.js';
 import type { NodeConfig } from './config/node-config.js';
 import { type LocalNetwork, systemNetwork } from './local-network.js';
@@ -11,9 +13,19 @@ const MAX_SEEDS_ROUTED = 16;
 /** Addresses reserved for documentation (RFC 5737, RFC 3849). Only a default route should lead to them. */
 const ELSEWHERE = ['203.0.113.1', '2001:db8::1'];
 
+export interface KnownSeeds {
+  readonly all: readonly HostPort[];
+  /** The seeds that come from a signed list. */
+  readonly roots: readonly HostPort[];
+}
+
+export function knownSeeds(seeds: Pick<ConfiguredSeeds, 'current' | 'bySource'>): KnownSeeds {
+  return { all: seeds.current(), roots: seeds.bySource().flatMap((group) => (group.isSigned ? group.seeds : [])) };
+}
+
 export interface AddressFacts {
   /** The seeds from all sources. Only called if the options leave the choice open. */
-  seeds(): Promise<readonly HostPort[]>;
+  seeds(): Promise<KnownSeeds>;
   /** Whether this node's TLS certificate covers `host`. True without TLS. */
   isCertified(host: string): boolean;
 }
@@ -22,15 +34,14 @@ export interface ChosenAddress {
   readonly address: string;
   /** For the log. */
   readonly reason: string;
-  /** Set if the node has seeds, but they didn't reveal the address. */
+  /** Set if the node has seeds, but no route to one on another machine. */
   readonly isGuess?: true;
 }
 
 /**
  * Chooses the address that a node without `--address` advertises. Returns `undefined` if there is nothing to choose.
  *
- * The choice lasts as long as the process, because voter lists record each process's address. If it is wrong, the
- * seed's dial-back fails and the node attaches.
+ * This is only a guess. `AddressCheck` corrects it if peers can't reach the node there.
  */
 export async function chooseAddress(
   config: NodeConfig,
@@ -44,9 +55,9 @@ export async function chooseAddress(
     const reason = `--host is ${host}`;
     return isExternal(host) ? { address: host, reason } : local(reason);
   }
-  const isUsable = (ip: string): boolean => isExternal(ip) && (host !== '0.0.0.0' || isIP(ip) === 4);
-  const routes = new Routes(network, config.httpPort, isUsable);
-  const bySeeds = await routes.toSeeds(await facts.seeds());
+  const routes = new Routes(network, config);
+  const { all, roots } = await facts.seeds();
+  const bySeeds = routes.among(roots) ?? (await routes.toSeeds(all));
   if (bySeeds !== undefined) return bySeeds === 'loopback' ? local('all seeds are on loopback') : bySeeds;
   const main = await routes.main();
   const chosen = main ?? local('this machine has no other usable address');
@@ -54,6 +65,34 @@ export async function chooseAddress(
   return main && !facts.isCertified(main.address)
     ? local(`the TLS certificate does not cover ${main.address}`)
     : chosen;
+}
+
+/** Returns `undefined` if the options leave no choice of address. */
+export function ownAddresses(config: NodeConfig, facts: AddressFacts, network: LocalNetwork): OwnAddresses | undefined {
+  if (isAddressGiven(config) || config.inbound === 'false' || !isWildcard(config.host ?? '::')) return undefined;
+  const allows = (host: string): boolean => isExternal(host) && facts.isCertified(host);
+  let all: readonly string[] = [];
+  return {
+    read() {
+      all = network.addresses();
+      return ipv4First(all.filter((ip) => listensOn(config, ip) && facts.isCertified(ip)));
+    },
+    isElsewhere: (host) => !isLoopbackOrWildcard(host) && !all.includes(host),
+    allows,
+    async sourceFor({ host, ip = host }) {
+      const source = await new Routes(network, config).sourceFor(ip);
+      return source !== undefined && allows(source) ? source : undefined;
+    },
+    async guess() {
+      const host = (await chooseAddress(config, facts, network))?.address;
+      return host !== undefined && all.includes(host) && isExternal(host) ? host : undefined;
+    },
+  };
+}
+
+/** Whether other machines could reach a server that listens on a wildcard at this address of an interface. */
+function listensOn({ host }: NodeConfig, ip: string): boolean {
+  return isExternal(ip) && (host !== '0.0.0.0' || isIP(ip) === 4);
 }
 
 /** Whether a node on another machine could dial this host. An IPv6 zone means nothing there. */
@@ -67,24 +106,34 @@ class Routes {
   readonly #isUsable: (ip: string) => boolean;
   readonly #own: readonly string[];
 
-  constructor(network: LocalNetwork, port: number, isUsable: (ip: string) => boolean) {
+  constructor(network: LocalNetwork, config: NodeConfig) {
     this.#network = network;
-    this.#port = port;
-    this.#isUsable = isUsable;
-    this.#own = ipv4First(network.addresses().filter(isUsable));
+    this.#port = config.httpPort;
+    this.#isUsable = (ip) => listensOn(config, ip);
+    this.#own = ipv4First(network.addresses().filter(this.#isUsable));
   }
 
-  /** Returns this node's own entry among the seeds, or else the address that routes to most of them. */
+  /** Returns this machine's address on a signed root list. Any other seed address may be one that floats. */
+  among(roots: readonly HostPort[]): ChosenAddress | undefined {
+    const address = this.#own.find((ip) => roots.some(({ host, port }) => host === ip && port === this.#port));
+    return address === undefined ? undefined : { address, reason: 'the root list names it' };
+  }
+
+  async sourceFor(host: string): Promise<string | undefined> {
+    return (await this.#route(isIP(host) > 0 ? [host] : await this.#network.resolve(host), ''))?.address;
+  }
+
+  /** Returns the address that routes to most seeds on other machines. */
   async toSeeds(all: readonly HostPort[]): Promise<ChosenAddress | 'loopback' | undefined> {
-    const some = all.filter(({ host }, at) => at < MAX_SEEDS_ROUTED || this.#own.includes(host));
+    const some = all.slice(0, MAX_SEEDS_ROUTED);
     const seeds = await Promise.all(some.map(async (seed) => ({ ...seed, ips: await this.#ipsOf(seed) })));
     if (seeds.length > 0 && seeds.every(({ ips }) => ips.length > 0 && ips.every(isLoopbackOrWildcard))) {
       return 'loopback';
     }
-    const listed = this.#own.find((ip) => seeds.some(({ ips, port }) => port === this.#port && ips.includes(ip)));
-    if (listed !== undefined) return { address: listed, reason: 'the seeds list it' };
+    const isOther = (ip: string): boolean => !this.#own.includes(ip);
+
     const found = await Promise.all(
-      seeds.map((seed) => this.#route(seed.ips, `it routes to the seed ${formatHostPort(seed)}`)),
+      seeds.map((seed) => this.#route(seed.ips.filter(isOther), `it routes to the seed ${formatHostPort(seed)}`)),
     );
     const routes = found.filter((route) => route !== undefined);
     const uses = ({ address }: ChosenAddress): number => routes.filter((route) => route.address === address).length;

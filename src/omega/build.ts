@@ -12,7 +12,7 @@ interface Discovery {
   readonly parentSeeds: Pick<Seeds, 'current' | 'subscribe'> & { refresh(): void };
 }
 
-/** Builds seed discovery, and stops the search when this node becomes a transient or is removed. */
+/** Builds seed discovery, and runs the search only while this node is a member. */
 export function buildDiscovery(
   ports: Ports,
   self: Self,
@@ -21,11 +21,14 @@ export function buildDiscovery(
   seeds: Seeds,
 ): Discovery {
   const watch = seeds.roots && new RootWatch(self, gossip, seeds.roots);
+  gossip.belonging.addressCheck.moves.subscribe(() => watch?.announce());
   // Subscribe before the search does, so that this node's first join request says whether it is a root.
   seeds.subscribe(() => watch?.announce());
   const search = new SeedSearch(ports, options, gossip, seeds, watch && (() => watch.refreshIfDoubtful()));
   gossip.belonging.actions.subscribe((action) => {
     if (action === 'attach') search.stop();
+    // Deferred, so that the tree has changed the role before the first join request.
+    if (action === 'rejoin') queueMicrotask(() => search.resume());
   });
   gossip.serving.removals.subscribe(() => {
     search.stop();

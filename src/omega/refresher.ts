@@ -233,11 +233,11 @@ export class RootRefresher {
  */
 export class RootStatus {
   readonly #log: Log;
-  readonly #self: HostPort;
+  readonly #self: { readonly address: HostPort };
   readonly #holder: RootListHolder;
   #wasRoot = false;
 
-  constructor(ports: Pick<Ports, 'log' | 'metrics'>, self: HostPort, holder: RootListHolder) {
+  constructor(ports: Pick<Ports, 'log' | 'metrics'>, self: { readonly address: HostPort }, holder: RootListHolder) {
     this.#log = ports.log;
     this.#self = self;
     this.#holder = holder;
@@ -248,7 +248,7 @@ export class RootStatus {
   }
 
   isRoot(): boolean {
-    return this.#holder.current()?.roots.some((root) => sameHostPort(root, this.#self)) ?? false;
+    return this.#holder.current()?.roots.some((root) => sameHostPort(root, this.#self.address)) ?? false;
   }
 
   #tellChange(): void {

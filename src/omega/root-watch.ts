@@ -19,10 +19,10 @@ export class RootWatch {
   /** Passes a new list to the gossip layer. A root tells the members that the list exists. */
   announce(): void {
     const [self, gossip, list] = [this.#self, this.#gossip, this.#roots.current()];
-    if (list === undefined || !this.#roots.isPublic || list === gossip.members.roots.list) return;
-    gossip.members.setRootList(list);
+    if (list === undefined || !this.#roots.isPublic) return;
+    if (list !== gossip.members.roots.list) gossip.members.setRootList(list);
     const rootListS = gossip.members.roots.includesSelf ? list.expiresS : undefined;
-    if (rootListS !== self.rootListS && gossip.uplink === undefined) gossip.become({ rootListS });
+    if (rootListS !== self.rootListS) gossip.become({ rootListS });
   }
 
   /**

@@ -41,6 +41,11 @@ export class SeedNames {
     });
   }
 
+  /** Returns the last known addresses of a host. */
+  addressesOf(host: string): readonly string[] {
+    return isIp(host) ? [host] : this.#nameOf(host).addresses;
+  }
+
   areResolved(seeds: readonly HostPort[]): boolean {
     return seeds.every(({ host }) => isIp(host) || this.#nameOf(host).resolvedMs !== undefined);
   }

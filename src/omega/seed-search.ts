@@ -120,6 +120,12 @@ export class SeedSearch {
     return this.checkIsolation();
   }
 
+  /** Starts the search again after `stop`. */
+  resume(): void {
+    if (this.#state === 'stopped') this.#state = 'new';
+    void this.start();
+  }
+
   stop(): void {
     this.#state = 'stopped';
     this.#ticker?.stop();

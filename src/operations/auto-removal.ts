@@ -63,9 +63,16 @@ export class AutoRemoval {
     this.#ticker.stop();
   }
 
+  /** An attached node can't tell who is missing, so the time starts anew when it becomes a member. */
+  #reset(): void {
+    this.#workedMs = this.#parts.clock.monotonicMs();
+    this.#aloneMs = this.#workedMs;
+  }
+
   #tick(): void {
     const { gossip, self, log, operations } = this.#parts;
-    if (gossip.uplink !== undefined || gossip.serving.refusal !== undefined) return this.stop();
+    if (gossip.serving.refusal !== undefined) return this.stop();
+    if (gossip.uplink !== undefined) return this.#reset();
     const isLost = this.#isLostTooLong();
     const { members } = gossip;
     const isDue = (member: Member): boolean =>

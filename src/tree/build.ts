@@ -17,6 +17,7 @@ export function buildTree(
   seeds.subscribe(() => tree.seedsChanged());
   gossip.belonging.actions.subscribe((action) => {
     if (action === 'attach') tree.becomeTransient();
+    if (action === 'rejoin') tree.becomeSubstrate();
   });
   gossip.serving.removals.subscribe(() => tree.removed());
   return tree;

@@ -17,7 +17,7 @@ const MOVE_MS = 10_000;
 
 /**
  * Manages this node's role in the tree, and connects `Substrate` and `Transient` to gossip. Every node starts as a
- * substrate. Once it becomes a transient, it stays one.
+ * substrate. It becomes a transient if it can't be dialled, and a substrate again once it can.
  */
 export class TreeManager {
   readonly substrate: Substrate;
@@ -30,12 +30,14 @@ export class TreeManager {
     this.transient = new Transient(ports, self, options, gossip, seeds);
     gossip.writes.subscribe((put) => this.substrate.sendDown(put));
     gossip.members.subscribe((event) => this.substrate.memberChanged(event));
-    void gossip.belonging.settled.then(() => this.substrate.checkMajority());
+    this.#checkMajorityOnceSettled();
     gossip.voterTable.changes.subscribe(() => this.substrate.checkMajority());
     gossip.belonging.attachment = () => {
       if (this.role === 'substrate') return undefined;
       const { parent, objection } = this.transient.status;
-      return { isAttached: parent !== undefined, objection };
+      const listed = parent?.ours ? this.transient.members.find(({ id }) => id === parent.id) : undefined;
+      const parentAt = listed && { host: listed.address, port: listed.httpPort };
+      return { isAttached: parent !== undefined, objection, isCutOff: this.isCutOff, parentAt };
     };
     this.substrate.subscribe(() => this.#announceRoom());
     this.#announceRoom();
@@ -55,7 +57,7 @@ export class TreeManager {
 
   /**
    * Switches to the transient role because this node is unreachable. Asks any children to leave, and announces its
-   * departure to the members it has met. Only the first call has an effect.
+   * departure to the members it has met.
    */
   becomeTransient(): void {
     if (this.role === 'transient') return;
@@ -63,6 +65,16 @@ export class TreeManager {
     this.#gossip.belonging.undialable();
     void this.#releaseChildren(MOVE_MS);
     void this.#gossip.resign(this.transient);
+  }
+
+  /** Leaves the parent and becomes a member again. Repair spreads the writes that were still waiting in the outbox. */
+  becomeSubstrate(): void {
+    if (this.role === 'substrate') return;
+    this.transient.pause();
+    this.substrate.acceptChildren();
+    this.#announceRoom();
+    this.#checkMajorityOnceSettled();
+    this.#gossip.rejoin();
   }
 
   /**
@@ -118,6 +130,10 @@ export class TreeManager {
     const released = this.substrate.releaseChildren(timeoutMs);
     this.#announceRoom();
     return released;
+  }
+
+  #checkMajorityOnceSettled(): void {
+    void this.#gossip.belonging.settled.then(() => this.substrate.checkMajority());
   }
 
   #announceRoom(): void {

@@ -99,6 +99,9 @@ export const MAX_ROOM = 1_000_000;
 /** Maximum timeout of a direct or indirect probe, in milliseconds. */
 export const MAX_PROBE_TIMEOUT_MS = 5000;
 
+/** Maximum number of hosts that a node may ask a peer to dial. The peer adds the address that the request came from. */
+export const MAX_CHECKED_HOSTS = 8;
+
 /** Maximum TTL in a message before clamping, in seconds: the largest signed 32-bit integer. */
 export const MAX_WIRE_TTL_S = 2_147_483_647;
 

@@ -1,4 +1,4 @@
-import { formatSeed } from '../basics/address.js';
+import { formatSeed, type HostPort } from '../basics/address.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Self } from '../peers/self.js';
 import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
@@ -33,6 +33,10 @@ export interface AloneReport {
 export interface Attachment {
   readonly isAttached: boolean;
   readonly objection?: string | undefined;
+  /** True if there is no parent, or the parent has no majority. */
+  readonly isCutOff?: boolean;
+  /** The address that the parent advertises, if it runs repram-node. */
+  readonly parentAt?: HostPort | undefined;
 }
 
 export interface AloneFacts {

@@ -5,9 +5,11 @@ import { quorumSize } from '../peers/quorum.js';
 import { addressOf } from '../peers/transitions.js';
 import { EventQueue } from '../ports/event-queue.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
+import type { OwnAddresses } from '../ports/own-addresses.js';
 import { counters } from '../ports/ports.js';
 import { Ticker, within } from '../ports/timers.js';
 import type { ClusterIdentity, JoinerLinks, NodeExtension, NodeInfo, OtherCluster } from '../wire/message.js';
+import { AddressCheck } from './address-check.js';
 import { type AloneCause, type AloneReport, type Attachment, whyAlone } from './alone.js';
 import { type ClusterFile, ClusterMemory, type ClusterRecord } from './memory.js';
 import { describeCluster, isConfigured, joinsCaller, joinsCluster, linksTo, type MergeFacts } from './merge-rule.js';
@@ -15,7 +17,7 @@ import { Reachability } from './reachability.js';
 import { Roster, type RosterEntry } from './roster.js';
 import { type ConfiguredSeeds, SeedBook } from './seed-book.js';
 import { type ClusterSighting, Sightings } from './sightings.js';
-import { judgeStart, type StartVerdict, seedAgainstId } from './start-rule.js';
+import { judgeStart, type StartFacts, type StartVerdict, seedAgainstId } from './start-rule.js';
 import {
   type BelongingAction,
   type BelongingEvent,
@@ -56,11 +58,13 @@ export interface BelongingStart {
   readonly file?: ClusterFile | undefined;
   /** Whether seeds are asked to dial this node back (`--inbound auto`). */
   readonly checksReachability?: boolean;
+  /** Set if the node chooses its own address. */
+  readonly addresses?: OwnAddresses | undefined;
+  readonly deafness?: StartFacts['deafness'];
 }
 
 interface BelongingOptions {
   readonly replication: number;
-  readonly timing: { readonly periodMs: number };
 }
 
 const NO_SEEDS: ConfiguredSeeds = {
@@ -88,8 +92,7 @@ export class Belonging {
   readonly actions: EventQueue<Exclude<BelongingAction, 'settle'> | 'announce' | 'compare'>;
   readonly book: SeedBook;
   readonly reachability: Reachability;
-  /** Resolves when this node has found or started its cluster. */
-  readonly settled: Promise<void>;
+  readonly addressCheck: AddressCheck;
   /** Reports whether this node has a parent. The attachment tree sets this callback. */
   attachment: () => Attachment | undefined = () => undefined;
   readonly #ports: GossipPorts;
@@ -105,14 +108,20 @@ export class Belonging {
   readonly #hadSeeds: boolean;
   readonly #hasChosenId: boolean;
   readonly isFirstRun: boolean;
-  readonly #released: Promise<void>;
+  readonly #deafness: StartFacts['deafness'];
   readonly #metEnclave: Promise<void>;
   /**
    * Members removed while this node had no majority. They may still be running as a cluster. Bounded by `MAX_FORMER`.
    */
   #cutOff: readonly RosterEntry[] = [];
+  /** An address at which to look for the cluster for a while, after this node has moved or has left its parent. */
+  #lead: { readonly address: HostPort; readonly untilMs: number } | undefined;
   #state: BelongingState;
+  #settled: Promise<void>;
+  #released: Promise<void>;
   #isHolding: boolean;
+  #hasMetCluster = false;
+  #hasJustSwitched = false;
   #cameFirst = false;
   #hasMetEnclave = false;
   #calledMs = Number.NEGATIVE_INFINITY;
@@ -145,12 +154,12 @@ export class Belonging {
     this.book = new SeedBook(clock, self, members, (id) => this.#cutOff.some((entry) => entry.id === id));
     this.reachability = new Reachability(ports, peers, {
       isChecked: start?.checksReachability === true,
-      periodMs: options.timing.periodMs,
+      isElsewhere: (host) => start?.addresses?.isElsewhere(host) === true,
       onUndialable: () => this.undialable(),
     });
-    this.settled = new Promise((resolve) => {
-      this.#onSettled = resolve;
-    });
+    this.addressCheck = new AddressCheck(ports, peers, this.reachability, start?.addresses);
+    this.#deafness = start?.deafness;
+    this.#settled = this.#untilSettled();
     this.#metEnclave = new Promise((resolve) => {
       this.#onMetEnclave = resolve;
     });
@@ -163,18 +172,18 @@ export class Belonging {
     if (this.#memory.former?.seeds === this.#seeds.options || !this.#seeds.areConfigured) this.#recall();
     this.#isHolding = this.#hadSeeds;
     this.#released = this.#hold();
+    // If two nodes have swapped their addresses, the other one is now at this node's old address.
+    this.addressCheck.moves.subscribe((previous) => this.#follow(previous));
     members.subscribe((event) => this.#memberChanged(event));
     peers.voters.changes.subscribe(() => this.#reviewMembers());
     identity.changes.subscribe((previous) => this.#identityChanged(previous));
   }
 
   start(): void {
-    this.reachability.start();
     this.#ticker.start();
   }
 
   stop(): void {
-    this.reachability.stop();
     this.#ticker.stop();
   }
 
@@ -186,18 +195,40 @@ export class Belonging {
     return isSettled(this.#state);
   }
 
+  /** Resolves when this node has found or started its cluster. */
+  get settled(): Promise<void> {
+    return this.#settled;
+  }
+
+  /** Whether a running cluster has admitted this node, or the node has started one. It then starts no other. */
+  get hasMetCluster(): boolean {
+    return this.#hasMetCluster;
+  }
+
+  /** Whether a cluster has admitted this node, but no member has answered at its own address yet. */
+  get isOnTrial(): boolean {
+    return this.#isStarting ? this.#hasMetCluster : this.#hasJustSwitched;
+  }
+
   /** Whether there are seeds or remembered members to contact. */
   get hasSeeds(): boolean {
     return (
       this.#seeds.areConfigured ||
       (!this.isSettled && (this.#memory.former?.members.length ?? 0) > 0) ||
-      this.#unmetVoters.length > 0
+      this.#unmetVoters.length > 0 ||
+      this.#leads.length > 0
     );
   }
 
   /** The members saved in the data directory. Empty once this node has settled. */
   get remembered(): readonly RosterEntry[] {
     return this.isSettled ? [] : (this.#record?.members ?? []);
+  }
+
+  /** The members that this node has met, or else those saved in the data directory. */
+  get acquaintances(): readonly RosterEntry[] {
+    const { entries } = this.#roster;
+    return entries.length > 0 ? entries : this.remembered;
   }
 
   /**
@@ -218,7 +249,8 @@ export class Belonging {
     const absent = this.#state === 'minority' ? this.#roster.absent : [];
     const lost = absent.filter(({ address }) => this.#sightings.isAt(address));
     const former = [...this.remembered, ...this.#cutOff, ...lost].slice(0, MAX_FORMER);
-    const addresses = [...[...former, ...this.#recentlyLeft].map(({ address }) => address), ...this.#unmetVoters];
+    const known = [...former, ...this.#recentlyLeft].map(({ address }) => address);
+    const addresses = [...known, ...this.#unmetVoters, ...this.#leads];
     return distinctHostPorts([
       ...seeds,
       ...addresses.filter((address) => roots.trusts(address) && !seeds.some((seed) => seedIsAt(seed, address))),
@@ -291,8 +323,25 @@ export class Belonging {
     return true;
   }
 
+  metCluster(): void {
+    this.#hasMetCluster = true;
+  }
+
   undialable(): void {
     this.#handle('undialable');
+  }
+
+  /** Called when a node that has attached can be a member. It then looks for its cluster, as it did at its start. */
+  dialable(parent: HostPort | undefined): void {
+    if (this.isSettled) this.#settled = this.#untilSettled();
+    this.#peers.self.seeking = true;
+    this.#cameFirst = false;
+    this.#follow(parent);
+    this.reachability.recover();
+    this.#isHolding = this.#hadSeeds;
+    this.#released = this.#hold();
+    this.#handle('dialable');
+    if (this.#peers.identity.id !== '') this.#handle('recalled');
   }
 
   /**
@@ -300,7 +349,10 @@ export class Belonging {
    * parent listed.
    */
   attached(identity: ClusterIdentity | undefined, members: () => readonly RosterEntry[]): void {
-    if (identity !== undefined && identity.id !== '') this.#peers.self.identity = identity;
+    if (identity !== undefined && identity.id !== '') {
+      this.#peers.self.identity = identity;
+      this.metCluster();
+    }
     this.#handle('attached');
     this.#memory.save(members);
   }
@@ -350,6 +402,22 @@ export class Belonging {
     this.#state = to;
     if (action === 'settle') this.#settle();
     else if (action !== undefined) this.actions.add(action);
+  }
+
+  #untilSettled(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onSettled = resolve;
+    });
+  }
+
+  #follow(address: HostPort | undefined): void {
+    this.#lead = address && { address, untilMs: this.#ports.clock.monotonicMs() + RETURN_MS };
+  }
+
+  /** Empty unless this node is missing its cluster. */
+  get #leads(): readonly HostPort[] {
+    const isMissing = this.#hasMetCluster && (this.#isStarting || this.#state === 'minority');
+    return isMissing && this.#lead && this.#ports.clock.monotonicMs() < this.#lead.untilMs ? [this.#lead.address] : [];
   }
 
   /** Adopts the identity saved in the data directory and starts looking for the saved members. */
@@ -407,6 +475,8 @@ export class Belonging {
       hasListened: this.isFirstRun || this.#ageMs >= LISTEN_MS,
       isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
       cameFirst: this.#cameFirst,
+      hasMetCluster: this.#hasMetCluster,
+      deafness: this.#deafness,
     });
   }
 
@@ -429,6 +499,7 @@ export class Belonging {
     self.isIdTaken = false;
     this.#onSettled();
     if (this.#state === 'transient') return;
+    this.metCluster();
     if (identity.id === '') identity.take({ id: this.#oldestInstance, epoch: 0 });
     this.actions.add('announce');
     this.#save();
@@ -460,6 +531,7 @@ export class Belonging {
   #memberChanged({ kind, member }: MemberEvent): void {
     if (kind === 'removed' && this.#state === 'minority') this.#cutOff = [member, ...this.#cutOff].slice(0, MAX_FORMER);
     this.#roster.update(member.id);
+    if (kind === 'verified') this.#hasJustSwitched = false;
     if (kind === 'evicted' || isGone(member)) this.book.memberGone(member.address);
     if (member.enclave === this.#peers.self.enclave && !member.isNonVoting) this.#metInEnclave(member);
     if (isQuiet(kind) && kind !== 'verified') return;
@@ -484,6 +556,7 @@ export class Belonging {
     if (previous === id) return;
     this.#ports.log.info('joined another cluster', { clusterId: id, previous });
     this.#counters.repram_cluster_merges_total.inc();
+    this.#hasJustSwitched = !this.#peers.members.live().some(({ verified }) => verified);
     this.#roster.dropAbsent();
     this.#handle('switched');
     if (this.isSettled) this.actions.add('announce');

@@ -1,8 +1,8 @@
-import { formatHostPort, sameHostPort } from '../basics/address.js';
+import { sameHostPort } from '../basics/address.js';
 import { isAvailableFor } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
-import type { Clock, Log, Ports } from '../ports/ports.js';
-import { Ticker, within } from '../ports/timers.js';
+import type { Clock, Ports } from '../ports/ports.js';
+import { within } from '../ports/timers.js';
 import type { Message, PingMessage } from '../wire/message.js';
 
 /** A node counts as unreachable after this many failed dial-backs, if no PING has arrived in the meantime. */
@@ -21,88 +21,95 @@ export const DIAL_AGAIN_MS = 500;
  */
 export const LONGEST_DOUBT_MS = 6000;
 
-/**
- * Minimum interval between checks for incoming messages. The interval also spans at least `SILENT_PERIODS` probe
- * periods.
- */
-export const LOOK_MS = 30_000;
-const SILENT_PERIODS = 15;
-/**
- * A warning is logged after this many checks in a row find no incoming messages. One check isn't enough, because the
- * process may have been paused.
- */
-const SILENCES = 2;
+/** A PING without an address proves nothing for at most this long after the start. */
+const YOUNG_MS = 30_000;
 
-export const UNREACHED_WARNING =
-  'other nodes cannot reach this node and consider it dead; check --address and make sure the port is open';
+/**
+ * Why a node can't be a member.
+ *
+ * - `inbound`: other nodes can't dial it.
+ * - `outbound`: it reaches a seed, but can't dial the addresses that the members advertise.
+ */
+export type Obstacle = 'inbound' | 'outbound';
 
 export interface ReachabilityOptions {
   /** Whether seeds are asked to dial this node back (`--inbound auto`). */
   readonly isChecked: boolean;
-  /** The time between two probes. */
-  readonly periodMs: number;
-  /** Called at most once, if the check finds that no other node can dial this one. */
+  /** Whether a host is on another machine. */
+  readonly isElsewhere: (host: string) => boolean;
+  /** Called whenever this node turns out to be unfit to be a member. */
   readonly onUndialable: () => void;
 }
 
 /**
- * Determines whether other nodes can connect to this one. A seed tests this by connecting back to the joining node (a
- * dial-back). One successful dial-back or PING to this node's address is proof. A negative result is final and ends
- * the node's membership, so it requires several failures.
- *
- * After the check, this class warns if other nodes answer this node but never contact it. Such a node has been evicted,
- * and wouldn't find out otherwise, because dead members get no updates.
+ * Records whether other nodes can connect to this one. A seed tests this by connecting back to the joining node (a
+ * dial-back). One successful dial-back or PING to this node's address is proof. A negative result ends the node's
+ * membership, so it requires several failures. `AddressWatch` takes over after this first check.
  */
 export class Reachability {
+  readonly isChecked: boolean;
   readonly #clock: Clock;
-  readonly #log: Log;
   readonly #peers: Peers;
+  readonly #isElsewhere: (host: string) => boolean;
   readonly #onUndialable: () => void;
-  readonly #ticker: Ticker;
   readonly #decided: Promise<void>;
   #decide: () => void = () => undefined;
-  #isDialable: boolean | undefined;
+  #verdict: 'open' | 'dialable' | Obstacle;
   #failures = 0;
   #firstFailureMs = 0;
-  #wasReached = false;
+  /** Who has reached this node at its current address. */
+  #reachedFrom: 'nowhere' | 'here' | 'elsewhere' = 'nowhere';
+  #reachedMs = Number.NEGATIVE_INFINITY;
   /** Until this monotonic time, a PING without an address proves nothing. Only a new process has this doubt. */
   #doubtUntilMs: number;
-  #hasHeard = false;
-  #silences = 0;
 
-  constructor({ clock, log }: Ports, peers: Peers, { isChecked, periodMs, onUndialable }: ReachabilityOptions) {
-    this.#clock = clock;
-    this.#log = log;
-    this.#peers = peers;
-    this.#doubtUntilMs = clock.monotonicMs() + LOOK_MS;
+  constructor({ clock }: Ports, peers: Peers, { isChecked, isElsewhere, onUndialable }: ReachabilityOptions) {
     this.#onUndialable = onUndialable;
-    this.#isDialable = isChecked ? undefined : true;
-    this.#ticker = new Ticker(clock, Math.max(LOOK_MS, SILENT_PERIODS * periodMs), () => this.#look());
+    this.isChecked = isChecked;
+    this.#clock = clock;
+    this.#peers = peers;
+    this.#isElsewhere = isElsewhere;
+    this.#doubtUntilMs = clock.monotonicMs() + YOUNG_MS;
+    this.#verdict = isChecked ? 'open' : 'dialable';
     this.#decided = new Promise((resolve) => {
       this.#decide = resolve;
     });
   }
 
-  start(): void {
-    this.#ticker.start();
-  }
-
-  stop(): void {
-    this.#ticker.stop();
-  }
-
-  /** Whether the check is still undecided. */
+  /** Whether the first check is still undecided. */
   get isOpen(): boolean {
-    return this.#isDialable === undefined;
+    return this.#verdict === 'open';
+  }
+
+  get obstacle(): Obstacle | undefined {
+    return this.#verdict === 'open' || this.#verdict === 'dialable' ? undefined : this.#verdict;
   }
 
   get isUndialable(): boolean {
-    return this.#isDialable === false;
+    return this.obstacle !== undefined;
+  }
+
+  get wasReached(): boolean {
+    return this.#reachedFrom !== 'nowhere';
+  }
+
+  get wasReachedFromElsewhere(): boolean {
+    return this.#reachedFrom === 'elsewhere';
+  }
+
+  /** The monotonic time at which a peer last reached this node at its advertised address. */
+  get reachedMs(): number {
+    return this.#reachedMs;
+  }
+
+  /** Whether this node should be receiving messages. Members that run repram-node probe each other regularly. */
+  get isAwaited(): boolean {
+    return this.#peers.members.live().some((member) => isAvailableFor(member, 'membership'));
   }
 
   /** Whether there are members that should be contacting this node, but none ever has. */
   get isUnreached(): boolean {
-    return !this.#wasReached && this.#isAwaited;
+    return !this.wasReached && this.isAwaited;
   }
 
   /** Resolves immediately if no dial-back has failed. Otherwise waits up to `LONGEST_DOUBT_MS` for the result. */
@@ -112,8 +119,16 @@ export class Reachability {
 
   /** @param isTested true if a seed has connected back to this node, false if it assumes that this node is reachable */
   dialled(isTested: boolean): void {
-    this.#wasReached ||= isTested;
-    this.#conclude(true);
+    if (isTested) this.reached(undefined);
+    else if (this.isOpen) this.#conclude('dialable');
+  }
+
+  /** Called when a peer has reached this node at its address. `from` is that peer's host, if it is known. */
+  reached(from: string | undefined): void {
+    this.#reachedMs = this.#clock.monotonicMs();
+    if (this.#reachedFrom !== 'elsewhere')
+      this.#reachedFrom = from !== undefined && this.#isElsewhere(from) ? 'elsewhere' : 'here';
+    if (this.isOpen) this.#conclude('dialable');
   }
 
   /**
@@ -121,12 +136,12 @@ export class Reachability {
    * messages may be meant for a previous process, which listened on the same port but had another `--address`.
    */
   heard(message: Message): void {
-    this.#hasHeard = true;
-    if (!this.#wasReached && message.type === 'PING' && this.#isToOwnAddress(message)) this.dialled(true);
+    if (message.type === 'PING' && this.#isToOwnAddress(message)) this.reached(message.nodeInfo?.address);
   }
 
   #isToOwnAddress({ dialed }: PingMessage): boolean {
     if (dialed !== undefined) return sameHostPort(dialed, this.#peers.self.address);
+    if (this.wasReached) return true;
     const nowMs = this.#clock.monotonicMs();
     this.#doubtUntilMs = Math.min(this.#doubtUntilMs, nowMs + OLD_ADDRESS_MS);
     return nowMs >= this.#doubtUntilMs;
@@ -136,26 +151,28 @@ export class Reachability {
   failed(): void {
     const nowMs = this.#clock.monotonicMs();
     if (this.#failures++ === 0) this.#firstFailureMs = nowMs;
-    if (this.#failures >= FAILED_DIAL_BACKS && nowMs - this.#firstFailureMs >= LEAST_DOUBT_MS) this.#conclude(false);
+    const isCertain = this.#failures >= FAILED_DIAL_BACKS && nowMs - this.#firstFailureMs >= LEAST_DOUBT_MS;
+    if (isCertain && this.isOpen) this.#conclude('inbound');
   }
 
-  #conclude(isDialable: boolean): void {
-    if (!this.isOpen) return;
-    this.#isDialable = isDialable;
+  /** Called when this node has a new address, about which nothing is known yet. */
+  moved(): void {
+    this.#failures = 0;
+    this.#reachedFrom = 'nowhere';
+  }
+
+  giveUp(obstacle: Obstacle): void {
+    this.#conclude(obstacle);
+  }
+
+  /** Called when a node that has attached can be a member after all. */
+  recover(): void {
+    this.#conclude('dialable');
+  }
+
+  #conclude(verdict: 'dialable' | Obstacle): void {
+    this.#verdict = verdict;
     this.#decide();
-    if (!isDialable) this.#onUndialable();
-  }
-
-  /** Whether this node should be receiving messages. Members that run repram-node probe each other regularly. */
-  get #isAwaited(): boolean {
-    return this.#peers.members.live().some((member) => isAvailableFor(member, 'membership'));
-  }
-
-  #look(): void {
-    this.#silences = this.#hasHeard || !this.#isAwaited ? 0 : this.#silences + 1;
-    this.#hasHeard = false;
-    if (this.#silences < SILENCES) return;
-    this.#silences = 0;
-    this.#log.warn(UNREACHED_WARNING, { address: formatHostPort(this.#peers.self.address) });
+    if (this.isUndialable) this.#onUndialable();
   }
 }

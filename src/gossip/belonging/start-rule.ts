@@ -31,6 +31,10 @@ export interface StartFacts {
   readonly isNonVoting?: boolean;
   /** Whether this node is on its own root list. */
   readonly isRoot?: boolean;
+  /** Whether a running cluster has admitted this node, as a member or an attached node. */
+  readonly hasMetCluster?: boolean;
+  /** Set if the seeds' silence proves nothing, because they couldn't reach this node either. */
+  readonly deafness?: (() => { readonly reason?: string } | undefined) | undefined;
 }
 
 type Started = 'a cluster' | 'an enclave';
@@ -68,7 +72,10 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   }
   if (facts.isNonVoting) return awaitRoots(facts);
   const verdict = settled.length > 0 ? judgeEnclave(facts, settled) : judgeCluster(facts);
-  return verdict.kind === 'start' && live.some(({ verified }) => !verified) ? WAIT : verdict;
+  if (verdict.kind !== 'start') return verdict;
+  const deafness = live.length === 0 ? facts.deafness?.() : undefined;
+  if (deafness !== undefined) return deafness.reason === undefined ? WAIT : orBegin('a cluster', deafness.reason);
+  return live.some(({ verified }) => !verified) ? WAIT : verdict;
 }
 
 function awaitRoots(facts: StartFacts): StartVerdict {
@@ -98,6 +105,8 @@ function judgeCluster(facts: StartFacts): StartVerdict {
   if (closed !== undefined && !(facts.isRoot && areMostSeedsHere(facts))) return refused(facts, closed);
   const isReturning = remembered !== undefined && (remembered.members.length > 0 || facts.voters.list !== undefined);
   if (isReturning) return judgeReturn(facts, remembered, 'a cluster');
+  if (facts.hasMetCluster)
+    return orBegin('a cluster', 'a cluster has admitted this node, but no member answers at its advertised address');
   const returning = members.live().find(({ extension }) => extension?.returning);
   if (returning !== undefined && !areMostSeedsNew(facts))
     return orBegin('a cluster', `${returning.id} is waiting for its former members`);

@@ -28,7 +28,8 @@ export type BelongingState = (typeof BELONGING_STATES)[number];
  * - `switched`: it adopted the identity of another cluster.
  * - `found-enclave`: it was alone in its enclave and met a node that had already settled.
  * - `majority-lost`, `majority-regained`: the share of members that it can reach has changed.
- * - `undialable`: other nodes can't dial it.
+ * - `undialable`: other nodes can't dial it, or it can't dial them.
+ * - `dialable`: a later check has shown that they can.
  * - `attached`: a parent accepted it.
  */
 export const BELONGING_EVENTS = [
@@ -41,6 +42,7 @@ export const BELONGING_EVENTS = [
   'majority-lost',
   'majority-regained',
   'undialable',
+  'dialable',
   'attached',
 ] as const;
 export type BelongingEvent = (typeof BELONGING_EVENTS)[number];
@@ -49,8 +51,9 @@ export type BelongingEvent = (typeof BELONGING_EVENTS)[number];
  * - `settle`: announce that this node has found its cluster, and release the writes that were held back.
  * - `catch-up`: sync with the enclave again before reporting ready.
  * - `attach`: stop being a member and look for a parent.
+ * - `rejoin`: leave the parent and look for the cluster as a member.
  */
-export type BelongingAction = 'settle' | 'catch-up' | 'attach';
+export type BelongingAction = 'settle' | 'catch-up' | 'attach' | 'rejoin';
 
 export interface BelongingTransition {
   readonly to: BelongingState;
@@ -67,6 +70,8 @@ const STARTING: BelongingTransitions = {
 };
 
 const TO_TRANSIENT: BelongingTransition = { to: 'transient', action: 'attach' };
+
+const REJOIN: BelongingTransition = { to: 'seeking', action: 'rejoin' };
 
 const TABLE: Readonly<Record<BelongingState, BelongingTransitions>> = {
   seeking: { ...STARTING, recalled: { to: 'returning' } },
@@ -88,8 +93,8 @@ const TABLE: Readonly<Record<BelongingState, BelongingTransitions>> = {
     'found-enclave': { to: 'minority', action: 'catch-up' },
     undialable: TO_TRANSIENT,
   },
-  unattached: { attached: { to: 'transient', action: 'settle' } },
-  transient: {},
+  unattached: { attached: { to: 'transient', action: 'settle' }, dialable: REJOIN },
+  transient: { dialable: REJOIN },
 };
 
 export function belongingTransition(state: BelongingState, event: BelongingEvent): BelongingTransition {

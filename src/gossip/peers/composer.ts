@@ -96,6 +96,16 @@ export class Composer {
     return { type: 'PING', ...this.#envelope(), to };
   }
 
+  /** Builds a PING that asks the process at `dialed` to name itself. Neither node introduces itself. */
+  dialBack(to: string, dialed: HostPort): PingMessage {
+    return { ...this.barePing(to), dialed, wantsReply: true };
+  }
+
+  /** Answers a `dialBack`. The message id names this process. */
+  barePong(to: string): PongMessage {
+    return { type: 'PONG', ...this.#envelope(), to };
+  }
+
   /**
    * @param along extra fields, such as piggybacked updates or a conflicting process that has the same id as the PING's
    * sender

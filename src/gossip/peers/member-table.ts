@@ -173,6 +173,21 @@ export class MemberTable {
     this.#reviewRoots();
   }
 
+  /** Called when this node has a new address. */
+  selfMoved(): void {
+    this.roots.selfMoved();
+    this.#reviewRoots();
+    this.#invalidate();
+  }
+
+  /** Deletes the members that are dead or have left. A node that was attached knows nothing current about them. */
+  forgetAbsent(): void {
+    for (const { id, state } of this.#members.values())
+      if (state === 'dead' || state === 'left') this.#members.delete(id);
+    this.#reviewRoots();
+    this.#invalidate();
+  }
+
   /** If the id belongs to a root, returns that root's address. It does so even if the root is down. */
   rootAddressOf(id: string): HostPort | undefined {
     const seat = this.roots.isOpen ? this.roots.seatOf(id) : undefined;

@@ -25,7 +25,7 @@ export class Roots {
   /** Fires when the list has changed, or the roots have started or stopped running an enclave. */
   readonly changes: EventQueue<void>;
   readonly #self: Self;
-  readonly #address: string;
+  #address: string;
   #list: RootList | undefined;
   #isRequired: boolean;
   #listed: ReadonlySet<string> = new Set();
@@ -105,6 +105,11 @@ export class Roots {
     this.#isRequired = true;
     this.#listed = new Set(list.roots.map(formatHostPort));
     this.changes.add();
+  }
+
+  selfMoved(): void {
+    this.#address = formatHostPort(this.#self.address);
+    if (this.#list !== undefined) this.changes.add();
   }
 
   setSeats(voters: readonly Voter[]): void {

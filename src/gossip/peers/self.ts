@@ -4,8 +4,8 @@ import type { BootstrapRequest, ClusterIdentity, HeldSlot, NodeExtension, NodeIn
 /** The state that this node advertises about itself. */
 export interface Self {
   readonly id: string;
-  /** The advertised address, which other nodes connect to. */
-  readonly address: HostPort;
+  /** The advertised address, which other nodes connect to. Only `AddressCheck` may change it, and never its port. */
+  address: HostPort;
   readonly gossipPort: number;
   readonly enclave: string;
   /** The configured cluster name. A node without one accepts any cluster name. */
@@ -15,7 +15,7 @@ export interface Self {
   /** Never decreases. Only `raiseAbove` and `refute` may change it. */
   incarnation: number;
   /** This node has announced its departure or is about to, so it doesn't refute reports that it has left. */
-  leaving?: true;
+  leaving?: true | undefined;
   readonly instance: string;
   /** The protocol version that this node speaks. It uses no feature of a later version. Only tests lower it. */
   readonly protocol: number;

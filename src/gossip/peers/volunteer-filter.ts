@@ -23,8 +23,8 @@ export type Filtered = Message | 'early' | 'declined' | 'ignored';
  * therefore believe every sender. Outside open networks, everything passes. `VolunteerRequests` does the same for replica
  * requests.
  *
- * The filter goes by the sender that a message names. Whoever receives a request must first check that the sender really
- * runs at `claimedAddress`.
+ * The filter goes by the sender that a message names. `PeerHandler` first checks that the sender really runs at
+ * `claimedAddress`.
  */
 export class VolunteerFilter {
   /** Emits the id of a member that should be probed, because a volunteer's word doesn't count. */
@@ -222,7 +222,8 @@ export class VolunteerFilter {
   }
 }
 
-function speakerOf(message: Message): NodeInfo | undefined {
+/** Returns the sender's description of itself, if the message has one. */
+export function speakerOf(message: Message): NodeInfo | undefined {
   return 'nodeInfo' in message && message.nodeInfo?.id === message.from ? message.nodeInfo : undefined;
 }
 

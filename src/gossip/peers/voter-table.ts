@@ -40,7 +40,6 @@ export class VoterTable {
   replaced: readonly string[] = [];
   readonly #self: Self;
   readonly #members: MemberTable;
-  readonly #address: string;
   #list: VoterList | undefined;
   #earlier: readonly string[] = [];
   #hasSearched = false;
@@ -52,7 +51,6 @@ export class VoterTable {
     this.doubts = new EventQueue(log, 'doubts about the voter list');
     this.#self = self;
     this.#members = members;
-    this.#address = formatHostPort(self.address);
     this.#witness = { instance: self.instance, list: undefined };
   }
 
@@ -143,7 +141,7 @@ export class VoterTable {
     if (member !== undefined && isLive(member)) return member;
     const isFree = (other: string): boolean => !voters.some((each) => each.id === other);
     const mayBeSelf = this.#earlier.includes(voter.instance) || !(voter.isNamed || isNamed(this.#self));
-    if (mayBeSelf && address === this.#address && isFree(this.#self.id)) return 'self';
+    if (mayBeSelf && address === formatHostPort(this.#self.address) && isFree(this.#self.id)) return 'self';
     if (voter.isNamed) return member;
     const isThere = (other: Member): boolean =>
       !isNamed(other.extension) && formatHostPort(other.address) === address && isFree(other.id);
@@ -183,8 +181,24 @@ export class VoterTable {
     return this.#list?.voters.filter(isRoot).map(({ id }) => id) ?? [];
   }
 
+  /** Whether a voter has changed its address since the list was decided. */
+  get hasOldAddresses(): boolean {
+    return this.#list?.voters.some((voter) => this.#located(voter) !== voter) ?? false;
+  }
+
+  /** Returns the voter with its current address. The incarnation keeps a node with older news from undoing that. */
+  #located(voter: Voter): Voter {
+    const member = this.#members.get(voter.id);
+    const [node, process] = voter.id === this.#self.id ? [this.#self, this.#self] : [member, member?.extension];
+    if (node === undefined || process?.instance !== voter.instance || process.incarnation <= voter.incarnation)
+      return voter;
+    const address = formatHostPort(node.address);
+    return address === voter.address ? voter : { ...voter, address, incarnation: process.incarnation };
+  }
+
   /** Returns the voter for the next list. A root's row names the root list that gives it its seat. */
-  marked(voter: Voter): Voter {
+  marked(former: Voter): Voter {
+    const voter = this.#located(former);
     const { roots } = this.#members;
     const address = parseHostPort(voter.address);
     const rootListS = this.#newerRootListS ?? (address && roots.has(address) ? roots.list?.expiresS : undefined);

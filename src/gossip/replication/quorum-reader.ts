@@ -135,8 +135,8 @@ export class QuorumReader {
     metrics.gauge('repram_quorum_reads_pending', 'Quorum reads in progress.', () => this.#pending);
   }
 
-  /** Routes all further quorum reads through the uplink. Called when this node stops being a member. */
-  goThrough(uplink: Uplink): void {
+  /** Routes all further quorum reads through the uplink. Called when this node changes its role. */
+  goThrough(uplink: Uplink | undefined): void {
     this.#uplink = uplink;
   }
 

@@ -6,9 +6,11 @@ import type { Peers } from '../peers/peers.js';
 import { isForeign, selfInfo } from '../peers/self.js';
 import { addressOf, isSameProcess } from '../peers/transitions.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
-import { counters, sample } from '../ports/ports.js';
+import { sample } from '../ports/ports.js';
 import type { BootstrapAnswer, BootstrapRequest, JoinerLinks, NodeInfo } from '../wire/message.js';
 import { isDialable } from '../wire/node-info.js';
+import { hasFeature } from '../wire/protocol.js';
+import { DIAL_BACK_MS, DialBacks } from './dial-backs.js';
 import { type JoinTokens, TOKEN_FAULTS, TOKEN_PROBLEMS, type TokenFault } from './join-tokens.js';
 
 /**
@@ -29,12 +31,6 @@ export type JoinDecision =
   | { readonly kind: 'uninvited'; readonly why: string }
   | { readonly kind: 'self' | 'id-taken' | 'refused' | 'busy' };
 
-/** Maximum number of concurrent dial-backs. */
-export const MAX_DIAL_BACKS = 256;
-
-/** How long a joiner has to answer a dial-back. */
-export const DIAL_BACK_MS = 1500;
-
 /** Maximum number of members to list in the reply to a joiner from another cluster. */
 const MAX_SAMPLED = 16;
 
@@ -52,8 +48,7 @@ export class JoinAdmission {
   readonly #peers: Peers;
   readonly #belonging: Belonging;
   readonly #tokens: JoinTokens | undefined;
-  readonly #counters;
-  #dialBacks = 0;
+  readonly #dialBacks: DialBacks;
 
   /** @param tokens only set if unknown nodes need a join token */
   constructor(ports: GossipPorts, peers: Peers, belonging: Belonging, tokens?: JoinTokens) {
@@ -61,23 +56,42 @@ export class JoinAdmission {
     this.#ports = ports;
     this.#peers = peers;
     this.#tokens = tokens;
-    this.#counters = counters(ports.metrics, {
-      repram_joiners_put_off_total: 'Join requests deferred because too many reachability checks were in progress.',
-    });
+    this.#dialBacks = new DialBacks(ports, peers);
   }
 
-  /** Handles a join request. Never rejects. */
-  receive(request: BootstrapRequest): JoinDecision | Promise<JoinDecision> {
+  /**
+   * Handles a join request. Never rejects.
+   *
+   * @param seen the IP address that the request came from
+   */
+  receive(request: BootstrapRequest, seen?: string): JoinDecision | Promise<JoinDecision> {
     const { cluster } = this.#peers.self;
     if (cluster !== undefined && isForeign(this.#peers.self, request.extension)) {
       this.#peers.members.learn(infoOf(request), 'direct');
       return { kind: 'foreign', cluster };
     }
     const joiner = infoOf(request);
+    if (request.dialed !== undefined) this.#belonging.addressCheck.dialledAt(request.dialed);
+    if (this.isCheck(request)) return this.#check(request, seen);
     if (this.#peers.members.hasRootsId(joiner)) return { kind: 'id-taken' };
     // A new process with this node's id has no identity yet, but must still learn that the id is taken.
     const isTwin = joiner.id === this.#peers.self.id && !request.extension?.identity?.id;
     return isTwin || !this.#peers.members.hasOtherIdentity(joiner) ? this.#admit(request) : this.#receiveOther(request);
+  }
+
+  /** Whether the request only asks this node to dial some addresses. That changes nothing here. */
+  isCheck({ check }: BootstrapRequest): boolean {
+    return check !== undefined && hasFeature(this.#peers.self.protocol, 'addressChecks');
+  }
+
+  /** An attached node lists nobody in its answer, and a member lists itself. */
+  async #check(request: BootstrapRequest, seen: string | undefined): Promise<JoinDecision> {
+    const { self } = this.#peers;
+    if (request.nodeId === self.id) return this.#receive(request);
+    const reachedAt = await this.#dialBacks.check(infoOf(request), request.check ?? [], seen);
+    if (reachedAt === undefined) return { kind: 'busy' };
+    const peers = this.#belonging.attachment() === undefined ? [selfInfo(self)] : [];
+    return { kind: 'welcome', answer: { peers, reachable: reachedAt.length > 0, reachedAt } };
   }
 
   /**
@@ -104,17 +118,13 @@ export class JoinAdmission {
     if (self.isIdTaken || (isUnexpected && this.#belonging.isHolding)) return { kind: 'busy' };
     if (!request.wantsReach && this.#namesakeOf(joiner) === undefined) return this.#receive(request);
     if (this.#hasAnswered(joiner)) return withReach(this.#receive(request));
-    if (this.#dialBacks < MAX_DIAL_BACKS) return this.#receiveAfterLook(request);
-    this.#counters.repram_joiners_put_off_total.inc();
-    return { kind: 'busy' };
+    return this.#dialBacks.run(1, () => this.#receiveAfterLook(request)) ?? { kind: 'busy' };
   }
 
   async #receiveAfterLook(request: BootstrapRequest): Promise<JoinDecision> {
-    this.#dialBacks++;
     const joiner = infoOf(request);
-    const reachable = !request.wantsReach || (isDialable(joiner) && (await this.#dialBack(joiner)));
+    const reachable = !request.wantsReach || (await this.#dialBacks.reaches(joiner));
     const isIdTaken = reachable && (await this.#isRunning(this.#namesakeOf(joiner)));
-    this.#dialBacks--;
     if (isIdTaken) return { kind: 'id-taken' };
     if (!reachable) {
       const others = this.#peers.members.live().filter(({ id }) => id !== request.nodeId);
@@ -243,13 +253,6 @@ export class JoinAdmission {
     for (const member of this.#peers.members.live()) {
       if (member.id !== joiner.id) void this.#peers.sender.send(member, this.#peers.composer.sync(joiner));
     }
-  }
-
-  /** Whether the joiner answers at its advertised address. Any other node there would reject the misaddressed PING. */
-  async #dialBack({ id, address, httpPort }: NodeInfo): Promise<boolean> {
-    const to = { host: address, port: httpPort };
-    const outcome = await this.#ports.transport.send(to, this.#peers.composer.barePing(id), DIAL_BACK_MS);
-    return outcome.kind === 'ok';
   }
 
   /**

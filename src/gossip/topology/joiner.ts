@@ -208,6 +208,9 @@ export class Joiner {
     const isBelieved = this.#believes(seed, there[0]);
     book.note(seed, { state: 'met' }, there.length === 0 || !isBelieved ? ALIAS_REST_MS : 0);
     if (!isBelieved) return false;
+    // A member lists itself last.
+    const answerer = reachable === undefined && atMs === undefined ? undefined : peers.at(-1)?.extension;
+    if (answerer !== undefined && !answerer.seeking) this.#belonging.metCluster();
     if (atMs !== undefined && isTimeBinding && this.#isNewVolunteer) clock.setBack(atMs);
     this.#learn(peers, there.length === 1 ? there[0] : undefined);
     // This node's writes must supersede earlier writes by other nodes, even if its wall clock is behind.
@@ -223,17 +226,20 @@ export class Joiner {
   }
 
   /**
-   * If the seed can't connect back to this node, repeats the join request until it is clear whether this node is
-   * reachable.
+   * If the seed can't connect back to this node, lets it try the other addresses, and repeats the join request until it
+   * is clear whether this node is reachable.
    */
   async #askUntilDialled(seed: Seed, attempt: JoinAttempt): Promise<BootstrapOutcome> {
-    const { reachability } = this.#belonging;
+    const { reachability, addressCheck } = this.#belonging;
     for (;;) {
       const wasOpen = reachability.isOpen;
       const outcome = await this.#request(seed, attempt);
       if (!wasOpen || outcome.kind !== 'joined' || outcome.answer.reachable !== false) return outcome;
       this.#ports.log.info('a seed could not connect to this node', { seed: formatSeed(seed) });
+      addressCheck.failedAt([seed]);
       reachability.failed();
+      const isWorthChecking = addressCheck.mayMove && reachability.isOpen;
+      if (isWorthChecking && (await addressCheck.ask([seed], attempt.signal)).kind === 'failed') reachability.failed();
       if (reachability.isUndialable) return outcome;
       if (reachability.isOpen) await this.#ports.clock.sleep(DIAL_AGAIN_MS, attempt.signal);
     }
@@ -253,6 +259,7 @@ export class Joiner {
       const request: BootstrapRequest = {
         ...selfBootstrapRequest({ ...self, identity: identity.offered }),
         links: this.#belonging.linksTo(seed),
+        dialed: { host: seed.ip ?? seed.host, port: seed.port },
         ...(token !== undefined && { token }),
         ...(this.#belonging.reachability.isOpen && { wantsReach: true }),
       };

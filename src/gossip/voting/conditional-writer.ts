@@ -175,8 +175,8 @@ export class ConditionalWriter {
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
   }
 
-  /** Routes all further requests for the voters through the uplink. Called when this node stops being a member. */
-  goThrough(uplink: Uplink): void {
+  /** Routes all further requests for the voters through the uplink. Called when this node changes its role. */
+  goThrough(uplink: Uplink | undefined): void {
     this.#uplink = uplink;
   }
 

@@ -432,6 +432,10 @@ export interface BootstrapRequest {
   readonly extension?: NodeExtension;
   /** Asks the seed to check whether the joining node is reachable at its advertised address (`x.reach`). */
   readonly wantsReach?: true;
+  /** Asks the seed only to dial these hosts at `httpPort`, and not to admit the node (`x.check`). */
+  readonly check?: readonly string[];
+  /** The address at which the joining node has dialled the seed (`x.dialed`). */
+  readonly dialed?: HostPort;
   /** The joining node's wall clock, in milliseconds (`x.clock`). */
   readonly clockMs?: number;
   /** The join token (`x.token`). */
@@ -479,6 +483,8 @@ export interface BootstrapAnswer {
    * node.
    */
   readonly reachable?: boolean;
+  /** The answer to `check`: the hosts at which the seed has reached the asking process (`x.reached`). */
+  readonly reachedAt?: readonly string[];
   /** The cluster time, which is later than every write that the seed has seen (`x.at`). */
   readonly atMs?: number;
   /** Set on an open network, where the joiner must take `atMs` even if its own time is later (`x.binding`). */

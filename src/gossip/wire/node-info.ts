@@ -1,8 +1,10 @@
+import { formatHostPort, normaliseHost, parseHostPort } from '../basics/address.js';
 import {
   MAX_BOOTSTRAP_ANSWER_BYTES,
   MAX_BOOTSTRAP_ANSWER_VALUES,
   MAX_BOOTSTRAP_PEERS,
   MAX_BOOTSTRAP_REQUEST_BYTES,
+  MAX_CHECKED_HOSTS,
   MAX_GROUP_BYTES,
   MAX_GROUP_SIZE,
   MAX_HASH,
@@ -264,16 +266,27 @@ export function decodeBootstrapRequest(bytes: Uint8Array): BootstrapRequestResul
   return { ok: true, request: { ...request, ...extension } };
 }
 
-type JoinerExtension = Pick<BootstrapRequest, 'extension' | 'wantsReach' | 'clockMs' | 'token' | 'links'>;
+type JoinerExtension = Pick<
+  BootstrapRequest,
+  'extension' | 'wantsReach' | 'check' | 'dialed' | 'clockMs' | 'token' | 'links'
+>;
 
 function readJoinerExtension(x: FieldReader): JoinerExtension {
+  const dialed = x.parsed('dialed', (value) => (typeof value === 'string' ? parseHostPort(value) : undefined));
   return {
     extension: readNodeExtension(x),
     ...(x.flag('reach') && { wantsReach: true }),
+    ...(x.has('check') && { check: hostsIn(x.list('check'), MAX_CHECKED_HOSTS) }),
+    ...(dialed && { dialed }),
     ...(x.has('clock') && { clockMs: x.count('clock', MAX_TIMESTAMP_MS) }),
     ...(x.has('token') && { token: x.id('token', MAX_JOIN_TOKEN_BYTES) }),
     ...(x.has('seeds') && { links: readLinks(x) }),
   };
+}
+
+/** Reads the first `most` entries, and skips those that aren't hosts. */
+function hostsIn(entries: readonly unknown[], most: number): readonly string[] {
+  return entries.slice(0, most).flatMap((entry) => (typeof entry === 'string' && normaliseHost(entry)) || []);
 }
 
 function readLinks(x: FieldReader): JoinerLinks {
@@ -297,6 +310,8 @@ export function encodeBootstrapRequest(request: BootstrapRequest): Uint8Array {
       x: request.extension && {
         ...nodeExtensionJson(request.extension),
         reach: request.wantsReach,
+        check: request.check,
+        dialed: request.dialed && formatHostPort(request.dialed),
         clock: request.clockMs,
         token: request.token,
         seed: request.links?.isSeed || undefined,
@@ -323,10 +338,10 @@ export function decodeBootstrapAnswer(bytes: Uint8Array): BootstrapAnswerResult 
 }
 
 export function encodeBootstrapAnswer(answer: BootstrapAnswer): Uint8Array {
-  const { peers, other, reachable, atMs, isTimeBinding: binding, clockMs } = answer;
+  const { peers, other, reachable, reachedAt: reached, atMs, isTimeBinding: binding, clockMs } = answer;
   const isExtended = reachable !== undefined || atMs !== undefined || other !== undefined;
   const x = isExtended
-    ? { reachable, at: atMs, binding, clock: clockMs, other: other && otherClusterJson(other) }
+    ? { reachable, reached, at: atMs, binding, clock: clockMs, other: other && otherClusterJson(other) }
     : undefined;
   return Buffer.from(JSON.stringify({ success: true, peers: peers.map(nodeInfoJson), x }));
 }
@@ -352,10 +367,11 @@ function readOtherCluster(json: unknown): OtherCluster {
 /** Invalid or unknown fields are ignored, because the peer list is still useful without them. */
 function readAnswerExtension(x: unknown): Omit<BootstrapAnswer, 'peers'> {
   if (!isJsonObject(x)) return {};
-  const { reachable, at, binding, clock, other } = x;
+  const { reachable, reached, at, binding, clock, other } = x;
   return {
     ...(other !== undefined && other !== null && { other: readOtherCluster(other) }),
     ...(typeof reachable === 'boolean' && { reachable }),
+    ...(Array.isArray(reached) && { reachedAt: hostsIn(reached, MAX_CHECKED_HOSTS + 1) }),
     ...(isCount(at, MAX_TIMESTAMP_MS) && { atMs: at }),
     ...(binding === true && { isTimeBinding: true }),
     ...(isCount(clock, MAX_TIMESTAMP_MS) && { clockMs: clock }),

@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 11;
+export const PROTOCOL = 12;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -46,6 +46,8 @@ const SINCE = {
   idleData: 10,
   /** On an open network, proves its address with a pass, and gives no authority to volunteers. */
   authority: 11,
+  /** Dials several addresses for a peer without admitting it, and names its process in the answer to a dial-back. */
+  addressChecks: 12,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -169,10 +169,14 @@ export class HttpServer {
   }
 
   /**
-   * Binds the port, calls `attach` with it, and routes all requests to the returned handlers. Resolves with the bound
+   * Binds the port, calls `attach` with it and the bound address, and routes all requests to the returned handlers. Resolves with the bound
    * port.
    */
-  listen(port: number, host: string | undefined, attach: (port: number) => RequestHandlers): Promise<number> {
+  listen(
+    port: number,
+    host: string | undefined,
+    attach: (port: number, ip: string) => RequestHandlers,
+  ): Promise<number> {
     return new Promise((resolve, reject) => {
       const fail = (cause: Error): void => reject(cannotBind(port, host, cause));
       this.#door.once('error', fail);
@@ -180,9 +184,9 @@ export class HttpServer {
       this.#door.listen({ port, exclusive: true, backlog: BACKLOG, ...(host !== undefined && { host }) }, () => {
         this.#door.removeListener('error', fail);
         this.#door.on('error', () => undefined);
-        const bound = (this.#door.address() as AddressInfo).port;
+        const { port: bound, address } = this.#door.address() as AddressInfo;
         try {
-          this.#attach(attach(bound));
+          this.#attach(attach(bound, address));
           resolve(bound);
         } catch (error) {
           this.#door.close();

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { LRUCache } from 'lru-cache';
+import { normaliseHost } from '../../gossip/basics/address.js';
 import { ownedText } from '../../gossip/basics/text.js';
 import type { Serving } from '../../gossip/peers/serving.js';
 import type { Clock, Counter, Ports } from '../../gossip/ports/ports.js';
@@ -20,12 +21,16 @@ import { type PeerReply, rawResponse, replyText } from './replies.js';
  * A forwarded request never gets a loopback address, so a forged or broken header can't escape the default rate limit.
  */
 export function clientAddress(req: IncomingMessage, trustProxy: boolean): string {
-  const { 'x-forwarded-for': forwarded, 'x-real-ip': real } = req.headers;
-  const entries = trustProxy ? (forwarded ?? real) : undefined;
-  if (entries === undefined) return networkOf(req.socket);
-  const named = lastAddress(String(entries));
+  const named = forwardedAddress(req, trustProxy);
+  if (named === undefined) return networkOf(req.socket);
   const address = named === '' ? networkOf(req.socket) : network(named);
   return isLoopback(address) ? `forwarded ${address}` : address;
+}
+
+/** Returns `undefined` if no trusted proxy has named an address, and an empty string if the address is invalid. */
+function forwardedAddress({ headers }: IncomingMessage, trustProxy: boolean): string | undefined {
+  const entries = trustProxy ? (headers['x-forwarded-for'] ?? headers['x-real-ip']) : undefined;
+  return entries === undefined ? undefined : lastAddress(String(entries));
 }
 
 /** Like `clientAddress`, for a direct connection without a proxy. */
@@ -313,6 +318,12 @@ export class RequestAdmission {
   /** The address that the limits for clients go by. */
   addressOf(req: IncomingMessage): string {
     return clientAddress(req, this.#trustProxy);
+  }
+
+  /** Like `addressOf`, but returns a whole IPv6 address. */
+  ipOf(req: IncomingMessage): string | undefined {
+    const ip = forwardedAddress(req, this.#trustProxy) ?? req.socket.remoteAddress ?? '';
+    return normaliseHost(ip.replace(/^::ffff:(?=\d+\.)/, ''));
   }
 
   #admit(limiter: RateLimiter, req: IncomingMessage, res: ServerResponse): boolean {

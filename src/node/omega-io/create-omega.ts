@@ -89,7 +89,7 @@ const REFRESH_PAUSE_MS = 30_000;
  */
 export function createOmega(
   config: OmegaConfig,
-  self: HostPort,
+  self: { readonly address: HostPort },
   ports: Ports & { readonly reloads?: Reloads },
   machine: OmegaMachine = {},
 ): Omega | undefined {

@@ -3,8 +3,8 @@ import { type HostPort, sameHostPort } from '../../gossip/basics/address.js';
 import { MAX_BOOTSTRAP_REQUEST_BYTES, MAX_MESSAGE_BYTES, MAX_REPLICA_BYTES } from '../../gossip/basics/limits.js';
 import { counters, type Metrics } from '../../gossip/ports/ports.js';
 import type { ReplicaReceipt } from '../../gossip/replication/replica-handler.js';
+import { DIAL_BACK_MS } from '../../gossip/topology/dial-backs.js';
 import type { JoinDecision } from '../../gossip/topology/join-admission.js';
-import { DIAL_BACK_MS } from '../../gossip/topology/join-admission.js';
 import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
 import type { BootstrapAnswer, BootstrapRequest, DecodedMessage, Message, Receipt } from '../../gossip/wire/message.js';
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../gossip/wire/message-codec.js';
@@ -153,14 +153,34 @@ export class PeerHandler {
   ): LaterReply {
     const refusal = this.#checkSignature(body, signature);
     if (refusal !== undefined) return refusal;
-    if (!this.#isMember && path === BOOTSTRAP_PATH) return this.#referElsewhere(body);
-    if (!this.#isMember) return path === MESSAGE_PATH ? MISDIRECTED : ATTACHED_ONLY;
+    if (!this.#isMember) return this.#answerAsAttached(path, body, origin);
     const { roots } = this.#core.gossip.members;
     const passFor = roots.isOpen ? origin.headers[PASS_FOR_HEADER] : undefined;
     if (typeof passFor === 'string') return this.#passHashFor(passFor);
     if (path === BOOTSTRAP_PATH) return this.#bootstrap(body, signature, origin);
-    if (roots.isPending) return NO_LIST;
-    return path === MESSAGE_PATH ? this.#message(body, arrivingMs, origin) : this.#replica(body, arrivingMs, origin);
+    if (path === MESSAGE_PATH) return this.#message(body, arrivingMs, origin);
+    return roots.isPending ? NO_LIST : this.#replica(body, arrivingMs, origin);
+  }
+
+  /** A node that attached because of its address still takes part in address checks. All others may have attached too. */
+  #answerAsAttached(path: PeerPath, body: Uint8Array, origin: PeerOrigin): LaterReply {
+    const { gossip } = this.#core;
+    const { reachability, addressCheck } = gossip.belonging;
+    if (path === REPLICA_PATH) return ATTACHED_ONLY;
+    if (path === MESSAGE_PATH) {
+      const message = addressCheck.isRunning ? decodedOrError(body) : '';
+      return (typeof message !== 'string' && message.type === 'PING' && this.#dialBack(message)) || MISDIRECTED;
+    }
+    const decoded = decodeBootstrapRequest(body);
+    if (!decoded.ok) return ATTACHED_ONLY;
+    const isChecking =
+      reachability.isUndialable && gossip.joinAdmission.isCheck(decoded.request) && this.#admitsJoiners();
+    return isChecking ? this.#join(decoded.request, origin) : this.#referElsewhere(decoded.request);
+  }
+
+  #dialBack(message: Message): PeerReply | undefined {
+    const receipt = this.#core.gossip.receiveDialBack(message);
+    return receipt && (receipt.kind === 'ok' ? this.#accepted(receipt) : MISDIRECTED);
   }
 
   #passHashFor(address: string): PeerReply {
@@ -211,6 +231,9 @@ export class PeerHandler {
       this.#counters.repram_unknown_messages_total.inc();
       return ACCEPTED;
     }
+    const dialBack = this.#dialBack(message);
+    if (dialBack !== undefined) return dialBack;
+    if (this.#core.gossip.members.roots.isPending) return NO_LIST;
     return this.#ifGenuine(this.#core.gossip.filter.claimIn(message), body, origin, (ageBound) =>
       this.#take(message, ageBound, arrivingMs, isCbor, origin.address),
     );
@@ -252,6 +275,7 @@ export class PeerHandler {
     // Reject a signed join request if we have no secret, because the joiner would reject all our unsigned replies.
     // Older nodes are the exception. If we rejected them, they would run alone and lose the data written to them.
     if (!keys.areGiven && signature && request.extension) return SIGNED;
+    if (gossip.joinAdmission.isCheck(request)) return this.#join(request, origin);
     const address = { host: request.address, port: request.httpPort };
     const known = gossip.members.get(request.nodeId);
     const isKnown =
@@ -261,14 +285,14 @@ export class PeerHandler {
       gossip.members.roots.guards(address) || isKnown
         ? gossip.filter.claimedAddress(request.nodeId, address)
         : undefined;
-    return this.#ifGenuine(claimed, body, origin, () => this.#join(request));
+    return this.#ifGenuine(claimed, body, origin, () => this.#join(request, origin));
   }
 
-  #join(request: BootstrapRequest): LaterReply {
+  #join(request: BootstrapRequest, { ip }: PeerOrigin): LaterReply {
     const { gossip, ageBound } = this.#core;
     ageBound.met(request.nodeId, request.clockMs);
     const clock = request.clockMs === undefined ? {} : { clockMs: ageBound.clock.wallMs() };
-    const admission = gossip.joinAdmission.receive(request);
+    const admission = gossip.joinAdmission.receive(request, ip);
     const answer = (received: JoinDecision): PeerReply => {
       const { status, headers, body } = answerTo(received, clock);
       return status === 200 ? this.#signed(body, JSON_TYPE) : { status, headers, body };
@@ -283,12 +307,11 @@ export class PeerHandler {
    * If the request comes from our own parent, we respond with 421. The parent may be the only member, and it must not
    * mistake us for a separate cluster.
    */
-  #referElsewhere(body: Uint8Array): PeerReply {
+  #referElsewhere(request: BootstrapRequest): PeerReply {
     const { members, status } = this.#core.tree.transient;
     const peers = members.map((member) => ({ ...member, port: 0 }));
-    const decoded = decodeBootstrapRequest(body);
-    if (decoded.ok && decoded.request.nodeId === status.parent?.id) return PARENT_REQUEST;
-    if (!decoded.ok || isDialable(decoded.request) || peers.length === 0) return ATTACHED_ONLY;
+    if (request.nodeId === status.parent?.id) return PARENT_REQUEST;
+    if (isDialable(request) || peers.length === 0) return ATTACHED_ONLY;
     return { status: 200, headers: JSON_TYPE, body: encodeBootstrapAnswer({ peers }) };
   }
 
@@ -430,7 +453,8 @@ export class PeerRoutes {
       const maxBytes = MAX_BYTES[path];
       const body = await this.#bodies.read(req, maxBytes, 'peers');
       if (!body.ok) return replyToBadBody(req, res, body.reason, maxBytes);
-      const origin = { address: this.#admission.addressOf(req), headers: req.headers };
+      const ip = path === BOOTSTRAP_PATH ? this.#admission.ipOf(req) : undefined;
+      const origin = { address: this.#admission.addressOf(req), ip, headers: req.headers };
       const answer = await this.#handler.answer(path, body.bytes, signature, performance.now() - sinceMs, origin);
       this.#answer(req, res, answer, path === MESSAGE_PATH && answer.status === 200 ? MUX_OFFER : undefined);
     } finally {

@@ -180,7 +180,7 @@ export class Router {
     const mcp = new McpRoutes({
       ...ports,
       counts,
-      host: self.address.host,
+      self,
       access: this.#access,
       bodies: this.#bodies,
     });

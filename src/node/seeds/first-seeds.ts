@@ -1,4 +1,3 @@
-import type { HostPort } from '../../gossip/basics/address.js';
 import { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Log } from '../../gossip/ports/ports.js';
 import { within } from '../../gossip/ports/timers.js';
@@ -10,6 +9,7 @@ import { createSelf } from '../identity.js';
 import type { Inputs } from '../inputs.js';
 import { LOOKUP_MS } from '../local-network.js';
 import { createHttpGet } from '../omega-io/list-sources.js';
+import { type KnownSeeds, knownSeeds } from '../own-address.js';
 import { PrometheusMetrics } from '../runtime/metrics.js';
 import { Reloads } from '../runtime/reloads.js';
 import { systemClock, systemRng } from '../runtime/system-clock.js';
@@ -31,7 +31,7 @@ export async function firstSeeds(
   config: NodeConfig,
   { createOmega, joinToken }: Inputs,
   env: Environment,
-): Promise<readonly HostPort[]> {
+): Promise<KnownSeeds> {
   const ports = { clock: new ClusterClock(systemClock), rng: systemRng, metrics: new PrometheusMetrics(), log: NO_LOG };
   const self = createSelf(config, config.httpPort, ports);
   const invitation =
@@ -45,11 +45,11 @@ export async function firstSeeds(
     invitation?.start({ tokens, joiner: { token: undefined } }, joinToken.read, joinToken.isOnlyWay);
   }
   const http = createHttpGet(new ForwardProxy(ports, env, () => false));
-  const omega = createOmega?.(config, self.address, ports, { http });
+  const omega = createOmega?.(config, self, ports, { http });
   const domains = new SeedDomains(ports, config.seedDomains ?? []);
   const sources = [omega, domains, invitation].filter((source) => source !== undefined);
   await within(systemClock, Promise.all([omega?.start(), domains.refresh()]), LOOKUP_MS);
   const seeds = new Seeds(config.peers, sources);
   seeds.stop();
-  return seeds.current();
+  return knownSeeds(seeds);
 }

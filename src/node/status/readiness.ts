@@ -96,17 +96,15 @@ function clusterCheck({ self, belonging }: DataPlane): ReadinessCheck {
  * Fails if the node is unsure which cluster it belongs to, or if its peers can't reach it. This stops a rollout before
  * the next node restarts with the same problem.
  */
-function peersCheck({ gossip, belonging, tree, self }: DataPlane): ReadinessCheck {
+function peersCheck({ gossip, belonging, tree }: DataPlane): ReadinessCheck {
   const live = `${gossip.members.live().length} live`;
   const report = belonging.alone;
   const why = report === undefined ? '' : `; this node is alone: ${report.detail}`;
   if (tree.role === 'transient') return { name: 'peers', ok: belonging.isSettled, detail: live + why };
   const { doubt } = belonging;
   if (doubt !== undefined) return { name: 'peers', ok: false, detail: `${live}; ${doubt}` };
-  if (belonging.reachability.isUnreached) {
-    const detail = `${live}; no peer has reached this node at ${formatHostPort(self.address)}: check --address`;
-    return { name: 'peers', ok: false, detail };
-  }
+  const { problem } = gossip.addressWatch;
+  if (problem !== undefined) return { name: 'peers', ok: false, detail: `${live}; ${problem}` };
   return { name: 'peers', ok: true, detail: live + why };
 }
 
@@ -117,12 +115,20 @@ function peersCheck({ gossip, belonging, tree, self }: DataPlane): ReadinessChec
  * The check fails if the node became a transient only because its configured address is unreachable. Copies on a
  * transient don't count towards a quorum, so a cluster of such nodes would have no replicas.
  */
-function treeCheck({ self, hasOwnAddress, tree: { role, substrate, transient } }: DataPlane): ReadinessCheck {
+function treeCheck({
+  self,
+  hasOwnAddress,
+  belonging,
+  tree: { role, substrate, transient },
+}: DataPlane): ReadinessCheck {
   if (role === 'substrate') return { name: 'tree', ok: true, detail: `member, ${substrate.children.length} attached` };
   const { parent, state, isParentCutOff } = transient.status;
   if (hasOwnAddress) {
     const address = formatHostPort(self.address);
-    const detail = `no other node can reach this node at ${address}: restart it with the correct --address, or with --inbound false`;
+    const detail =
+      belonging.reachability.obstacle === 'outbound'
+        ? 'this node cannot dial the addresses that the members advertise: correct their --address, or restart it with --inbound false'
+        : `no other node can reach this node at ${address}: restart it with the correct --address, or with --inbound false`;
     return { name: 'tree', ok: false, detail };
   }
   if (parent === undefined) return { name: 'tree', ok: true, detail: `no parent, ${state}` };

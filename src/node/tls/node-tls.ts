@@ -74,10 +74,10 @@ export class NodeTls {
   }
 
   /**
-   * Starts polling the files. `address` is the advertised address, or `undefined` if the node accepts no inbound
+   * Starts polling the files. `address` returns the advertised address, or `undefined` if the node accepts no inbound
    * connections.
    */
-  start(ports: TlsPorts, address: string | undefined): void {
+  start(ports: TlsPorts, address: () => string | undefined): void {
     ports.metrics.gauge(
       'repram_tls_certificate_expires_unix_seconds',
       'Expiry time of the node certificate or of its last trusted CA, whichever is earlier.',
@@ -88,7 +88,7 @@ export class NodeTls {
       'Time by which the node certificate should be renewed.',
       () => this.#credentials.renewByMs / 1000,
     );
-    this.#warnOfName(ports.log, address);
+    this.#warnOfName(ports.log, address());
     this.#warnOfExpiry(ports);
     this.#timer = this.#schedule(ports, address);
   }
@@ -98,9 +98,9 @@ export class NodeTls {
     this.#timer = undefined;
   }
 
-  #schedule(ports: TlsPorts, address: string | undefined): Timer {
+  #schedule(ports: TlsPorts, address: () => string | undefined): Timer {
     return ports.clock.setTimer(LOOK_MS, async () => {
-      await this.#look(ports, address);
+      await this.#look(ports, address());
       if (this.#timer !== undefined) this.#timer = this.#schedule(ports, address);
     });
   }

@@ -47,6 +47,10 @@ export class Children {
     return this.#isClosed;
   }
 
+  open(): void {
+    this.#isClosed = false;
+  }
+
   /** Stops accepting children. */
   close(): void {
     this.#isClosed = true;

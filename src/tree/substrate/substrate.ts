@@ -50,7 +50,7 @@ export class Substrate implements ChildListener {
   readonly #children: Children;
   readonly #contests: IdContests;
   readonly #admission: ChildAdmission;
-  readonly #release: ChildrenRelease;
+  #release: ChildrenRelease;
   readonly #composer: Composer;
   readonly #view: ClusterView;
   readonly #writes: ChildWrites;
@@ -141,6 +141,13 @@ export class Substrate implements ChildListener {
     }
     this.#release.start(timeoutMs);
     return this.#release.over;
+  }
+
+  /** Undoes `releaseChildren`. */
+  acceptChildren(): void {
+    this.#release.stop();
+    this.#release = new ChildrenRelease(this.#ports.clock, this.#children);
+    this.#children.open();
   }
 
   /** Closes all sockets without emitting events. */

@@ -190,6 +190,8 @@ export class Attachment implements ParentListener, SearchListener {
 
   /** @param remembered the members recorded in the data directory */
   start(remembered: readonly RosterEntry[] = []): void {
+    this.#isStopped = false;
+    this.#departure = undefined;
     this.#candidates.setMembers(
       remembered.map(({ id, address: { host, port }, enclave }) => ({ id, address: host, httpPort: port, enclave })),
     );
@@ -205,7 +207,7 @@ export class Attachment implements ParentListener, SearchListener {
     else this.#search.extend(this.#scope, this.#parent?.info.address);
   }
 
-  /** Leaves the parent for good. Resolves when the links to all parents have closed. Never rejects. */
+  /** Leaves the parent, and stops searching. Resolves when the links to all parents have closed. Never rejects. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#pause?.cancel();

@@ -266,6 +266,14 @@ export class Outbox {
     for (const write of this.#writes.values()) this.#answer(write, 'pending');
   }
 
+  /** Responds `pending` to all waiting clients, and drops their writes. */
+  clear(): void {
+    for (const [id, write] of this.#writes) {
+      this.#remove(id, write);
+      this.#answer(write, 'pending');
+    }
+  }
+
   /** Without a parent, nothing empties the queue, so the ids of expired writes would pile up. */
   #enqueue(id: string): void {
     if (this.#queue.length >= 2 * this.#maxWrites) {

@@ -126,7 +126,7 @@ export class Transient implements Uplink, AttachmentListener {
     );
   }
 
-  /** True once this node has become a transient. */
+  /** True while this node is a transient. */
   get isUsed(): boolean {
     return this.#isUsed;
   }
@@ -193,7 +193,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (this.#isUsed) return;
     this.#isUsed = true;
     this.#sweeper.start();
-    this.#attachment.start(this.#gossip.belonging.remembered);
+    this.#attachment.start(this.#gossip.belonging.acquaintances);
   }
 
   seedsChanged(): void {
@@ -224,6 +224,16 @@ export class Transient implements Uplink, AttachmentListener {
     this.#sender.flush();
     await this.#attachment.stop();
     await this.#repair.stop();
+  }
+
+  /** Like `stop`, for a node that becomes a member. `start` may follow. */
+  pause(): void {
+    this.#isUsed = false;
+    this.#parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
+    this.#sweeper.stop();
+    this.#sender.flush();
+    this.#outbox.clear();
+    void this.#attachment.stop();
   }
 
   write(message: PutMessage, entry: Entry, onRemark?: (remark: Remark) => void): Promise<UplinkWrite> {

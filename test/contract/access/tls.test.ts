@@ -197,7 +197,7 @@ test('new connections get a renewed certificate, and existing connections stay o
     const request = (_: IncomingMessage, res: { end(text: string): void }): void => res.end('here');
     return { request, expectation: request, unknownExpectation: request };
   });
-  tls.start({ clock, log, metrics: new ReadableMetrics(), reloads: new Reloads(clock) }, undefined);
+  tls.start({ clock, log, metrics: new ReadableMetrics(), reloads: new Reloads(clock) }, () => undefined);
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   try {
     expect(await ask(port, '/', undefined, { agent })).toMatchObject({ certificate: 'CN=member', isReused: false });

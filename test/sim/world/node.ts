@@ -229,7 +229,7 @@ export class SimNode implements SimHost {
     const localHealth = config.localHealth ?? true;
     const outside = parts.discovery.portsOf(machine, this.clock);
     const hasList = config.omegaDomain !== undefined;
-    this.omega = hasList ? createOmega(config, this.self.address, ports, { ...outside, home: '/home' }) : undefined;
+    this.omega = hasList ? createOmega(config, this.self, ports, { ...outside, home: '/home' }) : undefined;
     this.core = createCore(
       config,
       this.self,

@@ -40,7 +40,7 @@ import { MAX_BATCH_BYTES } from '../../../src/gossip/replication/repair/local-re
 import { DEDUP_WINDOW_MS } from '../../../src/gossip/replication/writes/dedup.js';
 import { MAX_PROXIED_WRITES } from '../../../src/gossip/replication/writes/proxy-writer.js';
 import { MAX_PENDING_WRITES } from '../../../src/gossip/replication/writes/writer.js';
-import { DIAL_BACK_MS, MAX_DIAL_BACKS } from '../../../src/gossip/topology/join-admission.js';
+import { DIAL_BACK_MS, MAX_DIAL_BACKS } from '../../../src/gossip/topology/dial-backs.js';
 import { MAX_TOKEN_SEEDS, MAX_USED_TOKENS } from '../../../src/gossip/topology/join-tokens.js';
 import { MAX_DIFFERENCE_BYTES } from '../../../src/gossip/topology/view.js';
 import { MAX_DEPTH } from '../../../src/gossip/wire/cbor.js';

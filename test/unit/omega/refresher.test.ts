@@ -45,7 +45,7 @@ function node(sources: readonly ScriptedSource[] = [source], trusted = [KEYS], s
   const poller = new SourcePoller(ports, sources, verifier(...trusted), holder);
   const cache = new RootListCache(ports, files, ['/home/root-list.json', '/var/root-list.json']);
   const refresher = new RootRefresher(ports, poller, cache);
-  const root = new RootStatus(ports, { host: 'a.test', port: 8080 }, holder);
+  const root = new RootStatus(ports, { address: { host: 'a.test', port: 8080 } }, holder);
   return { refresher, holder, root };
 }
 

@@ -141,8 +141,8 @@ export class Writer {
     return this.#verdict?.memberId === memberId ? this.#verdict : undefined;
   }
 
-  /** Routes all further writes through the uplink. Called when this node stops being a member. */
-  goThrough(uplink: Uplink): void {
+  /** Routes all further writes through the uplink. Called when this node changes its role. */
+  goThrough(uplink: Uplink | undefined): void {
     this.#uplink = uplink;
   }
 

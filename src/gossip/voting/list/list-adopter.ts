@@ -71,8 +71,6 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly #registers: Registers;
   readonly #belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>;
   readonly #repair: Pick<Repair, 'hasCaughtUp' | 'unheld'>;
-  /** This node's address, in the format of `Voter.address`. */
-  readonly #address: string;
   #isStopped = false;
   /** Monotonic time at which this process last gave up a list that it was on. */
   #seatedMs = Number.NEGATIVE_INFINITY;
@@ -106,7 +104,6 @@ export class ListAdopter implements VotersView, ElectorView {
     this.#client = client;
     this.#registers = registers;
     this.memory = memory;
-    this.#address = formatHostPort(peers.self.address);
     this.succession = new Succession(ports, peers, client, memory, this);
     const copier = new DecisionCopier(ports, peers, client, registers, memory, repair);
     this.rightToVote = new RightToVote(ports, peers, copier, memory, (voter) => this.isGoneForGood(voter), hashOf);
@@ -203,12 +200,12 @@ export class ListAdopter implements VotersView, ElectorView {
   isGoneForGood({ id, instance, incarnation, address }: Voter): boolean {
     const { self, members } = this.#peers;
     if (instance === self.instance) return false;
-    // This node now has the voter's id or address, so the voter must have exited. Don't compare incarnations, because
-    // the old one may be higher if the clock was ahead.
-    if (id === self.id || address === this.#address) return true;
-    if (this.#peers.voters.isWrittenOff({ id, instance, incarnation })) return true;
     const member = members.get(id);
     const known = member?.extension;
+    // This node now has the voter's id or address, so the voter must have exited. Don't compare incarnations, because
+    // the old one may be higher if the clock was ahead. A process that this node knows may only have moved.
+    if (id === self.id || (address === this.#address && known?.instance !== instance)) return true;
+    if (this.#peers.voters.isWrittenOff({ id, instance, incarnation })) return true;
     const isReplaced = known !== undefined && known.instance !== instance;
     if (isReplaced) return known.incarnation > incarnation || this.#gone.has(instance);
     return member !== undefined && (isLive(member) || isGone(member)) ? isGone(member) : this.#gone.has(instance);
@@ -325,6 +322,7 @@ export class ListAdopter implements VotersView, ElectorView {
   /** May be called again after `stop`. */
   start(): void {
     this.#isStopped = false;
+    this.isLeaving = false;
     this.memory.start();
     this.rightToVote.start();
   }
@@ -415,6 +413,11 @@ export class ListAdopter implements VotersView, ElectorView {
     return instance === this.#peers.self.instance || (member?.extension?.instance === instance && isLive(member));
   }
 
+  /** This node's address, in the format of `Voter.address`. */
+  get #address(): string {
+    return formatHostPort(this.#peers.self.address);
+  }
+
   get #wait(): { readonly waitMs?: number } {
     const waitMs = this.rightToVote.longestWaitMs;
     return waitMs > 0 ? { waitMs } : {};
@@ -430,12 +433,20 @@ export class ListAdopter implements VotersView, ElectorView {
     if (this.isLeaving) return false;
     const hasValues = this.isSettled && this.#repair.hasCaughtUp && this.#repair.unheld === 0;
     const own = voters[this.#peers.voters.nodesOf(voters).indexOf('self')];
+    if (own === undefined && this.#missesMost(voters)) return false;
     if (own === undefined && voters.length === MAX_VOTERS) {
       const hasRested = this.#ports.clock.monotonicMs() - this.#seatedMs >= UNSEATED_MS;
       return hasValues && hasRested && this.memory.checkDisk();
     }
     // At another address, a node that is still starting may turn out to be a second node with the voter's id.
     return hasValues || (own !== undefined && (this.isSettled || own.address === this.#address));
+  }
+
+  /** Whether this node can't reach most of the voters that still count. It then couldn't use a seat. */
+  #missesMost(voters: readonly Voter[]): boolean {
+    const table = this.#peers.voters;
+    const nodes = table.nodesOf(voters.filter((voter) => !table.isWrittenOff(voter)));
+    return holdsForMajority(nodes, (node) => typeof node === 'object' && !node.verified && !node.saidGoodbye);
   }
 
   /** Resumes with the saved list, once it is clear that this node is in the same cluster and enclave as before. */

@@ -133,7 +133,6 @@ export class ListChanger {
       this.#reviewSoon();
     });
     peers.voters.doubts.subscribe((member) => (member === undefined ? this.#doubt() : void this.#askOnce(member)));
-    void voters.settled.then(() => this.#reviewSoon());
     peers.identity.changes.subscribe(() => this.#doubt());
     peers.members.roots.changes.subscribe(() => this.#doubt());
     // A removed voter may be missing from the member table, which then reports no event.
@@ -150,6 +149,7 @@ export class ListChanger {
     this.#isStopped = false;
     this.#startedMs ??= this.#ports.clock.monotonicMs();
     this.#voters.start();
+    void this.#voters.settled.then(() => this.#reviewSoon());
     this.#lookWithin(0);
   }
 
@@ -348,6 +348,17 @@ export class ListChanger {
     await this.#voters.memory.flush();
   }
 
+  /** Like `leave`, for a node that goes on running. If the other voters can't do without it, it stays and returns false. */
+  async giveUpSeat(signal: AbortSignal): Promise<boolean> {
+    const { self, voters, serving } = this.#peers;
+    await this.leave(signal, 0);
+    const nodes = voters.nodesOf(this.list?.voters ?? []);
+    const isSpare =
+      !isIn(this.list?.voters ?? [], self) || holdsForMajority(nodes, (node) => node !== 'self' && isAlive(node));
+    this.#voters.isLeaving = isSpare || serving.isDraining;
+    return isSpare;
+  }
+
   /**
    * Starts a new era at the operator's request, if the list has no majority or waits for old claims or voters. The
    * operator guarantees that all claims have ended and all absent voters have stopped. Returns whether it did.
@@ -497,7 +508,8 @@ export class ListChanger {
       rank === 0 && list.longestSeconds > FIRST_LONGEST_S && this.#peers.voters.allSupport('lowerLimits');
     const longestSeconds = ttlLimit.wanted(mayLower);
     const isUnfinished = succession.isClosed || ttlLimit.isPromised || rightToVote.hasLateVotes;
-    if (seating === undefined && longestSeconds === list.longestSeconds && !isUnfinished) {
+    const isCurrent = longestSeconds === list.longestSeconds && !this.#peers.voters.hasOldAddresses;
+    if (seating === undefined && isCurrent && !isUnfinished) {
       this.#turnMs = undefined;
       if (isLater) return AGAIN_MS;
       if (mayLower) return UNUSED_MS / 2;
@@ -607,8 +619,11 @@ export class ListChanger {
    * other member could know more.
    */
   async #lookForFirst(): Promise<boolean> {
+    const isAlone = this.#capable.length === 0;
+    // If another node answers at a member's address, that member may only have moved.
+    const mayHaveMoved = ({ state, saidGoodbye }: Member): boolean => isAlone && state === 'left' && !saidGoodbye;
     const mayKnowMore = (member: Member): boolean =>
-      member.verified ? member.state !== 'alive' : isLive(member) && member.strikes === 0;
+      member.verified ? member.state !== 'alive' : (isLive(member) && member.strikes === 0) || mayHaveMoved(member);
     const isComplete = this.#voters.isSettled && !this.#likelyVoters.some(mayKnowMore);
     const oldest = oldestOf(this.#capable, ASKED);
     const outcomes = await this.#askAt(oldest);

@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Repram } from '../../../client/index.js';
+import type { Self } from '../../../gossip/peers/self.js';
 import type { Log } from '../../../gossip/ports/ports.js';
 import { shownToken, whyForeignPage } from '../../http/admin-access.js';
 import type { BodyReader } from '../../http/bodies.js';
@@ -24,7 +25,7 @@ const ONLY_POST = JSON.stringify({
 
 interface McpRouteParts {
   readonly log: Log;
-  readonly host: string;
+  readonly self: Pick<Self, 'address'>;
   readonly counts: Pick<CallCounts, 'countMcpRejection'>;
   /** Returns a client that reads and writes through this node, with a caller's token. */
   readonly notes: (token: string | undefined) => Repram;
@@ -49,8 +50,8 @@ export class McpRoutes {
   }
 
   async handle(req: IncomingMessage, res: ServerResponse): Promise<void> {
-    const { host, bodies } = this.#parts;
-    const why = whyForeignPage(req, host);
+    const { self, bodies } = this.#parts;
+    const why = whyForeignPage(req, self.address.host);
     if (why !== undefined)
       return replyText(
         req,

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { formatMessageId } from '../../../../src/gossip/basics/version.js';
 import type { SendOutcome } from '../../../../src/gossip/ports/transport.js';
-import { MAX_DIAL_BACKS } from '../../../../src/gossip/topology/join-admission.js';
+import { MAX_DIAL_BACKS } from '../../../../src/gossip/topology/dial-backs.js';
 import type { BootstrapRequest } from '../../../../src/gossip/wire/message.js';
 import { GossipBench, infoOf, putOf, SELF } from '../../../support/gossip-bench.js';
 import { now } from '../../../support/now.js';

@@ -33,7 +33,7 @@ describe('create omega', () => {
     const http = { get: async (): Promise<HttpGetAnswer> => ({ kind: 'ok', text: signedLine() }) };
     const resolver = { txt: async (name: string) => txt(name) };
     const machine = { http, resolver, files, home: '/home' };
-    return createOmega({ ...defaultConfig(), omegaPublicKeys: [KEY], ...config }, self, ports, machine);
+    return createOmega({ ...defaultConfig(), omegaPublicKeys: [KEY], ...config }, { address: self }, ports, machine);
   }
 
   async function started(config: Partial<OmegaConfig>, self = SELF) {

@@ -45,7 +45,7 @@ async function start(config: TlsFiles = first, address = '127.0.0.1') {
   const changes: Credentials[] = [];
   tls.onChange = (credentials) => void changes.push(credentials);
   const reloads = new Reloads(clock);
-  tls.start({ clock, log, metrics, reloads }, address);
+  tls.start({ clock, log, metrics, reloads }, () => address);
   /** Advances to the next poll and waits for it to finish, which is when it sets a new timer. */
   const look = async (afterMs = LOOK_MS): Promise<void> => {
     clock.advance(afterMs);
@@ -97,7 +97,7 @@ test('reports a certificate that is not valid yet, until it is replaced', async 
   const tls = await NodeTls.open(first, files, clock.nowMs());
   const early = new VirtualClock(Date.parse('2001-01-01'));
   const reloads = new Reloads(early);
-  tls.start({ clock: early, log, metrics: new ReadableMetrics(), reloads }, undefined);
+  tls.start({ clock: early, log, metrics: new ReadableMetrics(), reloads }, () => undefined);
   const look = async (): Promise<void> => {
     early.advance(LOOK_MS);
     await expect.poll(() => early.pendingTimers).toBe(1);

@@ -1,0 +1,271 @@
+import { formatHostPort } from '../basics/address.js';
+import { isGone, isLive, type Member, supports } from '../peers/member.js';
+import type { Peers } from '../peers/peers.js';
+import type { GossipPorts } from '../ports/gossip-ports.js';
+import type { OwnAddresses } from '../ports/own-addresses.js';
+import type { Timer } from '../ports/ports.js';
+import { ceilingMs, Ticker } from '../ports/timers.js';
+import { isIn } from '../wire/voter-list.js';
+import { type AddressCheck, MAX_ASKED } from './address-check.js';
+import type { Belonging } from './belonging.js';
+import { Comeback } from './comeback.js';
+import type { Reachability } from './reachability.js';
+
+/** The following times are in probe periods. A member gets a PING every second period. */
+export const LOOK_PERIODS = 2;
+/** A member that gets no PING for this long checks its address. */
+export const SILENT_PERIODS = 8;
+/** The longest pause between two checks of a member. */
+const LONGEST_PAUSE_PERIODS = 8;
+/** A member that has chosen its address attaches if every check fails for this long. */
+export const UNREACHABLE_PERIODS = 30;
+/** A newcomer attaches if it can't dial the members for this long. Their addresses may be about to be corrected. */
+export const UNDIALABLE_PERIODS = 4;
+
+export const UNREACHED_WARNING =
+  'other nodes cannot reach this node and consider it dead; check --address and make sure the port is open';
+
+/** A run of failed checks. See `CheckResult` for `works`. */
+interface Failure {
+  readonly sinceMs: number;
+  readonly works: string | undefined;
+}
+
+export interface AddressWatchParts {
+  readonly belonging: Pick<
+    Belonging,
+    'actions' | 'isSettled' | 'isOnTrial' | 'hasMetCluster' | 'attachment' | 'dialable'
+  >;
+  readonly reachability: Reachability;
+  readonly check: AddressCheck;
+  /** `undefined` if the address is fixed. */
+  readonly addresses: OwnAddresses | undefined;
+  readonly periodMs: number;
+  /** Gives this node's seat to the other voters. Resolves with false if they can't do without it. */
+  readonly giveUpSeat: (signal: AbortSignal) => Promise<boolean>;
+}
+
+/**
+ * Decides when this node checks its address, and changes its role if the result calls for that.
+ *
+ * - A member checks if its address leaves the interfaces, if no PING arrives any more, or if only its own machine has
+ *   reached it so far. It attaches if no address works.
+ * - A newcomer attaches if it can't dial the members.
+ * - An attached node checks when `Comeback` says so, and then joins again.
+ */
+export class AddressWatch {
+  readonly #ports: GossipPorts;
+  readonly #peers: Peers;
+  readonly #parts: AddressWatchParts;
+  readonly #ticker: Ticker;
+  readonly #comeback = new Comeback();
+  #running = new AbortController();
+  #soon: Timer | undefined;
+  #interfaces: readonly string[];
+  #isLooking = false;
+  #hasBeenMember = false;
+  /** Set by a change of the interfaces that calls for a new guess. */
+  #mayGuess = false;
+  /** Monotonic times. The first two count only until a peer reaches this node. */
+  #lostMs = Number.NEGATIVE_INFINITY;
+  #failure: Failure | undefined;
+  #awaitedMs: number;
+  #nextCheckMs = Number.NEGATIVE_INFINITY;
+  #undialableMs: number | undefined;
+  /** Number of checks in a row that confirmed nothing. */
+  #checks = 0;
+  #turn = 0;
+
+  constructor(ports: GossipPorts, peers: Peers, parts: AddressWatchParts) {
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#parts = parts;
+    this.#awaitedMs = ports.clock.monotonicMs();
+    this.#interfaces = parts.addresses?.read() ?? [];
+    this.#ticker = new Ticker(ports.clock, LOOK_PERIODS * parts.periodMs, () => void this.#look());
+    this.#running.abort();
+    peers.members.subscribe(({ kind, member }) => {
+      if (kind === 'verified' && this.#isUnprovenFor(member)) this.#lookSoon();
+    });
+    parts.belonging.actions.subscribe((action) => {
+      if (action === 'attach') this.#comeback.attached(ports.clock.monotonicMs(), this.#hasBeenMember);
+    });
+  }
+
+  start(): void {
+    if (this.#running.signal.aborted) this.#running = new AbortController();
+    this.#ticker.start();
+  }
+
+  stop(): void {
+    this.#running.abort();
+    this.#ticker.stop();
+    this.#soon?.cancel();
+    this.#soon = undefined;
+  }
+
+  /** Says why this member's address doesn't work, if it doesn't. */
+  get problem(): string | undefined {
+    const { reachability, check } = this.#parts;
+    const address = formatHostPort(this.#peers.self.address);
+    const failure = this.#currentFailure;
+    if (this.#isLost && this.#askable.some((member) => this.#isElsewhere(member)))
+      return `this machine no longer has the address ${address}${check.mayMove ? '; waiting for one that works' : ''}`;
+    if (failure === undefined)
+      return reachability.isUnreached ? `no peer has reached this node at ${address}: check --address` : undefined;
+    if (check.mayMove)
+      return `peers cannot reach this node at ${address} or any other of its addresses: open its port, or set --address`;
+    const hint = failure.works === undefined ? '' : ` (${failure.works} works)`;
+    return `peers cannot reach this node at ${address}: open its port, or correct --address${hint}`;
+  }
+
+  /** The first node of a cluster has only guessed its address, and its first joiner is waiting to dial it. */
+  #lookSoon(): void {
+    if (this.#running.signal.aborted) return;
+    this.#soon ??= this.#ports.clock.setTimer(this.#parts.periodMs / 4, () => {
+      this.#soon = undefined;
+      void this.#look();
+    });
+  }
+
+  async #look(): Promise<void> {
+    if (this.#isLooking || this.#peers.serving.isDraining) return;
+    const { reachability, belonging } = this.#parts;
+    const isAttached = belonging.attachment() !== undefined;
+    if (isAttached && !reachability.isUndialable) return this.stop();
+    this.#isLooking = true;
+    this.#readInterfaces();
+    await (isAttached ? this.#lookAsAttached() : this.#lookAsMember());
+    this.#isLooking = false;
+  }
+
+  #readInterfaces(): void {
+    const { addresses, reachability } = this.#parts;
+    const [before, now] = [this.#interfaces, addresses?.read() ?? []];
+    if (before.join() === now.join()) return;
+    const nowMs = this.#ports.clock.monotonicMs();
+    const { host } = this.#peers.self.address;
+    this.#interfaces = now;
+    [this.#checks, this.#nextCheckMs] = [0, nowMs];
+    this.#comeback.interfacesChanged(nowMs);
+    this.#mayGuess = !now.includes(host) && (before.includes(host) || this.#isLost || !reachability.wasReached);
+    if (now.includes(host) || !before.includes(host)) return;
+    this.#lostMs = nowMs;
+    // A connection from an address that is gone stays silent until it times out.
+    for (const member of this.#askable) if (this.#isElsewhere(member)) this.#ports.transport.forget(member.address);
+  }
+
+  async #lookAsMember(): Promise<void> {
+    const { belonging, reachability, check, periodMs } = this.#parts;
+    const { signal } = this.#running;
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#hasBeenMember ||= belonging.isSettled && !reachability.isOpen;
+    if (this.#hasFailedToDial(nowMs)) return reachability.giveUp('outbound');
+    if (!this.#isInDoubt(nowMs) || nowMs < this.#nextCheckMs) return;
+    const result = await check.ask(this.#nextPeers(), signal);
+    this.#nextCheckMs = nowMs + ceilingMs(this.#checks, { baseMs: periodMs, capMs: LONGEST_PAUSE_PERIODS * periodMs });
+    this.#checks = result.kind === 'confirmed' ? 0 : this.#checks + 1;
+    if (signal.aborted) return;
+    if (result.kind === 'unanswered') await this.#guess();
+    this.#mayGuess = false;
+    if (result.kind === 'failed' && reachability.reachedMs < nowMs) await this.#failed(nowMs, result.works, signal);
+  }
+
+  async #guess(): Promise<void> {
+    if (this.#mayGuess) await this.#parts.check.guess();
+    if (this.#interfaces.includes(this.#peers.self.address.host)) this.#lostMs = Number.NEGATIVE_INFINITY;
+  }
+
+  async #failed(askedMs: number, works: string | undefined, signal: AbortSignal): Promise<void> {
+    const { reachability, check, periodMs, giveUpSeat } = this.#parts;
+    const known = this.#currentFailure;
+    const sinceMs = known?.sinceMs ?? askedMs;
+    this.#failure = { sinceMs, works };
+    if (known === undefined)
+      this.#ports.log.warn(UNREACHED_WARNING, { address: formatHostPort(this.#peers.self.address) });
+    const mayAttach = reachability.isChecked && check.mayMove && askedMs - sinceMs >= UNREACHABLE_PERIODS * periodMs;
+    if (mayAttach && (await giveUpSeat(signal)) && !signal.aborted) reachability.giveUp('inbound');
+  }
+
+  async #lookAsAttached(): Promise<void> {
+    const { belonging, check } = this.#parts;
+    const { signal } = this.#running;
+    const { isCutOff = true, parentAt } = belonging.attachment() ?? {};
+    if (!this.#comeback.isDue(this.#ports.clock.monotonicMs(), isCutOff)) return;
+    const result = await check.ask([...(parentAt ? [parentAt] : []), ...check.judges], signal);
+    // Attached nodes may start a cluster, but they can't replace one that they have been in.
+    if (result.kind !== 'confirmed' || (belonging.hasMetCluster && !result.byMember)) return;
+    if (this.#peers.serving.isDraining) return;
+    this.#hasBeenMember = true;
+    this.#undialableMs = undefined;
+    belonging.dialable(parentAt);
+  }
+
+  #isInDoubt(nowMs: number): boolean {
+    const { reachability, periodMs } = this.#parts;
+    if (!reachability.isAwaited) this.#awaitedMs = nowMs;
+    const isSilent = nowMs - Math.max(reachability.reachedMs, this.#awaitedMs) >= SILENT_PERIODS * periodMs;
+    const isUnproven = this.#peers.members.live().some((member) => this.#isUnprovenFor(member));
+    return isSilent || isUnproven || this.#mayGuess || this.#isLost || this.#currentFailure !== undefined;
+  }
+
+  /** A peer on this machine can reach addresses that no other machine can. */
+  #isUnprovenFor(member: Member): boolean {
+    return !this.#parts.reachability.wasReachedFromElsewhere && this.#mayAsk(member) && this.#isElsewhere(member);
+  }
+
+  /** Whether this node has no seat, and for a while has been unable to dial most of the members that contact it. */
+  #hasFailedToDial(nowMs: number): boolean {
+    const { self, members, voters } = this.#peers;
+    const { belonging, reachability, periodMs } = this.#parts;
+    const isNewcomer =
+      belonging.isOnTrial || (voters.isMinority && voters.list !== undefined && !isIn(voters.list.voters, self));
+    const counts = (member: Member): boolean =>
+      supports(member, 'membership') && !member.extension.seeking && members.roots.decides(member);
+    const all = isNewcomer && reachability.isChecked ? [...members.all()].filter(counts) : [];
+    const isUndialable = (member: Member): boolean =>
+      !member.verified &&
+      !member.saidGoodbye &&
+      (member.strikes > 0 || !isLive(member)) &&
+      nowMs - member.heardMs < SILENT_PERIODS * periodMs;
+    const isFailing = all.filter(isUndialable).length > all.filter(({ verified }) => verified).length;
+    this.#undialableMs = isFailing ? (this.#undialableMs ?? nowMs) : undefined;
+    return nowMs - (this.#undialableMs ?? nowMs) >= UNDIALABLE_PERIODS * periodMs;
+  }
+
+  /** Prefers members on other machines, and then those that are alive. The rest take turns. */
+  #nextPeers(): readonly Member['address'][] {
+    const all = this.#askable;
+    const far = all.filter((member) => this.#isElsewhere(member));
+    const some = far.length > 0 ? far : all;
+    const start = (MAX_ASKED * this.#turn++) % Math.max(1, some.length);
+    const rank = ({ state }: Member): number => Number(state !== 'alive');
+    return [...some.slice(start), ...some.slice(0, start)]
+      .sort((a, b) => rank(a) - rank(b))
+      .map(({ address }) => address);
+  }
+
+  get #askable(): readonly Member[] {
+    return [...this.#peers.members.all()].filter((member) => this.#mayAsk(member));
+  }
+
+  /** Older nodes run no checks, and volunteers answer no join requests. */
+  #mayAsk(member: Member): boolean {
+    const isRunner = supports(member, 'membership') && this.#peers.members.roots.trusts(member.address);
+    return isRunner && member.verified && !isGone(member);
+  }
+
+  #isElsewhere({ address }: Member): boolean {
+    return this.#parts.addresses?.isElsewhere(address.host) === true;
+  }
+
+  get #isLost(): boolean {
+    return this.#lostMs > this.#parts.reachability.reachedMs;
+  }
+
+  get #currentFailure(): Failure | undefined {
+    return this.#failure !== undefined && this.#failure.sinceMs > this.#parts.reachability.reachedMs
+      ? this.#failure
+      : undefined;
+  }
+}
