@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises';
-import { formatHostPort, type HostPort, isPort, normaliseHost } from '../../gossip/basics/address.js';
+import { formatHostPort, type HostPort, isIp, isPort, normaliseHost } from '../../gossip/basics/address.js';
 import {
   type Clock,
   counters,
@@ -11,6 +11,7 @@ import {
 } from '../../gossip/ports/ports.js';
 import { TRUNCATED } from '../../omega/ports.js';
 import { answerOf, type DnsAnswer, lookUp, SRV, type SrvRecord } from '../omega-io/dns-lookup.js';
+import { markAbsolute } from '../transport/dialing.js';
 import { RefreshedSeeds } from './refreshed-seeds.js';
 
 /** Maximum number of seeds used per domain. */
@@ -138,6 +139,8 @@ export class SeedDomains extends RefreshedSeeds {
     this.#counters.repram_seeds_dropped_total.inc(Math.max(0, inOrder.length - MAX_SEEDS_OF_A_NAME));
     // A record with weight 0 still gets a small chance.
     const drawn = shuffledByWeight(this.#rng, inOrder.slice(0, MAX_SEEDS_OF_A_NAME), ({ weight }) => weight || 0.1);
+    // The target of an SRV record is a full name (RFC 2782).
+    for (const { host } of drawn) if (!isIp(host)) markAbsolute(host);
     return drawn.sort((a, b) => a.priority - b.priority).map(({ host, port }) => ({ host, port }));
   }
 

@@ -5,6 +5,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { LRUCache } from 'lru-cache';
 import { type HostPort, normaliseHost, type Seed } from '../../gossip/basics/address.js';
 import { platformCode } from '../runtime/platform-code.js';
+import { absoluteName } from './absolute-name.js';
 
 export type Resolve = (hostname: string, options: LookupOptions) => Promise<readonly LookupAddress[]>;
 
@@ -62,8 +63,22 @@ export class NameLookup {
   }
 }
 
+const absoluteNames = new LRUCache<string, true>({ max: MAX_NAMES });
+
+/**
+ * Keeps the resolver from adding its search domains to a name. Only the lookup gets a trailing dot. Certificates, the
+ * Host header, `NO_PROXY` and the addresses that nodes advertise all use the name without it.
+ *
+ * @param host a host name without a trailing dot
+ */
+export function markAbsolute(host: string): void {
+  absoluteNames.set(host, true);
+}
+
 /** Shared by all nodes in the process, because they also share the resolver's thread pool. */
-const names = new NameLookup((hostname, options) => lookup(hostname, { ...options, all: true }));
+const names = new NameLookup(async (hostname, options) =>
+  lookup(absoluteNames.get(hostname) ? await absoluteName(hostname) : hostname, { ...options, all: true }),
+);
 
 /**
  * Addresses that are never dialled. No real peer has one, but an attacker could advertise one to make this node call a
