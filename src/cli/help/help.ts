@@ -25,7 +25,7 @@ export const EXAMPLES: Readonly<Record<string, string>> = {
   'repram-node': `
 Examples:
   repram-node                        # Start a node on port 8080
-  repram-node --peers 10.0.0.1:8080  # Start a node and join a cluster
+  repram-node --peers 10.0.0.1       # Start a node and join a cluster
   repram-node put greeting hello     # Write a value
   repram-node get greeting           # Read it back
 

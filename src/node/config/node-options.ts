@@ -12,7 +12,7 @@ interface FlagForms {
   /** 0 picks a free port. */
   httpPort: number | string;
   gossipPort: number | string;
-  /** Seeds to join, such as `['10.0.0.1:8080']`. */
+  /** Seeds to join, such as `['10.0.0.1', '10.0.0.2:8081']`. The port defaults to 8080. */
   peers: List<string | HostPort>;
   /** With `false`, the node attaches to a peer and never votes. */
   inbound: boolean | NodeConfig['inbound'];

@@ -187,11 +187,19 @@ export const bindHost: ValueType<string> = {
   },
 };
 
-/** Seeds as `host:port,…`. Empty items and surrounding whitespace are ignored. */
+/** Rejects `fd00::1:8080`. It is a valid IPv6 address, but more likely one with a port and without its brackets. */
+function parsePeer(text: string): HostPort | undefined {
+  const host = normaliseHost(text);
+  if (host === undefined) return parseHostPort(text);
+  const [, beforePort = ''] = /^(.+):\d{2,}$/.exec(text) ?? [];
+  return isIP(beforePort) === 6 ? undefined : { host, port: HTTP_PORT };
+}
+
+/** Seeds as `host[:port],…`. Empty items and surrounding whitespace are ignored. */
 export const peerList: ValueType<readonly HostPort[]> = {
-  placeholder: 'host:port,…',
-  allowed: `up to ${MAX_PEERS} comma-separated host:port addresses, with IPv6 as in [::1]:8080`,
-  parse: (text) => parseAddresses(text, MAX_PEERS, 'host:port', parseHostPort),
+  placeholder: 'host[:port],…',
+  allowed: `up to ${MAX_PEERS} comma-separated host[:port] addresses, with IPv6 as in [::1] or [::1]:8081; the port defaults to ${HTTP_PORT}`,
+  parse: (text) => parseAddresses(text, MAX_PEERS, 'a host with an optional port', parsePeer),
   format: (peers) => peers.map(formatHostPort).join(','),
   isList: true,
 };

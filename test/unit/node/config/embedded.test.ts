@@ -36,6 +36,7 @@ describe.each([
       { inbound: false, fairShare: true, httpPort: '81' },
       { inbound: 'false', fairShare: 'true', httpPort: 81 },
     ],
+    [{ peers: ['a'] }, { peers: [{ host: 'a', port: 8080 }] }],
     [{ peers: [{ host: '::1', port: 1 }, 'b:2'] }, { peers: [{ host: '::1' }, { host: 'b', port: 2 }] }],
     [{ clusterSecret: SECRET, alsoAcceptSecret: 'a,b' }, { clusterSecrets: [SECRET, 'a,b'] }],
     [{ clusterSecrets: ['a', 'b', 'c'], minTtl: 1 }, { clusterSecrets: ['a', 'b', 'c'] }],

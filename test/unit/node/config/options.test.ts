@@ -31,7 +31,13 @@ const GOOD: Partial<Record<SettingName, Readonly<Record<string, unknown>>>> = {
   address: { '[2001:DB8::1]': '2001:db8::1', 'Node-1.Example.ORG': 'node-1.example.org' },
   nodeId: { n: 'n', ['é'.repeat(128)]: 'é'.repeat(128) },
   network: { Private: 'private' },
-  peers: { '': [], ' , ,': [], ' a:80, ,[::1]:8081,': [at('a', 80), at('::1', 8081)] },
+  peers: {
+    '': [],
+    ' , ,': [],
+    ' a:80, ,[::1]:8081,': [at('a', 80), at('::1', 8081)],
+    'A,10.0.0.1': [at('a', 8080), at('10.0.0.1', 8080)],
+    '::1,fd00::10,[fd00::1:80]': [at('::1', 8080), at('fd00::10', 8080), at('fd00::1:80', 8080)],
+  },
   seedDomains: { 'Repram.svc.local., b:90': [at('repram.svc.local', 8080), at('b', 90)] },
   enclave: { 'blue team': 'blue team' },
   replication: { 1: 1, 1000: 1000 },
@@ -71,7 +77,7 @@ const BAD: Partial<Record<SettingName, readonly string[]>> = {
   address: ['a b', 'host:8080', 'http://host'],
   nodeId: ['a\u0000b', 'a\nb', 'a\u0085b', 'é'.repeat(129), '$(POD_NAME)'],
   network: ['secret'],
-  peers: ['a', 'a:0', 'a:80,::1:80', 'a:80;b:80', MANY_PEERS],
+  peers: ['8080', 'a:', '10.0.0', 'http://a', 'fd00::1:8080', 'a:0', 'a:80,::1:80', 'a:80;b:80', MANY_PEERS],
   seedDomains: ['10.0.0.1', '[::1]:80', 'a:0', `${'a.'.repeat(121)}test`],
   enclave: ['x'.repeat(257), 'Z\uFFFDrich', '$ENCLAVE'],
   replication: ['0', '1001'],
@@ -145,7 +151,7 @@ describe('an invalid value', () => {
   );
 
   test('is named in the error if it is one item of a list', () => {
-    expect(problemsOf({ flags: { peers: 'a:80,b' } })[0]).toContain('"b" is not host:port');
+    expect(problemsOf({ flags: { peers: 'a:80,b:x' } })[0]).toContain('"b:x" is not a host with an optional port');
   });
 
   test('has its control characters escaped in the error', () => {
