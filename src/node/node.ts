@@ -426,6 +426,8 @@ function run(config: NodeConfig, node: NodeParts, { tokensPollMs }: Replaced): R
   log.info('node started', { url, enclave: self.enclave, network: config.network, peers: config.peers.length });
   const firstRefresh = omega?.start();
   const isTransient = config.inbound === 'false';
+  if (config.network === 'public' && !isTransient && !node.belonging.hasSeeds)
+    log.info('no seeds or root list are configured, so this node joins nothing; to join a cluster, set --peers HOST');
   const joinThroughSeeds = async (): Promise<void> => {
     await firstRefresh;
     await within(clock, search.start(), config.recoveryIntervalMs);

@@ -95,10 +95,7 @@ export function createOmega(
 ): Omega | undefined {
   const { files = systemFiles } = machine;
   const sources = sourcesOf(config, files, machine);
-  if (sources.length === 0) {
-    logMissingSource(config, ports.log);
-    return undefined;
-  }
+  if (sources.length === 0) return undefined;
   const verifier = new RootListVerifier(ed25519, keysOf(config));
   const holder = new RootListHolder(ports.clock);
   const cache = new RootListCache(ports, files, cachePaths(config, machine.home));
@@ -193,16 +190,6 @@ function warnOfManualPeers({ network, peers }: OmegaConfig, log: Log): void {
   if (network === 'public' && peers.length > 0) {
     log.warn('--peers overrides the signed root list; remove it to use the list');
   }
-}
-
-function logMissingSource(config: OmegaConfig, log: Log): void {
-  if (config.network !== 'public') return;
-  log.info(
-    hasSeeds(config)
-      ? 'no signed root list is configured; joining through the configured peers'
-      : 'no signed root list or peers are configured, so this node cannot find others; set --omega-domain and ' +
-          '--omega-pubkey, --seed-domain, or --peers',
-  );
 }
 
 function statusOf(

@@ -86,15 +86,9 @@ describe('create omega', () => {
       expect(clock.pendingTimers).toBe(0);
     });
 
-    it('returns undefined without a source, and logs why on a public network', () => {
+    it('returns undefined without a source', () => {
       expect(omega({})).toBeUndefined();
       expect(omega({ peers: [PEER] })).toBeUndefined();
-      expect(log.messages('info')).toEqual([
-        expect.stringContaining('this node cannot find others; set --omega-domain'),
-        expect.stringContaining('joining through the configured peers'),
-      ]);
-      expect(omega({ network: 'private' })).toBeUndefined();
-      expect(log.lines).toHaveLength(2);
     });
 
     it.each([[[]], [['nonsense']], [[Buffer.alloc(32, 0xff).toString('base64')]]])('rejects the keys %j', (keys) => {
