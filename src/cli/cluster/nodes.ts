@@ -16,7 +16,7 @@ import {
   tell,
   unlessRefused,
 } from './operator-options.js';
-import { addressOf } from './status.js';
+import { addressOf, roleText } from './status.js';
 
 const UNITS = [
   ['d', 86_400_000],
@@ -50,6 +50,10 @@ function voterText({ voter, enclave }: ClusterNode, nodes: readonly ClusterNode[
   return nodes.some((node) => node.voter && node.enclave === enclave) ? 'no' : '-';
 }
 
+function shownRole({ stdout }: CliIo, role: string): string {
+  return stdout.isTty ? roleText(role) : role;
+}
+
 /** Natural sort order: `n2` comes before `n10`. */
 function inOrder(a: ClusterNode, b: ClusterNode): number {
   return a.id.localeCompare(b.id, 'en', { numeric: true });
@@ -61,7 +65,7 @@ export async function runNodesLs(io: CliIo, flags: ClientFlags): Promise<number>
   const hasRoots = nodes.some(({ root }) => root);
   const rows = [...nodes.slice(0, 1), ...nodes.slice(1).sort(inOrder)].map((node) => [
     ...[node.id, addressOf(node), node.enclave, stateText(node), heardText(node)],
-    ...[node.role ?? '-', String(node.children?.length ?? '-'), node.version ?? '-'],
+    ...[shownRole(io, node.role ?? '-'), String(node.children?.length ?? '-'), node.version ?? '-'],
     ...[node.zone ?? '-', voterText(node, nodes)],
     ...(hasRoots ? [node.root ? 'yes' : 'no'] : []),
   ]);
@@ -74,10 +78,9 @@ export async function runNodesShow(io: CliIo, id: string, flags: ClientFlags): P
   const node = await askAny(operatorClients(io, flags), async (client) =>
     found(client, `node ${quoted(id)}`, await client.node(id)),
   );
-  const rows = Object.entries(node).map(([name, value]) => [
-    name,
-    Array.isArray(value) ? value.join(', ') || 'none' : String(value),
-  ]);
+  const rows = Object.entries({ ...node, ...(node.role && { role: shownRole(io, node.role) }) }).map(
+    ([name, value]) => [name, Array.isArray(value) ? value.join(', ') || 'none' : String(value)],
+  );
   return print(io, flags, node, undefined, rows);
 }
 

@@ -22,6 +22,16 @@ function fieldRows(fields: Readonly<Record<string, unknown>>): StatusRow[] {
   });
 }
 
+/** The word that people read for a node's `role`. Scripts get the value of the field, in JSON and in a pipe. */
+export function roleText(role: string): string {
+  if (role === 'substrate') return 'member';
+  return role === 'transient' ? 'attached' : role;
+}
+
+function membersText({ up, down }: NonNullable<NodeStatus['members']>): string {
+  return up + down === 0 ? 'only this node' : `${up + 1} up (including this node), ${down} down`;
+}
+
 function quorumText({ needed, live }: NonNullable<NodeStatus['quorum']>, voters: NodeStatus['voters']): string {
   const lacksVoters = live < needed && live === voters?.live;
   const nodes = `${counted(live, lacksVoters ? 'voter' : 'node')} alive, ${needed} needed per write`;
@@ -79,7 +89,7 @@ function readableRows({
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
   if (tokenGaps !== undefined) rows.push(['warning', tokenGaps.detail]);
   if (loss !== undefined) rows.push(['loss', loss.detail]);
-  if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
+  if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);
   if (voters !== undefined) rows.push(['voters', votersText(voters)]);
   if (roots !== undefined) rows.push(['roots', rootsText(roots)]);
@@ -89,7 +99,12 @@ function readableRows({
   const { rss, ...rest } = memory ?? {};
   if (typeof rss === 'number') rows.push(['memory', sizeText(rss)]);
   else rows.push(...fieldRows({ memory: rest }));
-  return [...rows, ...fieldRows(others)];
+  return [...rows, ...fieldRows(others).map(readableField)];
+}
+
+function readableField([name = '', value = '']: StatusRow): StatusRow {
+  if (name === 'role' || name === 'belonging') return [name, roleText(value)];
+  return [name, value === 'null' ? 'none' : value];
 }
 
 /**

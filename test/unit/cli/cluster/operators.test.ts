@@ -37,14 +37,21 @@ describe('nodes', () => {
 
   test('ls prints an aligned table on a terminal, and tab-separated rows otherwise', async () => {
     expect((await run({ ...world, tty: true }, 'nodes', 'ls')).stdout.split('\n')).toEqual([
-      'ID     ADDRESS        ENCLAVE  STATE  HEARD      ROLE       CHILDREN  VERSION  ZONE  VOTER',
-      'a      10.0.0.1:8080  default  alive  this node  -          -         -        -     -',
-      'b\\x1b  [::1]:1        e        dead   3 min ago  transient  2         1.2.3    -     -',
+      'ID     ADDRESS        ENCLAVE  STATE  HEARD      ROLE      CHILDREN  VERSION  ZONE  VOTER',
+      'a      10.0.0.1:8080  default  alive  this node  -         -         -        -     -',
+      'b\\x1b  [::1]:1        e        dead   3 min ago  attached  2         1.2.3    -     -',
       '',
     ]);
     const { stdout } = await run(world, 'nodes', 'ls');
     expect(stdout).toContain('b\\x1b\t[::1]:1\te\tdead\t3 min ago\ttransient\t2\t1.2.3\t-\t-\n');
     expect(JSON.parse((await run(world, 'nodes', 'ls', '--json')).stdout)).toEqual({ nodes: NODES });
+  });
+
+  test.each([[['ls']], [['show', 'a']]])('%j says "member" on a terminal, and "substrate" in a pipe', async (args) => {
+    const node = { ...NODES[0], role: 'substrate' };
+    const answer = () => jsonAnswer(args.length === 1 ? { nodes: [node] } : node);
+    expect((await run({ answer, tty: true }, 'nodes', ...args)).stdout).toContain(' member');
+    expect((await run({ answer }, 'nodes', ...args)).stdout).toContain('\tsubstrate');
   });
 
   test('ls appends the zone, and whether the node votes if that is known', async () => {

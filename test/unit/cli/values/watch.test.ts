@@ -84,6 +84,15 @@ describe('status', () => {
     expect((await run({ answer: () => jsonAnswer(earlier) }, 'status')).stdout).toMatch(/^status\tdegraded\n/);
   });
 
+  test('describes a lone node in words on a terminal, and keeps the values in a pipe', async () => {
+    const answer = () => jsonAnswer({ ...status, members: { up: 0, down: 0 }, rate_limit: null, role: 'substrate' });
+    const { stdout } = await run({ answer, tty: true }, 'status');
+    for (const row of [/^members +only this node$/m, /^rate_limit +none$/m, /^role +member$/m])
+      expect(stdout).toMatch(row);
+    const piped = (await run({ answer }, 'status')).stdout.split('\n');
+    expect(piped).toEqual(expect.arrayContaining(['members.up\t0', 'rate_limit\tnull', 'role\tsubstrate']));
+  });
+
   test('shows cluster health and human-readable sizes on a terminal', async () => {
     const members = { up: 0, down: 2 };
     const storage = { keys: 3, bytes: 2048, max_bytes: null };
@@ -92,7 +101,7 @@ describe('status', () => {
     const { stdout } = await run({ answer: () => jsonAnswer({ ...lonely, memory }), tty: true }, 'status');
     expect(stdout.split('\n').slice(0, 5)).toEqual([
       'status      no quorum',
-      'members     0 up, 2 down',
+      'members     1 up (including this node), 2 down',
       'quorum      no: 1 node alive, 2 needed per write; writes return 202',
       'keys        3, 2.0 KiB',
       'memory      94.0 MiB',
