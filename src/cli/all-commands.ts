@@ -51,7 +51,7 @@ function addWatching(program: Command, io: CliIo, finish: Finish): void {
   status.addOption(new Option('--header', 'Print the column names first: FIELD and VALUE').conflicts('json'));
   status.action(async (flags: StatusFlags) => finish(await (await import('./cluster/status.js')).runStatus(io, flags)));
 
-  const peers = program.command('peers').description("List a node's peers");
+  const peers = program.command('peers').description("List a node's peers and the attached nodes");
   peers.action(async (flags: ClientFlags) => finish(await (await import('./cluster/status.js')).runPeers(io, flags)));
 
   const watch = program.command('watch').description('Stream membership events or key changes');

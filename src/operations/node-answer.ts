@@ -15,6 +15,8 @@ export interface NodeAnswer extends Problems {
   readonly role: 'substrate' | 'transient';
   /** Ids of the nodes attached to the reporting node. */
   readonly children: readonly string[];
+  /** `children` with their enclaves. Only set in the answers of other nodes. */
+  readonly attached?: readonly { readonly id: string; readonly enclave?: string | undefined }[];
   /** Ids of the members that the reporting node knows. */
   readonly peers: readonly string[];
   /** Dead members that the node still counts towards the quorum. Absent for older versions. */

@@ -1,7 +1,7 @@
 import { formatHostPort, normaliseHost } from '../../gossip/basics/address.js';
 import { listed } from '../../gossip/basics/text.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
-import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
+import type { NodeStatus, Topology, TopologyPeer } from '../../node/api-client/answers.js';
 import type { EventMember } from '../../node/events/event-json.js';
 import { counted } from '../../node/text.js';
 import { sizeText } from '../../operations/migration/progress.js';
@@ -137,30 +137,35 @@ export function addressOf({ address, http_port }: Pick<EventMember, 'address' | 
   return formatHostPort({ host: normaliseHost(address) ?? address, port: http_port });
 }
 
-/** `peers`: prints the node's peers. */
+/** `peers`: prints the node's peers, and the nodes that are attached to them or to the node itself. */
 export async function runPeers(io: CliIo, flags: ClientFlags): Promise<number> {
-  const { answer: topology, clients } = await reach(io, clientsOf(io, flags), (node) => node.topology());
-  // A transient also lists its parent as a peer. Skip it here, because `treeRows` adds it.
-  const peers = topology.peers.filter(({ id }) => id !== topology.parent?.id);
-  const rows = peers.map((peer) => [peer.id, addressOf(peer), peer.enclave || DEFAULT_ENCLAVE]);
-  rows.push(...treeRows(topology));
-  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], rows, `${clients[0].url} has no peers`);
+  const { answer: topology, clients } = await reach(io, clientsOf(io, flags), (node) =>
+    node.topology({ children: true }),
+  );
+  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], peerRows(topology), `${clients[0].url} has no peers`);
 }
 
-/** Rows for the node's parent or its children, drawn as a tree. */
-function treeRows(topology: Topology): string[][] {
-  const { node_id: id, enclave, parent, children = [] } = topology;
+/** One row per peer, each followed by its children. The node's own part of the tree comes last. */
+function peerRows({ node_id: id, enclave, peers, parent, children = [] }: Topology): string[][] {
+  const childrenOf = (peer: TopologyPeer | undefined) =>
+    attachedRows(peer?.children?.filter((child) => child.id !== id) ?? []);
+  // A transient also lists its parent as a peer.
+  const rows = peers
+    .filter((peer) => peer.id !== parent?.id)
+    .flatMap((peer) => branch([peer.id, addressOf(peer), peer.enclave || DEFAULT_ENCLAVE], childrenOf(peer)));
   if (parent) {
-    return [
-      [parent.id, addressOf(parent), 'parent'],
-      [`└ ${id}`, 'this node, attached', enclave],
-    ];
+    const siblings = childrenOf(peers.find((peer) => peer.id === parent.id));
+    const own = [id, 'this node, attached', enclave];
+    return [...rows, ...branch([parent.id, addressOf(parent), 'parent'], [...siblings, own])];
   }
-  if (children.length === 0) return [];
-  const below = children.map((child, at) => [
-    `${at === children.length - 1 ? '└' : '├'} ${child.id}`,
-    'attached',
-    child.enclave || DEFAULT_ENCLAVE,
-  ]);
-  return [[id, 'this node', enclave], ...below];
+  return children.length === 0 ? rows : [...rows, ...branch([id, 'this node', enclave], attachedRows(children))];
+}
+
+function attachedRows(children: NonNullable<Topology['children']>): string[][] {
+  return children.map(({ id, enclave }) => [id, 'attached', enclave || DEFAULT_ENCLAVE]);
+}
+
+/** Draws the rows `below` as branches of the row `top`. */
+function branch(top: string[], below: readonly string[][]): string[][] {
+  return [top, ...below.map(([id, ...rest], at) => [`${at === below.length - 1 ? '└' : '├'} ${id}`, ...rest])];
 }

@@ -38,6 +38,8 @@ export interface NodeStatus extends Infer<typeof nodeStatus> {}
 /** The root list section of a node's status. Nodes may add fields, states and codes. */
 export interface RootListStatus extends NonNullable<NodeStatus['omega']> {}
 
+const children = z.array(object({ id: z.string(), enclave: z.string().optional() }));
+
 export const topologyPeer = openObject({
   id: z.string(),
   address: z.string(),
@@ -50,6 +52,7 @@ export const topologyPeer = openObject({
     strikes: whole.optional(),
     learner: z.boolean().optional(),
   }).optional(),
+  children: children.optional().describe('The nodes attached to this peer. Sent only on request, if the peer answers.'),
 });
 export interface TopologyPeer extends Infer<typeof topologyPeer> {}
 
@@ -62,7 +65,7 @@ export const topology = openObject({
   /** Only nodes that accept no inbound connections have a parent. */
   parent: topologyPeer.nullish().describe('The node that this one is attached to.'),
   /** The nodes attached to this one. */
-  children: z.array(object({ id: z.string(), enclave: z.string().optional() })).optional(),
+  children: children.optional(),
   storage: storage.optional(),
   waiting: z.string().optional().describe('Why the node is not ready yet.'),
   stalled: z.string().optional().describe('Present while transfers to or from a peer keep timing out.'),

@@ -135,9 +135,9 @@ export class ApiClient {
     return this.#json(verbose ? '/v1/status?verbose' : '/v1/status', ({ nodeStatus }) => nodeStatus);
   }
 
-  /** Fetches the node's peers from `GET /v1/topology`. */
-  topology(): Promise<Topology> {
-    return this.#json(TOPOLOGY_PATH, ({ topology }) => topology);
+  /** Fetches the node's peers from `GET /v1/topology`. `children` adds the nodes attached to each peer. */
+  topology({ children = false }: { readonly children?: boolean } = {}): Promise<Topology> {
+    return this.#json(children ? `${TOPOLOGY_PATH}?children` : TOPOLOGY_PATH, ({ topology }) => topology);
   }
 
   /** Returns the value of `key`, or `undefined` if it doesn't exist or has expired. */

@@ -97,7 +97,13 @@ export const STATE_PATHS: Paths = {
     get: {
       operationId: 'getTopology',
       summary: 'List the peers that this node knows',
-      parameters: [verbose('Include each peer’s state in `x`.')],
+      parameters: [
+        verbose('Include each peer’s state in `x`.'),
+        optional('query', 'children', 'Ask each peer for its attached nodes. Waits up to a second.', {
+          type: 'boolean',
+          const: true,
+        }),
+      ],
       responses: { 200: json('The node’s peers and its position in the cluster.', 'Topology') },
     },
   },

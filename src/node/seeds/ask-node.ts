@@ -35,6 +35,7 @@ export function createAskNode(config: Parameters<typeof nodeTokensOf>[0], tls?: 
       return {
         role: data.role === 'transient' ? 'transient' : 'substrate',
         children: (data.children ?? []).map(({ id }) => id),
+        ...(data.children && { attached: data.children }),
         peers: data.peers.map(({ id }) => id),
         dead: (data.dead ?? []).map(infoOf),
         ...(typeof version === 'string' && { version }),

@@ -113,7 +113,15 @@ export function controlRoutes(
         return json(() => ({ ...health(), ...status }))(req, res, target, scope);
       },
     ],
-    [TOPOLOGY_PATH, json(topologyOf)],
+    [
+      TOPOLOGY_PATH,
+      async (req, res, target, scope) => {
+        if (!new URLSearchParams(target.query).has('children')) return json(topologyOf)(req, res, target, scope);
+        askOthers(core, survey);
+        await survey.answered();
+        return json(() => withChildren(topologyOf(target, scope), survey))(req, res, target, scope);
+      },
+    ],
     [
       METRICS_PATH,
       async (req, res, _target, scope) => {
@@ -146,6 +154,15 @@ function decodedPath(path: string): string {
 
 function isVerbose(query: string): boolean {
   return new URLSearchParams(query).has('verbose');
+}
+
+/** Adds the nodes that are attached to each peer. A silent peer's children have probably moved, so they are left out. */
+function withChildren(known: Topology, survey: Survey): Topology {
+  const peers = known.peers.map((peer) => {
+    const attached = survey.isSilent(peer.id) ? undefined : survey.answerOf(peer.id)?.attached;
+    return attached === undefined ? peer : { ...peer, children: [...attached] };
+  });
+  return { ...known, peers };
 }
 
 function topology(gossip: Gossip, verbose: boolean): TopologyPeer[] {

@@ -153,6 +153,21 @@ describe('peers', () => {
     );
   });
 
+  test('shows the nodes that are attached to other members', async () => {
+    const at = (id: string, ...ids: string[]) => ({ ...peers[0], id, children: ids.map((id) => ({ id })) });
+    const known = { node_id: 'own', enclave: 'e', peers: [at('b', 'own', 'x'), at('c', 'y')], parent: at('b') };
+    const { stdout, calls } = await run({ answer: () => jsonAnswer(known) }, 'peers');
+    expect(calls[0]?.path).toBe('/v1/topology?children');
+    expect(stdout.split('\n')).toEqual([
+      'c\t[::1]:1\tdefault',
+      '└ y\tattached\tdefault',
+      'b\t[::1]:1\tparent',
+      '├ x\tattached\tdefault',
+      '└ own\tthis node, attached\te',
+      '',
+    ]);
+  });
+
   test('reports no peers on stderr for an empty list, null, or a detached transient', async () => {
     const detached = { role: 'transient', parent: null, children: [] };
     for (const none of [{ peers: [] }, { peers: null }, { peers: [], ...detached }]) {
