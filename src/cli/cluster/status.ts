@@ -63,6 +63,10 @@ export function withUrl(text: string, url: string, flags: ClientFlags): string {
   return text.replace(/"(repram-node [^"]+)"/g, (_, command) => `"${command} --url ${word}"`);
 }
 
+function warningRows(...warnings: readonly ({ readonly detail: string } | undefined)[]): StatusRow[] {
+  return warnings.filter((warning) => warning !== undefined).map(({ detail }) => ['warning', detail]);
+}
+
 function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage']>): string {
   return max === null ? sizeText(bytes) : `${sizeText(bytes)} of ${sizeText(max)}`;
 }
@@ -74,6 +78,7 @@ function readableRows({
   loss,
   rejected,
   token_gaps: tokenGaps,
+  attached_seeds: attachedSeeds,
   members,
   quorum,
   voters,
@@ -87,7 +92,7 @@ function readableRows({
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
-  if (tokenGaps !== undefined) rows.push(['warning', tokenGaps.detail]);
+  rows.push(...warningRows(tokenGaps, attachedSeeds));
   if (loss !== undefined) rows.push(['loss', loss.detail]);
   if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);

@@ -1,4 +1,4 @@
-import { formatSeed } from '../basics/address.js';
+import { formatSeed, seedIsAt } from '../basics/address.js';
 import type { MemberTable } from '../peers/member-table.js';
 import type { Self } from '../peers/self.js';
 import type { ConfiguredSeeds, SeedBook, SeedRefusal } from './seed-book.js';
@@ -9,7 +9,7 @@ import { refusalText, strangersText } from './start-rule.js';
  *
  * - `enclave`: all other nodes are in other enclaves.
  * - `lost`: its enclave had other nodes, but none of them is answering.
- * - `itself`: its only seed is the node itself.
+ * - `itself`: its seeds lead only to the node itself, or to nodes attached to it.
  * - `secret`, `tls`, `cluster`, `token`, `id-taken`, `refused`: a seed rejected the node.
  * - `bad-answer`: a seed's address answers, but neither admits nor rejects the node. It may be a proxy.
  * - `no-answer`: no seed has answered yet.
@@ -75,7 +75,7 @@ function rejectionOf({ seeds, book }: AloneFacts): AloneReport | undefined {
   return undefined;
 }
 
-function silenceOf({ seeds, book }: AloneFacts): AloneReport | undefined {
+function silenceOf({ self, seeds, book }: AloneFacts): AloneReport | undefined {
   const all = book.onePerMachine(seeds.current());
   const [first] = all;
   if (first === undefined) return undefined;
@@ -83,7 +83,10 @@ function silenceOf({ seeds, book }: AloneFacts): AloneReport | undefined {
     const answer = book.oddAnswerOf(seed);
     if (answer !== undefined) return { cause: 'bad-answer', detail: `its seed ${formatSeed(seed)} ${answer}` };
   }
-  return all.every((seed) => book.findingOf(seed)?.state === 'itself')
+  if (!all.every((seed) => book.findingOf(seed)?.state === 'itself'))
+    return { cause: 'no-answer', detail: 'no other seed has answered yet' };
+  // An attached node answers its parent as if the parent had contacted itself.
+  return all.every((seed) => seedIsAt(seed, self.address))
     ? { cause: 'itself', detail: `its only seed, ${formatSeed(first)}, is the node itself` }
-    : { cause: 'no-answer', detail: 'no other seed has answered yet' };
+    : { cause: 'itself', detail: 'its seeds lead only to the node itself, or to nodes attached to it' };
 }

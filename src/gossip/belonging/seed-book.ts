@@ -62,6 +62,9 @@ const CERTAINTY: Readonly<Record<SeedState, number>> = { silent: 0, vacant: 1, i
  */
 const OTHER_FAMILY_MS = 10_000;
 
+/** A member asks a seed that is attached to it at least every five minutes. */
+const LISTED_MS = 6 * 60 * 1000;
+
 interface SeedRecord {
   readonly seed: Seed;
   readonly finding: SeedFinding;
@@ -81,6 +84,7 @@ export class SeedBook {
   readonly #isCutOff: (id: string) => boolean;
   /** The latest result for each seed, keyed by `formatSeed`. `keepOnly` limits the size. */
   readonly #pages = new Map<string, SeedRecord>();
+  #listedMs = Number.NEGATIVE_INFINITY;
 
   /** @param isCutOff whether a removed member may still be running in a cluster of its own */
   constructor(clock: Clock, self: Self, members: MemberTable, isCutOff: (id: string) => boolean = () => false) {
@@ -115,6 +119,16 @@ export class SeedBook {
   oddAnswerOf(seed: Seed): string | undefined {
     const finding = this.findingOf(seed);
     return finding?.state === 'silent' && finding.status !== undefined ? oddAnswerText(finding.status) : undefined;
+  }
+
+  /** Called on an attached node when its parent contacts it as a seed. */
+  noteListed(): void {
+    this.#listedMs = this.#clock.monotonicMs();
+  }
+
+  /** Whether a parent recently contacted this node as one of its seeds. */
+  get isListed(): boolean {
+    return this.#clock.monotonicMs() - this.#listedMs < LISTED_MS;
   }
 
   /** Whether this node has no members and a running seed has rejected it. */

@@ -13,6 +13,7 @@ import { decodePutsCbor, encodeAckCbor, isPutsCbor } from '../../gossip/wire/put
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
 import type { ReplicaRequest } from '../../gossip/wire/requests.js';
 import type { Core } from '../core.js';
+import { ATTACHED_ELSEWHERE, ATTACHED_TO_YOU } from '../envelope/attached-answers.js';
 import type { AgeBound } from '../envelope/authentication.js';
 import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/authentication.js';
 import { PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, PassChecker, type PassVerdict } from '../envelope/passes.js';
@@ -54,8 +55,8 @@ const NOT_NEEDED = textAnswer(503, 'This value has just arrived from elsewhere: 
 });
 const FOREIGN = textAnswer(403, 'Wrong enclave or cluster: this node does not replicate your data');
 const NOT_A_MEMBER = textAnswer(403, 'Not a member: join the cluster first');
-const PARENT_REQUEST = textAnswer(421, 'Misdirected: this node is attached to you');
-const ATTACHED_ONLY = textAnswer(403, 'This node is attached to a parent and does not accept other nodes');
+const PARENT_REQUEST = textAnswer(421, ATTACHED_TO_YOU);
+const ATTACHED_ONLY = textAnswer(403, ATTACHED_ELSEWHERE);
 const NO_ROOT = textAnswer(403, 'Not a root: join through a node on the signed root list');
 const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connection: 'close' });
 const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {
@@ -285,7 +286,10 @@ export class PeerHandler {
     const { members, status } = this.#core.tree.transient;
     const peers = members.map((member) => ({ ...member, port: 0 }));
     const decoded = decodeBootstrapRequest(body);
-    if (decoded.ok && decoded.request.nodeId === status.parent?.id) return PARENT_REQUEST;
+    if (decoded.ok && decoded.request.nodeId === status.parent?.id) {
+      if (decoded.request.links?.isSeed) this.#core.gossip.belonging.book.noteListed();
+      return PARENT_REQUEST;
+    }
     if (!decoded.ok || isDialable(decoded.request) || peers.length === 0) return ATTACHED_ONLY;
     return { status: 200, headers: JSON_TYPE, body: encodeBootstrapAnswer({ peers }) };
   }

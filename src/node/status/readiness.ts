@@ -6,6 +6,7 @@ import type { ListChanger } from '../../gossip/voting/list/list-changer.js';
 import { BRANCHES } from '../../gossip/wire/key-space.js';
 import type { Problems } from '../../operations/assessment.js';
 import type { DataPlane } from '../data-plane.js';
+import { attachedSeedsOf } from './attached-seeds.js';
 import { ownLoss } from './loss.js';
 import { usageOf } from './usage.js';
 
@@ -96,13 +97,17 @@ function clusterCheck({ self, belonging }: DataPlane): ReadinessCheck {
  * Fails if the node is unsure which cluster it belongs to, or if its peers can't reach it. This stops a rollout before
  * the next node restarts with the same problem.
  */
-function peersCheck({ gossip, belonging, tree, self }: DataPlane): ReadinessCheck {
+function peersCheck(core: DataPlane): ReadinessCheck {
+  const { gossip, belonging, tree, self } = core;
   const live = `${gossip.members.live().length} live`;
   const report = belonging.alone;
   const why = report === undefined ? '' : `; this node is alone: ${report.detail}`;
   if (tree.role === 'transient') return { name: 'peers', ok: belonging.isSettled, detail: live + why };
   const { doubt } = belonging;
-  if (doubt !== undefined) return { name: 'peers', ok: false, detail: `${live}; ${doubt}` };
+  if (doubt !== undefined) {
+    const reasons = [live, attachedSeedsOf(core)?.detail, doubt].filter((reason) => reason !== undefined);
+    return { name: 'peers', ok: false, detail: reasons.join('; ') };
+  }
   if (belonging.reachability.isUnreached) {
     const detail = `${live}; no peer has reached this node at ${formatHostPort(self.address)}: check --address`;
     return { name: 'peers', ok: false, detail };

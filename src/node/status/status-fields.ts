@@ -8,6 +8,7 @@ import type { TransientStatus } from '../../tree/transient/transient.js';
 import type { Infer, parts } from '../api-client/schema-parts.js';
 import type { Scope } from '../config/scope.js';
 import type { Core } from '../core.js';
+import { attachedSeedsOf } from './attached-seeds.js';
 import { type ClusterView, viewOf } from './cluster-view.js';
 import { latestLoss, ownLoss } from './loss.js';
 import { readinessOf } from './readiness.js';
@@ -88,6 +89,15 @@ export const STATUS_FIELDS = {
         admin: list(text).describe('Ids of the nodes that have no admin token, although others do.'),
       }),
     value: ({ view }) => view?.tokenGaps,
+  }),
+  attached_seeds: field({
+    description: 'Present if seeds have attached instead of joining. Never affects `assessment`.',
+    schema: ({ object, list, text }) =>
+      object({
+        detail: text,
+        seeds: list(text).describe('The addresses of those seeds. Empty if the seed is the node itself.'),
+      }),
+    value: ({ core }) => attachedSeedsOf(core),
   }),
   uptime: field({
     schema: ({ text }) => text,

@@ -20,6 +20,7 @@ import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/rep
 import type { ReplicaOp, ReplicaQuestion, ReplicaRequest } from '../../gossip/wire/requests.js';
 import { isLoopback } from '../config/checks.js';
 import type { TlsMode } from '../config/node-config.js';
+import { ATTACHED_ELSEWHERE, ATTACHED_TO_YOU } from '../envelope/attached-answers.js';
 import type { ClusterKeys } from '../envelope/authentication.js';
 import { type AgeBound, NO_SECRET, SIGNATURE_HEADER, TIME_HEADER } from '../envelope/authentication.js';
 import { OwnPasses, PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, type PassAnswer } from '../envelope/passes.js';
@@ -86,6 +87,8 @@ export class HttpTransport implements Transport {
   readonly #peers: LRUCache<string, PeerLink>;
   /** Loopback seeds and the hosts that they advertise, by port. Holds at most one entry per loopback seed. */
   readonly #localSeeds = new Map<number, { readonly seed: Seed; readonly advertised: string }>();
+  /** Keyed by `formatSeed`. */
+  readonly #isAttached = new LRUCache<string, boolean>({ max: MAX_CONNECTED_PEERS });
   readonly #counters;
   readonly #encoded = new EncodedOnce((message: Message) =>
     this.#named(this.#sign(encodeMessage(message)), largeWriteIn(message)),
@@ -211,6 +214,7 @@ export class HttpTransport implements Transport {
       return { kind: isVacant ? 'vacant' : 'failed', reason: failure.kind };
     }
     const { status } = result.answer;
+    this.#isAttached.set(formatSeed(seed), saysAttached(result.answer));
     if (status === 409) return { kind: 'id-taken' };
     if (status === 421) return { kind: 'self' };
     // 426 means that the seed requires TLS.
@@ -220,6 +224,11 @@ export class HttpTransport implements Transport {
     const outcome = this.#welcomeIn(seed, result.answer);
     if (isLoopback(request.address) && isLoopback(seed.host)) this.#keepOnLoopback(seed, outcome);
     return outcome;
+  }
+
+  /** Whether the seed's last answer to a join request came from an attached node. */
+  isAttached(seed: Seed): boolean {
+    return this.#isAttached.get(formatSeed(seed)) === true;
   }
 
   /**
@@ -380,6 +389,11 @@ function largeEntryIn(request: ReplicaQuestion): NamedValue | undefined {
 function replyWantedBy(message: Message): ReplyKind {
   if (!('wantsReply' in message)) return 'none';
   return message.type === 'SYNC' ? 'nodes' : 'message';
+}
+
+function saysAttached({ status, body }: PeerAnswer): boolean {
+  if (status !== 421 && status !== 403) return false;
+  return Buffer.from(body).includes(status === 421 ? ATTACHED_TO_YOU : ATTACHED_ELSEWHERE);
 }
 
 function saysNoSecret(result: PeerResult): boolean {

@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { freePort } from '../../../scripts/lib/node-process.js';
 import { RecordingLog } from '../../support/ports.js';
 import { ask, json } from '../support/ask.js';
-import { TreeNodes, topology } from '../support/tree-nodes.js';
+import { status, TreeNodes, topology } from '../support/tree-nodes.js';
 
 let tree: TreeNodes;
 beforeEach(() => {
@@ -25,4 +26,24 @@ test('the topology lists the children of other members on request', async () => 
   const { peers } = json(await ask(other.port, 'GET', '/v1/topology?children'));
   expect(peers).toMatchObject([{ id: 'parent', children: [{ id: 'laptop', enclave: 'default' }] }]);
   expect((await topology(other))['peers']).not.toHaveProperty('0.children');
+});
+
+test('a member and its seed both warn that the seed has attached, until it joins', async () => {
+  const port = await freePort();
+  const member = await tree.start({ peers: [{ host: '127.0.0.1', port }], recoveryIntervalMs: 50 });
+  const seed = await tree.child('seed', [member], { httpPort: port });
+  const detail = expect.stringMatching(/attached instead of joining.*--address/);
+  const warning = async (node: typeof seed) => (await status(node))['attached_seeds'];
+  await expect.poll(() => warning(member)).toEqual({ detail, seeds: [`127.0.0.1:${port}`] });
+  expect(await warning(seed)).toEqual({ detail, seeds: [] });
+  expect(await warning(await tree.child('unlisted', [member]))).toBeUndefined();
+  await seed.stop();
+  await tree.substrate('seed', [member], { httpPort: port });
+  await expect.poll(() => warning(member)).toBeUndefined();
+});
+
+test('a node that cannot start because its seed has attached elsewhere names the fix', async () => {
+  const seed = await tree.child('seed', [await tree.substrate('parent')]);
+  const node = await tree.start({ peers: [{ host: '127.0.0.1', port: seed.port }] });
+  await expect.poll(async () => (await status(node))['waiting']).toMatch(/has attached instead of joining.*--address/);
 });

@@ -84,6 +84,11 @@ describe('status', () => {
     expect((await run({ answer: () => jsonAnswer(earlier) }, 'status')).stdout).toMatch(/^status\tdegraded\n/);
   });
 
+  test('warns of attached seeds', async () => {
+    const answer = () => jsonAnswer({ ...status, attached_seeds: { detail: 'set --address', seeds: ['b:1'] } });
+    expect((await run({ answer, tty: true }, 'status')).stdout).toMatch(/^warning +set --address$/m);
+  });
+
   test('describes a lone node in words on a terminal, and keeps the values in a pipe', async () => {
     const answer = () => jsonAnswer({ ...status, members: { up: 0, down: 0 }, rate_limit: null, role: 'substrate' });
     const { stdout } = await run({ answer, tty: true }, 'status');
