@@ -31,7 +31,8 @@ const OBJECTIONS = {
   'no WebSocket': {
     level: 'info',
     means:
-      'a candidate parent rejected the WebSocket connection; it may be an attached node, too busy, or not a REPRAM node',
+      'a candidate parent rejected the WebSocket connection; it may be too busy, not a REPRAM node, or attached itself. ' +
+      'If a seed has attached instead of joining, restart it with --address set to the address at which other nodes reach it',
   },
   'no upgrade': {
     level: 'warn',

@@ -197,7 +197,8 @@ describe('ParentSearch', () => {
     ],
     ['a candidate parent has no room for this node', { onHello: 'goodbye', reason: 'at capacity' }],
     [
-      'a candidate parent rejected the WebSocket connection; it may be an attached node, too busy, or not a REPRAM node',
+      'a candidate parent rejected the WebSocket connection; it may be too busy, not a REPRAM node, or attached itself. ' +
+        'If a seed has attached instead of joining, restart it with --address set to the address at which other nodes reach it',
       { reach: 'rejected' },
     ],
     [OTHER_SECRET, { onHello: 'refuse' }],
