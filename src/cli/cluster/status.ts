@@ -1,7 +1,7 @@
 import { formatHostPort, normaliseHost } from '../../gossip/basics/address.js';
 import { listed } from '../../gossip/basics/text.js';
 import { DEFAULT_ENCLAVE } from '../../gossip/wire/fields.js';
-import type { NodeStatus, Topology } from '../../node/api-client/answers.js';
+import type { NodeStatus, Topology, TopologyPeer } from '../../node/api-client/answers.js';
 import type { EventMember } from '../../node/events/event-json.js';
 import { counted } from '../../node/text.js';
 import { sizeText } from '../../operations/migration/progress.js';
@@ -20,6 +20,16 @@ function fieldRows(fields: Readonly<Record<string, unknown>>): StatusRow[] {
       typeof part === 'object' ? JSON.stringify(part) : String(part),
     ]);
   });
+}
+
+/** The word that people read for a node's `role`. Scripts get the value of the field, in JSON and in a pipe. */
+export function roleText(role: string): string {
+  if (role === 'substrate') return 'member';
+  return role === 'transient' ? 'attached' : role;
+}
+
+function membersText({ up, down }: NonNullable<NodeStatus['members']>): string {
+  return up + down === 0 ? 'only this node' : `${up + 1} up (including this node), ${down} down`;
 }
 
 function quorumText({ needed, live }: NonNullable<NodeStatus['quorum']>, voters: NodeStatus['voters']): string {
@@ -53,6 +63,10 @@ export function withUrl(text: string, url: string, flags: ClientFlags): string {
   return text.replace(/"(repram-node [^"]+)"/g, (_, command) => `"${command} --url ${word}"`);
 }
 
+function warningRows(...warnings: readonly ({ readonly detail: string } | undefined)[]): StatusRow[] {
+  return warnings.filter((warning) => warning !== undefined).map(({ detail }) => ['warning', detail]);
+}
+
 function storageText({ bytes, max_bytes: max }: NonNullable<NodeStatus['storage']>): string {
   return max === null ? sizeText(bytes) : `${sizeText(bytes)} of ${sizeText(max)}`;
 }
@@ -64,6 +78,7 @@ function readableRows({
   loss,
   rejected,
   token_gaps: tokenGaps,
+  attached_seeds: attachedSeeds,
   members,
   quorum,
   voters,
@@ -77,9 +92,9 @@ function readableRows({
   const rows: StatusRow[] = [['status', assessment === undefined ? status : `${status}: ${assessment.detail}`]];
   if (assessment?.advice !== undefined) rows.push(['advice', assessment.advice]);
   if (rejected !== undefined) rows.push(['rejected', rejected.detail], ['file advice', rejected.advice]);
-  if (tokenGaps !== undefined) rows.push(['warning', tokenGaps.detail]);
+  rows.push(...warningRows(tokenGaps, attachedSeeds));
   if (loss !== undefined) rows.push(['loss', loss.detail]);
-  if (members !== undefined) rows.push(['members', `${members.up} up, ${members.down} down`]);
+  if (members !== undefined) rows.push(['members', membersText(members)]);
   if (quorum !== undefined) rows.push(['quorum', quorumText(quorum, voters)]);
   if (voters !== undefined) rows.push(['voters', votersText(voters)]);
   if (roots !== undefined) rows.push(['roots', rootsText(roots)]);
@@ -89,7 +104,12 @@ function readableRows({
   const { rss, ...rest } = memory ?? {};
   if (typeof rss === 'number') rows.push(['memory', sizeText(rss)]);
   else rows.push(...fieldRows({ memory: rest }));
-  return [...rows, ...fieldRows(others)];
+  return [...rows, ...fieldRows(others).map(readableField)];
+}
+
+function readableField([name = '', value = '']: StatusRow): StatusRow {
+  if (name === 'role' || name === 'belonging') return [name, roleText(value)];
+  return [name, value === 'null' ? 'none' : value];
 }
 
 /**
@@ -122,30 +142,35 @@ export function addressOf({ address, http_port }: Pick<EventMember, 'address' | 
   return formatHostPort({ host: normaliseHost(address) ?? address, port: http_port });
 }
 
-/** `peers`: prints the node's peers. */
+/** `peers`: prints the node's peers, and the nodes that are attached to them or to the node itself. */
 export async function runPeers(io: CliIo, flags: ClientFlags): Promise<number> {
-  const { answer: topology, clients } = await reach(io, clientsOf(io, flags), (node) => node.topology());
-  // A transient also lists its parent as a peer. Skip it here, because `treeRows` adds it.
-  const peers = topology.peers.filter(({ id }) => id !== topology.parent?.id);
-  const rows = peers.map((peer) => [peer.id, addressOf(peer), peer.enclave || DEFAULT_ENCLAVE]);
-  rows.push(...treeRows(topology));
-  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], rows, `${clients[0].url} has no peers`);
+  const { answer: topology, clients } = await reach(io, clientsOf(io, flags), (node) =>
+    node.topology({ children: true }),
+  );
+  return print(io, flags, topology, ['ID', 'ADDRESS', 'ENCLAVE'], peerRows(topology), `${clients[0].url} has no peers`);
 }
 
-/** Rows for the node's parent or its children, drawn as a tree. */
-function treeRows(topology: Topology): string[][] {
-  const { node_id: id, enclave, parent, children = [] } = topology;
+/** One row per peer, each followed by its children. The node's own part of the tree comes last. */
+function peerRows({ node_id: id, enclave, peers, parent, children = [] }: Topology): string[][] {
+  const childrenOf = (peer: TopologyPeer | undefined) =>
+    attachedRows(peer?.children?.filter((child) => child.id !== id) ?? []);
+  // A transient also lists its parent as a peer.
+  const rows = peers
+    .filter((peer) => peer.id !== parent?.id)
+    .flatMap((peer) => branch([peer.id, addressOf(peer), peer.enclave || DEFAULT_ENCLAVE], childrenOf(peer)));
   if (parent) {
-    return [
-      [parent.id, addressOf(parent), 'parent'],
-      [`└ ${id}`, 'this node, attached', enclave],
-    ];
+    const siblings = childrenOf(peers.find((peer) => peer.id === parent.id));
+    const own = [id, 'this node, attached', enclave];
+    return [...rows, ...branch([parent.id, addressOf(parent), 'parent'], [...siblings, own])];
   }
-  if (children.length === 0) return [];
-  const below = children.map((child, at) => [
-    `${at === children.length - 1 ? '└' : '├'} ${child.id}`,
-    'attached',
-    child.enclave || DEFAULT_ENCLAVE,
-  ]);
-  return [[id, 'this node', enclave], ...below];
+  return children.length === 0 ? rows : [...rows, ...branch([id, 'this node', enclave], attachedRows(children))];
+}
+
+function attachedRows(children: NonNullable<Topology['children']>): string[][] {
+  return children.map(({ id, enclave }) => [id, 'attached', enclave || DEFAULT_ENCLAVE]);
+}
+
+/** Draws the rows `below` as branches of the row `top`. */
+function branch(top: string[], below: readonly string[][]): string[][] {
+  return [top, ...below.map(([id, ...rest], at) => [`${at === below.length - 1 ? '└' : '├'} ${id}`, ...rest])];
 }

@@ -71,7 +71,6 @@ export class JoinAdmission {
       return { kind: 'foreign', cluster };
     }
     const joiner = infoOf(request);
-    if (request.dialed !== undefined) this.#belonging.addressCheck.dialledAt(request.dialed);
     if (this.isCheck(request)) return this.#check(request, seen);
     if (this.#peers.members.hasRootsId(joiner)) return { kind: 'id-taken' };
     // A new process with this node's id has no identity yet, but must still learn that the id is taken.

@@ -8,11 +8,17 @@ import type { JoinDecision } from '../../gossip/topology/join-admission.js';
 import { TOKEN_REFUSAL } from '../../gossip/topology/join-tokens.js';
 import type { BootstrapAnswer, BootstrapRequest, DecodedMessage, Message, Receipt } from '../../gossip/wire/message.js';
 import { decodeMessage, encodeAnswer, encodeNodesAnswer } from '../../gossip/wire/message-codec.js';
-import { decodeBootstrapRequest, encodeBootstrapAnswer, isDialable } from '../../gossip/wire/node-info.js';
+import {
+  type BootstrapRequestResult,
+  decodeBootstrapRequest,
+  encodeBootstrapAnswer,
+  isDialable,
+} from '../../gossip/wire/node-info.js';
 import { decodePutsCbor, encodeAckCbor, isPutsCbor } from '../../gossip/wire/puts-cbor.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
 import type { ReplicaRequest } from '../../gossip/wire/requests.js';
 import type { Core } from '../core.js';
+import { ATTACHED_ELSEWHERE, ATTACHED_TO_YOU } from '../envelope/attached-answers.js';
 import type { AgeBound } from '../envelope/authentication.js';
 import { NO_SECRET, SIGNATURE_HEADER } from '../envelope/authentication.js';
 import { PASS_FOR_HEADER, PASS_HASH_HEADER, PASS_HEADER, PassChecker, type PassVerdict } from '../envelope/passes.js';
@@ -54,8 +60,8 @@ const NOT_NEEDED = textAnswer(503, 'This value has just arrived from elsewhere: 
 });
 const FOREIGN = textAnswer(403, 'Wrong enclave or cluster: this node does not replicate your data');
 const NOT_A_MEMBER = textAnswer(403, 'Not a member: join the cluster first');
-const PARENT_REQUEST = textAnswer(421, 'Misdirected: this node is attached to you');
-const ATTACHED_ONLY = textAnswer(403, 'This node is attached to a parent and does not accept other nodes');
+const PARENT_REQUEST = textAnswer(421, ATTACHED_TO_YOU);
+const ATTACHED_ONLY = textAnswer(403, ATTACHED_ELSEWHERE);
 const NO_ROOT = textAnswer(403, 'Not a root: join through a node on the signed root list');
 const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connection: 'close' });
 const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {
@@ -171,11 +177,18 @@ export class PeerHandler {
       const message = addressCheck.isRunning ? decodedOrError(body) : '';
       return (typeof message !== 'string' && message.type === 'PING' && this.#dialBack(message)) || MISDIRECTED;
     }
-    const decoded = decodeBootstrapRequest(body);
+    const decoded = this.#decodeJoin(body);
     if (!decoded.ok) return ATTACHED_ONLY;
     const isChecking =
       reachability.isUndialable && gossip.joinAdmission.isCheck(decoded.request) && this.#admitsJoiners();
     return isChecking ? this.#join(decoded.request, origin) : this.#referElsewhere(decoded.request);
+  }
+
+  #decodeJoin(body: Uint8Array): BootstrapRequestResult {
+    const decoded = decodeBootstrapRequest(body);
+    if (decoded.ok && decoded.request.dialed)
+      this.#core.gossip.belonging.addressCheck.dialledAt(decoded.request.dialed);
+    return decoded;
   }
 
   #dialBack(message: Message): PeerReply | undefined {
@@ -269,7 +282,7 @@ export class PeerHandler {
     const { gossip, keys } = this.#core;
     if (gossip.serving.isDraining) return DRAINING;
     if (!this.#admitsJoiners()) return NO_ROOT;
-    const decoded = decodeBootstrapRequest(body);
+    const decoded = this.#decodeJoin(body);
     if (!decoded.ok) return this.#refuse(decoded.error);
     const { request } = decoded;
     // Reject a signed join request if we have no secret, because the joiner would reject all our unsigned replies.
@@ -310,7 +323,10 @@ export class PeerHandler {
   #referElsewhere(request: BootstrapRequest): PeerReply {
     const { members, status } = this.#core.tree.transient;
     const peers = members.map((member) => ({ ...member, port: 0 }));
-    if (request.nodeId === status.parent?.id) return PARENT_REQUEST;
+    if (request.nodeId === status.parent?.id) {
+      if (request.links?.isSeed) this.#core.gossip.belonging.book.noteListed();
+      return PARENT_REQUEST;
+    }
     if (isDialable(request) || peers.length === 0) return ATTACHED_ONLY;
     return { status: 200, headers: JSON_TYPE, body: encodeBootstrapAnswer({ peers }) };
   }

@@ -84,6 +84,20 @@ describe('status', () => {
     expect((await run({ answer: () => jsonAnswer(earlier) }, 'status')).stdout).toMatch(/^status\tdegraded\n/);
   });
 
+  test('warns of attached seeds', async () => {
+    const answer = () => jsonAnswer({ ...status, attached_seeds: { detail: 'set --address', seeds: ['b:1'] } });
+    expect((await run({ answer, tty: true }, 'status')).stdout).toMatch(/^warning +set --address$/m);
+  });
+
+  test('describes a lone node in words on a terminal, and keeps the values in a pipe', async () => {
+    const answer = () => jsonAnswer({ ...status, members: { up: 0, down: 0 }, rate_limit: null, role: 'substrate' });
+    const { stdout } = await run({ answer, tty: true }, 'status');
+    for (const row of [/^members +only this node$/m, /^rate_limit +none$/m, /^role +member$/m])
+      expect(stdout).toMatch(row);
+    const piped = (await run({ answer }, 'status')).stdout.split('\n');
+    expect(piped).toEqual(expect.arrayContaining(['members.up\t0', 'rate_limit\tnull', 'role\tsubstrate']));
+  });
+
   test('shows cluster health and human-readable sizes on a terminal', async () => {
     const members = { up: 0, down: 2 };
     const storage = { keys: 3, bytes: 2048, max_bytes: null };
@@ -92,7 +106,7 @@ describe('status', () => {
     const { stdout } = await run({ answer: () => jsonAnswer({ ...lonely, memory }), tty: true }, 'status');
     expect(stdout.split('\n').slice(0, 5)).toEqual([
       'status      no quorum',
-      'members     0 up, 2 down',
+      'members     1 up (including this node), 2 down',
       'quorum      no: 1 node alive, 2 needed per write; writes return 202',
       'keys        3, 2.0 KiB',
       'memory      94.0 MiB',
@@ -142,6 +156,21 @@ describe('peers', () => {
     expect((await run({ answer: () => jsonAnswer(below) }, 'peers')).stdout).toBe(
       'b\t[::1]:1\tparent\n└ laptop\tthis node, attached\te\n',
     );
+  });
+
+  test('shows the nodes that are attached to other members', async () => {
+    const at = (id: string, ...ids: string[]) => ({ ...peers[0], id, children: ids.map((id) => ({ id })) });
+    const known = { node_id: 'own', enclave: 'e', peers: [at('b', 'own', 'x'), at('c', 'y')], parent: at('b') };
+    const { stdout, calls } = await run({ answer: () => jsonAnswer(known) }, 'peers');
+    expect(calls[0]?.path).toBe('/v1/topology?children');
+    expect(stdout.split('\n')).toEqual([
+      'c\t[::1]:1\tdefault',
+      '└ y\tattached\tdefault',
+      'b\t[::1]:1\tparent',
+      '├ x\tattached\tdefault',
+      '└ own\tthis node, attached\te',
+      '',
+    ]);
   });
 
   test('reports no peers on stderr for an empty list, null, or a detached transient', async () => {
