@@ -102,7 +102,7 @@ describe.runIf(hasNamespaces)('without --address', () => {
     await untilVoters(2, a, b);
   });
 
-  test('a node behind a firewall attaches and becomes ready', async () => {
+  test('a node behind a firewall attaches and becomes ready, and is a member again on another network', async () => {
     await b.sh(`nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }
       add rule inet wall in iifname eth0 tcp dport 8080 drop'`);
     a.startNode();
@@ -113,6 +113,35 @@ describe.runIf(hasNamespaces)('without --address', () => {
     const script = "fetch('http://localhost:8080/readyz').then(({ status }) => console.log(status))";
     await expect.poll(() => b.run(process.execPath, '-e', script), SLOWLY).toBe('200');
     expect(await b.cli('get', 'key')).toBe('value');
+    await b.sh('nft delete table inet wall; ip address add 10.0.0.22/24 dev eth0');
+    await untilVoters(2, a, b);
+    expect(await statusOf(b)).toMatchObject({ role: 'substrate' });
+  });
+
+  test('a first node leaves a NAT address that only its own machine can dial', async () => {
+    await Promise.all([a, b, c].map(addUplink));
+    a.startNode();
+    await untilVoters(1, a);
+    for (const machine of [b, c]) machine.startNode('--peers', '10.0.0.1');
+    await expectCluster();
+    expect(a.log).toMatch(/"address":"10\.0\.0\.1","previous":"192\.168\.0\.2"/);
+  });
+
+  test('a member follows its machine to a new address', async () => {
+    for (const machine of [a, b, c]) machine.startNode('--peers', '10.0.0.1,10.0.0.2');
+    await expectCluster();
+    await c.sh('ip address flush dev eth0; ip address add 10.0.0.9/24 dev eth0');
+    await expect.poll(() => a.cli('peers'), SLOWLY).toContain('10.0.0.9');
+    await untilVoters(3, a, b, c);
+    expect(await c.cli('get', 'key')).toBe('value');
+    expect(a.log).not.toMatch(/member (left|evicted)/);
+  });
+
+  test("nodes on loopback start no cluster, although Debian's name for the machine hides that", async () => {
+    a.setHosts('127.0.1.1 one\n10.0.0.2 two');
+    a.startNode('--host', 'one', '--peers', 'one,two');
+    await expect.poll(() => a.log, SLOWLY).toMatch(/not starting a cluster.*127\.0\.1\.1.*two:8080.*--host/);
+    expect(a.log).not.toContain('"starting a cluster"');
   });
 
   test("a cluster on one machine doesn't need that machine's network", async () => {

@@ -30,9 +30,11 @@ export const GOSSIP_DEFAULTS: GossipOptions = {
 
 export const IDENTITY: ClusterIdentity = { id: 'c1', epoch: 0 };
 
+const OWN_ADDRESS: HostPort = { host: 'self.test', port: 8080 };
+
 export const SELF: Self = {
   id: 'self',
-  address: { host: 'self.test', port: 8080 },
+  address: OWN_ADDRESS,
   gossipPort: 9090,
   enclave: 'default',
   identity: IDENTITY,
@@ -101,6 +103,7 @@ export class GossipBench {
     SELF.incarnation = 1000;
     SELF.conflicts.clear();
     SELF.identity = IDENTITY;
+    SELF.address = OWN_ADDRESS;
     for (const flag of ['leaving', 'seeking', 'returning'] as const) delete SELF[flag];
     this.clock = options.clock ?? new VirtualClock();
     this.transport = new ScriptedTransport(this.clock);

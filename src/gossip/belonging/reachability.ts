@@ -22,7 +22,7 @@ export const DIAL_AGAIN_MS = 500;
 export const LONGEST_DOUBT_MS = 6000;
 
 /** A PING without an address proves nothing for at most this long after the start. */
-const YOUNG_MS = 30_000;
+export const YOUNG_MS = 30_000;
 
 /**
  * Why a node can't be a member.

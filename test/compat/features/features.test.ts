@@ -3,7 +3,7 @@ import { FEATURES, type Feature } from '../../../src/gossip/wire/protocol.js';
 import type { Case, EnclaveCase } from './case.js';
 import { Cluster } from './cluster.js';
 import { jobBatches, jobs, outcomes } from './jobs.js';
-import { digests, membership } from './membership.js';
+import { addressChecks, digests, membership } from './membership.js';
 import { deadlines, lines, outcomesOfChildren } from './transients.js';
 import { authority, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
 import { blockedKeys, holds, idleData, offers } from './votes.js';
@@ -34,6 +34,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   deadlines: { since: 9, cases: deadlines },
   idleData: { since: 10, cases: idleData },
   authority: { since: 11, cases: authority },
+  addressChecks: { since: 12, cases: addressChecks },
 };
 
 test('every feature has a case', () => {

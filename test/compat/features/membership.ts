@@ -52,3 +52,17 @@ export const digests: Case[] = [
     used: { hasSynced: true, hasDigest: true },
   },
 ];
+
+export const addressChecks: Case[] = [
+  {
+    name: 'asks a joiner to name its process in a dial-back',
+    async observe(version) {
+      const cluster = await Cluster.of('n1', version);
+      await cluster.join('peer', version, { config: { inbound: 'auto' } });
+      const [dialBack] = cluster.exchanges('n1', 'peer', 'PING');
+      return { isNamed: json(dialBack.answer).x?.reply !== undefined, members: cluster.nodes.n1.peers };
+    },
+    unused: { isNamed: false, members: ['peer'] },
+    used: { isNamed: true, members: ['peer'] },
+  },
+];

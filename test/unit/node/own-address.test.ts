@@ -3,7 +3,7 @@ import { resolveOptions } from '../../../src/node/config/embedded.js';
 import type { NodeOptions } from '../../../src/node/config/node-options.js';
 import { defaultConfig } from '../../../src/node/config/resolve.js';
 import type { LocalNetwork } from '../../../src/node/local-network.js';
-import { chooseAddress } from '../../../src/node/own-address.js';
+import { chooseAddress, ownAddresses } from '../../../src/node/own-address.js';
 
 const NAMES: Record<string, string[]> = {
   both: ['fd00::2', '10.0.0.2'],
@@ -17,9 +17,9 @@ const NETWORK: LocalNetwork = {
   sourceFor: async (ip) => (ip.includes(':') ? 'fd00::1' : ip.startsWith('10.') ? '10.0.0.1' : MAIN),
 };
 
-function choose(options: NodeOptions, network: Partial<LocalNetwork> = {}, isCertified = true) {
+function choose(options: NodeOptions, network: Partial<LocalNetwork> = {}, isCertified = true, roots = []) {
   const { config } = resolveOptions(options);
-  const facts = { seeds: async () => config.peers, isCertified: () => isCertified };
+  const facts = { seeds: async () => ({ all: config.peers, roots }), isCertified: () => isCertified };
   return chooseAddress(config, facts, { ...NETWORK, ...network });
 }
 
@@ -31,8 +31,8 @@ test.each<[NodeOptions, string | undefined]>([
   [{ peers: '10.0.0.2:8080' }, '10.0.0.1'],
   [{ peers: '[fd00::2]:8080' }, 'fd00::1'],
   [{ peers: 'both:8080' }, '10.0.0.1'],
-  [{ peers: 'all:8080' }, '10.0.0.9'],
-  [{ peers: '10.0.0.2:8080,10.0.0.9:8080' }, '10.0.0.9'],
+  [{ peers: 'all:8080' }, '10.0.0.1'],
+  [{ peers: '10.0.0.2:8080,10.0.0.9:8080' }, '10.0.0.1'],
   [{ peers: '172.16.0.1:8080,10.0.0.2:8080,10.0.0.3:8080' }, '10.0.0.1'],
   [{ peers: 'unknown:8080,localhost:8081,10.0.0.2:8080' }, '10.0.0.1'],
   [{ peers: 'localhost:8080,127.0.0.1:8081,[::1]:8082,me:8083' }, 'localhost'],
@@ -48,6 +48,38 @@ test.each<[NodeOptions, string | undefined]>([
 test('a complete configuration remembers whether localhost was set', async () => {
   expect(await choose(defaultConfig())).toMatchObject({ address: MAIN });
   expect(await choose(resolveOptions({ address: 'localhost' }).config)).toBeUndefined();
+});
+
+test('an address of this machine wins if the root list names it', async () => {
+  const roots = [{ host: '10.0.0.9', port: 8080 }];
+  expect(await choose({ peers: '10.0.0.2:8080' }, {}, true, roots)).toMatchObject({ address: '10.0.0.9' });
+  expect(await choose({ peers: '10.0.0.2:8080', httpPort: 81 }, {}, true, roots)).toMatchObject({
+    address: '10.0.0.1',
+  });
+});
+
+function candidates(options: NodeOptions, isCertified = (_host: string) => true, network = NETWORK) {
+  const { config } = resolveOptions(options);
+  return ownAddresses(config, { seeds: async () => ({ all: config.peers, roots: [] }), isCertified }, network);
+}
+
+test.each<NodeOptions>([{ address: 'a.test' }, { address: 'localhost' }, { host: '10.0.0.9' }, { inbound: false }])(
+  'with %j, the address never changes',
+  (options) => expect(candidates(options)).toBeUndefined(),
+);
+
+test('the candidates are the interfaces that the node listens on and that its certificate covers', () => {
+  expect(candidates({}).read()).toEqual(['10.0.0.1', '10.0.0.9', MAIN, 'fd00::1']);
+  expect(candidates({ host: '0.0.0.0' }).read()).toEqual(['10.0.0.1', '10.0.0.9', MAIN]);
+  expect(candidates({}, (host) => host === MAIN).read()).toEqual([MAIN]);
+});
+
+test('a node never moves to loopback or to an address that nobody dials', async () => {
+  const { allows } = candidates({});
+  expect(['localhost', '127.0.1.1', '::', '169.254.169.254', 'fe80::1', 'a.test'].filter(allows)).toEqual(['a.test']);
+  const offline = candidates({}, undefined, { ...NETWORK, addresses: () => ['::1'], sourceFor: async () => undefined });
+  offline.read();
+  expect(await offline.guess()).toBeUndefined();
 });
 
 test('the address is a guess if no seed resolves', async () => {

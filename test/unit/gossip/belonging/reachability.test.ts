@@ -3,14 +3,13 @@ import {
   FAILED_DIAL_BACKS,
   LEAST_DOUBT_MS,
   LONGEST_DOUBT_MS,
-  LOOK_MS,
   OLD_ADDRESS_MS,
   Reachability,
-  UNREACHED_WARNING,
+  YOUNG_MS,
 } from '../../../../src/gossip/belonging/reachability.js';
 import { Peers } from '../../../../src/gossip/peers/peers.js';
 import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
-import { answerOf, GossipBench, infoOf, putOf, SELF } from '../../../support/gossip-bench.js';
+import { SELF } from '../../../support/gossip-bench.js';
 import { ReadableMetrics, RecordingLog, SeededRng } from '../../../support/ports.js';
 import { ScriptedTransport } from '../../../support/scripted-transport.js';
 import { VirtualClock } from '../../../support/virtual-clock.js';
@@ -26,7 +25,7 @@ describe('the reachability check', () => {
       ...{ clock: new ClusterClock(clock), log: new RecordingLog(), metrics: new ReadableMetrics() },
       ...{ rng: new SeededRng(1), transport: new ScriptedTransport(clock) },
     };
-    const options = { isChecked: true, periodMs: 1000, onUndialable: () => void told++ };
+    const options = { isChecked: true, isElsewhere: () => false, onUndialable: () => void told++ };
     check = new Reachability(ports, new Peers(ports, SELF), options);
   });
 
@@ -65,7 +64,7 @@ describe('the reachability check', () => {
   });
 
   it('passes on any PING once the process is no longer new', async () => {
-    await clock.run(LOOK_MS);
+    await clock.run(YOUNG_MS);
     check.heard({ type: 'PING' });
     expect([check.isOpen, check.isUndialable]).toEqual([false, false]);
   });
@@ -88,6 +87,14 @@ describe('the reachability check', () => {
     expect(check.isOpen).toBe(true);
     check.failed();
     expect(check.isUndialable).toBe(true);
+  });
+
+  it('forgets the failures of an address that it has left', async () => {
+    fail(FAILED_DIAL_BACKS - 1);
+    await clock.run(LEAST_DOUBT_MS);
+    check.moved();
+    check.failed();
+    expect(check.isOpen).toBe(true);
   });
 
   it('keeps its first result', async () => {
@@ -116,47 +123,5 @@ describe('the reachability check', () => {
     check.dialled(true);
     await clock.run(0);
     expect([settled, clock.pendingTimers]).toEqual([3, 0]);
-  });
-});
-
-let bench: GossipBench;
-
-beforeEach(async () => {
-  bench = new GossipBench();
-  bench.transport.onSend = answerOf;
-});
-
-const warnings = (): number => bench.log.messages('warn').filter((line) => line === UNREACHED_WARNING).length;
-
-describe('a node that can reach its peers', () => {
-  it('warns once a minute while no peer can reach it', async () => {
-    await bench.verify(infoOf('a', { incarnation: 5 }));
-    bench.gossip.start();
-    await bench.clock.run(2 * LOOK_MS - 1);
-    expect(warnings()).toBe(0);
-    await bench.clock.run(1);
-    expect(warnings()).toBe(1);
-    await bench.clock.run(4 * LOOK_MS);
-    expect(warnings()).toBe(3);
-    bench.gossip.stop();
-    await bench.clock.run(10 * LOOK_MS);
-    expect(warnings()).toBe(3);
-  });
-
-  it('does not warn if a peer reaches it', async () => {
-    await bench.verify(infoOf('a', { incarnation: 5 }));
-    bench.gossip.start();
-    for (let i = 0; i < 10; i++) {
-      await bench.clock.run(LOOK_MS);
-      bench.gossip.receive(putOf('a', `m${i}`));
-    }
-    expect(warnings()).toBe(0);
-  });
-
-  it('does not warn if its members are older nodes, which rarely probe', async () => {
-    await bench.verify(infoOf('old'));
-    bench.gossip.start();
-    await bench.clock.run(10 * LOOK_MS);
-    expect(warnings()).toBe(0);
   });
 });

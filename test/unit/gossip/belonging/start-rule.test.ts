@@ -60,6 +60,16 @@ async function everSettles(): Promise<boolean> {
   return settles();
 }
 
+describe('a node that a cluster has admitted', () => {
+  test('starts no cluster if no member answers, unless the operator says so', async () => {
+    seedsAre({ a: 'met', b: 'vacant' });
+    bench.gossip.belonging.metCluster();
+    expect(await everSettles()).toBe(false);
+    expect(doubt()).toMatch(/^a cluster has admitted this node.*"repram-node begin"/);
+    expect([bench.gossip.belonging.begin(), started()]).toEqual([true, ['starting a cluster']]);
+  });
+});
+
 describe('a node that remembers no cluster', () => {
   test('becomes a member when it meets a settled node of its enclave, even if another seed is unresponsive', async () => {
     seedsAre({ a: 'met', b: 'silent' });

@@ -26,8 +26,8 @@ const EFFECTS: Readonly<Record<BelongingState, Readonly<Record<string, string>>>
     'found-enclave': 'minority, catch-up',
     undialable: 'transient, attach',
   },
-  unattached: { attached: 'transient, settle' },
-  transient: {},
+  unattached: { attached: 'transient, settle', dialable: 'seeking, rejoin' },
+  transient: { dialable: 'seeking, rejoin' },
 };
 
 const TRANSITIONS = BELONGING_STATES.flatMap((from) =>
@@ -44,8 +44,9 @@ test('a node is unsettled only while it looks for its cluster or its first paren
   expect(BELONGING_STATES.filter((state) => !isSettled(state))).toEqual(['seeking', 'returning', 'unattached']);
 });
 
-test('a settled node never becomes unsettled', () => {
-  expect(TRANSITIONS.filter(({ from, to }) => isSettled(from) && !isSettled(to))).toEqual([]);
+test('a settled node becomes unsettled only if it was attached and can now be a member', () => {
+  const unsettling = TRANSITIONS.filter(({ from, to }) => isSettled(from) && !isSettled(to));
+  expect(unsettling.map(({ from, event }) => [from, event])).toEqual([['transient', 'dialable']]);
 });
 
 test('the settle action runs exactly when a node becomes settled', () => {

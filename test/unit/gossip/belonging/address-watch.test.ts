@@ -1,0 +1,186 @@
+import { afterEach, describe, expect, test } from 'vitest';
+import {
+  LOOK_PERIODS,
+  SILENT_PERIODS,
+  UNREACHABLE_PERIODS,
+  UNREACHED_WARNING,
+} from '../../../../src/gossip/belonging/address-watch.js';
+import { FakeSeeds } from '../../../support/belonging.js';
+import { answerOf, GossipBench, infoOf, SELF } from '../../../support/gossip-bench.js';
+
+let bench: GossipBench;
+let interfaces: string[];
+/** The hosts at which each peer reaches this node. A peer that isn't listed doesn't answer. */
+let reach: Record<string, string[]>;
+let requests = [];
+
+interface Setting {
+  readonly isFixed?: boolean;
+  /** The peers don't know address checks, and dial only the address of a join request. */
+  readonly isEarlier?: boolean;
+  readonly seen?: string;
+}
+
+/** Starts a member with the peers a, b and c, which have all reached it at `self.test`. */
+async function open({ isFixed = false, isEarlier = false, seen }: Setting = {}): Promise<void> {
+  interfaces = ['self.test'];
+  reach = { a: ['self.test'], b: ['self.test'], c: ['self.test'] };
+  requests = [];
+  const addresses = {
+    read: () => interfaces,
+    isElsewhere: (host: string) => !interfaces.includes(host),
+    allows: (host: string) => host !== 'localhost',
+    sourceFor: async () => undefined,
+    guess: async () => interfaces[0],
+  };
+  bench = new GossipBench({
+    start: { seeds: new FakeSeeds(), checksReachability: true, ...(!isFixed && { addresses }) },
+  });
+  bench.transport.onSend = answerOf;
+  bench.transport.onBootstrap = (peer, request) => {
+    requests.push(request);
+    const id = peer.host.replace('.test', '');
+    if (reach[id] === undefined) return { kind: 'failed', reason: 'timeout' };
+    const dialled = isEarlier ? [request.address] : [...request.check, seen];
+    const reachedAt = dialled.filter((host) => reach[id].includes(host));
+    const answer = { peers: [infoOf(id)], reachable: reachedAt.length > 0, ...(!isEarlier && { reachedAt }) };
+    return { kind: 'joined', answer };
+  };
+  await bench.verify(...Object.keys(reach).map((id) => infoOf(id, { incarnation: 5 })));
+  bench.gossip.belonging.look();
+  bench.gossip.start();
+  await run(1);
+}
+
+/** Lets time pass. Every second, a peer's PING arrives if the advertised address works. */
+async function run(seconds: number): Promise<void> {
+  for (let second = 0; second < seconds; second++) {
+    const from = Object.keys(reach).find((id) => reach[id].includes(SELF.address.host));
+    const envelope = { from, timestampS: 0, messageId: 'm', to: SELF.id };
+    const nodeInfo = infoOf(from, { incarnation: 5 });
+    if (from) bench.gossip.receive({ type: 'PING', ...envelope, dialed: SELF.address, nodeInfo });
+    await bench.clock.run(1000);
+  }
+}
+
+function allReach(...hosts: string[]): void {
+  reach = { a: hosts, b: hosts, c: hosts };
+}
+
+const problem = () => bench.gossip.addressWatch.problem;
+const NOTICED_S = SILENT_PERIODS + LOOK_PERIODS;
+
+afterEach(() => bench.gossip.stop());
+
+describe('a member that chooses its address', () => {
+  test('asks nobody while PINGs arrive, even if other interfaces come and go', async () => {
+    await open();
+    await run(30);
+    interfaces = ['vpn.test', 'self.test'];
+    await run(30);
+    expect([requests, SELF.address.host, problem()]).toEqual([[], 'self.test', undefined]);
+  });
+
+  test('announces the interface that its peers confirm, with a higher incarnation', async () => {
+    await open();
+    const { incarnation } = SELF;
+    interfaces = ['bridge.test', 'new.test'];
+    allReach('new.test');
+    await run(LOOK_PERIODS + 1);
+    expect([SELF.address, problem()]).toEqual([{ host: 'new.test', port: 8080 }, undefined]);
+    const news = bench.transport.of('NEWS').flatMap(({ message }) => message.updates);
+    const own = news.findLast((update) => update.kind === 'alive' && update.info.id === SELF.id);
+    expect(own.info).toMatchObject({ address: 'new.test', extension: { incarnation: incarnation + 1 } });
+    expect(bench.metrics.value('repram_address_changes_total')).toBe(1);
+  });
+
+  test('takes the address that most peers confirm', async () => {
+    await open();
+    interfaces = ['vpn.test', 'new.test'];
+    reach = { a: ['vpn.test', 'new.test'], b: ['new.test'], c: ['new.test'] };
+    await run(LOOK_PERIODS);
+    expect(SELF.address.host).toBe('new.test');
+  });
+
+  test('takes the address that a peer sees once no PING arrives, but never loopback', async () => {
+    await open({ seen: 'public.test' });
+    allReach('public.test');
+    await run(NOTICED_S);
+    expect(SELF.address.host).toBe('public.test');
+    bench.gossip.stop();
+
+    await open({ seen: 'localhost' });
+    allReach('localhost');
+    await run(NOTICED_S);
+    expect(SELF.address.host).toBe('self.test');
+  });
+
+  test('tries an address at which a joiner has dialled it, if the port is its own', async () => {
+    await open();
+    bench.gossip.belonging.addressCheck.dialledAt({ host: 'mapped.test', port: 9000 });
+    bench.gossip.belonging.addressCheck.dialledAt({ host: 'published.test', port: 8080 });
+    allReach('mapped.test', 'published.test');
+    await run(NOTICED_S);
+    expect(SELF.address.host).toBe('published.test');
+  });
+
+  test('offers its addresses one by one to earlier releases', async () => {
+    await open({ isEarlier: true });
+    interfaces = ['bridge.test', 'new.test'];
+    allReach('new.test');
+    await run(4 * LOOK_PERIODS);
+    expect([...new Set(requests.map(({ address }) => address))]).toEqual(['self.test', 'bridge.test', 'new.test']);
+    expect([SELF.address.host, problem()]).toEqual(['new.test', undefined]);
+  });
+
+  test('says that its address is gone, and guesses a new one if no peer answers', async () => {
+    await open();
+    [interfaces, reach] = [[], {}];
+    await run(LOOK_PERIODS);
+    expect(problem()).toMatch(/no longer has the address self\.test:8080/);
+    interfaces = ['new.test'];
+    await run(LOOK_PERIODS);
+    expect([SELF.address.host, problem()]).toEqual(['new.test', expect.stringMatching(/no peer has reached/)]);
+  });
+
+  test('warns once if no address works, and attaches after a while', async () => {
+    await open();
+    allReach();
+    await run(NOTICED_S);
+    expect(problem()).toMatch(/cannot reach this node at self\.test:8080 or any other/);
+    await run(UNREACHABLE_PERIODS - NOTICED_S);
+    expect(bench.gossip.belonging.state).toBe('member');
+    await run(3 * NOTICED_S);
+    expect(bench.gossip.belonging.state).toBe('transient');
+    expect(bench.log.messages('warn').filter((line) => line === UNREACHED_WARNING)).toHaveLength(1);
+  });
+
+  test('stays a member if it is only cut off', async () => {
+    await open();
+    reach = {};
+    await run(3 * UNREACHABLE_PERIODS);
+    expect([bench.gossip.belonging.state, problem()]).toEqual(['member', undefined]);
+  });
+});
+
+describe('a member with a fixed address', () => {
+  test('keeps it and its role, names an address that works, and recovers with the next PING', async () => {
+    await open({ isFixed: true, seen: 'public.test' });
+    allReach('public.test');
+    await run(3 * UNREACHABLE_PERIODS);
+    expect([SELF.address.host, bench.gossip.belonging.state]).toEqual(['self.test', 'member']);
+    expect(problem()).toMatch(/self\.test:8080.*--address \(public\.test works\)/);
+    allReach('self.test');
+    await run(1);
+    expect(problem()).toBeUndefined();
+  });
+});
+
+test('older nodes rarely probe and run no checks, so they cause none', async () => {
+  bench = new GossipBench();
+  bench.transport.onSend = answerOf;
+  await bench.verify(infoOf('old'));
+  bench.gossip.start();
+  await bench.clock.run(300_000);
+  expect([bench.transport.asked, problem()]).toEqual([[], undefined]);
+});
