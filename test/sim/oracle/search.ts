@@ -94,8 +94,10 @@ export class SeedsAreAskedInTurn implements Invariant {
     search.lastSettledMs = this.#world.elapsedMs;
   }
 
-  #askerOf({ type, process }: Post): SimNode | undefined {
-    const host = type === 'BOOTSTRAP' ? this.#cast.of(process) : undefined;
+  /** An address check uses the same route, but doesn't search for a cluster. `AddressWatch` paces those. */
+  #askerOf({ type, process, request }: Post): SimNode | undefined {
+    const isJoin = type === 'BOOTSTRAP' && !Buffer.from(request.body).includes('"check":');
+    const host = isJoin ? this.#cast.of(process) : undefined;
     return isOurs(host) ? host : undefined;
   }
 
