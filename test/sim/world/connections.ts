@@ -65,7 +65,8 @@ export class SimConnections implements PeerLink {
   readonly address: HostPort;
   readonly #parts: ConnectionParts;
   readonly #onLost: () => void;
-  readonly #peer: Machine;
+  /** The machine that the last connection led to. */
+  #peer: Machine;
   readonly #mayDial: boolean;
   readonly #queues: Readonly<Record<Lane, QueuedRequest[]>> = { bulk: [], control: [], replica: [], join: [] };
   /** The connections of each lane, at most `LANE_CONNECTIONS` each. The oldest come first and are reused first. */
@@ -147,7 +148,7 @@ export class SimConnections implements PeerLink {
   broken(listener: SimListener): void {
     for (const lane of LANES) {
       for (const slot of this.#slots[lane]) {
-        if (slot.connection?.listener !== listener) continue;
+        if (slot.connection?.listener !== listener || !slot.connection.route?.isIntact()) continue;
         const isLost = slot.underWay !== undefined || !this.#isIdleTooLong(slot);
         slot.connection = undefined;
         this.#free(slot, { failure: { kind: 'reset' } });
@@ -180,7 +181,9 @@ export class SimConnections implements PeerLink {
   #dispatch(slot: Slot, pending: QueuedRequest): void {
     const { network, machine, process } = this.#parts;
     if (slot.connection === undefined || this.#isIdleTooLong(slot)) {
-      slot.connection = { listener: undefined };
+      const route = network.route(machine, this.address);
+      slot.connection = { listener: undefined, route };
+      this.#peer = route?.to ?? this.#peer;
       this.#opened++;
     }
     slot.underWay = pending;

@@ -69,6 +69,8 @@ export interface HostRequest {
   readonly body: Uint8Array;
   /** The name of the sender's machine. The network sets it. */
   readonly address?: string;
+  /** The IP address that the request came from. The network sets it. */
+  readonly ip?: string;
 }
 
 export interface HostAnswer {
@@ -98,7 +100,7 @@ export interface SimListener {
   answer(request: HostRequest): HostAnswer | Promise<HostAnswer> | undefined;
 }
 
-/** A machine has one address and one wall clock, and runs one process at a time. */
+/** A machine has one wall clock, and runs one process at a time. Its address is fixed, unless `Addresses` sets others. */
 export class Machine {
   readonly index: number;
   readonly address: HostPort;

@@ -3,6 +3,7 @@ import { type Rng, randomInt } from '../../../src/gossip/ports/ports.js';
 import type { SendOutcome } from '../../../src/gossip/ports/transport.js';
 import { isPutsCbor } from '../../../src/gossip/wire/puts-cbor.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
+import { Addresses, type Route } from './addresses.js';
 import {
   type Conditions,
   drawDelayMs,
@@ -33,6 +34,8 @@ export type ExchangeResult = { readonly answer: HostAnswer } | { readonly failur
 export interface Connection {
   /** The process that accepted the connection. Undefined while connecting. */
   listener: SimListener | undefined;
+  /** Undefined if the network was unreachable. */
+  readonly route: Route | undefined;
 }
 
 /** A request from its sender's point of view, from submission to result. */
@@ -87,6 +90,7 @@ export class Network {
   readonly #observer: NetworkObserver;
   /** DNS records: the addresses for each name. Any other host name is treated as a machine's address. */
   readonly names = new Map<string, readonly string[]>();
+  readonly addresses: Addresses = new Addresses();
   /** Keyed by address. Bounded by the number of addresses in the run. */
   readonly #machines = new Map<string, Machine>();
   readonly #links = new Links();
@@ -110,6 +114,12 @@ export class Network {
       this.#machines.set(name, machine);
     }
     return machine;
+  }
+
+  /** Returns the route of a new connection, or `undefined` if `from` has no address to dial from. */
+  route(from: Machine, to: Seed): Route | undefined {
+    const fixed = this.machineAt(to);
+    return this.addresses.route(from, fixed.address.host, fixed);
   }
 
   /** Number of requests and responses currently in transit. */
@@ -172,19 +182,24 @@ export class Network {
     to: HostPort,
     request: HostRequest,
     done: (result: ExchangeResult) => void,
-    connection: Connection = { listener: undefined },
+    connection: Connection = { listener: undefined, route: this.route(from, to) },
   ): RequestInTransit {
     const type = typeOf(request);
     const exchange = { id: ++this.#exchanges, from, to, type, request, sentMs: this.#clock.monotonicMs() };
-    const target = this.machineAt(to);
+    const { route } = connection;
+    if (route === undefined) {
+      this.#clock.setTimer(0, () => asker.input(() => done({ failure: { kind: 'refused', unreachable: true } })));
+      return exchange;
+    }
+    const target = route.to;
     this.#observer.sent?.(exchange);
-    const back = (result: ExchangeResult): void => this.#return(exchange, target, asker, result, done);
+    const back = (result: ExchangeResult): void => this.#return(exchange, route, asker, result, done);
     this.#depart(from, target, exchange, 'request', request.body.byteLength, () =>
-      this.#arrive(exchange, target, connection, back),
+      this.#arrive(exchange, route, connection, back),
     );
     if (this.#happens(this.conditions(from, target).duplication)) {
       this.#depart(from, target, exchange, 'request', request.body.byteLength, () =>
-        this.#arrive(exchange, target, connection, () => undefined),
+        this.#arrive(exchange, route, connection, () => undefined),
       );
     }
     return exchange;
@@ -198,12 +213,13 @@ export class Network {
 
   #arrive(
     exchange: RequestInTransit,
-    target: Machine,
+    route: Route,
     connection: Connection,
     back: (result: ExchangeResult) => void,
   ): void {
+    const target = route.to;
     const { path, busy, corruption } = this.conditions(exchange.from, target);
-    if (path === 'silent' || !target.hasPower) return this.#observer.lost?.(exchange, 'request');
+    if (path === 'silent' || !target.hasPower || !route.isIntact()) return this.#observer.lost?.(exchange, 'request');
     if (path === 'reset') return back({ failure: { kind: 'reset' } });
     const listener = path === 'refused' ? undefined : target.listener;
     connection.listener ??= listener;
@@ -221,7 +237,7 @@ export class Network {
     };
     this.#whenServed(target, () =>
       listener.process.input(() => {
-        const answer = listener.answer({ ...received, address: exchange.from.name });
+        const answer = listener.answer({ ...received, address: exchange.from.name, ip: route.sourceIp });
         if (answer instanceof Promise) void answer.then(answered);
         else if (answer !== undefined) answered(answer);
       }),
@@ -238,14 +254,15 @@ export class Network {
 
   #return(
     exchange: RequestInTransit,
-    target: Machine,
+    route: Route,
     asker: SimProcess,
     result: ExchangeResult,
     done: (result: ExchangeResult) => void,
   ): void {
+    const target = route.to;
     const size = 'answer' in result ? result.answer.body.byteLength : 0;
     this.#depart(target, exchange.from, exchange, 'answer', size, () => {
-      if (!exchange.from.hasPower) return this.#observer.lost?.(exchange, 'answer');
+      if (!exchange.from.hasPower || !route.isIntact()) return this.#observer.lost?.(exchange, 'answer');
       const arrived = this.#onReturn(this.conditions(target, exchange.from), result);
       if (arrived === undefined) return this.#observer.lost?.(exchange, 'answer');
       asker.input(() => {

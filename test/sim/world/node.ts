@@ -38,6 +38,7 @@ import { SimConnections } from './connections.js';
 import type { Discovery } from './discovery.js';
 import type { HeldValue, PutStatus, SimHost } from './host.js';
 import type { HostAnswer, HostRequest, LinkAcceptance, Machine } from './links.js';
+import { localNetworkOf, lookUp } from './local-network.js';
 import type { Network } from './network.js';
 import { NodeLog } from './node-log.js';
 import { ProcessClock, SimProcess } from './process.js';
@@ -239,7 +240,8 @@ export class SimNode implements SimHost {
         migrations: parts.disk?.migrations(),
         claimsFile: parts.disk?.claims(this.clock, () => parts.clock.monotonicMs()),
         clusterFile: parts.disk?.cluster(this.clock),
-        resolveName: (name) => this.clock.sleep(1).then(() => network.names.get(name)),
+        resolveName: (name) => lookUp(connectionParts, name),
+        localNetwork: network.addresses.canChange(machine) ? localNetworkOf(connectionParts) : undefined,
         ...(parts.reached && { reached: parts.reached }),
       },
       { localHealth, sources: this.omega ? [this.omega] : [] },
@@ -324,9 +326,9 @@ export class SimNode implements SimHost {
     this.core.autoRemoval.start();
   }
 
-  answer({ path, headers, body, address = '' }: HostRequest): HostAnswer | Promise<HostAnswer> {
+  answer({ path, headers, body, address = '', ip }: HostRequest): HostAnswer | Promise<HostAnswer> {
     const route = path === MESSAGE_PATH || path === REPLICA_PATH ? path : BOOTSTRAP_PATH;
-    return this.#peers.answer(route, body, headers[SIGNATURE_HEADER], 0, { address, headers });
+    return this.#peers.answer(route, body, headers[SIGNATURE_HEADER], 0, { address, ip, headers });
   }
 
   async put(key: string, bytes: Uint8Array, ttlSeconds: number): Promise<PutStatus> {
@@ -379,7 +381,8 @@ export class SimNode implements SimHost {
 
 /** Returns the status of the process at an address, or `undefined` if it is unreachable. */
 async function askMachine({ network, machine }: NodeParts, address: HostPort): Promise<NodeAnswer | undefined> {
-  const target = network.machineAt(address);
+  const target = network.route(machine, address)?.to;
+  if (target === undefined) return undefined;
   const host = target.listener as SimHost | undefined;
   if (host === undefined || host.process.isStalled || network.isSilent(machine, target)) return undefined;
   const children = host instanceof SimNode ? host.core.tree.substrate.children.map(({ id }) => id) : [];

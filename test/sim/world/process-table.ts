@@ -97,10 +97,12 @@ export class ProcessTable {
     const { clock, network } = this.#parts;
     const { name } = host.machine;
     for (const other of this.#running) {
-      const connections = other.connections.get(name);
       const delayMs = network.breakDelayMs(host.machine, other.machine);
-      if (connections === undefined || delayMs === undefined) continue;
-      clock.setTimer(delayMs, () => other.process.input(() => connections.broken(host)));
+      if (delayMs === undefined) continue;
+      const pools = network.addresses.canChange(host.machine)
+        ? other.connections.values()
+        : [other.connections.get(name)];
+      for (const pool of pools) if (pool) clock.setTimer(delayMs, () => other.process.input(() => pool.broken(host)));
     }
   }
 }

@@ -3,6 +3,7 @@ import type { Clock } from '../../../src/gossip/ports/ports.js';
 import { mayDial } from '../../../src/node/transport/dialing.js';
 import { type ChildLink, CLOSE, type CloseCode, type DialOutcome, type LinkDialer } from '../../../src/tree/ports.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
+import type { Route } from './addresses.js';
 import type { Machine, SimListener } from './links.js';
 import type { SimProcess } from './process.js';
 import {
@@ -270,13 +271,14 @@ export class SimLinks {
   }
 
   /** Opens a TCP connection, then sends the process's WebSocket upgrade request. */
-  connect(link: SimLink, address: HostPort): void {
-    const [from, to] = [link.machine, this.machineAt(address)];
+  connect(link: SimLink, route: Route): void {
+    const [from, to] = [link.machine, route.to];
     const back = (onArrival: () => void, isStill: () => boolean): void =>
-      this.#packets.send({ from: to, to: from, bytes: 0, retryMs: SYN_RETRY_MS, isWanted: isStill, onArrival });
+      this.#packets.send({ from: to, to: from, route, bytes: 0, retryMs: SYN_RETRY_MS, isWanted: isStill, onArrival });
     this.#packets.send({
       from,
       to,
+      route,
       bytes: 0,
       retryMs: SYN_RETRY_MS,
       isWanted: () => !link.isGone,
@@ -284,7 +286,7 @@ export class SimLinks {
         const listener = path === 'open' ? to.listener : undefined;
         const refused = (): void => link.reset();
         if (listener === undefined) return back(refused, () => !link.isGone);
-        const accepted = this.#accept(link, listener, to);
+        const accepted = this.#accept(link, listener, route);
         const connected = (): void => {
           if (link.isGone) accepted.reset();
           else link.process.input(() => link.say({ kind: 'request' }));
@@ -294,20 +296,21 @@ export class SimLinks {
     });
   }
 
-  machineAt(address: HostPort): Machine {
-    return this.#ports.network.machineAt(address);
+  /** See `Network.route`. */
+  route(from: Machine, to: HostPort): Route | undefined {
+    return this.#ports.network.route(from, to);
   }
 
   /** The kernel accepts the connection immediately. The process answers the upgrade request when it next runs. */
-  #accept(link: SimLink, listener: SimListener, machine: Machine): SimLink {
+  #accept(link: SimLink, listener: SimListener, route: Route): SimLink {
     const { clock } = this.#ports;
     const { process } = listener;
     const accepted: SimLink = new SimLink(
-      { clock, machine, process, peer: link.machine },
+      { clock, machine: route.to, process, peer: link.machine },
       { on: (frame) => this.#answer(accepted, link, listener, frame) },
     );
-    const there = new SimStream(this.#packets, link, accepted);
-    const back = new SimStream(this.#packets, accepted, link);
+    const there = new SimStream(this.#packets, link, accepted, route);
+    const back = new SimStream(this.#packets, accepted, link, route);
     const observer = this.#observer;
     link.connected({ out: there, in: back, far: accepted, observer });
     accepted.connected({ out: back, in: there, far: link, observer });
@@ -349,10 +352,12 @@ export class SimDialer implements LinkDialer {
     if (!mayDial(address.host) || !URL.canParse(`ws://${formatHostPort(address)}`)) {
       return Promise.resolve({ kind: 'refused' });
     }
-    return new Promise((resolve) => this.#begin(address, timeoutMs, signal, resolve));
+    const route = this.#parts.links.route(this.#parts.machine, address);
+    if (route === undefined) return this.#parts.clock.sleep(0).then(() => ({ kind: 'refused' }));
+    return new Promise((resolve) => this.#begin(route, timeoutMs, signal, resolve));
   }
 
-  #begin(address: HostPort, timeoutMs: number, signal: AbortSignal, resolve: (outcome: DialOutcome) => void): void {
+  #begin(route: Route, timeoutMs: number, signal: AbortSignal, resolve: (outcome: DialOutcome) => void): void {
     const { links, machine, process, clock } = this.#parts;
     let isOver = false;
     const end = (outcome: DialOutcome): void => {
@@ -374,7 +379,7 @@ export class SimDialer implements LinkDialer {
     const abort = (): void => end({ kind: 'aborted' });
     const timer = clock.setTimer(timeoutMs, () => end({ kind: 'timeout' }));
     signal.addEventListener('abort', abort, { once: true });
-    const link: SimLink = new SimLink({ clock: links.clock, machine, process, peer: links.machineAt(address) }, { on });
-    links.connect(link, address);
+    const link: SimLink = new SimLink({ clock: links.clock, machine, process, peer: route.to }, { on });
+    links.connect(link, route);
   }
 }

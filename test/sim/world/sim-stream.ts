@@ -1,6 +1,7 @@
 import type { Rng } from '../../../src/gossip/ports/ports.js';
 import { MAX_FRAME_BYTES } from '../../../src/tree/messages/payloads.js';
 import type { VirtualClock } from '../../support/virtual-clock.js';
+import type { Route } from './addresses.js';
 import { drawDelayMs, linkName, type Machine, type Path } from './links.js';
 import type { Network } from './network.js';
 import type { SimProcess } from './process.js';
@@ -19,6 +20,7 @@ const MAX_ATTEMPTS = 15;
 interface Packet {
   readonly from: Machine;
   readonly to: Machine;
+  readonly route: Route;
   readonly bytes: number;
   readonly retryMs: number;
   /** Checked before each attempt. If it returns false, the packet isn't sent again. */
@@ -69,7 +71,7 @@ export class SimPackets {
     const travelMs = this.#queue(from, to, bytes, bytesPerSecond) + drawDelayMs(rng, delay);
     clock.setTimer(travelMs, () => {
       const { path } = network.conditions(from, to);
-      if (path === 'silent' || !to.hasPower) again(againMs - travelMs);
+      if (path === 'silent' || !to.hasPower || !packet.route.isIntact()) again(againMs - travelMs);
       else onArrival(path);
     });
   }
@@ -130,6 +132,7 @@ export class SimStream {
   readonly #packets: SimPackets;
   readonly #from: StreamEnd;
   readonly #to: StreamEnd;
+  readonly #route: Route;
   /** Frames that haven't been fully read. Bounded by the sending process's own queue limit. */
   readonly #frames: Placed[] = [];
   /** Segments in transit or not yet acknowledged. At most `MAX_SEGMENTS`. */
@@ -141,7 +144,8 @@ export class SimStream {
   #read = 0;
   #isHeld = false;
 
-  constructor(packets: SimPackets, from: StreamEnd, to: StreamEnd) {
+  constructor(packets: SimPackets, from: StreamEnd, to: StreamEnd, route: Route) {
+    this.#route = route;
     this.#packets = packets;
     this.#from = from;
     this.#to = to;
@@ -194,6 +198,7 @@ export class SimStream {
       this.#packets.send({
         from: this.#from.machine,
         to: this.#to.machine,
+        route: this.#route,
         bytes,
         retryMs: RETRY_MS,
         isWanted: () => !this.#from.isDark,
@@ -237,6 +242,7 @@ export class SimStream {
     this.#packets.send({
       from: this.#to.machine,
       to: this.#from.machine,
+      route: this.#route,
       bytes: 0,
       retryMs: RETRY_MS,
       isWanted: () => !this.#to.isDark && this.#acknowledged < read,
@@ -257,6 +263,7 @@ export class SimStream {
     this.#packets.send({
       from: this.#to.machine,
       to: this.#from.machine,
+      route: this.#route,
       bytes: 0,
       retryMs: RETRY_MS,
       isWanted: () => !this.#from.isGone && this.#to.machine.hasPower,
