@@ -45,7 +45,7 @@ export const INVARIANTS = {
   health: '"healthy" means that every kind of call works',
   advice: 'the advice of status restores the cluster',
   openWrites: 'writes get 201 while most roots run',
-  oneHolder: 'no lock of an open network has two holders',
+  oneHolder: 'no lock has two holders',
   rootsStay: 'no root of the newest list is removed',
   selfHealing: 'an open network becomes healthy without an operator',
   rootsAreReady: 'a running root stays ready, and a restarted root gets its seat back',
@@ -57,6 +57,11 @@ export const INVARIANTS = {
   volunteersServe: 'honest volunteers serve every call beside a liar',
   service: 'ordinary nodes serve every call beside nodes that differ',
   absence: 'no node says that a confirmed value is absent',
+  oneCluster: 'nodes that changed addresses are one cluster with one list',
+  callsAfterMoves: 'nodes that changed addresses serve every call',
+  valuesAfterMoves: 'nodes that changed addresses hold every confirmed value',
+  explicitAddress: 'an explicit address never changes',
+  steadyRoles: 'no node flaps between member and attached node',
 } as const;
 
 export type InvariantName = (typeof INVARIANTS)[keyof typeof INVARIANTS];

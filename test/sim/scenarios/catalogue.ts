@@ -1,3 +1,4 @@
+import { addresses } from './addresses/addresses.js';
 import { withCheckUp } from './advice/check-up.js';
 import { lostMachines } from './advice/lost-machines.js';
 import { anything } from './anything/anything.js';
@@ -116,7 +117,7 @@ export const DRAWN: readonly Scenario[] = [
   openNetwork,
 ]
   .map((scenario) => withCheckUp(scenario))
-  .concat(lostMachines, programs, unequal, lyingVolunteer);
+  .concat(lostMachines, programs, unequal, lyingVolunteer, addresses);
 
 /** Scenarios that take up to half a minute. The soak runs them; run them yourself if you change what they cover. */
 const SLOW: readonly Scenario[] = [
