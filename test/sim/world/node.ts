@@ -161,6 +161,8 @@ export interface SimConfig extends NodeConfig {
   readonly isUnnamed?: boolean;
   /** An earlier protocol version. The node runs today's code, but announces and uses only that version's features. */
   readonly protocol?: number;
+  /** The address that a node without `--address` has chosen at its start. */
+  readonly firstGuess?: string;
 }
 
 interface NodeParts {
@@ -218,7 +220,8 @@ export class SimNode implements SimHost {
     this.clock = new ProcessClock(parts.clock, machine.wall, this.process);
     this.#log = new NodeLog(parts.log);
     const ports = { clock: this.clock, rng, log: this.#log, metrics: this.metrics };
-    this.self = { ...createSelf(config, machine.address.port, ports), protocol: config.protocol ?? PROTOCOL };
+    const chosen = { ...config, address: config.firstGuess ?? config.address };
+    this.self = { ...createSelf(chosen, machine.address.port, ports), protocol: config.protocol ?? PROTOCOL };
     if (config.isUnnamed) Reflect.deleteProperty(this.self, 'isNamed');
     const connectionParts = { clock: this.clock, network, machine, process: this.process };
     const dial = (address: HostPort, onLost: () => void): SimConnections => {

@@ -1,10 +1,12 @@
 import type { HostPort } from '../../../../src/gossip/basics/address.js';
+import { OPTIONS } from '../../../../src/node/config/options.js';
 import { NAT_INTERFACE, type Uplink } from '../../world/addresses.js';
 import type { Machine } from '../../world/links.js';
 import { type SimConfig, SimDisk, type SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
 
 export const PORT = 8080;
+const NO_ADDRESS = OPTIONS.address.fallback;
 
 /**
  * - `plain`: one interface.
@@ -62,8 +64,7 @@ export class Computer {
   start(): void {
     const disk = this.#disk;
     const hasNewId = this.#starts++ > 0 && this.config.isUnnamed && disk === undefined;
-    const address =
-      this.explicit === undefined ? { address: this.#guess, isAddressSet: false as never } : { address: this.explicit };
+    const address = this.explicit ? { address: this.explicit } : { address: NO_ADDRESS, firstGuess: this.#guess };
     this.node = this.#world.startNode({
       id: hasNewId ? `${this.name}.${this.#starts}` : this.name,
       address: this.machine.address,
@@ -76,7 +77,7 @@ export class Computer {
   /** Prefers an address that the seeds list, even if it is the floating one. */
   get #guess(): string {
     const { interfaces } = this.#uplink;
-    return interfaces.find((ip) => this.seeds.some(({ host }) => host === ip)) ?? interfaces[0] ?? 'localhost';
+    return interfaces.find((ip) => this.seeds.some(({ host }) => host === ip)) ?? interfaces[0] ?? NO_ADDRESS;
   }
 
   get #uplink(): Uplink {

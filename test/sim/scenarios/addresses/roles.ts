@@ -1,15 +1,18 @@
+import { readinessOf } from '../../../../src/node/status/readiness.js';
 import { INVARIANTS } from '../../oracle/invariant.js';
 import type { SimNode } from '../../world/node.js';
 import type { World } from '../../world/world.js';
 import type { Estate } from './estate.js';
 
 const LOOK_MS = 250;
-/** A node that has lost its membership waits at least this long, and twice as long after each further loss. */
+/** A node that has lost its membership waits at least this long, and at least twice as long after each further loss. */
 const FIRST_WAIT_MS = 60_000;
 
 interface Seen {
   readonly sinceMs: number;
   isAttached: boolean;
+  /** False until the process has been ready as a member. To attach before that is no loss. */
+  wasMember: boolean;
   /** How often the process has turned from a member into an attached node. */
   losses: number;
 }
@@ -40,16 +43,16 @@ export class Roles {
 
   #checkRole(node: SimNode): void {
     const world = this.#world;
-    const seen = this.#seen.get(node) ?? { sinceMs: world.elapsedMs, isAttached: false, losses: 0 };
+    const seen = this.#seen.get(node) ?? { sinceMs: world.elapsedMs, isAttached: false, wasMember: false, losses: 0 };
     this.#seen.set(node, seen);
+    seen.wasMember ||= !node.isTransient && readinessOf(node.core).ready;
     if (node.isTransient === seen.isAttached) return;
     seen.isAttached = node.isTransient;
     world.note('fault', seen.isAttached ? 'attaches' : 'becomes a member', node.id);
     world.count('changes of role');
-    if (seen.isAttached) seen.losses++;
+    if (seen.isAttached && seen.wasMember) seen.losses++;
     const ageMs = world.elapsedMs - seen.sinceMs;
-    // One attachment may come from the check at the start, and the first real loss needs no wait.
-    const limit = 2 + Math.floor(Math.log2(1 + ageMs / FIRST_WAIT_MS));
+    const limit = 1 + Math.floor(Math.log2(1 + ageMs / FIRST_WAIT_MS));
     if (seen.losses <= limit) return;
     world.violated(
       INVARIANTS.steadyRoles,
