@@ -12,12 +12,12 @@ describe('a seed name that resolves to several nodes', () => {
     /** For each node, the index of the node that the name resolves to. */
     let leadsTo = [1, 0, 3, 2];
     const { network } = world;
-    const carry = network.carry.bind(network);
-    network.carry = (from, asker, to, ...rest) => {
+    const route = network.route.bind(network);
+    network.route = (from, to) => {
       const asking = nodes.findIndex(({ machine }) => machine === from);
       // A starting node contacts its seed before it has been added to `nodes`.
       const there = nodes[leadsTo[asking < 0 ? nodes.length : asking] ?? 0];
-      return carry(from, asker, to.host === SERVICE.host && there !== undefined ? there.address : to, ...rest);
+      return route(from, to.host === SERVICE.host && there !== undefined ? there.address : to);
     };
     for (let i = 1; i <= 4; i++) nodes.push(world.startNode({ id: `n${i}`, seeds: [SERVICE] }));
     await world.run(MINUTE_MS);
