@@ -3,6 +3,7 @@ import { between, chance, pick, wholeBetween } from '../random.js';
 import type { Scenario } from '../scenario.js';
 import { Estate } from './estate.js';
 import { possibleEvents } from './events.js';
+import { beginIfSeedsAreGone } from './operator.js';
 import { Roles } from './roles.js';
 import { Users } from './users.js';
 import { Verdict } from './verdict.js';
@@ -14,6 +15,7 @@ async function play(world: World): Promise<void> {
   const [users, roles, rng] = [new Users(estate), new Roles(estate), world.fork('plan')];
   const verdict = new Verdict(estate, roles);
   const settle = async (): Promise<void> => {
+    await beginIfSeedsAreGone(estate);
     await verdict.oneCluster();
     users.clusterIsWhole();
   };

@@ -24,6 +24,8 @@ const ROOTS = 3;
 const LIST_LIFETIME_S = 86_400;
 /** The first version with voter lists. */
 const OLDEST_PROTOCOL = 4;
+/** An older volunteer waits for a seat, and never reports ready (docs/upgrading.md). */
+const OLDEST_VOLUNTEER = 9;
 /** DNS follows a change within this time. */
 const DNS_LAG_MS = 5000;
 
@@ -159,7 +161,8 @@ export class Estate {
 
   /** An earlier release can neither correct its address nor stop being a transient, so it must not need to. */
   #makeEarlier(server: Computer): void {
-    const protocol = chance(this.#rng, 0.5) ? PROTOCOL - 1 : wholeBetween(this.#rng, OLDEST_PROTOCOL, PROTOCOL - 1);
+    const oldest = this.way === 'roots' && !this.roots.includes(server) ? OLDEST_VOLUNTEER : OLDEST_PROTOCOL;
+    const protocol = chance(this.#rng, 0.5) ? PROTOCOL - 1 : wholeBetween(this.#rng, oldest, PROTOCOL - 1);
     Object.assign(server.config, { protocol, inbound: 'true' });
     server.explicit = server.ip;
     this.#anchors.add(server);

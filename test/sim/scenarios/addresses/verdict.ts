@@ -88,7 +88,7 @@ export class Verdict {
       const astray = others.filter(({ machine }) => network.route(machine, node.address)?.to !== node.machine);
       if (astray.length > 0) return `${idsOf(astray)} can't reach ${at}`;
       const unaware = others.filter((other) => !lists(other, node));
-      return unaware.length > 0 ? `${idsOf(unaware)} don't list ${at}` : [];
+      return unaware.length > 0 ? `${idsOf(unaware)} must list ${at}` : [];
     });
   }
 
