@@ -68,6 +68,7 @@ export const LAST_SEEDS: Readonly<Record<string, readonly [usual: number, full: 
   'root-lists': [1, 5],
   'open-network': [1, 5],
   'lying-volunteer': [3, 12],
+  addresses: [3, 40],
 };
 
 /** Returns the runs of one level. The full level has only the runs that the usual level lacks. */
