@@ -37,7 +37,13 @@ export class TreeManager {
       const { parent, objection } = this.transient.status;
       const listed = parent?.ours ? this.transient.members.find(({ id }) => id === parent.id) : undefined;
       const parentAt = listed && { host: listed.address, port: listed.httpPort };
-      return { isAttached: parent !== undefined, objection, isCutOff: this.isCutOff, parentAt };
+      return {
+        isAttached: parent !== undefined,
+        objection,
+        isCutOff: this.isCutOff,
+        parentAt,
+        checkers: this.transient.checkers,
+      };
     };
     this.substrate.subscribe(() => this.#announceRoom());
     this.#announceRoom();

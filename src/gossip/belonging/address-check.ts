@@ -10,7 +10,7 @@ import { counters } from '../ports/ports.js';
 import type { Reachability } from './reachability.js';
 
 /** Maximum number of peers that one check asks. */
-export const MAX_ASKED = 3;
+const MAX_ASKED = 3;
 /** How many of the hosts at which joiners have dialled this node are candidates. */
 const MAX_DIALLED = 2;
 

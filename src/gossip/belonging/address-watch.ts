@@ -1,4 +1,4 @@
-import { formatHostPort } from '../basics/address.js';
+import { distinctHostPorts, formatHostPort, type HostPort } from '../basics/address.js';
 import { isGone, isLive, type Member, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
@@ -6,7 +6,7 @@ import type { OwnAddresses } from '../ports/own-addresses.js';
 import type { Timer } from '../ports/ports.js';
 import { ceilingMs, Ticker } from '../ports/timers.js';
 import { isIn } from '../wire/voter-list.js';
-import { type AddressCheck, MAX_ASKED } from './address-check.js';
+import type { AddressCheck } from './address-check.js';
 import type { Belonging } from './belonging.js';
 import { Comeback } from './comeback.js';
 import type { Reachability } from './reachability.js';
@@ -190,9 +190,12 @@ export class AddressWatch {
   async #lookAsAttached(): Promise<void> {
     const { belonging, check } = this.#parts;
     const { signal } = this.#running;
-    const { isCutOff = true, parentAt } = belonging.attachment() ?? {};
+    const { isCutOff = true, parentAt, checkers = [] } = belonging.attachment() ?? {};
     if (!this.#comeback.isDue(this.#ports.clock.monotonicMs(), isCutOff)) return;
-    const result = await check.ask([...(parentAt ? [parentAt] : []), ...check.judges], signal);
+    // The parent may run an earlier release, which can't tell this node its public address.
+    const [other] = this.#inTurn(checkers.filter((address) => this.#peers.members.roots.trusts(address)));
+    const peers = [parentAt, isCutOff ? undefined : other, ...check.judges].filter((peer) => peer !== undefined);
+    const result = await check.ask(distinctHostPorts(peers), signal);
     // Attached nodes may start a cluster, but they can't replace one that they have been in.
     if (result.kind !== 'confirmed' || (belonging.hasMetCluster && !result.byMember)) return;
     if (this.#peers.serving.isDraining) return;
@@ -233,16 +236,20 @@ export class AddressWatch {
     return nowMs - (this.#undialableMs ?? nowMs) >= UNDIALABLE_PERIODS * periodMs;
   }
 
-  /** Prefers members on other machines, and then those that are alive. The rest take turns. */
-  #nextPeers(): readonly Member['address'][] {
+  /** Prefers members on other machines, then those that are alive, and then those that dial all candidates at once. */
+  #nextPeers(): readonly HostPort[] {
     const all = this.#askable;
     const far = all.filter((member) => this.#isElsewhere(member));
-    const some = far.length > 0 ? far : all;
-    const start = (MAX_ASKED * this.#turn++) % Math.max(1, some.length);
-    const rank = ({ state }: Member): number => Number(state !== 'alive');
-    return [...some.slice(start), ...some.slice(0, start)]
+    const rank = (member: Member): number => 2 * +(member.state !== 'alive') + +!supports(member, 'addressChecks');
+    return this.#inTurn(far.length > 0 ? far : all)
       .sort((a, b) => rank(a) - rank(b))
       .map(({ address }) => address);
+  }
+
+  /** Starts the list with another item at each call. */
+  #inTurn<Item>(items: readonly Item[]): Item[] {
+    const start = this.#turn++ % Math.max(1, items.length);
+    return [...items.slice(start), ...items.slice(0, start)];
   }
 
   get #askable(): readonly Member[] {

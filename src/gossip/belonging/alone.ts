@@ -37,6 +37,8 @@ export interface Attachment {
   readonly isCutOff?: boolean;
   /** The address that the parent advertises, if it runs repram-node. */
   readonly parentAt?: HostPort | undefined;
+  /** The members that ran address checks when this node last attached. */
+  readonly checkers?: readonly HostPort[];
 }
 
 export interface AloneFacts {

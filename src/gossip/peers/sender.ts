@@ -1,3 +1,4 @@
+import { type HostPort, sameHostPort } from '../basics/address.js';
 import { textBytes } from '../basics/text.js';
 import { budgetsOf } from '../ports/budgets.js';
 import { EventQueue } from '../ports/event-queue.js';
@@ -172,6 +173,7 @@ export class Sender {
     const isThere = outcome.kind === 'stale' && message.type === 'PING';
     if (isThere && member.address === address) this.#members.answered(member.id);
     if (hasStalled(outcome)) this.#stalls.timedOut(member, sizeOf(message));
+    if (outcome.kind === 'rejected') this.#dialAnew(address);
     if (outcome.kind !== 'ok') return outcome;
     this.#stalls.succeeded(member.id, sizeOf(message));
     const author = outcome.reply?.type === 'PONG' ? outcome.reply.nodeInfo : undefined;
@@ -182,6 +184,15 @@ export class Sender {
     // aren't emitted, only returned to the caller.
     if (outcome.reply !== undefined && message.type !== 'PUTS') this.replies.add(outcome.reply);
     return isForeign ? { kind: 'foreign' } : outcome;
+  }
+
+  /**
+   * A connection to a name stays with the machine that had the name then. That may have been the wrong one.
+   * No live member may be using the connection.
+   */
+  #dialAnew(address: HostPort): void {
+    const isUsed = this.#members.live().some((member) => sameHostPort(member.address, address));
+    if (!isUsed) this.#ports.transport.forget(address);
   }
 
   #pauseBeforeRetry(outcome: SendOutcome, attempt: number, resets: number, rng: Rng): number | undefined {

@@ -1,15 +1,17 @@
+import type { HostPort } from '../../gossip/basics/address.js';
 import type { Entry } from '../../gossip/basics/entry.js';
 import type { Version } from '../../gossip/basics/version.js';
 import type { Gossip } from '../../gossip/gossip.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
+import { addressOf } from '../../gossip/peers/transitions.js';
 import { type Clock, counters, type Histogram, type Ports } from '../../gossip/ports/ports.js';
 import { Ticker, within } from '../../gossip/ports/timers.js';
 import type { Uplink, UplinkJob, UplinkRead, UplinkWrite } from '../../gossip/ports/uplink.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
 import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
-import { type Feature, hasFeature } from '../../gossip/wire/protocol.js';
+import { type Feature, hasFeature, protocolOf } from '../../gossip/wire/protocol.js';
 import { type Remark, remarkIn } from '../../gossip/wire/remarks.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { QuestionOf, ReplicaAnswer } from '../../gossip/wire/requests.js';
@@ -76,6 +78,8 @@ const CHECK_PERIOD_MS = 20;
  * store in sync with the parent.
  */
 export class Transient implements Uplink, AttachmentListener {
+  /** The members in the last welcome that run address checks. Bounded by that frame. */
+  checkers: readonly HostPort[] = [];
   readonly #ports: TreePorts;
   readonly #self: Self;
   readonly #options: TransientOptions;
@@ -371,6 +375,9 @@ export class Transient implements Uplink, AttachmentListener {
     const { info } = parent;
     if (welcome.extension?.isTimeBinding) this.#ports.clock.setBack(welcome.extension.sentMs);
     this.#quorum.attached(info, welcome);
+    this.checkers = welcome.topology
+      .filter(({ extension }) => hasFeature(protocolOf(extension), 'addressChecks'))
+      .map(addressOf);
     this.#parentProtocol = Math.min(welcome.extension?.protocol ?? 0, this.#self.protocol);
     // A parent in another enclave doesn't store this node's values.
     this.#parentMaxTtlSeconds = (this.#isAskable(info) && welcome.extension?.maxTtlSeconds) || Number.POSITIVE_INFINITY;
