@@ -11,6 +11,9 @@ import type { Gaps } from './gaps.js';
 
 /** Delay between requests to one previous voter. */
 const AGAIN = { baseMs: 25, capMs: 100 } as const;
+/** After this many requests, that delay doubles again, because the voter is waiting for something slow. */
+const QUICK_REQUESTS = 20;
+const SLOW = { baseMs: 100, capMs: 1000 } as const;
 /** The same delay once this node has the values, and only waits for old claims to expire. */
 const WAITING = { baseMs: 100, capMs: 5000 } as const;
 
@@ -148,13 +151,16 @@ export class GapFiller {
 
   async #learnFrom(teacher: Teacher): Promise<void> {
     const { clock, copier } = this.#parts;
-    for (let [attempts, waits] = [0, 0]; !this.#isOver; ) {
+    for (let [attempts, requests, waits] = [0, 0, 0]; !this.#isOver; ) {
       const member = this.#memberOf(teacher);
       if (member !== undefined) {
         teacher.giveUpMs = copier.attempted(member, await this.#ask(teacher, member));
         this.#judge();
       }
-      const pauseMs = this.#term.isLearning ? ceilingMs(attempts++, AGAIN) : ceilingMs(waits++, WAITING);
+      requests = member === undefined ? 0 : requests + 1;
+      const againMs =
+        requests > QUICK_REQUESTS ? ceilingMs(requests - QUICK_REQUESTS, SLOW) : ceilingMs(attempts++, AGAIN);
+      const pauseMs = this.#term.isLearning ? againMs : ceilingMs(waits++, WAITING);
       if (!this.#isOver) await clock.sleep(pauseMs, this.#signal);
     }
   }
