@@ -232,7 +232,7 @@ export class Gossip {
       check: belonging.addressCheck,
       addresses: start?.addresses,
       periodMs: options.timing.periodMs,
-      giveUpSeat: (signal) => this.voters.giveUpSeat(signal),
+      giveUpSeat: (signal, isWanted) => this.voters.giveUpSeat(signal, isWanted),
     });
 
     const help = 'Gossip messages received, by type.';

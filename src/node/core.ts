@@ -129,7 +129,7 @@ function buildDataPlane(
       checksReachability: config.inbound === 'auto',
       addresses:
         localNetwork && ownAddresses(config, { seeds: async () => knownSeeds(seeds), isCertified }, localNetwork),
-      deafness: localNetwork && loopbackTrap(ports, config, boundIp, seeds, localNetwork),
+      loopbackTrap: localNetwork && loopbackTrap(ports, config, boundIp, seeds, localNetwork),
     },
   );
   const { search, parentSeeds } = buildDiscovery(ports, self, { intervalMs: config.recoveryIntervalMs }, gossip, seeds);

@@ -9,7 +9,7 @@ import type { LocalNetwork } from './local-network.js';
 
 /**
  * Keeps a node that listens only on loopback from starting a cluster while its seeds are other machines. Those may listen
- * on loopback too, so they refuse connections although they run. Debian leads there, because it maps a machine's own name
+ * on loopback too, so they refuse connections although they run. This happens on Debian, which maps a machine's own name
  * to 127.0.1.1. Returns `undefined` if other machines can reach the node, perhaps through a proxy at its `--address`.
  */
 export function loopbackTrap(
@@ -18,7 +18,7 @@ export function loopbackTrap(
   boundIp: string | undefined,
   seeds: Pick<ConfiguredSeeds, 'current'>,
   network: LocalNetwork,
-): StartFacts['deafness'] {
+): StartFacts['loopbackTrap'] {
   const hasProxy = isAddressGiven(config) && config.address !== config.host && !isLoopbackOrWildcard(config.address);
   if (boundIp === undefined || !isLoopback(boundIp) || hasProxy) return undefined;
   const names = new SeedNames(

@@ -17,7 +17,7 @@ const MAX_DIALLED = 2;
 /**
  * - `confirmed`: a peer has reached this process at its address, which may be a new one. `byMember` is false if only
  *   attached nodes have.
- * - `failed`: peers answered, but none has. `works` is a host at which they did, but that this node may not advertise.
+ * - `failed`: peers answered, but none of them reached it. `works` is a host at which they did, but that this node may not advertise.
  * - `unanswered`: no peer ran the check.
  */
 export type CheckResult =
@@ -73,7 +73,7 @@ export class AddressCheck {
     return this.#running > 0;
   }
 
-  /** The peers that have failed to dial this node lately. They are no older nodes, which would admit it unchecked. */
+  /** The peers that have failed to dial this node lately. Unlike older nodes, they are known to run the check. */
   get judges(): readonly Seed[] {
     return this.#judges;
   }

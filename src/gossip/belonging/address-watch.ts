@@ -25,6 +25,8 @@ export const UNDIALABLE_PERIODS = 4;
 export const UNREACHED_WARNING =
   'other nodes cannot reach this node and consider it dead; check --address and make sure the port is open';
 
+const WAITING = '; waiting for one that works (with TLS, the certificate must name it)';
+
 /** A run of failed checks. See `CheckResult` for `works`. */
 interface Failure {
   readonly sinceMs: number;
@@ -41,8 +43,8 @@ export interface AddressWatchParts {
   /** `undefined` if the address is fixed. */
   readonly addresses: OwnAddresses | undefined;
   readonly periodMs: number;
-  /** Gives this node's seat to the other voters. Resolves with false if they can't do without it. */
-  readonly giveUpSeat: (signal: AbortSignal) => Promise<boolean>;
+  /** Gives this node's seat away. Resolves with false if the voters need it, or if `isWanted` has turned false. */
+  readonly giveUpSeat: (signal: AbortSignal, isWanted: () => boolean) => Promise<boolean>;
 }
 
 /**
@@ -66,7 +68,7 @@ export class AddressWatch {
   #hasBeenMember = false;
   /** Set by a change of the interfaces that calls for a new guess. */
   #mayGuess = false;
-  /** Monotonic times. The first two count only until a peer reaches this node. */
+  /** Monotonic times. `#lostMs` and `#failure` count only until a peer reaches this node. */
   #lostMs = Number.NEGATIVE_INFINITY;
   #failure: Failure | undefined;
   #awaitedMs: number;
@@ -110,9 +112,9 @@ export class AddressWatch {
     const address = formatHostPort(this.#peers.self.address);
     const failure = this.#currentFailure;
     if (this.#isLost && this.#askable.some((member) => this.#isElsewhere(member)))
-      return `this machine no longer has the address ${address}${check.mayMove ? '; waiting for one that works' : ''}`;
-    if (failure === undefined)
-      return reachability.isUnreached ? `no peer has reached this node at ${address}: check --address` : undefined;
+      return `this machine no longer has the address ${address}${check.mayMove ? WAITING : ''}`;
+    const unreached = `no peer has reached this node at ${address}${check.mayMove ? ' yet' : ': check --address'}`;
+    if (failure === undefined) return reachability.isUnreached ? unreached : undefined;
     if (check.mayMove)
       return `peers cannot reach this node at ${address} or any other of its addresses: open its port, or set --address`;
     const hint = failure.works === undefined ? '' : ` (${failure.works} works)`;
@@ -184,7 +186,8 @@ export class AddressWatch {
     if (known === undefined)
       this.#ports.log.warn(UNREACHED_WARNING, { address: formatHostPort(this.#peers.self.address) });
     const mayAttach = reachability.isChecked && check.mayMove && askedMs - sinceMs >= UNREACHABLE_PERIODS * periodMs;
-    if (mayAttach && (await giveUpSeat(signal)) && !signal.aborted) reachability.giveUp('inbound');
+    const isStillFailing = (): boolean => this.#currentFailure !== undefined && !signal.aborted;
+    if (mayAttach && (await giveUpSeat(signal, isStillFailing))) reachability.giveUp('inbound');
   }
 
   async #lookAsAttached(): Promise<void> {
@@ -196,7 +199,7 @@ export class AddressWatch {
     const [other] = this.#inTurn(checkers.filter((address) => this.#peers.members.roots.trusts(address)));
     const peers = [parentAt, isCutOff ? undefined : other, ...check.judges].filter((peer) => peer !== undefined);
     const result = await check.ask(distinctHostPorts(peers), signal);
-    // Attached nodes may start a cluster, but they can't replace one that they have been in.
+    // If only attached nodes answer, they may start a first cluster together, but not a second one.
     if (result.kind !== 'confirmed' || (belonging.hasMetCluster && !result.byMember)) return;
     if (this.#peers.serving.isDraining) return;
     this.#hasBeenMember = true;
@@ -221,8 +224,7 @@ export class AddressWatch {
   #hasFailedToDial(nowMs: number): boolean {
     const { self, members, voters } = this.#peers;
     const { belonging, reachability, periodMs } = this.#parts;
-    const isNewcomer =
-      belonging.isOnTrial || (voters.isMinority && voters.list !== undefined && !isIn(voters.list.voters, self));
+    const isNewcomer = belonging.isOnTrial || (voters.list !== undefined && !isIn(voters.list.voters, self));
     const counts = (member: Member): boolean =>
       supports(member, 'membership') && !member.extension.seeking && members.roots.decides(member);
     const all = isNewcomer && reachability.isChecked ? [...members.all()].filter(counts) : [];

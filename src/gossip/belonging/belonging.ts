@@ -60,7 +60,7 @@ export interface BelongingStart {
   readonly checksReachability?: boolean;
   /** Set if the node chooses its own address. */
   readonly addresses?: OwnAddresses | undefined;
-  readonly deafness?: StartFacts['deafness'];
+  readonly loopbackTrap?: StartFacts['loopbackTrap'];
 }
 
 interface BelongingOptions {
@@ -108,7 +108,7 @@ export class Belonging {
   readonly #hadSeeds: boolean;
   readonly #hasChosenId: boolean;
   readonly isFirstRun: boolean;
-  readonly #deafness: StartFacts['deafness'];
+  readonly #loopbackTrap: StartFacts['loopbackTrap'];
   readonly #metEnclave: Promise<void>;
   /**
    * Members removed while this node had no majority. They may still be running as a cluster. Bounded by `MAX_FORMER`.
@@ -158,7 +158,7 @@ export class Belonging {
       onUndialable: () => this.undialable(),
     });
     this.addressCheck = new AddressCheck(ports, peers, this.reachability, start?.addresses);
-    this.#deafness = start?.deafness;
+    this.#loopbackTrap = start?.loopbackTrap;
     this.#settled = this.#untilSettled();
     this.#metEnclave = new Promise((resolve) => {
       this.#onMetEnclave = resolve;
@@ -476,7 +476,8 @@ export class Belonging {
       isCalled: this.#ports.clock.monotonicMs() - this.#calledMs < LISTEN_MS,
       cameFirst: this.#cameFirst,
       hasMetCluster: this.#hasMetCluster,
-      deafness: this.#deafness,
+      wasReached: this.reachability.wasReached,
+      loopbackTrap: this.#loopbackTrap,
     });
   }
 

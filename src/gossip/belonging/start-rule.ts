@@ -33,8 +33,13 @@ export interface StartFacts {
   readonly isRoot?: boolean;
   /** Whether a running cluster has admitted this node, as a member or an attached node. */
   readonly hasMetCluster?: boolean;
-  /** Set if the seeds' silence proves nothing, because they couldn't reach this node either. */
-  readonly deafness?: (() => { readonly reason?: string } | undefined) | undefined;
+  /** Whether a peer has reached this node at the address that it advertises. */
+  readonly wasReached?: boolean;
+  /**
+   * Returns an object if this node listens only on loopback while its seeds may be other machines. The seeds' silence
+   * then proves nothing. `reason` is missing while their names are being resolved.
+   */
+  readonly loopbackTrap?: (() => { readonly reason?: string } | undefined) | undefined;
 }
 
 type Started = 'a cluster' | 'an enclave';
@@ -73,9 +78,11 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   if (facts.isNonVoting) return awaitRoots(facts);
   const verdict = settled.length > 0 ? judgeEnclave(facts, settled) : judgeCluster(facts);
   if (verdict.kind !== 'start') return verdict;
-  const deafness = live.length === 0 ? facts.deafness?.() : undefined;
-  if (deafness !== undefined) return deafness.reason === undefined ? WAIT : orBegin('a cluster', deafness.reason);
-  return live.some(({ verified }) => !verified) ? WAIT : verdict;
+  const trap = live.length === 0 ? facts.loopbackTrap?.() : undefined;
+  if (trap !== undefined) return trap.reason === undefined ? WAIT : orBegin('a cluster', trap.reason);
+  // If the others can't dial this node, they could never join a cluster that it starts. So one of them starts it.
+  const isUnreached = facts.wasReached === false && live.some(({ extension }) => extension?.seeking);
+  return isUnreached || live.some(({ verified }) => !verified) ? WAIT : verdict;
 }
 
 function awaitRoots(facts: StartFacts): StartVerdict {

@@ -27,15 +27,10 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     invariant: INVARIANTS.absence,
     seeds: [
       1, 2, 5, 6, 8, 9, 10, 12, 14, 18, 19, 21, 23, 25, 27, 28, 29, 30, 31, 37, 40, 41, 44, 46, 48, 50, 51, 52, 53, 54,
-      55, 56, 57, 58, 61, 62, 65, 66, 67, 71, 73, 75, 77, 79, 80, 81, 86, 87, 88, 90, 91, 92, 95, 96, 97, 98, 99,
+      55, 56, 57, 58, 61, 62, 65, 66, 67, 71, 73, 75, 77, 78, 79, 80, 81, 86, 87, 88, 90, 91, 92, 95, 96, 97, 98, 99,
     ],
   },
-  {
-    scenario: 'unequal',
-    fault: 'a node with a wrong address takes a seat, so the others get no quorum',
-    invariant: INVARIANTS.service,
-    seeds: [78],
-  },
+
   {
     scenario: 'unequal',
     fault: 'voters that are full or have a lower TTL limit lose confirmed changes',

@@ -202,8 +202,8 @@ export class ListAdopter implements VotersView, ElectorView {
     if (instance === self.instance) return false;
     const member = members.get(id);
     const known = member?.extension;
-    // This node now has the voter's id or address, so the voter must have exited. Don't compare incarnations, because
-    // the old one may be higher if the clock was ahead. A process that this node knows may only have moved.
+    // A voter has exited if this node has its id. The same goes for its address, unless this node has met the voter,
+    // which has then moved. Don't compare incarnations, because the old one may be higher if the clock was ahead.
     if (id === self.id || (address === this.#address && known?.instance !== instance)) return true;
     if (this.#peers.voters.isWrittenOff({ id, instance, incarnation })) return true;
     const isReplaced = known !== undefined && known.instance !== instance;

@@ -348,15 +348,19 @@ export class ListChanger {
     await this.#voters.memory.flush();
   }
 
-  /** Like `leave`, for a node that goes on running. If the other voters can't do without it, it stays and returns false. */
-  async giveUpSeat(signal: AbortSignal): Promise<boolean> {
+  /**
+   * Like `leave`, for a node that goes on running. It stays and returns false if the other voters can't do without it, or
+   * if `isWanted` has turned false in the meantime.
+   */
+  async giveUpSeat(signal: AbortSignal, isWanted: () => boolean): Promise<boolean> {
     const { self, voters, serving } = this.#peers;
     await this.leave(signal, 0);
     const nodes = voters.nodesOf(this.list?.voters ?? []);
     const isSpare =
       !isIn(this.list?.voters ?? [], self) || holdsForMajority(nodes, (node) => node !== 'self' && isAlive(node));
-    this.#voters.isLeaving = isSpare || serving.isDraining;
-    return isSpare;
+    const goes = isSpare && isWanted();
+    this.#voters.isLeaving = goes || serving.isDraining;
+    return goes;
   }
 
   /**

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import {
   LOOK_PERIODS,
   SILENT_PERIODS,
@@ -153,6 +153,18 @@ describe('a member that chooses its address', () => {
     await run(3 * NOTICED_S);
     expect(bench.gossip.belonging.state).toBe('transient');
     expect(bench.log.messages('warn').filter((line) => line === UNREACHED_WARNING)).toHaveLength(1);
+  });
+
+  test('stays a member if its address works again while it gives up its seat', async () => {
+    await open();
+    vi.spyOn(bench.gossip.voters, 'leave').mockImplementation(async () => {
+      allReach('self.test');
+      await bench.clock.sleep(3000);
+    });
+    allReach();
+    await run(UNREACHABLE_PERIODS + 3 * NOTICED_S);
+    expect(bench.gossip.voters.leave).toHaveBeenCalledOnce();
+    expect([bench.gossip.belonging.state, problem()]).toEqual(['member', undefined]);
   });
 
   test('stays a member if it is only cut off', async () => {

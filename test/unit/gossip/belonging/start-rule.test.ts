@@ -46,7 +46,10 @@ function seedsAre(known: SeedFindings): void {
   }
 }
 
-const meets = (...infos: readonly NodeInfo[]): Promise<void> => meet(bench.gossip.members, ...infos);
+function meets(...infos: readonly NodeInfo[]): Promise<void> {
+  bench.gossip.belonging.reachability.reached(undefined);
+  return meet(bench.gossip.members, ...infos);
+}
 const doubt = (): string | undefined => bench.gossip.belonging.doubt;
 const started = (): string[] => bench.log.messages('info').filter((line) => line.startsWith('starting a'));
 
@@ -71,6 +74,13 @@ describe('a node that a cluster has admitted', () => {
 });
 
 describe('a node that remembers no cluster', () => {
+  test('starts one with other newcomers only after one of them has reached it', async () => {
+    seedsAre({ a: 'met', b: 'met' });
+    await meet(bench.gossip.members, newcomer('a'), newcomer('b'));
+    expect(settles()).toBe(false);
+    bench.gossip.belonging.reachability.reached('a.test');
+    expect([settles(), started()]).toEqual([true, ['starting a cluster']]);
+  });
   test('becomes a member when it meets a settled node of its enclave, even if another seed is unresponsive', async () => {
     seedsAre({ a: 'met', b: 'silent' });
     await meets(member('a'));
