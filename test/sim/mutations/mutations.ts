@@ -29,6 +29,7 @@ import { INVARIANTS } from '../oracle/invariant.js';
 import { CHECKS } from '../scenarios/traps/support.js';
 import { TREE_CHECKS } from '../scenarios/tree.js';
 import { SimNode } from '../world/node.js';
+import { ADDRESSES } from './addresses.js';
 import { JOBS } from './jobs.js';
 import { OPERATIONS } from './operations.js';
 import type { Mutation } from './patch.js';
@@ -435,4 +436,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...OPERATIONS,
   ...UNEQUAL,
   ...VOLUNTEERS,
+  ...ADDRESSES,
 ];

@@ -1,0 +1,51 @@
+// Deliberate bugs in how a node confirms and corrects its address.
+
+import { AddressCheck } from '../../../src/gossip/belonging/address-check.js';
+import { Comeback } from '../../../src/gossip/belonging/comeback.js';
+import { Reachability } from '../../../src/gossip/belonging/reachability.js';
+import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
+import { ListAdopter } from '../../../src/gossip/voting/list/list-adopter.js';
+import { INVARIANTS } from '../oracle/invariant.js';
+import { SimNode } from '../world/node.js';
+import { both, getter, type Mutation, method } from './patch.js';
+
+const scenario = 'addresses';
+
+export const ADDRESSES: readonly Mutation[] = [
+  {
+    name: 'a-node-keeps-its-first-guess',
+    caughtBy: INVARIANTS.oneCluster,
+    scenario,
+    plant: getter(AddressCheck, 'mayMove', () => false),
+  },
+  {
+    name: 'no-voter-answers-quorum-reads',
+    caughtBy: INVARIANTS.callsAfterMoves,
+    scenario,
+    plant: getter(ListAdopter, 'mayRead', () => false),
+  },
+  {
+    name: 'a-node-never-gets-what-it-missed-while-moving',
+    caughtBy: INVARIANTS.valuesAfterMoves,
+    scenario,
+    plant: method(Applier, 'merge', () => 'stale' as const),
+  },
+  {
+    name: 'a-node-replaces-its-host-name',
+    caughtBy: INVARIANTS.explicitAddress,
+    scenario,
+    plant: method(SimNode, 'start', ({ address }, start) => {
+      if (address.host.endsWith('.sim')) Object.assign(address, { host: '10.1.0.1' });
+      start();
+    }),
+  },
+  {
+    name: 'every-move-changes-the-role-twice',
+    caughtBy: INVARIANTS.steadyRoles,
+    scenario,
+    plant: both(
+      method(Comeback, 'isDue', () => true),
+      method(Reachability, 'moved', (reachability) => reachability.giveUp('inbound')),
+    ),
+  },
+];
