@@ -80,9 +80,13 @@ export function judgeStart(facts: StartFacts): StartVerdict {
   if (verdict.kind !== 'start') return verdict;
   const trap = live.length === 0 ? facts.loopbackTrap?.() : undefined;
   if (trap !== undefined) return trap.reason === undefined ? WAIT : orBegin('a cluster', trap.reason);
-  // If the others can't dial this node, they could never join a cluster that it starts. So one of them starts it.
-  const isUnreached = facts.wasReached === false && live.some(({ extension }) => extension?.seeking);
-  return isUnreached || live.some(({ verified }) => !verified) ? WAIT : verdict;
+  return leavesItToSeeds(facts) || live.some(({ verified }) => !verified) ? WAIT : verdict;
+}
+
+/** If its seeds can't dial this node, they could never join a cluster that it starts. So one of them must start it. */
+function leavesItToSeeds({ wasReached, members, seeds, book }: StartFacts): boolean {
+  const hasSeed = seeds.current().some((seed) => book.stateOf(seed) === 'met');
+  return wasReached === false && hasSeed && members.live().some(({ extension }) => extension?.seeking);
 }
 
 function awaitRoots(facts: StartFacts): StartVerdict {
