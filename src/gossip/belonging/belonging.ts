@@ -122,6 +122,7 @@ export class Belonging {
   #isHolding: boolean;
   #hasMetCluster = false;
   #hasJustSwitched = false;
+  #wasProvisional = false;
   #cameFirst = false;
   #hasMetEnclave = false;
   #calledMs = Number.NEGATIVE_INFINITY;
@@ -225,9 +226,12 @@ export class Belonging {
     return this.isSettled ? [] : (this.#record?.members ?? []);
   }
 
-  /** The members that this node has met, or else those saved in the data directory. */
+  /**
+   * The members that this node has met, or else those saved in the data directory. Empty if this node has only been in a
+   * provisional cluster, because it then belongs where its seeds are.
+   */
   get acquaintances(): readonly RosterEntry[] {
-    const { entries } = this.#roster;
+    const entries = this.#wasProvisional ? [] : this.#roster.entries;
     return entries.length > 0 ? entries : this.remembered;
   }
 
@@ -399,6 +403,7 @@ export class Belonging {
   #handle(event: BelongingEvent): void {
     const { to, action } = belongingTransition(this.#state, event);
     if (to !== this.#state) this.#ports.log.debug(`belonging: ${to}`, { event });
+    if (to !== this.#state) this.#wasProvisional = this.#state === 'provisional' && event === 'undialable';
     this.#state = to;
     if (action === 'settle') this.#settle();
     else if (action !== undefined) this.actions.add(action);
