@@ -27,7 +27,9 @@ function startOne(former?: SimNode): SimNode {
 async function start(count: number): Promise<[SimNode, ...SimNode[]]> {
   const nodes = Array.from({ length: count }, () => startOne());
   await world.run(10 * SECOND_MS);
-  return nodes as [SimNode, ...SimNode[]];
+  // The list's order decides which voter gets an offer.
+  const seatOf = ({ id }: SimNode) => nodes[0].core.gossip.voters.list.voters.findIndex((voter) => voter.id === id);
+  return nodes.sort((a, b) => seatOf(a) - seatOf(b)) as [SimNode, ...SimNode[]];
 }
 
 function setFault(nodes: readonly SimNode[], fault: string | undefined): void {
@@ -65,6 +67,13 @@ describe.each([
     await world.run(2 * SECOND_MS);
     expect(await claim(nodes[0])).toMatchObject({ kind: 'written' });
   });
+});
+
+// A known fault: the proposer learns of its full disk only after the one healthy voter has taken its offer.
+test.fails('3 voters reject a claim at once, even if the voter with room gets the offer', async () => {
+  const [first, , third] = await start(3);
+  setFault([first, third], FULL);
+  expect(await claim(first)).toMatchObject({ kind: 'undecided' });
 });
 
 test('a node that cannot save votes is degraded until it can', async () => {
