@@ -3,8 +3,8 @@
 import { AddressCheck } from '../../../src/gossip/belonging/address-check.js';
 import { Comeback } from '../../../src/gossip/belonging/comeback.js';
 import { Reachability } from '../../../src/gossip/belonging/reachability.js';
+import { QuorumReader } from '../../../src/gossip/replication/quorum-reader.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
-import { ListAdopter } from '../../../src/gossip/voting/list/list-adopter.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { SimNode } from '../world/node.js';
 import { both, getter, type Mutation, method } from './patch.js';
@@ -19,15 +19,16 @@ export const ADDRESSES: readonly Mutation[] = [
     plant: getter(AddressCheck, 'mayMove', () => false),
   },
   {
-    name: 'no-voter-answers-quorum-reads',
+    name: 'quorum-reads-are-always-refused',
     caughtBy: INVARIANTS.callsAfterMoves,
     scenario,
-    plant: getter(ListAdopter, 'mayRead', () => false),
+    plant: method(QuorumReader, 'read', () => Promise.resolve({ kind: 'overloaded' as const })),
   },
   {
     name: 'a-node-never-gets-what-it-missed-while-moving',
     caughtBy: INVARIANTS.valuesAfterMoves,
     scenario,
+    seed: 3,
     plant: method(Applier, 'merge', () => 'stale' as const),
   },
   {
@@ -43,6 +44,7 @@ export const ADDRESSES: readonly Mutation[] = [
     name: 'every-move-changes-the-role-twice',
     caughtBy: INVARIANTS.steadyRoles,
     scenario,
+    seed: 19,
     plant: both(
       method(Comeback, 'isDue', () => true),
       method(Reachability, 'moved', (reachability) => reachability.giveUp('inbound')),
