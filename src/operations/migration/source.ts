@@ -6,6 +6,8 @@ import type { MigrationNode, MigrationRecord } from './record.js';
 
 /** How long the source redirects clients to the target before it leaves. */
 export const GRACE_MS = 6000;
+/** Delay between attempts to hand on the seat of a voter. */
+const SEAT_AGAIN_MS = 1000;
 
 /**
  * The source's side of a migration. At the target's request, it releases its manager slot and then leaves, persisting
@@ -101,7 +103,7 @@ export class MigrationSource {
   }
 
   #apply(): void {
-    const { gossip, healer, clock, log, stop } = this.#parts;
+    const { gossip, healer, clock, log } = this.#parts;
     healer?.giveUp();
     if (this.#record.phase !== 'Cutover') return this.#await();
     if (this.#isLeaving) return;
@@ -112,6 +114,21 @@ export class MigrationSource {
       by,
     });
     gossip.become({ learner: true });
-    clock.setTimer(GRACE_MS, () => void this.#parts.memory.forget().then(() => stop(`replaced by ${by}`)));
+    clock.setTimer(GRACE_MS, () => void this.#stopOnceSpare());
+  }
+
+  /** A shutdown has a deadline, and nobody restarts a replaced node. So it stays while the other voters need its vote. */
+  async #stopOnceSpare(): Promise<void> {
+    const { gossip, clock, log, memory, stop, abortAfterMs } = this.#parts;
+    const endMs = clock.monotonicMs() + abortAfterMs;
+    const { signal } = new AbortController();
+    for (let attempts = 0; !gossip.serving.isDraining && clock.monotonicMs() < endMs; attempts++) {
+      if (await gossip.voters.giveUpSeat(signal, () => true)) break;
+      if (attempts === 0)
+        log.warn('this node was replaced, but keeps running until the other voters can do without it');
+      await clock.sleep(SEAT_AGAIN_MS);
+    }
+    await memory.forget();
+    stop(`replaced by ${this.target.id}`);
   }
 }

@@ -79,7 +79,11 @@ export class DecisionCopier {
    * never finishes its catch-up, but must still learn, or it couldn't vote for its replacement.
    */
   get mayCopyValues(): boolean {
-    return this.#repair.hasCaughtUp || this.#repair.isStopping;
+    return this.#repair.hasCaughtUp || this.isStopping;
+  }
+
+  get isStopping(): boolean {
+    return this.#repair.isStopping;
   }
 
   /**

@@ -253,7 +253,8 @@ export class GapFiller {
     const term = this.#term;
     const blocks = term.gaps?.isFilled ? taught.and(term.gaps.blocks) : taught;
     this.#hasNews = false;
-    if (blocks.allMs >= term.guess.allMs && (term.keepsVoting || !this.#isVoter)) return;
+    if (blocks.allMs >= term.guess.allMs && (term.keepsVoting || !this.#isVoter || this.#parts.copier.isStopping))
+      return;
     term.blocks = blocks.or(this.#formerVotes);
     term.scope = 'all';
   }
