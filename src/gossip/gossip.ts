@@ -22,6 +22,7 @@ import type { VoterTable } from './peers/voter-table.js';
 import type { EventQueue } from './ports/event-queue.js';
 import type { GossipPorts } from './ports/gossip-ports.js';
 import type { Uplink } from './ports/uplink.js';
+import { Lookups } from './replication/lookups.js';
 import { HintedHandoff } from './replication/older/hinted-handoff.js';
 import { OlderNodes } from './replication/older/older-nodes.js';
 import { QuorumReader } from './replication/quorum-reader.js';
@@ -30,6 +31,7 @@ import { LocalReplica, type LocalReplicaOptions } from './replication/repair/loc
 import { Repair } from './replication/repair/repair.js';
 import { ReplicaClient } from './replication/replica-client.js';
 import { ReplicaHandler } from './replication/replica-handler.js';
+import { TtlLimits, type TtlRange } from './replication/ttl-limits.js';
 import { VolunteerRequests } from './replication/volunteer-requests.js';
 import { ProxyWriter } from './replication/writes/proxy-writer.js';
 import { Applier, Receiver } from './replication/writes/receiver.js';
@@ -55,6 +57,7 @@ import type {
 
 export interface GossipOptions extends MembershipOptions, WriterOptions, ReplicationOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
+  readonly ttl: TtlRange;
   /** Defaults to `MAX_PROXIED_WRITES`. */
   readonly maxProxiedWrites?: number;
   readonly tagOf: VotingOptions['tagOf'];
@@ -106,6 +109,9 @@ export class Gossip {
   /** Maintains the voter list. */
   readonly voters: ListChanger;
   readonly reader: QuorumReader;
+  /** Answers plain reads while this node may lack values. */
+  readonly lookups: Lookups;
+  readonly ttl: TtlLimits;
   /** Forwards the writes of attached nodes to the cluster. */
   readonly proxyWriter: ProxyWriter;
   /** Applies the writes of other nodes. */
@@ -126,7 +132,7 @@ export class Gossip {
   /** Handles join requests from other nodes. */
   readonly joinAdmission: JoinAdmission;
   /** Merges entries from other replicas into the store. */
-  readonly applier: Pick<Applier, 'merge' | 'mergeExpired'>;
+  readonly applier: Pick<Applier, 'merge' | 'mergeExpired' | 'shortfall' | 'copySeconds'>;
   /**
    * Emits every local or remote write that is stored on arrival. Also emits remote writes that didn't fit in the store.
    */
@@ -176,11 +182,12 @@ export class Gossip {
 
     // A write timeout of 0 means that writes don't wait for a quorum, but reads and proxied writes still do.
     const timeoutMs = options.writeTimeoutMs || SEND_TIMEOUT_MS;
-    const applier = new Applier(ports, peers, options.ttl);
+    this.ttl = new TtlLimits(peers, options.ttl);
+    const applier = new Applier(ports, peers, this.ttl);
     this.#applier = applier;
     this.writes = applier.writes;
     this.applier = applier;
-    const local = new LocalReplica(ports, (entry) => applier.merge(entry), options);
+    const local = new LocalReplica(ports, applier, options);
     const client = new ReplicaClient(ports, peers, applier, options.timing);
     this.replicaClient = client;
     const hints = new HintedHandoff(ports, peers);
@@ -196,8 +203,24 @@ export class Gossip {
     this.voters = voting.changer;
     this.polls = voting.polls;
     this.filter = peers.filter;
-    this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, options.ttl.maxSeconds);
-    this.replica = new ReplicaHandler(ports, peers, applier, local, voting.voters, this.repair, this.volunteers);
+    this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, this.ttl);
+    this.lookups = new Lookups(ports, peers, {
+      client,
+      repair: this.repair,
+      belonging,
+      voters: voting.changer,
+      uplink: () => this.uplink,
+    });
+    this.replica = new ReplicaHandler(
+      ports,
+      peers,
+      applier,
+      local,
+      voting.voters,
+      this.repair,
+      this.volunteers,
+      this.lookups,
+    );
     this.replication = options.replication;
     this.voterTable = peers.voters;
     this.quorums = new Quorums(peers, options);
@@ -287,6 +310,7 @@ export class Gossip {
    * members and then forgets them. Never rejects.
    */
   async resign(uplink: Uplink): Promise<void> {
+    if (!this.lookups.isSure) this.repair.shortfall.open();
     this.#goThrough(uplink);
     this.#quit();
     await this.leave();
@@ -305,13 +329,14 @@ export class Gossip {
 
   #goThrough(uplink: Uplink | undefined): void {
     this.uplink = uplink;
+    this.ttl.isAttached = uplink !== undefined;
     this.writer.goThrough(uplink);
     this.reader.goThrough(uplink);
     this.conditional.goThrough(uplink);
   }
 
   /** Changes this node's role and announces the change with a higher incarnation. */
-  become(change: Pick<Self, 'heldSlot' | 'learner' | 'rootListS'>): void {
+  become(change: Pick<Self, 'heldSlot' | 'learner' | 'rootListS' | 'maxTtlSeconds'>): void {
     const { self } = this.#peers;
     Object.assign(self, change);
     refute(self, self.incarnation);

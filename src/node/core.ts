@@ -136,7 +136,7 @@ function buildDataPlane(
   const tree = buildTree(
     { ...ports, store, age: ageBound, signer: keys },
     self,
-    { ...config, ttl, answerTimeoutMs: 2 * timing.timeoutMs, coordinatorProbe: probeOf(self.instance) },
+    { ...config, ttl: gossip.ttl, answerTimeoutMs: 2 * timing.timeoutMs, coordinatorProbe: probeOf(self.instance) },
     gossip,
     parentSeeds,
   );
@@ -153,7 +153,7 @@ function buildDataPlane(
     ttl: {
       minSeconds: ttl.minSeconds,
       get maxSeconds(): number {
-        return Math.min(ttl.maxSeconds, tree.transient.parentMaxTtlSeconds);
+        return Math.min(gossip.ttl.maxSeconds, tree.transient.parentMaxTtlSeconds);
       },
     },
     transport,

@@ -3,7 +3,7 @@ import type { Gossip } from '../gossip/gossip.js';
 import type { Self } from '../gossip/peers/self.js';
 import type { Serving } from '../gossip/peers/serving.js';
 import type { ClusterClock } from '../gossip/ports/cluster-clock.js';
-import type { TtlRange } from '../gossip/replication/writes/receiver.js';
+import type { TtlRange } from '../gossip/replication/ttl-limits.js';
 import type { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { Jobs } from '../jobs/jobs.js';
 import type { SeedSearch } from '../omega/seed-search.js';

@@ -22,7 +22,8 @@ export class RootWatch {
     if (list === undefined || !this.#roots.isPublic) return;
     if (list !== gossip.members.roots.list) gossip.members.setRootList(list);
     const rootListS = gossip.members.roots.includesSelf ? list.expiresS : undefined;
-    if (rootListS !== self.rootListS) gossip.become({ rootListS });
+    const maxTtlSeconds = rootListS === undefined ? undefined : gossip.ttl.ownSeconds;
+    if (rootListS !== self.rootListS) gossip.become({ rootListS, maxTtlSeconds });
   }
 
   /**

@@ -4,7 +4,7 @@ import type { Gossip } from '../gossip/gossip.js';
 import { type Member, type MemberState, supports } from '../gossip/peers/member.js';
 import { quorumSize, readQuorumSize } from '../gossip/peers/quorum.js';
 import type { Counted } from '../gossip/peers/voter-table.js';
-import type { VotersReport } from '../gossip/voting/list/list-changer.js';
+import type { VotersReport } from '../gossip/voting/list/seat-status.js';
 import { BEGIN_ADVICE, type Blocked, blockedText } from '../gossip/voting/memory/blocks.js';
 import type { RejectedFile } from './rejected-files.js';
 

@@ -8,6 +8,7 @@ import {
 } from '../../src/gossip/replication/repair/anti-entropy-session.js';
 import type { Arrivals } from '../../src/gossip/replication/repair/arrivals.js';
 import { LocalReplica, WARM_UP_MS } from '../../src/gossip/replication/repair/local-replica.js';
+import { Shortfall } from '../../src/gossip/replication/repair/shortfall.js';
 import { RepairAnswers } from '../../src/gossip/replication/replica-handler.js';
 import type { QuestionOf, ReplicaOp, ReplicaQuestion, ReplicaReply } from '../../src/gossip/wire/requests.js';
 import { MemoryStore } from '../../src/node/store/memory-store.js';
@@ -36,10 +37,9 @@ export class Replica {
     this.store = new MemoryStore({ clock, metrics, log: new RecordingLog() }, { maxBytes: options.maxBytes ?? 0 });
     const own = new ClusterClock(clock);
     const { repairBandwidth = UNLIMITED } = options;
-    this.#local = new LocalReplica({ clock: own, metrics, store: this.store }, this.merge, {
-      ttl: TTL,
-      repairBandwidth,
-    });
+    const shortfall = new Shortfall({ clock, log: new RecordingLog() });
+    const sink = { merge: this.merge, shortfall, copySeconds: TTL.maxSeconds };
+    this.#local = new LocalReplica({ clock: own, metrics, store: this.store }, sink, { repairBandwidth });
     this.#answers = new RepairAnswers(own, this.#local);
     if (repairBandwidth !== UNLIMITED) clock.advance(WARM_UP_MS);
   }

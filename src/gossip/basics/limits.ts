@@ -120,5 +120,8 @@ export const MAX_CURSOR_BYTES: number = 2 * MAX_KEY_BYTES;
 /** Maximum number of entries, keys or leaves in a request or response on the replica channel. */
 export const MAX_REPLICA_ITEMS = 16_384;
 
+/** Maximum number of keys in the reply to a `keys` request. */
+export const MAX_LISTED_KEYS = 1024;
+
 /** Maximum number of CBOR values in a request or response on the replica channel. An entry takes 15 to 17. */
 export const MAX_REPLICA_VALUES: number = 16 * MAX_REPLICA_ITEMS;

@@ -38,3 +38,10 @@ export function ownedText(text: string): string {
   const copy = Buffer.from(text).toString();
   return copy === text ? copy : text;
 }
+
+/** Orders keys by their UTF-8 bytes, as listings do. UTF-16 order differs only for surrogates. */
+export function compareKeys(a: string, b: string): number {
+  let at = 0;
+  while (at < a.length && a.charCodeAt(at) === b.charCodeAt(at)) at++;
+  return (a.codePointAt(at) ?? -1) - (b.codePointAt(at) ?? -1);
+}

@@ -17,6 +17,7 @@ import {
   type MemberEvent,
   type MemberEventKind,
   memberInfo,
+  supports,
   verifiedByEnclave,
 } from './member.js';
 import { OtherClusters } from './other-clusters.js';
@@ -139,6 +140,12 @@ export class MemberTable {
   dead(): readonly Member[] {
     this.#dead ??= [...this.#members.values()].filter((member) => member.state === 'dead');
     return this.#dead;
+  }
+
+  /** Whether a dead member may have values of this enclave that it could pass on. */
+  get hasDeadReplica(): boolean {
+    const isReplica = (member: Member): boolean => member.enclave === this.#self.enclave && countsForQuorum(member);
+    return this.dead().some((member) => isReplica(member) && supports(member, 'replicaRequests'));
   }
 
   /** Returns the live members of this node's enclave. The array is shared, so don't modify it. */

@@ -30,6 +30,8 @@ export interface Self {
   readonly zone?: string;
   /** See `NodeExtension.rootListS`. */
   rootListS?: number | undefined;
+  /** See `NodeExtension.maxTtlSeconds`. */
+  maxTtlSeconds?: number | undefined;
   /** A copy of `Belonging`'s state, for sending to peers. Local code should query `Belonging` instead. */
   seeking?: true | undefined;
   returning?: true | undefined;
@@ -150,6 +152,7 @@ function selfExtension(self: Self): NodeExtension {
     ...(canMigrate && { canMigrate }),
     ...(self.isNamed && { isNamed: true }),
     ...(self.rootListS !== undefined && { rootListS: self.rootListS }),
+    ...(self.maxTtlSeconds !== undefined && { maxTtlSeconds: self.maxTtlSeconds }),
     ...(self.zone && { zone: self.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),

@@ -38,6 +38,8 @@ export class VoterTable {
   readonly doubts: EventQueue<Member | undefined>;
   /** Ids of the dead managers that the healer has replaced. */
   replaced: readonly string[] = [];
+  /** Cluster time at which this node adopted its list. The ballots of earlier lists are no higher. */
+  listedMs: number = Number.POSITIVE_INFINITY;
   readonly #self: Self;
   readonly #members: MemberTable;
   #list: VoterList | undefined;

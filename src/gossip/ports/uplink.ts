@@ -5,6 +5,7 @@ import type { AckMessage, PutMessage } from '../wire/message.js';
 import type { Feature } from '../wire/protocol.js';
 import type { Remark } from '../wire/remarks.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
+import type { KeyPage } from './store.js';
 
 /**
  * Returns the versions that the voters have decided for a key, newest first, or `undefined` if they can't be
@@ -28,12 +29,16 @@ export type UplinkJob = ReplicaReply<'job'> | 'detached' | 'unsupported' | 'outd
 export interface Uplink {
   /** Whether another write can be accepted. If not, the write isn't stored locally either. */
   readonly hasCapacity: boolean;
+  /** True while the parent is an older node or belongs to another enclave. It then can't be asked for values. */
+  readonly hasNobodyToAsk: boolean;
   /** Forwards a locally stored write to the cluster and waits for the quorum. Never rejects. */
   write(message: PutMessage, entry: Entry, onRemark: (remark: Remark) => void): Promise<UplinkWrite>;
   /** Asks the cluster what the voters have decided for a key. Never rejects. */
   lineage: Lineage;
   /** Reads the newest version known to a quorum. Never rejects. */
   read(key: string): Promise<UplinkRead>;
+  /** Returns a page of the enclave's keys, or `undefined` if the parent can't tell. Never rejects. */
+  keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined>;
   /** Submits a conditional write to the cluster. Never rejects. */
   change(change: ConditionalChange): Promise<ChangeOutcome>;
   /** Submits a call on a counter or a queue, if the parent has the feature that it `needs`. Never rejects. */

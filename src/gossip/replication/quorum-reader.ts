@@ -12,7 +12,7 @@ import { counters, countersBy, shuffled } from '../ports/ports.js';
 import { ceilingMs, within } from '../ports/timers.js';
 import type { Uplink } from '../ports/uplink.js';
 import type { ReplicaAnswer } from '../wire/requests.js';
-import { compareLists, isIn, type VoterList } from '../wire/voter-list.js';
+import { type Cover, compareLists, haveAllValues, isIn, type VoterList } from '../wire/voter-list.js';
 import type { Told } from '../wire/votes.js';
 import { confirmedCopy } from './confirmed-copy.js';
 import type { Quorums } from './quorums.js';
@@ -31,6 +31,8 @@ const NO_VOTERS = 'no majority of the voters is answering, or this node does not
 const NO_PARENT = 'this node has no parent, or its parent cannot reach enough replicas';
 const DEAD_NODES = 'dead nodes count until they return or are removed; "repram-node status" says how';
 const LEARNING = 'too few voters are answering or have caught up';
+export const LACKING_VOTERS =
+  'the voters that answer are full and may lack this key; "repram-node status" names the missing nodes';
 const CATCHING_UP = 'one replica is still catching up and another is not answering';
 
 /**
@@ -53,9 +55,9 @@ type ConclusiveRead = Extract<ReadOutcome, { readonly kind: 'found' | 'absent' }
 /** What a read needs to know about the voters and their decisions. `Voting` implements it. */
 export interface ReadVoting {
   readonly writer: { recall(key: string): Promise<Recalled | 'undecided' | undefined> };
-  readonly polls: { look(key: string): Promise<readonly Told[] | 'silent' | undefined> };
+  readonly polls: { look(key: string): Promise<readonly Told[] | 'silent' | 'lacking' | undefined> };
   readonly changer: { search(): Promise<'found' | 'none' | 'unknown'> };
-  readonly voters: { readonly mayRead: boolean; readonly mayUseList: boolean };
+  readonly voters: { readonly mayRead: boolean; readonly cover: Cover | undefined; readonly mayUseList: boolean };
 }
 
 type Arrival = Pick<Belonging, 'arrival' | 'mayBeAlone' | 'isSettled' | 'settled'>;
@@ -175,7 +177,7 @@ export class QuorumReader {
     for (let attempts = 0; this.#quorums.readsAskVoters && voters.hasVoters; attempts++) {
       const askedMs = clock.nowMs();
       const replies = await this.#voting.polls.look(key);
-      if (replies !== 'silent') {
+      if (replies !== 'silent' && replies !== 'lacking') {
         const copy = replies && confirmedCopy(this.#ports, key, replies, askedMs);
         return copy?.entry ? outcomeOf(copy.entry) : copy && { kind: 'absent', version: copy.version };
       }
@@ -183,7 +185,12 @@ export class QuorumReader {
       await clock.sleep(ceilingMs(attempts, AGAIN));
       if (clock.monotonicMs() < deadlineMs) continue;
       const needed = majorityOf(voters.list?.voters.length ?? 1);
-      return { kind: 'unreached', answered: Number(this.#voting.voters.mayRead), needed, why: LEARNING };
+      return {
+        kind: 'unreached',
+        answered: Number(this.#voting.voters.mayRead),
+        needed,
+        why: replies === 'lacking' ? LACKING_VOTERS : LEARNING,
+      };
     }
     return undefined;
   }
@@ -208,15 +215,16 @@ export class QuorumReader {
       const needed = majorityOf(list.voters.length);
       if (!voters.hasVoters) return this.#tooFewVoters(list);
       const reading = new ReadTally(this.#ports.store.lastVersion(key), 0, false);
-      const answered = this.#voting.voters.mayUseList ? await this.#pollVoters(key, list, reading, deadlineMs) : 0;
-      if (answered >= needed) return this.#conclude(key, reading);
+      const covers = this.#voting.voters.mayUseList ? await this.#pollVoters(key, list, reading, deadlineMs) : [];
+      if (haveAllValues(covers, needed, list.voters.length)) return this.#conclude(key, reading);
       await clock.sleep(ceilingMs(attempts, AGAIN));
-      if (clock.monotonicMs() >= deadlineMs) return { kind: 'unreached', answered, needed, why: LEARNING };
+      const why = covers.length < needed ? LEARNING : LACKING_VOTERS;
+      if (clock.monotonicMs() >= deadlineMs) return { kind: 'unreached', answered: covers.length, needed, why };
     }
   }
 
-  /** Resolves with the number of answers that count, as soon as they are a majority or can't become one. */
-  #pollVoters(key: string, list: VoterList, reading: ReadTally, deadlineMs: number): Promise<number> {
+  /** Resolves with the covers of the answers that count, as soon as they are enough or can't become a majority. */
+  #pollVoters(key: string, list: VoterList, reading: ReadTally, deadlineMs: number): Promise<readonly Cover[]> {
     const { voters } = this.#peers;
     const needed = majorityOf(list.voters.length);
     const members = voters
@@ -225,21 +233,24 @@ export class QuorumReader {
       .filter(isLive);
     const timeoutMs = Math.min(deadlineMs - this.#ports.clock.monotonicMs(), this.#timeoutMs / 2);
     const held = reading.known;
-    let [answered, open] = [Number(this.#voting.voters.mayRead), members.length];
+    const { mayRead, cover = 'share' } = this.#voting.voters;
+    const covers = mayRead ? [cover] : [];
+    const isEnough = (): boolean => haveAllValues(covers, needed, list.voters.length);
+    let open = members.length;
     return new Promise((resolve) => {
       const ask = async (member: Member): Promise<void> => {
         const outcome = await this.#client.ask<'read'>(member, { op: 'read', key, ...(held && { held }) }, timeoutMs);
         open--;
         if (outcome.kind === 'ok') {
           reading.add(member, outcome.answer);
-          if (this.#counts(member, outcome.answer, list)) answered++;
+          if (this.#counts(member, outcome.answer, list)) covers.push(outcome.answer.cover ?? 'share');
           // This voter may count in a moment, so don't wait long for silent ones.
-          else this.#ports.clock.setTimer(AGAIN.capMs, () => resolve(answered));
+          else this.#ports.clock.setTimer(AGAIN.capMs, () => resolve([...covers]));
         }
-        if (answered >= needed || answered + open < needed) resolve(answered);
+        if (isEnough() || open === 0 || covers.length + open < needed) resolve([...covers]);
       };
       void Promise.all(members.map(ask)).then(() => this.#repair({ key, reading }));
-      if (answered >= needed || open === 0) resolve(answered);
+      if (isEnough() || open === 0) resolve([...covers]);
     });
   }
 
@@ -247,7 +258,7 @@ export class QuorumReader {
     const theirs = answer.witness?.list;
     const isSame = theirs !== undefined && compareLists(theirs, list) === 0;
     if (!isSame) this.#peers.voters.doubts.add(member);
-    return isSame && answer.canRead === true && isIn(list.voters, answer);
+    return isSame && (answer.canRead === true || answer.cover !== undefined) && isIn(list.voters, answer);
   }
 
   #tooFewVoters({ voters }: VoterList): ReadOutcome {

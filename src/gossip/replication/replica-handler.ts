@@ -11,6 +11,8 @@ import { counters, countersBy } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
 import { sameDigest } from '../wire/key-space.js';
 import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from '../wire/requests.js';
+import type { Cover } from '../wire/voter-list.js';
+import type { Lookups } from './lookups.js';
 import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES, walkLeaves } from './repair/local-replica.js';
 import type { Repair } from './repair/repair.js';
 import type { LaterReply, VolunteerRequests } from './volunteer-requests.js';
@@ -25,14 +27,14 @@ const LISTED_COST = 64;
 const OF_REMOVED: ReadonlySet<ReplicaOp> = new Set(['digest', 'leaves', 'list', 'give']);
 
 /** The requests that replicas use to find and fetch missing entries. */
-type RepairOp = Exclude<ReplicaOp, 'read' | 'give' | 'job' | VoteOp>;
+type RepairOp = Exclude<ReplicaOp, 'read' | 'keys' | 'give' | 'job' | VoteOp>;
 
 type VoteOp = 'vote' | 'change' | 'voters' | 'succeed' | 'learn';
 
 /** Handles requests between voters. */
 export interface VoteAnswers {
-  /** Whether this node's answer counts for a quorum read. */
-  readonly mayRead: boolean;
+  /** Set if this node's answer counts for a quorum read. */
+  readonly cover: Cover | undefined;
   receiveVote(question: ReplicaRequest<'vote'>): ReplicaReply<'vote'> | Promise<ReplicaReply<'vote'>>;
   receiveList(question: QuestionOf<'voters'>): ReplicaReply<'voters'>;
   receiveSuccession(question: QuestionOf<'succeed'>): Promise<ReplicaReply<'succeed'>>;
@@ -65,6 +67,7 @@ export class ReplicaHandler {
   readonly #volunteers: VolunteerRequests;
   readonly #repair: RepairAnswers;
   readonly #progress: Pick<Repair, 'hasCaughtUp'>;
+  readonly #lookups: Pick<Lookups, 'isSure' | 'ownKeys'>;
   readonly #asked;
   readonly #counters;
 
@@ -76,7 +79,9 @@ export class ReplicaHandler {
     voters: VoteAnswers,
     progress: Pick<Repair, 'hasCaughtUp'>,
     volunteers: VolunteerRequests,
+    lookups: Pick<Lookups, 'isSure' | 'ownKeys'>,
   ) {
+    this.#lookups = lookups;
     this.#volunteers = volunteers;
     this.#progress = progress;
     this.#clock = ports.clock;
@@ -92,6 +97,7 @@ export class ReplicaHandler {
       label: 'op',
       values: [
         'read',
+        'keys',
         'give',
         'digest',
         'leaves',
@@ -180,14 +186,26 @@ export class ReplicaHandler {
   }
 
   #read(question: QuestionOf<'read'>): ReplicaReply<'read'> {
-    const { members, voters } = this.#peers;
+    const [{ members, voters }, { cover }] = [this.#peers, this.#voters];
     return {
+      ...this.#admission,
       ...this.#copyOf(question),
       replicas: members.replicaCount(),
       witness: voters.witness,
       ...(!this.#progress.hasCaughtUp && { isCatchingUp: true }),
-      ...(this.#voters.mayRead && { canRead: true }),
+      ...(cover && { cover }),
+      // An earlier release would trust a voter that lacks values.
+      ...(cover && cover !== 'lacking' && { canRead: true }),
     };
+  }
+
+  get #admission(): { readonly mayLack?: true } {
+    return this.#lookups.isSure ? {} : { mayLack: true };
+  }
+
+  #keys(question: QuestionOf<'keys'>): ReplicaReply<'keys'> {
+    const { keys, nextCursor: cursor } = this.#lookups.ownKeys(question);
+    return { op: 'keys', keys, ...(cursor !== undefined && { cursor }), ...this.#admission };
   }
 
   #copyOf({ key, held }: QuestionOf<'read'>): ReplicaReply<'read'> {
@@ -214,6 +232,10 @@ export class ReplicaHandler {
     switch (question.op) {
       case 'read':
         return this.#read(question);
+      case 'keys':
+        return this.#keys(question);
+      case 'digest':
+        return { ...this.#repair.answer(question), ...this.#admission };
       case 'give':
         return this.#give(question);
       case 'change':

@@ -10,6 +10,7 @@ import type { PutMessage } from '../wire/message.js';
 import type { ReplicaReply, ReplicaRequest } from '../wire/requests.js';
 import { type StepResult, TRANSIT_MS, type VoteStep } from '../wire/votes.js';
 import type { Repair } from './repair/repair.js';
+import type { TtlLimits } from './ttl-limits.js';
 
 export type LaterReply = ReplicaReply | Promise<ReplicaReply>;
 
@@ -38,22 +39,20 @@ export class VolunteerRequests {
   readonly #peers: Peers;
   readonly #repair: Pick<Repair, 'hasCaughtUp' | 'hasAskedRootsFor'>;
   readonly #raiser: LimitRaiser;
-  readonly #maxSeconds: number;
-
-  /** @param maxSeconds this node's maximum TTL */
+  readonly #ttl: TtlLimits;
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'store'>,
     peers: Peers,
     repair: Pick<Repair, 'hasCaughtUp' | 'hasAskedRootsFor'>,
     raiser: LimitRaiser,
-    maxSeconds: number,
+    ttl: TtlLimits,
   ) {
     this.#clock = ports.clock;
     this.#store = ports.store;
     this.#peers = peers;
     this.#repair = repair;
     this.#raiser = raiser;
-    this.#maxSeconds = maxSeconds;
+    this.#ttl = ttl;
   }
 
   /** Whether the store would take this value from a client at `address`. */
@@ -128,7 +127,7 @@ export class VolunteerRequests {
     if (allowed === undefined) return { op: 'learn' };
     if (allowed.op === 'vote') return this.#vote(allowed, sender, answer);
     const isWish = allowed.op === 'succeed' && !sender.mayVote;
-    return isWish ? this.#raiser.receiveWish(allowed, this.#maxSeconds) : answer(allowed);
+    return isWish ? this.#raiser.receiveWish(allowed, this.#ttl.copySeconds) : answer(allowed);
   }
 
   /** Returns the allowed part of an attached node's request, if any. */
@@ -196,7 +195,7 @@ export class VolunteerRequests {
     const nowMs = this.#clock.nowMs() + MAX_DRIFT_MS;
     return (
       decided.expiresAtMs > nowMs + decided.ttlSeconds * 1000 ||
-      Math.max(decided.expiresAtMs, decided.untilMs) > nowMs + this.#maxSeconds * 1000
+      Math.max(decided.expiresAtMs, decided.untilMs) > nowMs + this.#ttl.copySeconds * 1000
     );
   }
 }

@@ -1,11 +1,12 @@
 import type { Entry } from '../basics/entry.js';
+import { isReservedKey } from '../basics/reserved-keys.js';
 import { textBytes } from '../basics/text.js';
 import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import { budgetsOf } from '../ports/budgets.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { countersBy } from '../ports/ports.js';
 import type { Uplink } from '../ports/uplink.js';
-import type { Recalled } from '../replication/quorum-reader.js';
+import { LACKING_VOTERS, type Recalled } from '../replication/quorum-reader.js';
 import { LARGE_VALUE_BYTES } from '../replication/repair/arrivals.js';
 import { PendingValues } from '../replication/writes/writer.js';
 import {
@@ -30,7 +31,7 @@ import type { KeyState } from './deciding/key-state.js';
 import type { ListAdopter } from './list/list-adopter.js';
 import type { ListChanger } from './list/list-changer.js';
 import { BEGIN_ADVICE, blockedText, waitText } from './memory/blocks.js';
-import type { Registers } from './memory/registers.js';
+import type { RegisterTable } from './memory/register-table.js';
 
 /** Maximum number of concurrent conditional writes. */
 export const MAX_PENDING_CHANGES = 10_000;
@@ -73,8 +74,6 @@ interface Turn {
  * the change to its parent instead.
  */
 export class ConditionalWriter {
-  /** Deletes a key with a plain write, which needs no vote. */
-  onErase: ((change: ConditionalChange) => Promise<ChangeOutcome> | undefined) | undefined;
   readonly #ports: Pick<GossipPorts, 'clock' | 'store'>;
   readonly #options: ConditionalOptions;
   readonly #voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>;
@@ -88,7 +87,7 @@ export class ConditionalWriter {
   /** The queued `CONCLUDE` proposal for each key. Bounded by `MAX_PENDING_WRITES`. */
   readonly #conclusions = new Map<string, Promise<ProposalResult>>();
   readonly #values: PendingValues;
-  readonly #registers: Pick<Registers, 'unsharedBytes' | 'unsharedKeys'>;
+  readonly #registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>;
   readonly #maxUnsharedBytes: number;
   #pending = 0;
   #uplink: Uplink | undefined;
@@ -99,7 +98,7 @@ export class ConditionalWriter {
     voters: Pick<ListAdopter, 'blocked' | 'waitMs' | 'waitMsOf'>,
     changer: Pick<ListChanger, 'allow' | 'search' | 'areThere' | 'cannotSave'>,
     decider: Decider,
-    registers: Pick<Registers, 'unsharedBytes' | 'unsharedKeys'>,
+    registers: Pick<RegisterTable, 'unsharedBytes' | 'unsharedKeys'>,
   ) {
     this.#ports = ports;
     this.#options = options;
@@ -152,7 +151,7 @@ export class ConditionalWriter {
     }
     this.#pending++;
     try {
-      const outcome = await (this.#uplink ? this.#askUplink(this.#uplink, change) : this.#decideOrErase(change));
+      const outcome = await (this.#uplink ? this.#askUplink(this.#uplink, change) : this.#decide(change));
       this.#outcomes[outcome.kind].inc();
       return outcome;
     } finally {
@@ -169,7 +168,7 @@ export class ConditionalWriter {
     if (!this.#changer.areThere) return this.#noVoters();
     const verdict = await this.#vote(
       key,
-      { plan, ttlSeconds, holdSeconds: 0, isUnfenced, isSmall, readsValue: true, untilMs },
+      { plan, ttlSeconds, holdSeconds: 0, isData: true, isUnfenced, isSmall, readsValue: true, untilMs },
       isLikelyKept,
     );
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
@@ -203,10 +202,11 @@ export class ConditionalWriter {
     await Promise.all(keys.map((key) => this.#inTurn(key, RECALL)));
   }
 
-  /** @param isPlain true if the key's newest state is known to be a plain write, which the replicas can supply too */
+  /** @param isPlain true if the key's newest state is known to be a stored entry, which the replicas can supply too */
   async #recallByVote(key: string, isPlain: boolean): Promise<Recalled | 'undecided' | undefined> {
     const verdict = await this.#inTurn(key, RECALL);
-    if (verdict.kind === 'lost' || (verdict.kind === 'waiting' && (isPlain || !verdict.isMinority))) return undefined;
+    if (verdict.kind === 'lost' || (verdict.kind === 'waiting' && !verdict.isMinority)) return undefined;
+    if (isPlain && (verdict.kind === 'waiting' || verdict.kind === 'full')) return undefined;
     return verdict.kind === 'kept' ? { version: verdict.version, entry: verdict.present } : 'undecided';
   }
 
@@ -237,11 +237,6 @@ export class ConditionalWriter {
     return outcome;
   }
 
-  async #decideOrErase(change: ConditionalChange): Promise<ChangeOutcome> {
-    const outcome = await this.#decide(change);
-    return passesBlock(change, outcome) ? ((await this.onErase?.(change)) ?? outcome) : outcome;
-  }
-
   async #decide({ key, condition, value, untilMs }: ConditionalChange): Promise<ChangeOutcome> {
     if (!this.#changer.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
@@ -254,6 +249,7 @@ export class ConditionalWriter {
     const proposal: Proposal = {
       plan: (present) => (isMet(present) ? (next ?? 'nothing') : 'keep'),
       holdSeconds: next?.holdSeconds,
+      isData: condition.isData,
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
       untilMs,
@@ -272,7 +268,7 @@ export class ConditionalWriter {
   async #vote(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
     const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
     let verdict = kept ?? (await this.#inTurn(key, proposal));
-    while (verdict.kind === 'too-long' && (await this.#changer.allow(verdict.seconds)))
+    while (verdict.kind === 'too-long' && (await this.#changer.allow(verdict.seconds, isReservedKey(key))))
       verdict = await this.#inTurn(key, proposal);
     return verdict;
   }
@@ -309,6 +305,8 @@ export class ConditionalWriter {
     switch (verdict.kind) {
       case 'undecided':
         return undecided('no majority of the voters is answering');
+      case 'lacking':
+        return undecided(LACKING_VOTERS);
       case 'waiting':
         return this.#blocked(key, verdict);
       case 'lost':
@@ -324,13 +322,16 @@ export class ConditionalWriter {
 
   #blocked(key: string, verdict: Extract<ProposalResult, { readonly kind: 'waiting' }>): UpdateFailure {
     const { waitMs, isOneKey, isMinority } = verdict;
-    // While all keys are blocked, the other voters report only that wait.
+    // While all keys are blocked, the voters of earlier releases report only that wait.
     const ownMs = this.#voters.waitMsOf(key);
     const seconds = Math.ceil(Math.max(waitMs, ownMs) / 1000);
     // If only a minority waits, the next attempt may reach the others.
     const blockedMs = (isMinority ? 1 : seconds) * 1000;
     const isAll = !isOneKey && ownMs <= this.#voters.waitMs;
-    const what = isAll ? blockedText({ seconds }) : `this key is blocked for ${waitText(seconds)}`;
+    const all = isReservedKey(key)
+      ? `taking tasks is blocked for ${waitText(seconds, 'leases')}`
+      : blockedText({ seconds });
+    const what = isAll ? all : `this key is blocked for ${waitText(seconds)}`;
     return { kind: 'undecided', why: `${what}; ${BEGIN_ADVICE}`, blockedMs, ...(isOneKey && { isOneKey }) };
   }
 
@@ -344,12 +345,6 @@ export class ConditionalWriter {
     const { createdMs, ttlSeconds, expiresAtMs } = present;
     return { tag: this.#options.tagOf(present), createdMs, ttlSeconds, expiresAtMs };
   }
-}
-
-/** A block protects holders. It has no reason to stop the deletion of data, such as a logout. */
-function passesBlock({ condition, value }: ConditionalChange, outcome: ChangeOutcome): boolean {
-  const isBlocked = outcome.kind === 'undecided' && outcome.blockedMs !== undefined;
-  return isBlocked && condition.isData === true && value === undefined && isEmpty(condition);
 }
 
 /** Whether the voters decided the key's newest state. They may have decided any deletion, and keep no register for it. */

@@ -8,6 +8,7 @@ import { PendingValues, type Writer } from '../replication/writes/writer.js';
 import { type ConditionalOptions, ConditionalWriter } from './conditional-writer.js';
 import { Decider, RECALL, type WonVote } from './deciding/decider.js';
 import { Polls } from './deciding/polls.js';
+import type { Source } from './learning/decision-copier.js';
 import { ListAdopter } from './list/list-adopter.js';
 import { ListChanger } from './list/list-changer.js';
 import type { KeyHash } from './memory/blocks.js';
@@ -37,7 +38,7 @@ export class Voting {
   readonly writer: ConditionalWriter;
   readonly decider: Decider;
   /** Stores decisions and sends them to the replicas. Set once the write path exists, which needs the voters too. */
-  replicas: Pick<Writer, 'keep' | 'spread' | 'announce' | 'erase'> | undefined;
+  replicas: Pick<Writer, 'keep' | 'spread' | 'announce'> | undefined;
   readonly polls: Polls;
 
   constructor(
@@ -45,7 +46,7 @@ export class Voting {
     peers: Peers,
     client: ReplicaClient,
     belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore' | 'isFirstRun'>,
-    repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'unheld' | 'takeFrom'>,
+    repair: Source & Pick<Repair, 'unheld'>,
     options: VotingOptions,
   ) {
     this.registers = new Registers(ports, options.timeoutMs, peers.self.instance);
@@ -61,19 +62,20 @@ export class Voting {
     );
     this.changer = new ListChanger(ports, peers, client, this.voters, belonging.isFirstRun);
     this.polls = new Polls(ports.clock, peers, this.voters);
-    this.registers.mayForgetData = () => this.polls.forgetsData;
+    const { table } = this.registers;
+    table.mayForgetData = () => this.polls.forgetsData;
     this.voters.acceptor.roundTripMs = () => this.polls.roundTripMs;
     const proposing = { clock: ports.clock, rng: ports.rng, registers: this.registers };
     this.decider = new Decider(proposing, peers.self, this.polls, options.timeoutMs, (entry, vote) =>
       this.#share(entry, vote),
     );
-    this.voters.acceptor.onCommitted = (entry) => this.registers.moveToStore(entry, () => this.replicas?.keep(entry));
-    this.writer = new ConditionalWriter(ports, options, this.voters, this.changer, this.decider, this.registers);
-    this.writer.onErase = ({ key, untilMs }) => this.replicas?.erase(key, ports.store.get(key), untilMs);
+    this.voters.acceptor.onCommitted = (entry) => table.moveToStore(entry, () => this.replicas?.keep(entry));
+    this.writer = new ConditionalWriter(ports, options, this.voters, this.changer, this.decider, table);
+
     const recalls = new PendingValues(ports);
     // A value that doesn't reach the store may have lost its proposer, so finish its vote with a recall. That resends
     // the value to every voter. If there is no memory for it now, the registers report the key again later.
-    this.registers.onUnshared = (key, valueBytes) => {
+    table.onUnshared = (key, valueBytes) => {
       // This voter may have the only copy. A recall without its vote would abort the value, so it first learns.
       if (this.voters.isLearning) return;
       const bytes = RECALL_BYTES + valueBytes;
@@ -88,7 +90,7 @@ export class Voting {
   #share(entry: Entry, vote: WonVote | undefined): Promise<unknown> | undefined {
     const { replicas } = this;
     if (replicas === undefined) return undefined;
-    const message = this.registers.moveToStore(entry, () => replicas.keep(entry));
+    const message = this.registers.table.moveToStore(entry, () => replicas.keep(entry));
     if (this.voters.list?.voters.length === 1) return replicas.spread(message);
     const resend = (missed: string): void => replicas.announce(message, (id) => id === missed);
     const told = vote ? this.polls.commit(vote.step, vote.holders, resend) : [];

@@ -54,6 +54,8 @@ export interface NodeExtension {
    * but never makes the sender a root. Only release 0.5 takes it for that.
    */
   readonly rootListS?: number;
+  /** Set by a root: its `--max-ttl`. */
+  readonly maxTtlSeconds?: number;
   /** Nodes in the same zone can fail together. */
   readonly zone?: string;
   /** The node is still looking for a cluster. Other nodes that meet it must not conclude that they have found one. */

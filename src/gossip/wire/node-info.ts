@@ -13,6 +13,7 @@ import {
   MAX_MESSAGE_VALUES,
   MAX_SEED_DIGESTS,
   MAX_TIMESTAMP_MS,
+  MAX_WIRE_TTL_S,
 } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
 import { isZone } from '../basics/zone.js';
@@ -85,6 +86,7 @@ export function readNodeExtension(fields: FieldReader): NodeExtension {
     ...(fields.flag('moves') && { canMigrate: true }),
     ...(fields.flag('named') && { isNamed: true }),
     ...(fields.has('root') && { rootListS: fields.count('root', Number.MAX_SAFE_INTEGER) }),
+    ...(fields.has('ttl') && { maxTtlSeconds: fields.count('ttl', MAX_WIRE_TTL_S) }),
     // A later release may allow more names.
     ...fields.parsed('zone', (zone) => (isZone(zone) ? { zone } : {})),
     ...(fields.flag('seeking') && { seeking: true }),
@@ -158,6 +160,7 @@ export function nodeExtensionJson(extension: NodeExtension | undefined): JsonObj
     ...(canMigrate && { moves: true }),
     ...(extension.isNamed && { named: true }),
     ...(extension.rootListS !== undefined && { root: extension.rootListS }),
+    ...(extension.maxTtlSeconds !== undefined && { ttl: extension.maxTtlSeconds }),
     ...(extension.zone && { zone: extension.zone }),
     ...(seeking && { seeking }),
     ...(returning && { returning }),

@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 12;
+export const PROTOCOL = 13;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -48,6 +48,10 @@ const SINCE = {
   authority: 11,
   /** Dials several addresses for a peer without admitting it, and names its process in the answer to a dial-back. */
   addressChecks: 12,
+  /** Says in its replies whether it may lack values, and lists its keys for a node that does. */
+  shortfalls: 13,
+  /** Changes data while keys are blocked for claims, and keeps a separate limit for leases in the list. */
+  blockedData: 13,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -3,6 +3,7 @@ import {
   MAX_CURSOR_BYTES,
   MAX_EXPIRY_MS,
   MAX_INSTANCE_BYTES,
+  MAX_LISTED_KEYS,
   MAX_REPLICA_BYTES,
   MAX_REPLICA_ITEMS,
   MAX_REPLICA_VALUES,
@@ -40,6 +41,7 @@ import type {
   Ticket,
 } from './requests.js';
 import { decidedByOwnTime, VOTE_CODECS } from './vote-codec.js';
+import { readCover } from './voter-list.js';
 import { readWitness, witnessRow } from './voter-list-codec.js';
 
 /** Why a request or response was rejected. Names the invalid field but never includes its content. */
@@ -64,7 +66,9 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       ...present({ held: fields.parsed('held', readVersion) }),
       ...(fields.flag('lineage') && { lineage: true }),
     }),
-    reply: ({ entry, version, expiredMs, replicas, isCatchingUp, lineage, witness, canRead }) => ({
+    reply: ({ entry, version, expiredMs, replicas, isCatchingUp, lineage, witness, canRead, cover, mayLack }) => ({
+      cover,
+      lacks: mayLack,
       witness: witness && witnessRow(witness),
       voter: canRead,
       entries: entry === undefined ? [] : [entryFields(entry)],
@@ -83,10 +87,23 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       return {
         op: 'read',
         ...present({ entry, version, expiredMs, replicas, lineage, witness: fields.parsed('witness', readWitness) }),
+        ...present({ cover: fields.parsed('cover', readCover) }),
+        ...readMayLack(fields),
         ...(fields.flag('voter') && { canRead: true }),
         ...(fields.flag('behind') && { isCatchingUp: true }),
       };
     },
+  },
+  keys: {
+    question: ({ prefix, cursor, limit }) => ({ prefix, cursor, limit }),
+    readQuestion: (fields) => ({
+      op: 'keys',
+      prefix: fields.certain('prefix', (value) => (isCursor(value) ? value : undefined)) ?? '',
+      limit: fields.count('limit', MAX_LISTED_KEYS),
+      ...readCursor(fields),
+    }),
+    reply: ({ keys, cursor, mayLack }) => ({ keys, cursor, lacks: mayLack }),
+    readReply: (fields) => ({ op: 'keys', keys: readKeys(fields), ...readCursor(fields), ...readMayLack(fields) }),
   },
   job: {
     question: ({ call, ticket }) => ({ call, ticket }),
@@ -123,9 +140,10 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
   digest: {
     question: ({ root }) => ({ root }),
     readQuestion: (fields) => ({ op: 'digest', root: fields.certain('root', digestsOf(1, 1)) ?? NO_BYTES }),
-    reply: ({ branches }) => ({ branches }),
+    reply: ({ branches, mayLack }) => ({ branches, lacks: mayLack }),
     readReply: (fields) => ({
       op: 'digest',
+      ...readMayLack(fields),
       ...present({ branches: fields.parsed('branches', digestsOf(BRANCHES, BRANCHES)) }),
     }),
   },
@@ -150,14 +168,7 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
   },
   fetch: {
     question: ({ keys }) => ({ keys }),
-    readQuestion: (fields) => ({
-      op: 'fetch',
-      keys:
-        fields.certain(
-          'keys',
-          listOf(MAX_REPLICA_ITEMS, (key) => (isKey(key) ? key : undefined)),
-        ) ?? [],
-    }),
+    readQuestion: (fields) => ({ op: 'fetch', keys: readKeys(fields) }),
     reply: ({ entries }) => ({ entries: entries.map(entryFields) }),
     readReply: (fields) => ({ op: 'fetch', entries: readEntries(fields) }),
   },
@@ -308,6 +319,15 @@ function readTerms(fields: FieldReader): Terms {
   const capacity = fields.parsed('room', upTo(MAX_VALUE_BYTES));
   const maxTtl = fields.parsed('ttl', upTo(MAX_WIRE_TTL_S));
   return { ...present({ capacity, maxTtl }), ...(fields.flag('markers') && { markers: true }) };
+}
+
+function readKeys(fields: FieldReader): readonly string[] {
+  const readKey = (key: unknown): string | undefined => (isKey(key) ? key : undefined);
+  return fields.certain('keys', listOf(MAX_REPLICA_ITEMS, readKey)) ?? [];
+}
+
+function readMayLack(fields: FieldReader): { readonly mayLack?: true } {
+  return fields.flag('lacks') ? { mayLack: true } : {};
 }
 
 function readCursor(fields: FieldReader): { readonly cursor?: string } {

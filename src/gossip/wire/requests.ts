@@ -2,7 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
 import type { ChangeOutcome, ConditionalChange } from './conditional-change.js';
 import type { JsonObject } from './fields.js';
-import type { ListName, VoterList, Witness } from './voter-list.js';
+import type { Cover, ListName, VoterList, Witness } from './voter-list.js';
 import type { Ballot, BlockedKey, RegisterPage, Scope, StepResult, VoteStep } from './votes.js';
 
 /**
@@ -66,6 +66,7 @@ export interface Ticket {
  *
  * - `read`: returns the receiver's copy of a key. `held` is the version that the sender already has. An attached node
  *   can request the `lineage` instead; see `Lineage`.
+ * - `keys`: lists the keys that clients can read, for a node that may lack some.
  * - `give`: stores the entries. `expired` lists newer versions of the receiver's keys that recently expired on the
  *   sender.
  * - `digest`: checks whether both sides have the same data. `root` is the digest of all the sender's entries.
@@ -90,6 +91,7 @@ export interface Ticket {
  */
 export type ReplicaQuestion =
   | { readonly op: 'read'; readonly key: string; readonly held?: Version; readonly lineage?: true }
+  | { readonly op: 'keys'; readonly prefix: string; readonly cursor?: string; readonly limit: number }
   | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
   | { readonly op: 'digest'; readonly root: Uint8Array }
   | { readonly op: 'leaves'; readonly branches: readonly number[] }
@@ -105,6 +107,7 @@ export type ReplicaQuestion =
       readonly gone: readonly string[];
       readonly rival?: VoterList;
       readonly waitMs?: number;
+      readonly cover?: Cover;
     }
   | {
       readonly op: 'succeed';
@@ -146,6 +149,11 @@ export type ReplicaRequest<Op extends ReplicaOp = ReplicaOp> = QuestionOf<Op> &
     readonly source?: string;
   };
 
+interface Admission {
+  /** The responder may lack values that other replicas have. Earlier releases don't say so. */
+  readonly mayLack?: true;
+}
+
 /** The reply to each request. */
 interface Replies {
   /**
@@ -164,7 +172,11 @@ interface Replies {
     readonly witness?: Witness;
     /** The responder is a voter of the list in `witness`, and has the values written under earlier lists. */
     readonly canRead?: true;
-  };
+    /** Set for such a voter, even if it lacks some of those values. */
+    readonly cover?: Cover;
+  } & Admission;
+  /** `cursor` is set if there are more keys. */
+  readonly keys: { readonly keys: readonly string[]; readonly cursor?: string } & Admission;
   readonly give: {
     /** Number of entries that the responder accepted or already had. The rest didn't fit in its store. */
     readonly taken: number;
@@ -177,7 +189,7 @@ interface Replies {
     readonly expired?: readonly ExpiredKey[];
   };
   /** `branches` holds the digests of all branches, and is only set if the roots differ. */
-  readonly digest: { readonly branches?: Uint8Array };
+  readonly digest: { readonly branches?: Uint8Array } & Admission;
   /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
   readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string };
@@ -188,7 +200,12 @@ interface Replies {
    * One result per step, or the responder's voter list if it differs from the sender's. `waitMs` is set while the voter
    * waits for claims that it couldn't learn to expire.
    */
-  readonly vote: { readonly results?: readonly StepResult[]; readonly list?: VoterList; readonly waitMs?: number };
+  readonly vote: {
+    readonly results?: readonly StepResult[];
+    readonly list?: VoterList;
+    readonly waitMs?: number;
+    readonly cover?: Cover;
+  };
   readonly change: { readonly outcome: ChangeOutcome };
   /** `entry` is what the call wrote, and `entries` what a batch wrote. Without `outcome`, the sender asks again. */
   readonly job: { readonly outcome?: JsonObject; readonly entry?: Entry; readonly entries?: readonly Entry[] };
@@ -202,6 +219,7 @@ interface Replies {
     readonly isChanging?: true;
     /** The responder has given up another list that may still decide, or has yet to tell the voters about it. */
     readonly hasRival?: true;
+    readonly cover?: Cover;
     readonly waitMs?: number;
   };
   /** The highest promised ballot and any previously accepted proposal, or the responder's current voter list. */
@@ -223,6 +241,8 @@ interface Replies {
     /** Decisions that are missing from the pages expire within this time. With `blocked`, those of all other keys. */
     readonly waitMs?: number;
     readonly lacksValues?: true;
+    /** Also set with `lacksValues` if the responder has only some of them. */
+    readonly cover?: Cover;
     /** Set if the records hold all that this process has voted for or merged from a rival list. */
     readonly isIntact?: true;
     /** Absent if the responder only guesses `waitMs`, or runs release 0.2. The answer then counts as a `share`. */

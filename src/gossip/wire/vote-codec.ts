@@ -34,7 +34,7 @@ import {
   encodeSteps,
   type VoteRow,
 } from './vote-rows.js';
-import type { Era, ListName, VoterList } from './voter-list.js';
+import { type Era, type ListName, readCover, type VoterList } from './voter-list.js';
 import { eraRow, MAX_LISTED_VOTERS, readEra, readVoterList, voterListFields } from './voter-list-codec.js';
 import {
   type Ballot,
@@ -67,7 +67,9 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       const { era, number } = readListName(fields);
       return { op: 'vote', era, number, steps: keeps.size > 0 ? steps.map(marked) : steps };
     },
-    reply: ({ results, list, waitMs }) => ({
+    reply: ({ results, list, waitMs, cover }) => ({
+      cover,
+      waits: results?.some(waitOf) ? results.map(waitOf) : undefined,
       data: results && encodeResults(results),
       more: results && encodeMore(results),
       list: list && voterListFields(list),
@@ -76,7 +78,8 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     readReply: (fields) => ({
       op: 'vote',
       ...present({
-        results: fields.has('data') ? readRows(fields, decodeResults) : undefined,
+        results: fields.has('data') ? withWaits(readRows(fields, decodeResults), fields) : undefined,
+        cover: fields.parsed('cover', readCover),
         waitMs: readWait(fields),
         list: fields.parsed('list', readVoterList),
       }),
@@ -119,7 +122,8 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   voters: {
-    question: ({ list, gone, rival, waitMs }) => ({
+    question: ({ list, gone, rival, waitMs, cover }) => ({
+      cover,
       wait: waitMs,
       list: list && voterListFields(list),
       gone: gone.length > 0 ? gone : undefined,
@@ -131,10 +135,12 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       ...present({
         list: fields.parsed('list', readVoterList),
         rival: fields.parsed('rival', readVoterList),
+        cover: fields.parsed('cover', readCover),
         waitMs: readWait(fields),
       }),
     }),
-    reply: ({ isReady, list, gone, isLeaving, isChanging, hasRival, waitMs }) => ({
+    reply: ({ isReady, list, gone, isLeaving, isChanging, hasRival, waitMs, cover }) => ({
+      cover,
       ready: isReady,
       list: list && voterListFields(list),
       gone: gone.length > 0 ? gone : undefined,
@@ -150,7 +156,11 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       ...(fields.flag('leaving') && { isLeaving: true }),
       ...(fields.flag('changing') && { isChanging: true }),
       ...(fields.flag('merging') && { hasRival: true }),
-      ...present({ list: fields.parsed('list', readVoterList), waitMs: readWait(fields) }),
+      ...present({
+        list: fields.parsed('list', readVoterList),
+        waitMs: readWait(fields),
+        cover: fields.parsed('cover', readCover),
+      }),
     }),
   },
   succeed: {
@@ -205,7 +215,8 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       }),
       ...(fields.flag('merge') && { isMerge: true }),
     }),
-    reply: ({ page, waitMs, lacksValues, blocked, scope, isIntact }) => ({
+    reply: ({ page, waitMs, lacksValues, blocked, scope, isIntact, cover }) => ({
+      cover,
       scope,
       intact: isIntact,
       blocked: blocked && encodeBlockedKeys(blocked),
@@ -223,6 +234,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         ...present({
           waitMs: readWait(fields),
           scope: fields.parsed('scope', readScope),
+          cover: fields.parsed('cover', readCover),
           blocked: fields.parsed('blocked', rowsOf(decodeBlockedKeys)),
         }),
         ...(fields.flag('intact') && ({ isIntact: true } as const)),
@@ -252,6 +264,17 @@ function readTtl(value: unknown): number | typeof KEEP_TTL | undefined {
 
 function readWait(fields: FieldReader): number | undefined {
   return fields.parsed('wait', upTo(MAX_EXPIRY_MS));
+}
+
+function waitOf(result: StepResult): number {
+  return (result.kind === 'told' && result.waitMs) || 0;
+}
+
+/** The waits aren't part of the rows, so that they cost nothing unless a key is blocked. */
+function withWaits(results: readonly StepResult[], fields: FieldReader): readonly StepResult[] {
+  const waits = fields.parsed('waits', listOf(MAX_REPLICA_ITEMS, upTo(MAX_EXPIRY_MS)));
+  if (waits === undefined) return results;
+  return results.map((result, at) => (result.kind === 'told' && waits[at] ? { ...result, waitMs: waits[at] } : result));
 }
 
 function readOutcome(kind: unknown, fields: FieldReader): ChangeOutcome | undefined {

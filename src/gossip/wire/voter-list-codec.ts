@@ -25,14 +25,18 @@ export function voterListFields({
   voters,
   former,
   longestSeconds,
+  leaseSeconds,
   tieBreaker,
 }: VoterList): readonly unknown[] {
   const fields = [eraRow(era), number, voters.map(voterRow), former.map(voterRow), longestSeconds];
+  if (leaseSeconds !== undefined) return [...fields, tieBreaker ? voterRow(tieBreaker) : [], leaseSeconds];
   return tieBreaker === undefined ? fields : [...fields, voterRow(tieBreaker)];
 }
 
 export function readVoterList(value: unknown): VoterList | undefined {
-  const [eraOf, number, votersOf, formerOf, longestSeconds, tieBreakerOf] = Array.isArray(value) ? value : [];
+  const [eraOf, number, votersOf, formerOf, longestSeconds, tieBreakerOf, leaseSeconds] = Array.isArray(value)
+    ? value
+    : [];
   const era = readEra(eraOf);
   const voters = listOf(MAX_LISTED_VOTERS, readVoter)(votersOf);
   const former = listOf(MAX_LISTED_VOTERS, readVoter)(formerOf);
@@ -40,7 +44,8 @@ export function readVoterList(value: unknown): VoterList | undefined {
   const isWhole = isCount(number, Number.MAX_SAFE_INTEGER) && isCount(longestSeconds, MAX_WIRE_TTL_S);
   const tieBreaker = readVoter(tieBreakerOf);
   const breaksTies = tieBreaker && voters.length % 2 === 0 && !voters.some(({ id }) => id === tieBreaker.id);
-  return isWhole ? { era, number, voters, former, longestSeconds, ...(breaksTies && { tieBreaker }) } : undefined;
+  const extras = { ...(breaksTies && { tieBreaker }), ...(isCount(leaseSeconds, MAX_WIRE_TTL_S) && { leaseSeconds }) };
+  return isWhole ? { era, number, voters, former, longestSeconds, ...extras } : undefined;
 }
 
 function voterRow({ id, instance, incarnation, address, isNamed, rootListS }: Voter): readonly unknown[] {

@@ -1,5 +1,6 @@
 import { formatHostPort, type HostPort } from '../basics/address.js';
 import { majorityOf, overlapOf } from '../basics/majority.js';
+import { isReservedKey } from '../basics/reserved-keys.js';
 
 /** A voting process. A restarted node has forgotten its promises, so it counts as a different voter. */
 export interface Voter {
@@ -32,6 +33,8 @@ export interface VoterList {
   readonly former: readonly Voter[];
   /** The maximum TTL of a conditional write under this list. */
   readonly longestSeconds: number;
+  /** The maximum length of a task's lease, if that is shorter. A node that doesn't know this field waits longer. */
+  readonly leaseSeconds?: number | undefined;
   /**
    * A former voter that still votes on the next list, but on nothing else. Only a list of even size has one, so a
    * majority is as large with it as without it. A node that doesn't know this field therefore still counts safely.
@@ -150,6 +153,33 @@ export function keptUnder(before: VoterList, next: VoterList): 'all' | 'votes' |
   return isSafe(majorityOf(next.voters.length)) ? 'votes' : 'nothing';
 }
 
+/**
+ * How many of the values from earlier lists a voter has.
+ *
+ * - `whole`: all of them.
+ * - `share`: so many that half of the list has all of them, unless one of those voters is `lacking`.
+ * - `lacking`: fewer, because they didn't fit. Its answer doesn't prove that a key is absent or current.
+ */
+export type Cover = (typeof COVERS)[number];
+const COVERS = ['whole', 'share', 'lacking'] as const;
+
+export function readCover(value: unknown): Cover | undefined {
+  return COVERS.find((cover) => cover === value);
+}
+
+/**
+ * Whether a group of voters has every confirmed value. An earlier release names no cover, and counts as a `share`.
+ *
+ * @param needed the size of a quorum
+ * @param seats the size of the list
+ */
+export function haveAllValues(covers: readonly (Cover | undefined)[], needed: number, seats: number): boolean {
+  if (covers.length < needed) return false;
+  return (
+    covers.length === seats || covers.includes('whole') || covers.filter((each) => each !== 'lacking').length >= needed
+  );
+}
+
 /** In an enclave of up to this many nodes, every node is a voter. */
 export const MAX_VOTERS = 7;
 /** The smallest list that survives a failure. */
@@ -170,6 +200,15 @@ export function votersFor(available: number, isMixed: boolean): number {
  */
 const STEPS_S: readonly number[] = [60, 600, 3600, 86_400];
 export const FIRST_LONGEST_S = 60;
+
+export function leaseLimitOf({ longestSeconds, leaseSeconds = longestSeconds }: VoterList): number {
+  return Math.min(longestSeconds, leaseSeconds);
+}
+
+/** Returns how long the list lets somebody hold this key. */
+export function holdLimitOf(list: VoterList, key: string): number {
+  return isReservedKey(key) ? leaseLimitOf(list) : list.longestSeconds;
+}
 
 /** Returns the smallest limit that allows this TTL. */
 export function longestFor(seconds: number): number {

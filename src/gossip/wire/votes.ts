@@ -81,7 +81,7 @@ export interface VoteStep {
  * - `full`: the voter has no room for the value, or for the key's register.
  * - `unsaved`: the voter can't write to its data directory. This only answers a `prepare` that announces a value.
  *   Earlier releases don't know this result, and never send such a step.
- * - `waiting`: the key is blocked for another `waitMs` (see `Blocks`). Earlier releases don't get this result.
+ * - `waiting`: the key is blocked for another `waitMs` (see `Blocks`). Releases before 0.2 don't get this result.
  */
 export type StepResult =
   | {
@@ -91,6 +91,8 @@ export type StepResult =
       readonly held?: Decided | undefined;
       /** Set if the voter knows that a majority has accepted `decided`. */
       readonly isDecided?: boolean | undefined;
+      /** Set if the key is blocked this much longer. The voter may then lack a claim, so its answer counts only for data. */
+      readonly waitMs?: number | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'waiting'; readonly waitMs: number }
@@ -170,5 +172,5 @@ export function voteTimeoutMs(roundTripMs: number): number {
   return Math.max(VOTE_TIMEOUT_MS, Math.ceil(4 * roundTripMs));
 }
 
-/** Copies of a value may expire this far apart because of the time in transit. A larger gap means a shortened TTL. */
+/** Copies of a value may expire this far apart because of the time in transit. A larger gap means that a copy was cut short. */
 export const TRANSIT_MS = 1000;

@@ -30,7 +30,7 @@ const MIXED: JobOutcome = { kind: 'outdated', why: 'results and time limits need
 
 const PARTIAL: JobOutcome = {
   kind: 'unsure',
-  why: 'the node may lack tasks, because it is full or has a lower --max-ttl than other nodes',
+  why: 'the node may lack tasks, because it is full',
 };
 
 const UNSURVEYED: JobOutcome = { kind: 'unsure', why: 'too few voters have reported their tasks' };
@@ -165,7 +165,7 @@ export class Coordinator {
     const copy = async ({ member, instance }: Candidate): Promise<boolean> => {
       if (member === undefined) return this.finishVotes().then(() => true);
       const { kind } = await replicaClient.ask<'job'>(member, { op: 'job', call: FINISH_VOTES }, SURVEY_MS);
-      return kind === 'ok' && repair.takeFrom(member, instance, stop.signal);
+      return kind === 'ok' && (await repair.takeFrom(member, instance, stop.signal)) !== 'failed';
     };
     const copied = this.#untilMajority((onCopied) =>
       Promise.all(this.candidates.map(async (each) => (await copy(each)) && onCopied())),
@@ -200,7 +200,8 @@ export class Coordinator {
       if (lacksTasks && mode === 'stop-if-lacking') stop.abort();
     };
     const copies = this.candidates.map(async ({ member, instance }) => {
-      const isCopied = !member || (await this.#gossip.repair.takeFrom(member, instance, stop.signal, onUnheld));
+      const isCopied =
+        !member || (await this.#gossip.repair.takeFrom(member, instance, stop.signal, onUnheld)) !== 'failed';
       this.#index.lacksTasks ||= lacksTasks;
       if (isCopied) onCopied?.();
       return isCopied;

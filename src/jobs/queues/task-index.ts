@@ -209,8 +209,7 @@ export class TaskIndex implements StoreObserver {
   readonly #queues = new Map<string, QueueIndex>();
   readonly #names = new BTree<string, undefined>();
   readonly #expired: Counter;
-  /** When the last task expires that this node's maximum TTL has cut short. */
-  #cutUntilMs = 0;
+
   #bytes = 0;
 
   constructor(ports: { readonly clock: Clock; readonly metrics: Metrics; readonly store: IndexedStore }) {
@@ -222,7 +221,7 @@ export class TaskIndex implements StoreObserver {
 
   /** Whether other nodes may have tasks that this node lacks. */
   get isPartial(): boolean {
-    return this.lacksTasks || this.#store.isFull || this.#clock.nowMs() < this.#cutUntilMs;
+    return this.lacksTasks || this.#store.isFull;
   }
 
   /** The queue that has had tasks the longest comes first, so it keeps its place in the metrics and on the page. */
@@ -276,7 +275,7 @@ export class TaskIndex implements StoreObserver {
     if (task === undefined) return this.removed(entry.key, 'deleted');
     const name = splitKey(entry.key);
     if (!this.#has(name) && !isTaskName(name)) return;
-    if (task.expiresAtMs >= entry.expiresAtMs + 1000) this.#cutUntilMs = Math.max(this.#cutUntilMs, task.expiresAtMs);
+
     this.set(name.queue, name.id, task);
   }
 
@@ -315,7 +314,7 @@ export class TaskIndex implements StoreObserver {
     const task = queue?.tasks.get(name.id);
     if (task === undefined || !queue?.delete(name.id)) return;
     // A node that has missed a receipt gets its marker later, and the store reports that as an expiry too.
-    const isDue = task.expiresAtMs <= Math.max(this.#clock.nowMs() + 1000, this.#cutUntilMs);
+    const isDue = task.expiresAtMs <= this.#clock.nowMs() + 1000;
     if (why === 'expired' && isDue) this.#expired.inc();
     if (queue.tasks.size === 0) {
       this.#queues.delete(name.queue);

@@ -263,7 +263,7 @@ const PART_BYTES = 1024 * 1024;
 /**
  * Iterates over the parts of a response body. The last part is the iterator's return value, and all others are yielded.
  */
-export type BodyParts = Iterator<Uint8Array, Uint8Array, undefined>;
+export type BodyParts = Iterator<Uint8Array, Uint8Array, undefined> | AsyncIterator<Uint8Array, Uint8Array, undefined>;
 
 /** Writes response bodies to clients, applying backpressure to large ones. The caller must write the headers first. */
 export class AnswerWriter {
@@ -320,7 +320,14 @@ function write(
 ): void {
   if (done) return void res.end(value);
   const next = (): void => {
-    if (!res.destroyed) write(res, parts.next(), parts, onRead);
+    if (res.destroyed) return;
+    const part = parts.next();
+    if (!(part instanceof Promise)) return write(res, part, parts, onRead);
+    // The status has been sent, so only a broken response can tell the client that the rest is missing.
+    part.then(
+      (later) => write(res, later, parts, onRead),
+      () => res.destroy(),
+    );
   };
   res.write(value, (error) => {
     if (!error) onRead(next);

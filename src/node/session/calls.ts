@@ -9,6 +9,7 @@ import {
 import type { Entry } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
 import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
+import type { Lookup } from '../../gossip/replication/lookups.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
 import { type Condition, IF_FIRST_IN_LINE, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
 import type { Core } from '../core.js';
@@ -40,7 +41,7 @@ import {
 import type { JobRoutes } from '../routes/data/job-routes.js';
 import type { Waits } from '../routes/data/waits.js';
 import type { WatchRoutes } from '../routes/data/watch-routes.js';
-import { hasNews } from '../store/entry-facts.js';
+import { hasNews, valueIn } from '../store/entry-facts.js';
 import { accept, type Parsed, refuse as refused } from '../text.js';
 import type { CallAnswer, DecodedCall } from './frames.js';
 import type { Rights, Session } from './session.js';
@@ -109,8 +110,16 @@ export class SessionCalls {
     if (denial !== undefined) return session.answer(call.operation, denial);
     if (declared.kind === 'change') return this.#change(session, call, declared, key);
     if (call.operation === OPERATIONS.WAIT) return this.#wait(session, detached(call), declared, key);
-    if (call.isQuorum) return this.#readFromQuorum(session, detached(call), declared, key);
-    session.answer(call.operation, readAnswer(call, declared, this.#parts.core.store.get(key)));
+    const { gossip } = this.#parts.core;
+    if (call.isQuorum) return this.#readElsewhere(session, detached(call), declared, gossip.reader.read(key));
+    this.#read(session, call, declared, key);
+  }
+
+  #read(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
+    const { store, gossip } = this.#parts.core;
+    const entry = store.get(key);
+    if (entry !== undefined || gossip.lookups.isSure) session.answer(call.operation, readAnswer(call, declared, entry));
+    else this.#readElsewhere(session, detached(call), declared, gossip.lookups.find(key));
   }
 
   #invalid(call: DecodedCall, fault: string): CallAnswer {
@@ -246,13 +255,17 @@ export class SessionCalls {
   #wait(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     const { core, waits } = this.#parts;
     const { address, canFailOver } = session;
-    const answer = (): CallAnswer => readAnswer(call, declared, core.store.get(key));
-    const isReady = (): boolean => hasNews(knownBy(call), core.store.entry(key));
-    const refusal = isReady() ? undefined : waits.refusalOf(address);
+    const { store, gossip } = core;
+    const isNews = (entry: Entry | undefined): boolean => hasNews(knownBy(call), entry);
+    if (isNews(store.entry(key))) return this.#read(session, call, declared, key);
+    const refusal = waits.refusalOf(address);
     if (refusal !== undefined) return session.answer(call.operation, unavailable(call, busy(refusal)));
-    if (isReady()) return session.answer(call.operation, answer());
+    const answer = async (lacked: Entry | undefined): Promise<CallAnswer> =>
+      lacked
+        ? readAnswer(call, declared, valueIn(lacked))
+        : answerToRead(call, declared, await gossip.lookups.find(key));
     this.#hold(session, call, declared, key, (ms, onGone) =>
-      waits.hold({ key, address, isReady, canFailOver }, ms, onGone).then(answer),
+      waits.hold({ key, address, isNews, canFailOver }, ms, onGone).then(answer),
     );
   }
 
@@ -305,15 +318,10 @@ export class SessionCalls {
       });
   }
 
-  #readFromQuorum(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
+  #readElsewhere(session: Session, call: DecodedCall, declared: ReadCall, read: Promise<ReadOutcome | Lookup>): void {
     session.begin();
-    const answerTo = (outcome: ReadOutcome): CallAnswer => {
-      if (outcome.kind === 'found') return readAnswer(call, declared, outcome.entry);
-      return outcome.kind === 'absent' ? readAnswer(call, declared, undefined) : unavailable(call, failedRead(outcome));
-    };
-    void this.#parts.core.gossip.reader
-      .read(key)
-      .then(answerTo)
+    void read
+      .then((outcome) => answerToRead(call, declared, outcome))
       .catch((error: unknown) => this.#failed(call, error))
       .then((answer) => session.end(call.operation, answer));
   }
@@ -367,6 +375,11 @@ function changeAnswer(
 /** Returns the ETag of the value that the client already has, if it sent one. */
 function knownBy({ body }: DecodedCall): string | undefined {
   return body.length > 0 ? body.toString('latin1') : undefined;
+}
+
+function answerToRead(call: DecodedCall, declared: ReadCall, outcome: ReadOutcome | Lookup): CallAnswer {
+  if (outcome.kind === 'found') return readAnswer(call, declared, outcome.entry);
+  return outcome.kind === 'absent' ? readAnswer(call, declared, undefined) : unavailable(call, failedRead(outcome));
 }
 
 function readAnswer(call: DecodedCall, { sendsValue }: ReadCall, entry: Entry | undefined): CallAnswer {

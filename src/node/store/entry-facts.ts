@@ -43,6 +43,11 @@ export function hasNews(known: string | undefined, entry: Entry | undefined): bo
   return known === undefined || !isNamedIn(known, entityTag(entry));
 }
 
+/** Readers see a deleted key as absent. */
+export function valueIn(entry: Entry): Entry | undefined {
+  return isDeletion(entry.version) ? undefined : entry;
+}
+
 /** The remaining TTL in whole seconds. */
 export function remainingSeconds(
   { ttlSeconds, expiresAtMs }: Pick<Entry, 'ttlSeconds' | 'expiresAtMs'>,

@@ -84,7 +84,7 @@ export const MAX_EXPIRED_TEXT_BYTES: number = 6 * 1024 * 1024;
  */
 export class ExpiredVersions {
   readonly #clock: Clock;
-  readonly #memoryMs: number;
+  #memoryMs: number;
   readonly #counters;
   /** Keyed by the entry's key, in the order the entries were removed. Above either limit, the oldest are dropped. */
   readonly #versions = new Map<string, ExpiredVersion>();
@@ -98,6 +98,11 @@ export class ExpiredVersions {
       repram_expired_versions_forgotten_total:
         'Versions of expired entries forgotten within a minute because too many entries expired.',
     });
+  }
+
+  /** Called with the TTL of each write, because other nodes may grant more than this one. */
+  allowFor(ttlSeconds: number): void {
+    this.#memoryMs = Math.max(this.#memoryMs, ttlSeconds * 1000);
   }
 
   /** Remembers the version of an expired entry. `key` must not share memory with a longer string: see `ownedText`. */

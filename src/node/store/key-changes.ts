@@ -1,5 +1,8 @@
 import { randomInt } from 'node:crypto';
+import type { Entry } from '../../gossip/basics/entry.js';
+import { isReservedKey } from '../../gossip/basics/reserved-keys.js';
 import { textBytes } from '../../gossip/basics/text.js';
+import { compareVersions, isDeletion } from '../../gossip/basics/version.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Timer } from '../../gossip/ports/ports.js';
 import { RecentEvents, type Replay } from '../events/event-log.js';
@@ -27,7 +30,7 @@ const RECORDS = 2 ** 19;
 /** Records changes to the store while a client is watching them. */
 export class KeyChanges {
   readonly #clock: Pick<ClusterClock, 'nowMs' | 'wallMs' | 'setTimer'>;
-  readonly #store: Pick<MemoryStore, 'observe'>;
+  readonly #store: Pick<MemoryStore, 'observe' | 'lastVersion'>;
   readonly #onChange: () => void;
   #kept = emptyRecord();
   #stopObserving: (() => void) | undefined;
@@ -37,7 +40,7 @@ export class KeyChanges {
   /** @param onChange called after each change, while the store's write is still in progress */
   constructor(
     clock: Pick<ClusterClock, 'nowMs' | 'wallMs' | 'setTimer'>,
-    store: Pick<MemoryStore, 'observe'>,
+    store: Pick<MemoryStore, 'observe' | 'lastVersion'>,
     onChange: () => void,
   ) {
     this.#clock = clock;
@@ -62,6 +65,16 @@ export class KeyChanges {
       stored: (entry) => this.#written(factsOf(entry, this.#clock.nowMs())),
       removed: (key, kind) => this.#add({ id: this.lastId + 1, at: this.#now(), kind, key }),
     });
+  }
+
+  /** Records a write that didn't fit in the store. Readers can get its value from this node all the same. */
+  refused(entry: Entry): void {
+    // A decision that is refused at first may fit on the second attempt.
+    const known = this.#store.lastVersion(entry.key);
+    if (this.#stopObserving === undefined || isReservedKey(entry.key)) return;
+    if (known !== undefined && compareVersions(known, entry.version) >= 0) return;
+    if (isDeletion(entry.version)) this.#add({ id: this.lastId + 1, at: this.#now(), kind: 'deleted', key: entry.key });
+    else this.#written(factsOf(entry, this.#clock.nowMs()));
   }
 
   /** Stops recording after `LINGER_MS`, unless `begin` is called first. */

@@ -162,6 +162,7 @@ export class MemoryStore implements Store {
   put(entry: Entry, isNew = false): PutOutcome {
     const nowMs = this.#clock.nowMs();
     const current = this.#current(entry.key, nowMs);
+    this.#expiredVersions.allowFor(entry.ttlSeconds);
     if (this.#isSuperseded(entry, current)) {
       this.#counters.repram_store_stale_writes_total.inc();
       this.keepVersion(entry.key, endOf(entry));

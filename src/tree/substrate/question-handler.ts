@@ -72,6 +72,7 @@ export class QuestionHandler {
     if (ask.kind === 'replica') this.#answerInTurn(child, ask.id, request, ask.body.byteLength);
     else if (request.op === 'read' && request.lineage) void this.#lineage(child, ask.id, request.key);
     else if (request.op === 'read') void this.#read(child, ask.id, request.key);
+    else if (request.op === 'keys') void this.#keys(child, ask.id, request);
     else if (request.op === 'change') void this.#change(child, ask.id, request);
     else if (request.op === 'job') void this.#job(child, ask.id, request);
     else this.#reply(child, ask.id, REFUSED);
@@ -132,6 +133,15 @@ export class QuestionHandler {
     this.#reply(child, id, { status: 'ok', body: this.#encoded<'read'>(reply) });
   }
 
+  async #keys(child: ChildSocket, id: number, { prefix, cursor, limit }: ReplicaRequest<'keys'>): Promise<void> {
+    child.questionsUnderWay++;
+    const page = await this.#gossip.lookups.keys({ prefix, limit, ...(cursor !== undefined && { cursor }) });
+    child.questionsUnderWay--;
+    if (page.kind === 'unsure') return this.#reply(child, id, { status: 'unreached', body: EMPTY });
+    const reply = { op: 'keys', keys: page.keys, ...(page.nextCursor && { cursor: page.nextCursor }) } as const;
+    this.#reply(child, id, { status: 'ok', body: this.#encoded<'keys'>(reply) });
+  }
+
   async #lineage(child: ChildSocket, id: number, key: string): Promise<void> {
     child.questionsUnderWay++;
     const lineage = await this.#gossip.conditional.lineage(key);
@@ -156,7 +166,7 @@ export class QuestionHandler {
     this.#reply(child, id, reply ? { status: 'ok', body: this.#encoded<'job'>(reply) } : REFUSED);
   }
 
-  #encoded<Op extends 'read' | 'change' | 'job'>(reply: ReplicaReply<Op>): Uint8Array {
+  #encoded<Op extends 'read' | 'keys' | 'change' | 'job'>(reply: ReplicaReply<Op>): Uint8Array {
     const { id: from, instance } = this.#self;
     return encodeReplicaAnswer<Op>({ ...reply, from, instance, ...this.#clock.sent() });
   }

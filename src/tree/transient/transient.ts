@@ -6,6 +6,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import { SEND_TIMEOUT_MS } from '../../gossip/peers/sender.js';
 import { addressOf } from '../../gossip/peers/transitions.js';
 import { type Clock, counters, type Histogram, type Ports } from '../../gossip/ports/ports.js';
+import type { KeyPage } from '../../gossip/ports/store.js';
 import { Ticker, within } from '../../gossip/ports/timers.js';
 import type { Uplink, UplinkJob, UplinkRead, UplinkWrite } from '../../gossip/ports/uplink.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
@@ -145,6 +146,11 @@ export class Transient implements Uplink, AttachmentListener {
     return this.#parentMaxTtlSeconds;
   }
 
+  get hasNobodyToAsk(): boolean {
+    const parent = this.#attachment.parent?.info;
+    return parent !== undefined && !this.#isAskable(parent);
+  }
+
   get hasCapacity(): boolean {
     return this.#outbox.hasCapacity;
   }
@@ -153,8 +159,7 @@ export class Transient implements Uplink, AttachmentListener {
    * True once this node has caught up with its parent, or has attached to a parent that can't be queried. Never resets.
    */
   get hasCaughtUp(): boolean {
-    const parent = this.#attachment.parent?.info;
-    this.#hasCaughtUp ||= this.#repair.hasCaughtUp || (parent !== undefined && !this.#isAskable(parent));
+    this.#hasCaughtUp ||= this.#repair.hasCaughtUp || this.hasNobodyToAsk;
     return this.#hasCaughtUp;
   }
 
@@ -252,13 +257,20 @@ export class Transient implements Uplink, AttachmentListener {
     return answer === undefined ? UNREACHED : this.#readResult(key, answer);
   }
 
+  async keys(query: Omit<QuestionOf<'keys'>, 'op'>): Promise<KeyPage | undefined> {
+    if (!hasFeature(this.#parentProtocol, 'shortfalls')) return undefined;
+    const answer = await this.#askToRead({ op: 'keys', ...query });
+    const page = answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'keys', this.#ports.clock) : undefined;
+    return page && { keys: page.keys, ...(page.cursor !== undefined && { nextCursor: page.cursor }) };
+  }
+
   async lineage(key: string): Promise<readonly Version[] | undefined> {
     const answer = await this.#askToRead({ op: 'read', key, lineage: true });
     return answer?.status === 'ok' ? decodeReplicaAnswer(answer.body, 'read', this.#ports.clock)?.lineage : undefined;
   }
 
   /** Returns `undefined` if there is no parent that can answer requests. Asks once more if the parent is lost. */
-  async #askToRead(question: QuestionOf<'read'>, mayRepeat = true): Promise<ParentAnswer | undefined> {
+  async #askToRead(question: QuestionOf<'read' | 'keys'>, mayRepeat = true): Promise<ParentAnswer | undefined> {
     if (this.#attachment.handover) await this.#attachment.handover;
     const parent = this.#attachment.parent;
     if (parent === undefined || !this.#isAskable(parent.info)) return undefined;

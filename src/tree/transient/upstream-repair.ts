@@ -4,6 +4,7 @@ import type { Stalls } from '../../gossip/peers/stalls.js';
 import type { Clock } from '../../gossip/ports/ports.js';
 import {
   AntiEntropy,
+  type Comparison,
   type Partner,
   type Partners,
   type RepairStatus,
@@ -11,6 +12,7 @@ import {
 import type { SessionOutcome } from '../../gossip/replication/repair/anti-entropy-session.js';
 import { LARGE_VALUE_BYTES } from '../../gossip/replication/repair/arrivals.js';
 import { LocalReplica, type LocalReplicaOptions } from '../../gossip/replication/repair/local-replica.js';
+import type { Shortfall } from '../../gossip/replication/repair/shortfall.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../gossip/wire/requests.js';
 import type { TreePorts } from '../ports.js';
@@ -44,12 +46,8 @@ export class UpstreamRepair {
     this.#self = self;
     this.#answerTimeoutMs = options.answerTimeoutMs;
     this.#gossip = gossip;
-    this.#partner = new ParentPartner(ports.clock, gossip.repair.stalls);
-    this.#antiEntropy = new AntiEntropy(
-      ports,
-      new LocalReplica(ports, (entry) => gossip.applier.merge(entry), options),
-      this.#partner,
-    );
+    this.#partner = new ParentPartner(ports.clock, gossip.repair.stalls, gossip.repair.shortfall);
+    this.#antiEntropy = new AntiEntropy(ports, new LocalReplica(ports, gossip.applier, options), this.#partner);
   }
 
   /** True once this node has completed a sync with a parent, or has given up waiting for one. */
@@ -109,11 +107,13 @@ export class UpstreamRepair {
 class ParentPartner implements Partners {
   readonly #clock: Clock;
   readonly #stalls: Stalls;
+  readonly #shortfall: Shortfall;
   #parent: Partner | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasCompared = false;
 
-  constructor(clock: Clock, stalls: Stalls) {
+  constructor(clock: Clock, stalls: Stalls, shortfall: Shortfall) {
+    this.#shortfall = shortfall;
     this.#clock = clock;
     this.#stalls = stalls;
   }
@@ -142,8 +142,10 @@ class ParentPartner implements Partners {
     return this.#parent && { ...this.#parent, ...(isNew && { rush: CATCH_UP }) };
   }
 
-  compared(_parent: Partner, outcome: SessionOutcome): void {
+  compared(_parent: Partner, outcome: SessionOutcome, { partnerMayLack, copiedUpToMs }: Comparison): void {
     if (outcome === 'failed') return;
+    if (partnerMayLack) this.#shortfall.open();
+    else this.#shortfall.hasAllUpTo(copiedUpToMs);
     this.#hasCompared = true;
     this.#stalls.succeeded(ANY_PARENT);
   }

@@ -60,7 +60,7 @@ export interface SessionOptions {
   readonly isUploading?: (() => boolean) | undefined;
   /** Set if the peer is this node's parent. Tasks only travel down, so this node drops those that it would send. */
   readonly isParent?: boolean | undefined;
-  /** Called for each of the peer's entries that this node can't store, because it is full or has a lower maximum TTL. */
+  /** Called for each of the peer's entries that this node can't store, usually because it is full. */
   readonly onUnheld?: ((item: HeldKey) => void) | undefined;
 }
 
@@ -104,7 +104,7 @@ export class AntiEntropySession {
   readonly #askOther: AskReplica;
   readonly #options: SessionOptions;
   readonly #selection: Selection;
-  readonly #deadlineMs: number;
+
   /** In cluster time. */
   readonly #startedMs: number;
   /** Branches that may still differ. `undefined` until the peer has sent its digests. */
@@ -119,6 +119,8 @@ export class AntiEntropySession {
   #refused = 0;
   /** Entries received from the peer that did not fit in the store. */
   #unheld = 0;
+  readonly #startedAtMs: number;
+  #partnerMayLack = false;
   #failure = 'its reply does not match the request';
 
   constructor(
@@ -134,7 +136,7 @@ export class AntiEntropySession {
     this.#askOther = ask;
     this.#options = options;
     this.#selection = new Selection(ports.clock, local.store, options);
-    this.#deadlineMs = ports.clock.monotonicMs() + MAX_SESSION_MS;
+    this.#startedAtMs = ports.clock.monotonicMs();
     this.#startedMs = ports.clock.clusterMs();
   }
 
@@ -163,6 +165,17 @@ export class AntiEntropySession {
     return this.#unheld + this.#selection.unheld;
   }
 
+  /** Whether the peer has said that it may lack values itself. */
+  get partnerMayLack(): boolean {
+    return this.#partnerMayLack;
+  }
+
+  /** Unless the session has failed, this node has all that the peer had received by this monotonic time. */
+  get copiedUpToMs(): number {
+    const { only, settlingMs = SETTLING_MS } = this.#options;
+    return only === 'give' || this.unheld > 0 ? Number.NEGATIVE_INFINITY : this.#startedAtMs - settlingMs;
+  }
+
   /** Entries transferred so far, in either direction. */
   get moved(): number {
     return this.#moved;
@@ -185,9 +198,16 @@ export class AntiEntropySession {
 
   /** Call only once. Never rejects. */
   async run(): Promise<SessionOutcome> {
+    const outcome = await this.#run();
+    if (this.unheld > 0) this.#local.shortfall.open();
+    return outcome;
+  }
+
+  async #run(): Promise<SessionOutcome> {
     const { inventory } = this.#store;
     const answer = await this.#ask({ op: 'digest', root: inventory.root() });
     if (answer === undefined) return 'failed';
+    this.#partnerMayLack = answer.mayLack === true;
     if (answer.branches === undefined) {
       this.#branches = [];
       return 'equal';
@@ -394,7 +414,7 @@ export class AntiEntropySession {
   }
 
   #ask<Op extends ReplicaOp>(question: QuestionOf<Op>, bytes = 0): Promise<ReplicaReply<Op> | undefined> {
-    const isLate = this.#clock.monotonicMs() >= this.#deadlineMs;
+    const isLate = this.#clock.monotonicMs() >= this.#startedAtMs + MAX_SESSION_MS;
     if (isLate) this.#failure = `it took longer than ${MAX_SESSION_MS / 1000} s`;
     if (isLate || this.#options.signal.aborted) return Promise.resolve(undefined);
     return this.#askOther(question, bytes, (reason) => {

@@ -16,7 +16,7 @@ const AGAIN_MS = 50;
 const MAX_IN_A_ROW = 8;
 /**
  * Sessions return to the normal rate after this many useless ones in a row. A session is useless if it fails, or if it
- * finds differences but transfers nothing. Two nodes may never agree if writes keep arriving, their TTL limits differ,
+ * finds differences but transfers nothing. Two nodes may never agree if writes keep arriving, one is full,
  * or one clock is far ahead.
  */
 const MAX_FRUITLESS = 15;
@@ -31,6 +31,9 @@ export const LEFT_ALONE_MS = 60_000;
 export const GIVE_UP_MS = 30_000;
 
 type Settling = Pick<Belonging, 'isSettled' | 'settled'>;
+
+/** What a finished session says about the values that this node lacks. */
+export type Comparison = Pick<AntiEntropySession, 'unheld' | 'partnerMayLack' | 'copiedUpToMs'>;
 
 /** A replica that this node can sync with. */
 export interface Partner {
@@ -68,8 +71,8 @@ export interface Partners {
   readonly mustTell: boolean;
   /** Picks the next partner, preferring `again`. Returns `undefined` if none is available right now. */
   choose(phase: RepairPhase, again: string | undefined): Partner | undefined;
-  /** Called after each session. `unheld` is the number of the partner's values that this node has no room for. */
-  compared(partner: Partner, outcome: SessionOutcome, unheld: number): void;
+  /** Called after each session. */
+  compared(partner: Partner, outcome: SessionOutcome, session: Comparison): void;
 }
 
 /**
@@ -267,7 +270,7 @@ export class AntiEntropy {
     // Check again whether to run a session, because `start` may have been called since the abort.
     if (signal.aborted) return this.#compare(undefined);
     this.#catchUp.compared(session, outcome);
-    this.#partners.compared(partner, outcome, session.unheld);
+    this.#partners.compared(partner, outcome, session);
     this.#count(partner, outcome, session);
     this.#next(partner, outcome);
   }

@@ -3,12 +3,13 @@ import { MAX_VALUE_BYTES } from '../../basics/limits.js';
 import { compareVersions } from '../../basics/version.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Clock, Counter, Metrics } from '../../ports/ports.js';
-import type { Inventory, PutOutcome, Store } from '../../ports/store.js';
+import type { Inventory, Store } from '../../ports/store.js';
 import { leafOf } from '../../wire/key-space.js';
 import type { ExpiredKey, HeldKey, KeyVersion, Terms } from '../../wire/requests.js';
-import type { TtlRange } from '../writes/receiver.js';
+import type { Applier } from '../writes/receiver.js';
 import { Arrivals } from './arrivals.js';
 import { Bandwidth } from './bandwidth.js';
+import type { Shortfall } from './shortfall.js';
 
 /**
  * Maximum size of one repair request or reply, measured by `entryCost`. A larger entry is sent on its own. Encoding,
@@ -25,12 +26,10 @@ const ENTRY_COST = 128;
  */
 export const WARM_UP_MS = 5000;
 
-/** Merges an entry from another replica into the store, if it is newer. */
-export type MergeEntry = (entry: Entry) => PutOutcome;
+/** Stores the entries of other replicas. */
+type Sink = Pick<Applier, 'merge' | 'shortfall' | 'copySeconds'>;
 
 export interface LocalReplicaOptions {
-  /** The range of TTLs that this node allows. */
-  readonly ttl: TtlRange;
   /** Repair bandwidth limit in bytes per second, for each direction. 0 means no limit. */
   readonly repairBandwidth: number;
 }
@@ -41,10 +40,10 @@ export interface LocalReplicaOptions {
  */
 export class LocalReplica {
   readonly store: Store;
+  readonly shortfall: Shortfall;
   readonly arrivals: Arrivals = new Arrivals();
   readonly #clock: Clock;
-  readonly #merge: MergeEntry;
-  readonly #ttl: TtlRange;
+  readonly #sink: Sink;
   readonly #inbound: Bandwidth;
   readonly #outbound: Bandwidth;
   readonly #received: Flow;
@@ -52,13 +51,13 @@ export class LocalReplica {
 
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'store' | 'metrics'>,
-    merge: MergeEntry,
-    { ttl, repairBandwidth }: LocalReplicaOptions,
+    sink: Sink,
+    { repairBandwidth }: LocalReplicaOptions,
   ) {
     this.store = ports.store;
     this.#clock = ports.clock;
-    this.#merge = merge;
-    this.#ttl = ttl;
+    this.#sink = sink;
+    this.shortfall = sink.shortfall;
     this.#inbound = new Bandwidth(ports.clock, repairBandwidth, WARM_UP_MS);
     this.#outbound = new Bandwidth(ports.clock, repairBandwidth);
     this.#received = flow(ports.metrics, 'received');
@@ -67,8 +66,12 @@ export class LocalReplica {
 
   /** This node's current limits on the entries it accepts. */
   get terms(): Terms {
-    const { capacity } = this.store;
-    return { ...(capacity < MAX_VALUE_BYTES && { capacity }), maxTtl: this.#ttl.maxSeconds, markers: true };
+    const [{ capacity }, maxTtl] = [this.store, this.#sink.copySeconds];
+    return {
+      ...(capacity < MAX_VALUE_BYTES && { capacity }),
+      ...(Number.isFinite(maxTtl) && { maxTtl }),
+      markers: true,
+    };
   }
 
   /** Whether the bandwidth limit allows another reply with entries. */
@@ -86,7 +89,7 @@ export class LocalReplica {
    * how many entries were stored and how many didn't fit.
    */
   async receive(entries: readonly Entry[], signal: AbortSignal): Promise<{ readonly stored: number; full: number }> {
-    const outcomes = entries.map((entry) => this.#merge(entry));
+    const outcomes = entries.map((entry) => this.#sink.merge(entry));
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     count(this.#received, entries, stored);
     await this.#inbound.take(costOf(entries), signal);
@@ -109,7 +112,7 @@ export class LocalReplica {
   keepVersions(held: readonly HeldKey[]): void {
     for (const { key, keptMs } of held) {
       if (keptMs !== undefined)
-        this.store.keepVersion(key, this.#clock.nowMs() + Math.min(keptMs, this.#ttl.maxSeconds * 1000));
+        this.store.keepVersion(key, this.#clock.nowMs() + Math.min(keptMs, this.#sink.copySeconds * 1000));
     }
   }
 

@@ -22,6 +22,7 @@ import type { ReplicaClient } from '../replica-client.js';
 import {
   AntiEntropy,
   type CatchUpState,
+  type Comparison,
   LEFT_ALONE_MS,
   type Partner,
   type Partners,
@@ -38,6 +39,7 @@ import {
 import type { Arrivals } from './arrivals.js';
 import { HandOver, RemovalHandOver } from './hand-over.js';
 import type { LocalReplica } from './local-replica.js';
+import type { Shortfall } from './shortfall.js';
 
 /** Member events after which a member may have missed writes. */
 const ALARMING: ReadonlySet<MemberEventKind> = new Set(['suspected', 'cleared', 'evicted', 'returned', 'restarted']);
@@ -56,12 +58,16 @@ const YOUNG_MS = 15_000;
 /** Time for the two sides of a merge to exchange their values before a rollout may continue. */
 const MERGING_MS = 30_000;
 
+/** `partial` means that some values didn't fit. */
+export type CopyOutcome = 'copied' | 'partial' | 'failed';
+
 /**
  * Brings the replicas of an enclave back in sync after missed writes, by running `AntiEntropy` against the members. It
  * also creates the `HandOver` when this node stops or is removed.
  */
 export class Repair {
   readonly arrivals: Arrivals;
+  readonly shortfall: Shortfall;
   readonly stalls: Stalls;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -89,10 +95,11 @@ export class Repair {
     this.#peers = peers;
     this.#local = local;
     this.arrivals = local.arrivals;
+    this.shortfall = local.shortfall;
     this.stalls = peers.stalls;
     this.#client = client;
     this.#replication = replication;
-    this.#partners = new MemberPartners(ports, peers, client);
+    this.#partners = new MemberPartners(ports, peers, client, local.shortfall);
     this.#antiEntropy = new AntiEntropy(ports, local, this.#partners, belonging);
     this.#hints = hints;
     ports.metrics.gauge(
@@ -163,15 +170,14 @@ export class Repair {
   }
 
   /**
-   * Copies every value that a member's process has and this node lacks, even the most recent. Returns whether the
-   * comparison finished. Never rejects.
+   * Copies every value that a member's process has and this node lacks, even the most recent. Never rejects.
    */
   async takeFrom(
     member: Member,
     instance: string,
     signal: AbortSignal,
     onUnheld?: SessionOptions['onUnheld'],
-  ): Promise<boolean> {
+  ): Promise<CopyOutcome> {
     const ask: AskReplica = async (question, bytes) => {
       const answer = await this.#client.askForRepair(member, question, bytes);
       return answer?.instance === instance ? answer : undefined;
@@ -182,7 +188,8 @@ export class Repair {
       only: 'take',
       onUnheld,
     });
-    return (await session.run()) !== 'failed';
+    if ((await session.run()) === 'failed') return 'failed';
+    return session.unheld > 0 ? 'partial' : 'copied';
   }
 
   /**
@@ -286,12 +293,21 @@ class MemberPartners implements Partners {
    */
   readonly #unheld = new Map<string, number>();
   #hasHeldAll = false;
+  readonly #shortfall: Shortfall;
+  /** By member id: `copiedUpToMs` of the last finished session. Bounded by the size of the enclave. */
+  readonly #copiedMs = new Map<string, number>();
   /** By root id: the cluster time before which the last complete session has covered all writes. */
   readonly #comparedMs = new Map<string, number>();
   /** Cluster time at which the latest partner was picked. */
   #chosenMs = 0;
 
-  constructor(ports: Pick<GossipPorts, 'clock' | 'rng'>, { members, stalls }: Peers, client: ReplicaClient) {
+  constructor(
+    ports: Pick<GossipPorts, 'clock' | 'rng'>,
+    { members, stalls }: Peers,
+    client: ReplicaClient,
+    shortfall: Shortfall,
+  ) {
+    this.#shortfall = shortfall;
     this.#clock = ports.clock;
     this.#rng = ports.rng;
     this.#members = members;
@@ -351,13 +367,29 @@ class MemberPartners implements Partners {
     };
   }
 
-  compared({ id, instance }: Partner, outcome: SessionOutcome, unheld: number): void {
+  compared(
+    { id, instance }: Partner,
+    outcome: SessionOutcome,
+    { unheld, partnerMayLack, copiedUpToMs }: Comparison,
+  ): void {
     if (outcome === 'failed') return;
+    this.#copiedMs.set(id, copiedUpToMs);
+    if (this.#shortfall.isOpen)
+      this.#shortfall.hasAllUpTo(
+        partnerMayLack || this.#members.get(id)?.isNonVoting ? this.#copiedFromAllMs : copiedUpToMs,
+      );
     this.#stalls.succeeded(id);
     if (this.#members.get(id)?.isRoot) this.#comparedMs.set(id, this.#chosenMs - SETTLING_MS);
     if (this.#through.size < FULL_FAN_OUT) this.#through.add(instance);
     this.#unheld.set(id, unheld);
     this.#hasHeldAll ||= this.unheld === 0 && this.awaited().length === 0;
+  }
+
+  /** If every member may lack values, only all of them together have everything. */
+  get #copiedFromAllMs(): number {
+    const peers = this.#members.votingPeers().filter((member) => supports(member, 'replicaRequests'));
+    const times = peers.map(({ id }) => this.#copiedMs.get(id) ?? Number.NEGATIVE_INFINITY);
+    return this.#members.hasDeadReplica || peers.length === 0 ? Number.NEGATIVE_INFINITY : Math.min(...times);
   }
 
   /** @param isYoung true if this node recently started or merged. Syncing with a joining member is then not delayed */
@@ -368,6 +400,7 @@ class MemberPartners implements Partners {
     if (kind !== 'evicted' && !isGone(member)) return;
     this.#newcomers.delete(member.id);
     this.#unheld.delete(member.id);
+    this.#copiedMs.delete(member.id);
     this.#comparedMs.delete(member.id);
   }
 
@@ -377,7 +410,7 @@ class MemberPartners implements Partners {
 
   /** Whether this node must still sync with the member. */
   #awaits(member: Member): boolean {
-    // A volunteer's `--max-ttl` may have cut its copies short.
+    // A volunteer may have cut its copies short.
     if (member.isNonVoting) return false;
     if (supports(member, 'replicaRequests')) return !this.#through.has(member.extension.instance);
     // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may

@@ -12,16 +12,12 @@ import type { AckNotes, PutMessage, PutsMessage } from '../../wire/message.js';
 import type { Remark } from '../../wire/remarks.js';
 import type { ExpiredKey } from '../../wire/requests.js';
 import { UnversionedWrites } from '../older/unversioned-writes.js';
+import { Shortfall } from '../repair/shortfall.js';
+import type { TtlLimits, TtlRange } from '../ttl-limits.js';
 import { Dedup } from './dedup.js';
 
 /** The ACK of a write that looks older than this carries the cluster time. */
 const LATE_MS = 500;
-
-/** The range of TTLs that a node allows. */
-export interface TtlRange {
-  readonly minSeconds: number;
-  readonly maxSeconds: number;
-}
 
 function clampTtl(ttlSeconds: number, range: TtlRange): number {
   return Math.min(range.maxSeconds, Math.max(range.minSeconds, ttlSeconds));
@@ -29,7 +25,7 @@ function clampTtl(ttlSeconds: number, range: TtlRange): number {
 
 /**
  * Applies writes to the store, whether they come from clients, members or repair, and determines each write's version
- * and local expiry. The newest version wins, and no value outlives this node's maximum TTL.
+ * and local expiry. The newest version wins.
  */
 export class Applier {
   /** Message ids of the writes that this node has seen. */
@@ -39,13 +35,15 @@ export class Applier {
    * in the store.
    */
   readonly writes: EventQueue<PutMessage>;
+  readonly shortfall: Shortfall;
   readonly #clock: ClusterClock;
   readonly #store: Store;
-  readonly #ttl: TtlRange;
+  readonly #ttl: TtlLimits;
   readonly #unversioned: UnversionedWrites;
   readonly #counters;
 
-  constructor(ports: Omit<GossipPorts, 'transport'>, peers: Peers, ttl: TtlRange) {
+  constructor(ports: Omit<GossipPorts, 'transport'>, peers: Peers, ttl: TtlLimits) {
+    this.shortfall = new Shortfall(ports);
     this.#unversioned = new UnversionedWrites(ports, peers);
     this.dedup = new Dedup(ports);
     this.writes = new EventQueue(ports.log, 'writes');
@@ -56,6 +54,11 @@ export class Applier {
       repram_replica_entries_adopted_total:
         'Entries adopted from other replicas because they were newer than the local copy.',
     });
+  }
+
+  /** See `TtlLimits.copySeconds`. */
+  get copySeconds(): number {
+    return this.#ttl.copySeconds;
   }
 
   /**
@@ -95,10 +98,18 @@ export class Applier {
     return { key, bytes, createdMs, ttlSeconds: ttl, expiresAtMs: createdMs + ttl * 1000, version };
   }
 
-  /** Applies a write. Its expiry may be shortened, but is never extended. */
-  apply(entry: Entry): PutOutcome {
+  /**
+   * Applies a write. Its expiry may be shortened, but is never extended.
+   *
+   * @param isCopy true if the write isn't new, so that no client is waiting for it
+   */
+  apply(entry: Entry, isCopy = false): PutOutcome {
     this.#clock.follow(entry.version);
-    return this.#store.put(this.#bounded(entry));
+    const outcome = this.#store.put(this.#bounded(entry));
+    if (outcome !== 'full') return outcome;
+    this.shortfall.open();
+    if (!isCopy) this.shortfall.refusals.add(entry);
+    return outcome;
   }
 
   /**
@@ -125,7 +136,7 @@ export class Applier {
       this.#store.keepVersion(entry.key, order < 0 ? endOf(bounded) : (bounded.keptUntilMs ?? 0));
       return 'stale';
     }
-    const applied = this.apply(entry);
+    const applied = this.apply(entry, true);
     const outcome = applied === 'expired' && this.#store.entryOrMarker(entry.key) !== undefined ? 'stored' : applied;
     if (outcome === 'stored') this.#counters.repram_replica_entries_adopted_total.inc();
     return outcome;
@@ -138,7 +149,7 @@ export class Applier {
   mergeExpired(expired: ExpiredKey): void {
     const known = this.#store.lastVersion(expired.key);
     if (known !== undefined && compareVersions(known, expired.version) >= 0) return;
-    this.apply(expiredEntry(expired.key, expired));
+    this.apply(expiredEntry(expired.key, expired), true);
   }
 
   /** Builds the entry for another node's write. It carries its creation time, so all copies expire together. */
@@ -147,7 +158,7 @@ export class Applier {
     if (!exact) return this.#unversioned.entryOf(message, version, clampTtl(message.ttlSeconds, this.#ttl));
     // The writer has already clamped the TTL to its own range. Raising it here would make the copies expire at
     // different times.
-    const ttlSeconds = Math.min(message.ttlSeconds, this.#ttl.maxSeconds);
+    const ttlSeconds = Math.min(message.ttlSeconds, this.#ttl.copySeconds);
     const createdMs = this.#createdMs(message, version, ttlSeconds);
     const expiresAtMs = createdMs + ttlSeconds * 1000;
     return { key: message.key, bytes: message.data, createdMs, ttlSeconds, expiresAtMs, version };
@@ -167,7 +178,7 @@ export class Applier {
   }
 
   #bounded(entry: Entry): Entry {
-    const { maxSeconds } = this.#ttl;
+    const maxSeconds = this.#ttl.copySeconds;
     const lastMs = entry.createdMs + maxSeconds * 1000;
     if (endOf(entry) <= lastMs) return entry;
     const { key, bytes, createdMs, ttlSeconds, expiresAtMs, version } = entry;

@@ -1,7 +1,7 @@
 import type { Entry } from '../../basics/entry.js';
 import { faultOf } from '../../basics/error.js';
 import { textBytes } from '../../basics/text.js';
-import { compareVersions, DELETED } from '../../basics/version.js';
+import { compareVersions } from '../../basics/version.js';
 import type { Belonging } from '../../belonging/belonging.js';
 import { countsForQuorum, type Member, type MemberEvent, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
@@ -12,7 +12,6 @@ import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters, countersBy, type Log } from '../../ports/ports.js';
 import { Deadlines, within } from '../../ports/timers.js';
 import type { Lineage, Uplink } from '../../ports/uplink.js';
-import type { ChangeOutcome } from '../../wire/conditional-change.js';
 import type { PutMessage } from '../../wire/message.js';
 import { bothRemarks, type Remark } from '../../wire/remarks.js';
 import { MIN_FORMER, VOTE_TIMEOUT_MS } from '../../wire/votes.js';
@@ -63,8 +62,6 @@ interface Value {
   readonly bytes: Uint8Array;
   readonly ttlSeconds: number;
   readonly untilMs: number | undefined;
-  /** The origin of its version. Defaults to this node's id. */
-  readonly origin?: string;
 }
 
 /**
@@ -209,26 +206,6 @@ export class Writer {
     }
   }
 
-  /** Writes a deletion like any other value, without a vote. `present` is this node's copy. Never rejects. */
-  erase(key: string, present: Entry | undefined, untilMs: number | undefined): Promise<ChangeOutcome> {
-    // Without a copy, the deletion must outlast any value. It is cut to the maximum TTL.
-    const { expiresAtMs = Number.POSITIVE_INFINITY } = present ?? {};
-    const ttlSeconds = Math.max(1, Math.ceil((expiresAtMs - this.#clock.nowMs()) / 1000));
-    const deletion = {
-      key,
-      bytes: new Uint8Array(0),
-      ttlSeconds,
-      untilMs,
-      origin: DELETED + this.#peers.self.instance,
-    };
-    return new Promise((resolve) =>
-      this.#begin(deletion, (outcome, entry) => {
-        if (outcome !== 'quorum') resolve({ kind: outcome === 'pending' ? 'unknown' : outcome });
-        else resolve(present && entry ? { kind: 'deleted', entry } : { kind: 'absent' });
-      }),
-    );
-  }
-
   #begin(value: Value, done: OnWritten): void {
     if (this.#pending.size + this.#held >= MAX_PENDING_WRITES) return done('overloaded', undefined);
     if (this.#uplink?.hasCapacity === false) return done('overloaded', undefined);
@@ -298,10 +275,10 @@ export class Writer {
   }
 
   #write(value: Value, done: OnAttempt): void {
-    const { key, bytes, ttlSeconds, untilMs, origin } = value;
+    const { key, bytes, ttlSeconds, untilMs } = value;
     const { self, composer, members } = this.#peers;
     if (members.isNonVoting && this.#uplink === undefined && this.#writeToRoots(value, done)) return;
-    const entry = this.#applier.create(origin ?? self.id, key, bytes, ttlSeconds, untilMs);
+    const entry = this.#applier.create(self.id, key, bytes, ttlSeconds, untilMs);
     if (entry === 'late') return done(entry, undefined);
     if (entry === undefined) return done('full', undefined);
     // Copy the bytes, because the uplink keeps the write until a quorum is known to have it.
@@ -321,11 +298,11 @@ export class Writer {
    * Sends a non-voting volunteer's write to the roots first, and stores it unless they are full. Returns false if the
    * write must take the normal path, because the roots can't give it a quorum or this node is nearly full.
    */
-  #writeToRoots({ key, bytes, ttlSeconds, untilMs, origin }: Value, done: OnAttempt): boolean {
+  #writeToRoots({ key, bytes, ttlSeconds, untilMs }: Value, done: OnAttempt): boolean {
     const { self, composer, members, voters } = this.#peers;
     const roots = members.votingPeers().filter((member) => countsForQuorum(member) && supports(member, 'lists'));
     if (voters.isMixed || !voters.hasVoters || roots.length < this.#context.quorums.copies) return false;
-    const entry = this.#applier.draft(origin ?? self.id, key, bytes, ttlSeconds, untilMs);
+    const entry = this.#applier.draft(self.id, key, bytes, ttlSeconds, untilMs);
     if (entry === undefined || entry === 'late') return false;
     const message = composer.put(key, bytes, entry.ttlSeconds, entry.version);
     const ids = roots.map(({ id }) => id);

@@ -1,5 +1,5 @@
 import type { Entry } from '../../basics/entry.js';
-import { supports } from '../../peers/member.js';
+import { type Member, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { within } from '../../ports/timers.js';
@@ -23,7 +23,7 @@ type Results = readonly StepResult[] | undefined;
 
 /** The part of `ListAdopter` that says what this node may vote on. */
 interface Standing {
-  readonly mayVote: boolean;
+  readonly mayRead: boolean;
   readonly rightToVote: RightToVote;
   readonly ttlLimit: TtlLimit;
 }
@@ -49,7 +49,7 @@ export class Acceptor {
     this.#registers = registers;
     this.#memory = memory;
     this.#standing = standing;
-    registers.onForgotten = (key) => memory.release({ key });
+    registers.table.onForgotten = (key) => memory.release({ key });
   }
 
   /**
@@ -62,13 +62,13 @@ export class Acceptor {
 
   /** Calls `Registers.vouch`, and starts saving the value's expiry so that the disk write overlaps the round trip. */
   vouch(step: VoteStep): boolean {
-    if (!this.#standing.mayVote || this.#objectionTo(step) !== undefined || !this.#registers.vouch(step)) return false;
+    if (!this.#standing.mayRead || this.#objectionTo(step) !== undefined || !this.#registers.vouch(step)) return false;
     this.#memory.covers([step]);
     return true;
   }
 
   isSaved(step: VoteStep): boolean {
-    return this.#standing.mayVote && this.#memory.covers(this.#toSave([step]));
+    return this.#standing.mayRead && this.#memory.covers(this.#toSave([step]));
   }
 
   /** Records a decision that this node has proposed. */
@@ -91,27 +91,36 @@ export class Acceptor {
       voters.doubts.add(members.get(request.from));
       return { op: 'vote', ...(list && { list }) };
     }
+    const proposer = members.get(request.from);
+    const reply = proposer !== undefined && supports(proposer, 'blockedData') ? this.#reply : this.#replyToEarlier;
     const results = this.#vote(request.steps, transitMs);
-    return results instanceof Promise
-      ? results.then((saved) => this.#reply(request, saved))
-      : this.#reply(request, results);
+    return results instanceof Promise ? results.then((saved) => reply(saved, proposer)) : reply(results, proposer);
   }
 
-  #reply({ from }: ReplicaRequest<'vote'>, results: Results): ReplicaReply<'vote'> {
-    if (results === undefined) {
-      const { waitMs } = this.#standing.rightToVote;
-      return { op: 'vote', ...(waitMs > 0 && { waitMs }) };
-    }
-    const proposer = this.#peers.members.get(from);
-    if (proposer !== undefined && supports(proposer, 'blockedKeys')) return { op: 'vote', results };
+  readonly #reply = (results: Results): ReplicaReply<'vote'> => {
+    const { waitMs, cover = 'lacking' } = this.#standing.rightToVote;
+    if (results === undefined) return waitMs > 0 ? { op: 'vote', waitMs } : { op: 'vote' };
+    return waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
+  };
+
+  /** An earlier release trusts every answer. So it gets none that may lack a value or a claim. */
+  readonly #replyToEarlier = (own: Results, proposer?: Member): ReplicaReply<'vote'> => {
+    const { waitMs, cover } = this.#standing.rightToVote;
+    if (own === undefined || waitMs > 0) return this.#reply(undefined);
+    if (cover === 'lacking' && own.some(({ kind }) => kind === 'told')) return { op: 'vote' };
+    const results = own.map(
+      (result): StepResult =>
+        result.kind === 'told' && result.waitMs ? { kind: 'waiting', waitMs: result.waitMs } : result,
+    );
     const waits = results.flatMap((result) => (result.kind === 'waiting' ? [result.waitMs] : []));
-    if (waits.length === 0) return { op: 'vote', results };
+    if (waits.length === 0 || (proposer !== undefined && supports(proposer, 'blockedKeys')))
+      return { op: 'vote', results };
     return { op: 'vote', ...(waits.length === results.length && { waitMs: Math.min(...waits) }) };
-  }
+  };
 
   /** Returns a promise if the values' expiry times have to be saved first. */
   #vote(steps: readonly VoteStep[], transitMs: number): Results | Promise<Results> {
-    if (!this.#standing.mayVote) return undefined;
+    if (!this.#standing.mayRead) return undefined;
     if (this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
     return this.#memory.isFailing ? undefined : this.#voteOnceSaved(steps, transitMs);
   }
@@ -129,7 +138,7 @@ export class Acceptor {
     const late = { aborted: false };
     await within(this.#clock, this.#memory.cover(this.#toSave(steps), late), VOTE_TIMEOUT_MS);
     late.aborted = true;
-    const mayVote = voters.list === list && this.#standing.mayVote;
+    const mayVote = voters.list === list && this.#standing.mayRead;
     if (mayVote && this.#memory.covers(this.#toSave(steps))) return this.#take(steps, transitMs);
     this.#release(steps);
     return undefined;
@@ -139,7 +148,10 @@ export class Acceptor {
     const results = steps.map((step) => {
       if (step.kind === 'commit') return this.#store(step, transitMs);
       const objection = this.#objectionTo(step);
-      return step.kind === 'offer' ? this.#registers.take(step, !objection) : (objection ?? this.#registers.take(step));
+      if (step.kind === 'offer') return this.#registers.take(step, !objection);
+      const result = objection ?? this.#registers.take(step);
+      const waitMs = result.kind === 'told' ? this.#standing.rightToVote.waitMsOf(step.key) : 0;
+      return waitMs > 0 ? { ...result, waitMs } : result;
     });
     this.#release(steps);
     return results;
@@ -158,22 +170,23 @@ export class Acceptor {
   #objectionTo(step: VoteStep): StepResult | undefined {
     const { kind, key, ballot, decided } = step;
     const { rightToVote, ttlLimit } = this.#standing;
-    const waitMs = rightToVote.waitMsOf(key);
+    const isHeld = holdLeftMs(decided, this.#clock.nowMs()) > 0;
+    // A blocked voter still answers and accepts. The proposer knows from the answer that it must not grant a claim.
+    const waitMs = kind === 'offer' || (kind === 'prepare' && isHeld) ? rightToVote.waitMsOf(key) : 0;
     if (waitMs > 0) return { kind: 'waiting', waitMs };
     if (!ttlLimit.allows(step)) return { kind: 'refused', promised: ballot };
     // An offer needs only half of the list, which may include no other voter that knows the earlier decisions. So this
     // voter must know them all.
     if (kind === 'offer' && (!rightToVote.knowsAll || step.needsOthers || this.#registers.isContested(key)))
       return { kind: 'declined' };
-    const isUnsaved = this.#memory.isFailing && kind !== 'accept' && holdLeftMs(decided, this.#clock.nowMs()) > 0;
-    return isUnsaved ? { kind: 'unsaved' } : undefined;
+    return this.#memory.isFailing && kind !== 'accept' && isHeld ? { kind: 'unsaved' } : undefined;
   }
 
   /** Removes keys from the journal if their long-lived value was replaced, or was announced but never accepted. */
   #release(steps: readonly VoteStep[]): void {
     for (const { kind, key, decided } of steps) {
       if (kind !== 'accept' && decided === undefined) continue;
-      const register = this.#registers.get(key);
+      const register = this.#registers.table.get(key);
       if (register === undefined) this.#memory.release({ key });
       else if (kind !== 'prepare') this.#memory.release(register);
     }

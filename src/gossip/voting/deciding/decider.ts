@@ -15,6 +15,7 @@ import type { Ports } from '../../ports/ports.js';
 import { backoffMs } from '../../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { KEEP_TTL, type NewValue } from '../../wire/conditional-change.js';
+import { holdLimitOf } from '../../wire/voter-list.js';
 import {
   type Ballot,
   type Decided,
@@ -26,7 +27,6 @@ import {
   MAX_FORMER,
   MIN_FORMER,
   NO_CHANGE_SUFFIX,
-  type Told,
   type VoteStep,
 } from '../../wire/votes.js';
 import type { Registers } from '../memory/registers.js';
@@ -69,6 +69,8 @@ export interface Proposal {
   /** The TTL of the value that `plan` is expected to choose. */
   readonly ttlSeconds?: number | undefined;
   readonly holdSeconds?: number | undefined;
+  /** Set if the proposal may pass a block, like a plain write. It still waits if `plan` chooses a value with a hold. */
+  readonly isData?: boolean | undefined;
   /**
    * Whether to announce the existing decision to all nodes, because its proposer may have died before announcing it.
    */
@@ -82,10 +84,10 @@ export interface Proposal {
 }
 
 /** A proposal that completes or aborts all earlier proposals, so that none of them can be decided later. */
-export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true };
+export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true, isData: true };
 
 /** A proposal that changes nothing, but announces the latest decision to all nodes. */
-export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true };
+export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true, isData: true };
 
 /** Whether the proposal needs a vote even if it changes nothing. */
 export function needsVote({ isToBeTold, isConcluding }: Proposal): boolean {
@@ -99,6 +101,7 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `kept`: no change was needed. `version` identifies the current value or its deletion. `lineage` lists the latest
  *   decisions, newest first.
  * - `undecided`: no majority was reachable. Nothing has changed.
+ * - `lacking`: the voters that answer are full, and may lack the key's value. Nothing has changed.
  * - `unknown`: the voters were asked to accept the change, but it isn't known whether a majority did.
  * - `full`: the voters have no room. Nothing has changed.
  * - `late`: the deadline has passed. Nothing has changed.
@@ -118,7 +121,7 @@ export type ProposalResult =
   | Extract<PollOutcome, { readonly kind: 'waiting' }>
   | { readonly kind: 'lost'; readonly waitMs: number }
   | { readonly kind: 'too-long'; readonly seconds: number }
-  | { readonly kind: 'undecided' | 'unknown' | 'full' | 'late' | 'unsaved' };
+  | { readonly kind: 'undecided' | 'lacking' | 'unknown' | 'full' | 'late' | 'unsaved' };
 
 /** The step that decided a value, and the voters that have that value. */
 export interface WonVote {
@@ -174,11 +177,11 @@ export class Decider {
       const verdict = (shortcut && (await shortcut)) ?? (await attempt.run());
       if (typeof verdict === 'object') return this.#told(attempt, verdict);
       const nowMs = clock.monotonicMs();
-      if (nowMs >= deadlineMs) break;
+      if (nowMs >= deadlineMs) return attempt.giveUp(verdict);
       if (verdict !== 'at-once') await this.#pause(attempt, attempts, verdict === 'refused', nowMs - startMs);
       shortcut = verdict === 'refused' ? this.#afterLoss(key, proposal, attempt) : undefined;
     }
-    return { kind: attempt.isOpen ? 'unknown' : 'undecided' };
+    return attempt.giveUp();
   }
 
   /** @param tookMs the duration of the attempt. If it was refused, its rival needs about as long to finish */
@@ -209,7 +212,7 @@ export class Decider {
    */
   async keepWithoutVote(key: string, proposal: Proposal): Promise<ProposalResult | undefined> {
     if (needsVote(proposal)) return undefined;
-    const seen = await this.look(key);
+    const seen = await this.look(key, proposal.isData === true && this.#polls.passesBlocks);
     if (seen === undefined) return undefined;
     const { decided, newest } = seen;
     const present = presentOf(this.#ports, key, newest, proposal);
@@ -221,16 +224,16 @@ export class Decider {
    * Reads the key's state in one round trip, without changing anything. Returns `undefined` if only a full vote can
    * tell.
    *
-   * @param isRead true for a quorum read, which must also work while voters wait for old claims to expire
+   * @param isData true if the read must also work while voters wait for old claims to expire
    */
-  async look(key: string, isRead = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
+  async look(key: string, isData = false): Promise<Omit<KeyState, 'isAgreed'> | undefined> {
     const { clock } = this.#ports;
     const askedMs = clock.nowMs();
-    const outcome = await this.#polls.ask(lookAt(key), isRead);
+    const outcome = await this.#polls.ask(lookAt(key), isData);
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed, newest } = stateOf(outcome.told);
     if (expiresBetween(newest, askedMs, clock.nowMs())) return undefined;
-    const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, clock.nowMs());
+    const hasEnded = hasExpired(decided, clock.nowMs());
     return newest !== decided || (isAgreed && !hasEnded) ? { decided, newest } : undefined;
   }
 }
@@ -268,6 +271,10 @@ class ProposalState {
   #obstacle: ProposalResult | undefined;
   /** The value that expired during an earlier attempt. */
   #expired: Version | undefined;
+  /** Whether the answers of blocked voters count. */
+  #passesBlocks: boolean;
+  /** Set if this attempt relies on such an answer. It must then neither grant a claim nor erase one by accident. */
+  #mayMissClaim = false;
 
   constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
     this.#ports = ports;
@@ -276,12 +283,19 @@ class ProposalState {
     this.#key = key;
     this.#proposal = proposal;
     this.#needsValue = proposal.isSmall === true;
+    this.#passesBlocks = proposal.isData === true && polls.passesBlocks;
     this.#startMs = ports.clock.monotonicMs();
   }
 
   /** Whether a voter may have accepted one of this proposal's values, or still might. */
   get isOpen(): boolean {
     return this.#asked.length > 0;
+  }
+
+  /** @param last why the last attempt failed */
+  giveUp(last?: Again): ProposalResult {
+    if (this.isOpen) return { kind: 'unknown' };
+    return { kind: last === 'lacking' ? last : 'undecided' };
   }
 
   /** Offers the change, if this node knows the key's last decision. */
@@ -327,40 +341,45 @@ class ProposalState {
     const origin = this.#self.instance + (this.#proposal.isConcluding ? NO_CHANGE_SUFFIX : '');
     const ballot = this.#ports.clock.version(origin, this.#above);
     const [{ list }, askedMs] = [this.#polls, this.#ports.clock.nowMs()];
-    const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot)));
+    const promises = this.#heard(await this.#polls.ask(this.#prepareStep(ballot), this.#passesBlocks));
     if ((promises.kind === 'full' || promises.kind === 'unsaved') && !this.isOpen) return { kind: promises.kind };
     if (promises.kind === 'waiting' && !this.isOpen) return promises;
     if (promises.kind !== 'majority') return promises.kind;
     // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';
+    this.#mayMissClaim = promises.told.some(({ waitMs }) => waitMs !== undefined);
     const state = stateOf(promises.told);
-    const lost = this.#lostIn(state, promises.told);
-    return lost ? this.#proposeWithout(lost, ballot, askedMs) : this.#propose(ballot, state, askedMs);
-  }
-
-  /**
-   * Returns the last decision if the voters have lost its bytes, as they do when `--max-ttl` is lowered. The poll has
-   * asked all of them. If some are silent, a majority must have had the value, and not merely have missed it.
-   */
-  #lostIn(state: KeyState, told: readonly Told[]): Decided | undefined {
-    const [{ clock, registers }, { decided, newest }] = [this.#ports, state];
-    if (!this.#needsValue || !decided || decided !== newest || !lacksBytes(state, clock.nowMs())) return undefined;
-    const isSure =
-      told.length === this.#polls.list?.voters.length ||
-      told.every((each) => isSame(decided.version, each.decided?.version));
-    return isSure && !this.#proposal.isConcluding && !this.isOpen && !registers.withValue(this.#key, decided).bytes
-      ? decided
-      : undefined;
-  }
-
-  /** A lost value counts as expired, unless somebody may hold it. */
-  async #proposeWithout(lost: Decided, ballot: Ballot, askedMs: number): Promise<ProposalResult | Again> {
+    const lost = promises.told.length === list?.voters.length ? this.#lostIn(state) : undefined;
+    if (lost === undefined) return this.#propose(ballot, state, askedMs);
     const waitMs = holdLeftMs(lost, this.#ports.clock.nowMs());
-    const decided = waitMs > 0 ? lost : { ...lost, expiresAtMs: askedMs };
     // The stored copies of a value may simply expire a little before its votes.
     if (waitMs > REMEMBERED_MS && (this.#proposal.readsValue || this.#proposal.isToBeTold))
       return { kind: 'lost', waitMs };
+    // A lost value counts as expired, unless somebody may hold it.
+    const decided = waitMs > 0 ? lost : { ...lost, expiresAtMs: askedMs };
     return this.#propose(ballot, { decided, isAgreed: false, newest: decided }, askedMs);
+  }
+
+  /** Returns the last decision if no voter has its bytes, as after a jump of the clock or a crash of most voters. */
+  #lostIn(state: KeyState): Decided | undefined {
+    const [{ clock, registers }, { decided, newest }] = [this.#ports, state];
+    if (!this.#needsValue || this.#proposal.isConcluding || this.isOpen || !decided || decided !== newest)
+      return undefined;
+    return lacksBytes(state, clock.nowMs()) && !registers.withValue(this.#key, decided).bytes ? decided : undefined;
+  }
+
+  /** Arranges a retry in which only voters without a block count. */
+  #withoutBlocked(): Again {
+    this.#passesBlocks = false;
+    return 'at-once';
+  }
+
+  /**
+   * Whether accepting the key's state again could erase a claim that the blocked voters have missed. That claim is from
+   * an earlier list, so a later write has replaced it anyway.
+   */
+  #mayEraseClaim({ newest }: KeyState): boolean {
+    return this.#mayMissClaim && !(newest && newest.version.ms > this.#polls.listedMs && !isShareable(newest.version));
   }
 
   /** @param askedMs when the voters were asked for their promises */
@@ -368,8 +387,7 @@ class ProposalState {
     const { decided, newest } = state;
     const earlier = this.#fateOfEarlier(decided);
     if (earlier === 'unknown') return { kind: 'unknown' };
-    if (earlier !== undefined)
-      return (await this.#finish(ballot, this.#restated(ballot, state))) ?? changed(this.#key, earlier);
+    if (earlier !== undefined) return (await this.#confirm(ballot, state)) ?? changed(this.#key, earlier);
     const nowMs = this.#ports.clock.nowMs();
     if (expiresBetween(newest, askedMs, nowMs) && !isSame(newest.version, this.#expired)) {
       this.#expired = newest.version;
@@ -389,7 +407,7 @@ class ProposalState {
    * instead, no earlier attempt can succeed anymore, and the proposal is no longer open.
    */
   async lookForOwn(): Promise<ProposalResult | undefined> {
-    const outcome = await this.#polls.ask(lookAt(this.#key));
+    const outcome = await this.#polls.ask(lookAt(this.#key), this.#passesBlocks);
     if (outcome.kind !== 'majority') return undefined;
     const { decided, isAgreed } = stateOf(outcome.told);
     if (decided === undefined || !isAgreed) return undefined;
@@ -443,15 +461,15 @@ class ProposalState {
     const { isToBeTold, isConcluding } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
     if (isToBeTold && !isWhole) return this.#askForValue();
-    const nowMs = this.#ports.clock.nowMs();
-    const hasEnded = decided !== undefined && !isDeletion(decided.version) && !isLive(decided, nowMs);
+    const hasEnded = hasExpired(decided, this.#ports.clock.nowMs());
     const isOverwritten = newest !== decided;
     const isCertain = isOverwritten || (isAgreed && !hasEnded);
     const gone = hasEnded && !isOverwritten && !isConcluding ? this.#deletion(ballot, decided) : undefined;
     const version = gone?.version ?? newest?.version;
     const verdict: ProposalResult = this.#obstacle ?? { kind: 'kept', present, version, lineage: lineageOf(decided) };
     if (isCertain && !this.#mustVote(state)) return verdict;
-    if (gone === undefined) return (await this.#finish(ballot, this.#restated(ballot, state))) ?? verdict;
+    if (gone === undefined) return (await this.#confirm(ballot, state)) ?? verdict;
+    if (this.#mayEraseClaim(state)) return this.#withoutBlocked();
     // This deletion isn't announced, because watchers would take the expiry for a delete.
     const votes = await this.#accept(ballot, gone);
     return votes.kind === 'majority' ? verdict : votes.kind;
@@ -468,11 +486,13 @@ class ProposalState {
    * then records that lower ballots have lost, so the voters can forget the key.
    *
    * A stored entry may stand for a later decision that its voter has forgotten. Unless a majority has stored it,
-   * accepting the older state would erase that decision on the voters that have only accepted it.
+   * accepting the older state would erase that decision on the voters that have only accepted it. Nor may
+   * the older state erase a claim that blocked voters have missed.
    */
   #restated(ballot: Ballot, { decided, newest, isPartlyStored }: KeyState): Decided | undefined {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
-    const isAtRisk = isPartlyStored && !isRecent && this.#polls.forgetsData;
+    const isAtRisk =
+      (isPartlyStored && !isRecent && this.#polls.forgetsData) || (this.#mayMissClaim && newest !== decided);
     if (newest && isAtRisk && !isShareable(newest.version)) return adopted(newest);
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
     return isDeleted && !needsVote(this.#proposal) ? this.#deletion(ballot, decided) : decided;
@@ -489,7 +509,9 @@ class ProposalState {
   }
 
   /** Asks the voters to accept the key's current state again under this ballot. Returns `undefined` on success. */
-  async #finish(ballot: Ballot, decided: Decided | undefined): Promise<Again | undefined> {
+  async #confirm(ballot: Ballot, state: KeyState): Promise<Again | undefined> {
+    if (this.#mayEraseClaim(state)) return this.#withoutBlocked();
+    const decided = this.#restated(ballot, state);
     const own = this.#asked.find((each) => isSame(each.decided.version, decided?.version));
     const whole = own?.decided ?? decided;
     const needsValue = whole !== undefined && whole.bytes === undefined && isLive(whole, this.#ports.clock.nowMs());
@@ -515,6 +537,7 @@ class ProposalState {
     if (isLow || isShareable(ballot)) return 'at-once';
     const step = this.#acceptStep(ballot, newest, plan);
     const { decided, keepsExpiry } = step;
+    if (this.#mayMissClaim && holdLeftMs(decided, this.#ports.clock.nowMs()) > 0) return this.#withoutBlocked();
     if (this.#isTooLong(step)) {
       this.#obstacle = { kind: 'too-long', seconds: decided.holdSeconds ?? decided.ttlSeconds };
       return this.isOpen ? 'at-once' : this.#obstacle;
@@ -539,7 +562,8 @@ class ProposalState {
   }
 
   #isTooLong({ decided: { version, ttlSeconds, holdSeconds = ttlSeconds } }: WonVote['step']): boolean {
-    return !isDeletion(version) && holdSeconds > (this.#polls.list?.longestSeconds ?? holdSeconds);
+    const { list } = this.#polls;
+    return list !== undefined && !isDeletion(version) && holdSeconds > holdLimitOf(list, this.#key);
   }
 
   #win(step: WonVote['step'], former: Present, holders: readonly VoterLink[] = []): ProposalResult {
@@ -608,6 +632,10 @@ function presentOf(
  */
 function expiresBetween(newest: Decided | undefined, askedMs: number, nowMs: number): newest is Decided {
   return newest !== undefined && isLive(newest, askedMs) && !isLive(newest, nowMs);
+}
+
+function hasExpired(decided: Decided | undefined, nowMs: number): boolean {
+  return decided !== undefined && !isDeletion(decided.version) && !isLive(decided, nowMs);
 }
 
 function changed(key: string, { decided, former }: AcceptRequest): ProposalResult {

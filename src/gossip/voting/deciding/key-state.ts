@@ -49,7 +49,7 @@ export function stateOf(told: readonly Told[]): KeyState {
   };
 }
 
-/** A voter with a lower maximum TTL cuts its copy short. That must not end the value for everybody. */
+/** An earlier release with a lower maximum TTL cuts its copy short. That must not end the value for everybody. */
 function newestStored(known: Decided | undefined, { held }: Told): Decided | undefined {
   if (known === undefined || held === undefined) return known ?? held;
   const order = compareVersions(held.version, known.version);

@@ -5,7 +5,7 @@ import type { Peers } from '../../peers/peers.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import { type Deadline, Deadlines } from '../../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
-import { electorsOf, isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
+import { type Cover, electorsOf, haveAllValues, isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import type { Ballot, Decided, StepResult, Told, VoteStep } from '../../wire/votes.js';
 import { lookAt, withBytes } from '../../wire/votes.js';
 import { lacksBytes, stateOf } from './key-state.js';
@@ -15,6 +15,8 @@ import { type Asking, OwnLink, RemoteLink, type VoterLink, type VotersView } fro
 const LATE_MS = 50;
 /** If all voters are slow, more requests only add load. So a poll also waits this many round trips to the fastest. */
 const LATE_ROUND_TRIPS = 3;
+/** A voter reads its wait for one key and its wait for all keys at slightly different times. */
+const SAME_WAIT_MS = 1000;
 
 /**
  * - `majority`: a majority performed the step. `told` holds their replies, and `holders` have the step's value.
@@ -23,6 +25,7 @@ const LATE_ROUND_TRIPS = 3;
  * - `unsaved`: so many voters can't write to their data directories that the others aren't a majority.
  * - `waiting`: too few voters answered, and one of them is waiting `waitMs` longer for old claims to expire.
  *   `isOneKey` is set if they vote on other keys. `isMinority` is set if the other voters could decide without them.
+ * - `lacking`: a majority answered, but those voters are full and may lack the key's value.
  * - `silent`: too few voters answered.
  * - `none`: there is no usable voter list yet.
  */
@@ -30,7 +33,7 @@ export type PollOutcome =
   | { readonly kind: 'majority'; readonly told: readonly Told[]; readonly holders?: readonly VoterLink[] }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'waiting'; readonly waitMs: number; readonly isOneKey?: true; readonly isMinority?: true }
-  | { readonly kind: 'full' | 'unsaved' | 'silent' | 'none' };
+  | { readonly kind: 'full' | 'unsaved' | 'lacking' | 'silent' | 'none' };
 
 /** `void` means that the offer can never be decided. After any other failure, it still may be. */
 export type OfferOutcome = PollOutcome | { readonly kind: 'void' };
@@ -41,6 +44,8 @@ interface PollRules {
   /** How many of the first voters have accepted the step's value already. */
   readonly accepted?: number;
   /** See `Polls.ask`. */
+  readonly isData?: boolean;
+  /** Whether a blocked voter that tells nothing counts as an empty answer. */
   readonly countsWaiting?: boolean;
   /** If this returns true for the replies of a majority, the poll asks the other voters too. */
   readonly wantsMore?: ((told: readonly Told[]) => boolean) | undefined;
@@ -60,6 +65,8 @@ class Poll implements Asking {
   readonly #pending: VoterLink[] = [];
   readonly #rules: PollRules;
   readonly #told: Told[] = [];
+  /** The cover of each voter in `#told`. */
+  readonly #covers: (Cover | undefined)[] = [];
   #declined = 0;
   #promised: Ballot | undefined;
   #isFull = false;
@@ -104,14 +111,19 @@ class Poll implements Asking {
     return this.#told.length + this.holders.length;
   }
 
+  /** Whether a majority has answered, but a voter outside it may have a value that they all lack. */
+  get #mayMissValue(): boolean {
+    const { needed } = this.#rules;
+    return this.#told.length >= needed && !haveAllValues(this.#covers, needed, this.#links.length);
+  }
+
   /** Ends the poll if its outcome is certain. Otherwise asks as many more voters as it needs. */
   advance(): void {
     const { needed, wantsMore } = this.#rules;
     const open = this.#links.length - this.#asked + this.#pending.length;
-    const isShort = this.#votes >= needed && wantsMore?.(this.#told) === true;
+    const isShort = this.#mayMissValue || (this.#votes >= needed && wantsMore?.(this.#told) === true);
     this.#isLate ||= isShort;
-    if (this.#votes >= needed && !(isShort && open > 0))
-      this.#end({ kind: 'majority', told: this.#told, holders: this.holders });
+    if (this.#votes >= needed && !(isShort && open > 0)) this.#end(this.#outcome);
     // Even a lost poll finds out whether most voters are waiting, so that the caller can say how long that will last.
     else if (this.#votes + open < needed && !(this.#isMinorityWaiting && open > 0)) this.#end(this.#failure);
     while (!this.isOver && (this.#isLate || this.#votes + this.#pending.length < needed)) {
@@ -132,8 +144,10 @@ class Poll implements Asking {
   }
 
   /** @param result `undefined` if the voter didn't vote */
-  add(link: VoterLink, result: StepResult | undefined): void {
+  add(link: VoterLink, answer: StepResult | undefined): void {
     if (this.isOver) return;
+    const waitMs = answer?.kind === 'told' && !this.#rules.isData ? answer.waitMs : undefined;
+    const result = waitMs ? ({ kind: 'waiting', waitMs } as const) : answer;
     this.#pending.splice(this.#pending.indexOf(link), 1);
     if (result?.kind === 'waiting' || (result === undefined && link.waitMs > 0)) this.#addWaiting(link, result?.waitMs);
     if (result !== undefined) this.#count(link, result);
@@ -149,7 +163,7 @@ class Poll implements Asking {
   }
 
   #count(link: VoterLink, result: StepResult): void {
-    if (result.kind === 'told') this.#told.push(result);
+    if (result.kind === 'told') this.#addTold(link, result);
     if (result.kind === 'accepted') this.holders.push(link);
     if (result.kind === 'declined') this.#declined++;
     if (result.kind === 'full') this.#isFull = true;
@@ -157,18 +171,28 @@ class Poll implements Asking {
     if (result.kind === 'refused') this.#promised = higher(this.#promised, result.promised);
   }
 
-  /** @param keyWaitMs set if the voter waits only for this key */
+  #addTold({ cover }: VoterLink, told: Told): void {
+    this.#told.push(told);
+    this.#covers.push(cover);
+  }
+
+  /** @param keyWaitMs the wait for this key, if the voter has named it */
   #addWaiting(link: VoterLink, keyWaitMs: number | undefined): void {
     this.#waiting++;
-    if (keyWaitMs === undefined) this.#waitMs = Math.max(this.#waitMs, link.waitMs);
-    else this.#keyWaitMs = Math.max(this.#keyWaitMs, keyWaitMs);
-    if (this.#rules.countsWaiting) this.#told.push({ kind: 'told' });
+    const isOneKey = keyWaitMs !== undefined && (link.waitMs === 0 || keyWaitMs > link.waitMs + SAME_WAIT_MS);
+    if (isOneKey) this.#keyWaitMs = Math.max(this.#keyWaitMs, keyWaitMs);
+    else this.#waitMs = Math.max(this.#waitMs, keyWaitMs ?? link.waitMs);
+    if (this.#rules.countsWaiting) this.#addTold(link, { kind: 'told' });
+  }
+
+  get #outcome(): PollOutcome {
+    return this.#mayMissValue ? this.#failure : { kind: 'majority', told: this.#told, holders: this.holders };
   }
 
   get #failure(): PollOutcome {
     if (this.#able < this.#rules.needed) return { kind: 'unsaved' };
     if (this.#promised !== undefined) return { kind: 'refused', promised: this.#promised };
-    if (this.#waiting === 0) return { kind: this.#isFull ? 'full' : 'silent' };
+    if (this.#waiting === 0) return { kind: this.#isFull ? 'full' : this.#mayMissValue ? 'lacking' : 'silent' };
     return {
       kind: 'waiting',
       waitMs: Math.max(this.#waitMs, this.#keyWaitMs),
@@ -225,22 +249,23 @@ export class Polls {
   /**
    * Asks only a majority of the voters, unless one of them is slow to answer. Never rejects.
    *
-   * @param countsWaiting whether a blocked voter counts as an empty answer. It has accepted nothing under this list, so
-   * that is safe for reads, but not for decisions
+   * @param isData whether the answers of blocked voters count. They know every value, but may lack a claim
    */
-  ask(step: VoteStep, countsWaiting = false): Promise<PollOutcome> {
+  ask(step: VoteStep, isData = false): Promise<PollOutcome> {
     const { list, mayUseList } = this.#voters;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     const wantsMore = step.withValue ? this.#lacksBytes : undefined;
-    const rules = { needed: majorityOf(list.voters.length), countsWaiting, wantsMore };
+    // Beside an earlier release, nothing is decided on a blocked key. So a voter's silence about it means nothing new.
+    const countsWaiting = isData && step.kind === 'look' && !this.passesBlocks;
+    const rules = { needed: majorityOf(list.voters.length), isData, countsWaiting, wantsMore };
     return new Promise((resolve) => this.#poll(step, askingOrder(this.#linksOf(list)), rules, resolve));
   }
 
   /** Returns what a majority knows about the key, or `undefined` if voters are blocked or there is no usable list. */
-  async look(key: string): Promise<readonly Told[] | 'silent' | undefined> {
+  async look(key: string): Promise<readonly Told[] | 'silent' | 'lacking' | undefined> {
     const outcome = await this.ask(lookAt(key));
     if (outcome.kind === 'majority') return outcome.told;
-    return outcome.kind === 'silent' ? outcome.kind : undefined;
+    return outcome.kind === 'silent' || outcome.kind === 'lacking' ? outcome.kind : undefined;
   }
 
   readonly #lacksBytes = (told: readonly Told[]): boolean => lacksBytes(stateOf(told), this.#clock.nowMs());
@@ -248,6 +273,16 @@ export class Polls {
   /** A voter of an earlier release treats every value as a claim, so it needs a TTL limit that allows them all. */
   get knowsHolds(): boolean {
     return this.#peers.voters.allSupport('holds');
+  }
+
+  /** Whether data may change on a blocked key. A reader of an earlier release would miss such a change. */
+  get passesBlocks(): boolean {
+    return this.#peers.voters.allSupport('blockedData');
+  }
+
+  /** See `VoterTable.listedMs`. */
+  get listedMs(): number {
+    return this.#peers.voters.listedMs;
   }
 
   get forgetsData(): boolean {

@@ -1,9 +1,10 @@
+import { isReservedKey } from '../../basics/reserved-keys.js';
 import type { VoterTable } from '../../peers/voter-table.js';
 import type { Clock } from '../../ports/ports.js';
-import { FIRST_LONGEST_S, longestFor } from '../../wire/voter-list.js';
+import { FIRST_LONGEST_S, leaseLimitOf, longestFor } from '../../wire/voter-list.js';
 import { holdLeftMs, type RegisterRecord, type VoteStep } from '../../wire/votes.js';
 import type { RightToVote } from '../learning/right-to-vote.js';
-import type { Registers } from '../memory/registers.js';
+import type { RegisterTable } from '../memory/register-table.js';
 
 /** The limit stays this long after it was last needed, so that a series of long claims doesn't change the list. */
 export const UNUSED_MS = 15_000;
@@ -14,20 +15,24 @@ export const UNUSED_MS = 15_000;
  *
  * Before it is lowered, a majority promises to accept no longer TTL under the current list. A voter that still sees a
  * longer TTL doesn't vote on that key, and asks for a higher limit.
+ *
+ * Leases have their own limit within that one. It only falls with `longestSeconds`, so it needs no promise.
  */
 export class TtlLimit {
   readonly #clock: Clock;
   readonly #table: VoterTable;
-  readonly #registers: Registers;
+  readonly #registers: RegisterTable;
   readonly #rightToVote: RightToVote;
   /** The lower limit that this voter has promised under the current list. */
   #promisedSeconds: number | undefined;
   /** The limit that this voter is waiting for, or 0. */
   #requiredSeconds = 0;
+  /** The same for leases. */
+  #requiredLeaseSeconds = 0;
   /** Monotonic time at which the current limit was last needed. */
   #usedMs = 0;
 
-  constructor(clock: Clock, table: VoterTable, registers: Registers, rightToVote: RightToVote) {
+  constructor(clock: Clock, table: VoterTable, registers: RegisterTable, rightToVote: RightToVote) {
     this.#clock = clock;
     this.#table = table;
     this.#registers = registers;
@@ -43,6 +48,7 @@ export class TtlLimit {
     this.#promisedSeconds = undefined;
     this.#usedMs = this.#clock.monotonicMs();
     if (this.#requiredSeconds <= this.#seconds) this.#requiredSeconds = 0;
+    if (this.#requiredLeaseSeconds <= this.#leaseSeconds) this.#requiredLeaseSeconds = 0;
   }
 
   /** Whether this voter may vote on the step. If not, it asks for a list that allows the step. */
@@ -51,12 +57,14 @@ export class TtlLimit {
     const seconds = Math.max(asked, this.#ttlOf(this.#registers.get(step.key)));
     if (seconds === 0) return true;
     if (longestFor(seconds) >= this.#seconds) this.#usedMs = this.#clock.monotonicMs();
-    return this.require(seconds);
+    return this.require(seconds, isReservedKey(step.key));
   }
 
   /** Returns whether the limit allows this TTL. If not, it asks for a list that does. */
-  require(seconds: number): boolean {
-    if (seconds <= (this.#promisedSeconds ?? this.#seconds)) return true;
+  require(seconds: number, isLease: boolean): boolean {
+    const isLongLease = isLease && seconds > this.#leaseSeconds;
+    if (seconds <= (this.#promisedSeconds ?? this.#seconds) && !isLongLease) return true;
+    if (isLongLease) this.#requiredLeaseSeconds = Math.max(this.#requiredLeaseSeconds, longestFor(seconds));
     this.#requiredSeconds = Math.max(this.#requiredSeconds, longestFor(seconds));
     this.#table.doubts.add(undefined);
     return false;
@@ -68,6 +76,11 @@ export class TtlLimit {
     return Math.max(this.#requiredSeconds, isUnused ? this.#needed() : this.#seconds);
   }
 
+  /** The limit for leases that the next list should have. */
+  get wantedForLeases(): number {
+    return Math.max(this.#requiredLeaseSeconds, this.#leaseSeconds);
+  }
+
   /** Promises the lowest possible limit of at least `seconds` for the rest of the current list, and returns it. */
   promise(seconds: number): number {
     const promised = Math.max(seconds, this.#needed());
@@ -77,6 +90,10 @@ export class TtlLimit {
 
   get #seconds(): number {
     return this.#table.list?.longestSeconds ?? FIRST_LONGEST_S;
+  }
+
+  get #leaseSeconds(): number {
+    return this.#table.list ? leaseLimitOf(this.#table.list) : FIRST_LONGEST_S;
   }
 
   /** Returns the limit that this voter's values and blocked keys need, up to the current limit. */

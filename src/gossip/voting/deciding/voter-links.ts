@@ -2,7 +2,7 @@ import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Timer } from '../../ports/ports.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import type { QuestionOf, ReplicaAnswer } from '../../wire/requests.js';
-import type { Voter, VoterList } from '../../wire/voter-list.js';
+import type { Cover, Voter, VoterList } from '../../wire/voter-list.js';
 import { type StepResult, VOTE_TIMEOUT_MS, type VoteStep, voteTimeoutMs } from '../../wire/votes.js';
 import type { Acceptor } from './acceptor.js';
 
@@ -26,8 +26,9 @@ const IDLE_MS = 150;
 export interface VotersView {
   readonly list: VoterList | undefined;
   readonly mayUseList: boolean;
-  /** How long this node must still wait for old claims to expire before it votes. */
+  /** How long this node must still wait for old claims to expire before it grants any. */
   readonly waitMs: number;
+  readonly cover: Cover | undefined;
   readonly acceptor: Pick<Acceptor, 'vote' | 'vouch' | 'isSaved' | 'commit'>;
   /** Sends a request to a voter. Returns `undefined` if that process has exited or doesn't answer. */
   ask(voter: Voter, question: QuestionOf<'vote'>, timeoutMs: number): Promise<ReplicaAnswer<'vote'> | undefined>;
@@ -55,6 +56,8 @@ export interface VoterLink {
   readonly isStillSilent?: boolean;
   /** How long the voter must still wait for old claims to expire, as of its last reply. */
   readonly waitMs: number;
+  /** Also as of its last reply. */
+  readonly cover: Cover | undefined;
   /** A moving average of the time that another voter takes to answer. */
   readonly roundTripMs?: number;
   /** Asks the voter for its vote on `poll.step`, and passes the result to `poll.add`. */
@@ -82,6 +85,10 @@ export class OwnLink implements VoterLink {
     return this.#voters.waitMs;
   }
 
+  get cover(): Cover | undefined {
+    return this.#voters.cover;
+  }
+
   /** Doesn't vote if the list has changed since the poll started, like any other voter. */
   ask(poll: Asking): void {
     const result = this.#voters.list === this.#list ? this.#voters.acceptor.vote(poll.step) : undefined;
@@ -97,6 +104,7 @@ export class OwnLink implements VoterLink {
 /** Sends steps to one voter in batches. */
 export class RemoteLink implements VoterLink {
   waitMs = 0;
+  cover: Cover | undefined;
   readonly #clock: ClusterClock;
   readonly #voters: VotersView;
   readonly #list: VoterList;
@@ -216,6 +224,7 @@ export class RemoteLink implements VoterLink {
     const timeoutMs = voteTimeoutMs(this.roundTripMs);
     const answer = await this.#voters.ask(this.voter, { op: 'vote', era, number, steps }, timeoutMs);
     this.waitMs = answer?.waitMs ?? 0;
+    this.cover = answer?.cover;
     if (answer === undefined) {
       this.markSilent();
       this.#voters.doubted();

@@ -6,10 +6,10 @@ import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { sample } from '../../ports/ports.js';
 import { within } from '../../ports/timers.js';
 import { GIVE_UP_MS } from '../../replication/repair/anti-entropy.js';
-import type { Repair } from '../../replication/repair/repair.js';
+import type { CopyOutcome, Repair } from '../../replication/repair/repair.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
-import { isIn, type VoterList } from '../../wire/voter-list.js';
+import { type Cover, isIn, type VoterList } from '../../wire/voter-list.js';
 import type { BlockedKey, Scope } from '../../wire/votes.js';
 import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { Blocks } from '../memory/blocks.js';
@@ -19,6 +19,9 @@ import type { Registers } from '../memory/registers.js';
 /** An answer that is older than this is discarded. */
 const LATE_MS = 2 * VOTE_TIMEOUT_MS;
 
+/** The part of `Repair` that a learner copies values with. */
+export type Source = Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'takeFrom' | 'shortfall'>;
+
 /** What a member said when it was asked for its past decisions. */
 export interface Lesson {
   /** The process that answered. */
@@ -27,8 +30,8 @@ export interface Lesson {
   readonly blocks: Blocks | undefined;
   readonly scope?: Scope | undefined;
   readonly isIntact?: boolean | undefined;
-  /** Whether it has the values that were written under its list. */
-  readonly hasValues: boolean;
+  /** `undefined` if it doesn't have the values that were written under its list. */
+  readonly cover: Cover | undefined;
   /** Number of decisions that were copied. */
   readonly records: number;
 }
@@ -49,13 +52,11 @@ export class DecisionCopier {
   readonly #client: ReplicaClient;
   readonly #registers: Registers;
   readonly #memory: ClaimsMemory;
-  readonly #repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'takeFrom'>;
+  readonly #repair: Source;
   /** How far this node has read in each process's records, keyed by instance. Pruned when the list changes. */
   readonly #positions = new Map<string, number>();
   /** The monotonic times of each process's latest run of failures, keyed by instance. Holds only recent runs. */
   readonly #failures = new Map<string, { readonly firstMs: number; readonly lastMs: number }>();
-  /** Cluster time at which this node adopted its list. The ballots of earlier lists are no higher. */
-  #listedMs = Number.POSITIVE_INFINITY;
 
   constructor(
     ports: GossipPorts,
@@ -63,7 +64,7 @@ export class DecisionCopier {
     client: ReplicaClient,
     registers: Registers,
     memory: ClaimsMemory,
-    repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'takeFrom'>,
+    repair: Source,
   ) {
     this.#ports = ports;
     this.#peers = peers;
@@ -80,6 +81,11 @@ export class DecisionCopier {
    */
   get mayCopyValues(): boolean {
     return this.#repair.hasCaughtUp || this.isStopping;
+  }
+
+  /** False while values that this node had no room for may still be missing. */
+  get hasRoom(): boolean {
+    return !this.#repair.shortfall.isOpen;
   }
 
   get isStopping(): boolean {
@@ -124,10 +130,10 @@ export class DecisionCopier {
       const position = this.#positions.get(instance);
       const answer = await this.#ask(member, { ...question, ...(position !== undefined && { position }) });
       if (answer === undefined) return undefined;
-      const { page, waitMs = 0, lacksValues, scope, isIntact } = answer;
-      if (page === undefined) return { instance, blocks: undefined, hasValues: false, records };
+      const { page, waitMs = 0, lacksValues, scope, isIntact, cover = lacksValues ? undefined : 'share' } = answer;
+      if (page === undefined) return { instance, blocks: undefined, cover: undefined, records };
       // An offer under an earlier list may have been decided. The member settles it within seconds, so ask again.
-      if (page.offers?.some(({ ms }) => ms <= this.#listedMs)) return undefined;
+      if (page.offers?.some(({ ms }) => ms <= this.#peers.voters.listedMs)) return undefined;
       this.#registers.learn(page.records, page.floor);
       // Save the expiry times here too. The voters that saved them may all be replaced before the values expire.
       this.#memory.covers(page.records);
@@ -135,7 +141,7 @@ export class DecisionCopier {
       records += page.records.length;
       if (!page.isLast) continue;
       const blocks = waitMs > 0 ? Blocks.of(clock.monotonicMs() + waitMs) : Blocks.NONE;
-      return { instance, blocks, scope, isIntact, hasValues: !lacksValues, records };
+      return { instance, blocks, scope, isIntact, cover, records };
     }
   }
 
@@ -168,29 +174,35 @@ export class DecisionCopier {
     return clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > LATE_MS ? undefined : outcome.answer;
   }
 
-  /** Copies the values that the process `instance` has and this node lacks. Returns whether that succeeded. */
-  values(member: Member, instance: string, signal: AbortSignal): Promise<boolean> {
+  /** Copies the values that the process `instance` has and this node lacks. */
+  values(member: Member, instance: string, signal: AbortSignal): Promise<CopyOutcome> {
     return this.#repair.takeFrom(member, instance, signal);
   }
 
-  /** Copies values from whichever members answer. Used when no group of voters is sure to have them all. */
-  async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<void> {
+  /**
+   * Copies values from whichever members answer, and returns whether they all fitted. Used when no group of voters is
+   * sure to have them all.
+   */
+  async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<boolean> {
+    let haveAllFitted = true;
     const peers = this.#peers.members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
     const copy = async (member: Member): Promise<void> => {
       // Once the member knows the list, it acknowledges no more writes under an earlier one.
       const outcome = await this.#client.ask(member, { op: 'voters', list, gone: [] }, VOTE_TIMEOUT_MS);
-      if (outcome.kind === 'ok') await this.values(member, outcome.answer.instance, signal);
+      if (outcome.kind === 'ok' && (await this.values(member, outcome.answer.instance, signal)) === 'partial')
+        haveAllFitted = false;
     };
     const voting = peers.filter(({ isNonVoting }) => !isNonVoting);
     await Promise.all(sample(this.#ports.rng, voting, FULL_FAN_OUT).map(copy));
-    // The volunteers come last, because their `--max-ttl` may have cut their copies short. A slow one can't stop a root.
+    // The volunteers come last, because they may have cut their copies short. A slow one can't stop a root.
     const volunteers = peers.filter(({ isNonVoting }) => isNonVoting);
-    if (volunteers.length === 0) return;
+    if (volunteers.length === 0) return haveAllFitted;
     await within(
       this.#ports.clock,
       Promise.all(sample(this.#ports.rng, volunteers, FULL_FAN_OUT).map(copy)),
       GIVE_UP_MS,
     );
+    return haveAllFitted;
   }
 
   #forgetOldFailures(): void {
@@ -199,7 +211,6 @@ export class DecisionCopier {
   }
 
   #listChanged(): void {
-    this.#listedMs = this.#ports.clock.version('').ms;
     const { voters = [], former = [] } = this.#peers.voters.list ?? {};
     for (const instance of this.#positions.keys()) {
       if (!isIn([...voters, ...former], { instance })) this.#positions.delete(instance);

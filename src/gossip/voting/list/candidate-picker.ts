@@ -9,7 +9,7 @@ import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { ReplicaReply } from '../../wire/requests.js';
 import { electorsOf, isIn, MAX_VOTERS, type Voter, type VoterList, voterOf, votersFor } from '../../wire/voter-list.js';
 import type { ListAdopter } from './list-adopter.js';
-import { improving, nextSeating, type Seating, spread, type ZoneOf } from './next-list.js';
+import { improving, nextSeating, type Roll, type Seating, spread, type ZoneOf } from './next-list.js';
 
 /**
  * Timeout for asking a node whether it is ready or stopping. A stalled node delays a change of the list by this much.
@@ -98,8 +98,21 @@ export class CandidatePicker {
       : this.#eligible(able).length < most &&
         this.#mayJoin().some((id) => !isLeaving(id) && !able.some((v) => v.id === id));
     const seating = nextSeating(list, roll);
+    if (seating !== undefined && (await this.#losesValues(seating, roll, list)))
+      return { seating: undefined, isLater: true, dueMs };
     const isDeferred = seating === undefined && joining.length > 0 && !table.isMixed;
     return { seating, isLater: isLater || isDeferred, dueMs };
+  }
+
+  /**
+   * Whether the change drops an unreachable voter that may have values that the others had no room for. The others
+   * would then take those keys for absent.
+   */
+  async #losesValues({ voters }: Seating, { away, staying }: Roll, list: VoterList): Promise<boolean> {
+    if (away.every((voter) => isIn(voters, voter) || this.#voters.isGoneForGood(voter))) return false;
+    const replies = await Promise.all(staying.map((voter) => this.#askCandidate(voter, list)));
+    const covers = replies.map((reply) => reply?.cover);
+    return covers.includes('lacking') && !covers.includes('whole');
   }
 
   /** Returns the nodes for a first list, or for the list that an operator starts. Current voters come first. */

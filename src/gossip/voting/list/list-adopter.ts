@@ -12,6 +12,7 @@ import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { Feature } from '../../wire/protocol.js';
 import type { QuestionOf, ReplicaAnswer, ReplicaReply, ReplicaRequest } from '../../wire/requests.js';
 import {
+  type Cover,
   compareEras,
   compareLists,
   haveNodeInCommon,
@@ -26,9 +27,10 @@ import { VOTE_TIMEOUT_MS } from '../../wire/votes.js';
 import { Acceptor } from '../deciding/acceptor.js';
 import { TtlLimit } from '../deciding/ttl-limit.js';
 import type { VotersView } from '../deciding/voter-links.js';
-import { DecisionCopier, pageOfBlocks } from '../learning/decision-copier.js';
-import type { Known } from '../learning/gap-filler.js';
-import { RightToVote, TWO_LISTS_WARNING } from '../learning/right-to-vote.js';
+import { DecisionCopier, pageOfBlocks, type Source } from '../learning/decision-copier.js';
+import { RightToVote } from '../learning/right-to-vote.js';
+import { TWO_LISTS_WARNING } from '../learning/rivals.js';
+import type { Known } from '../learning/standing.js';
 import type { Blocked, KeyHash } from '../memory/blocks.js';
 import type { ClaimsMemory, FormerVoter } from '../memory/claims-memory.js';
 import type { Registers } from '../memory/registers.js';
@@ -56,6 +58,7 @@ const UNSEATED_MS = 10_000;
 export class ListAdopter implements VotersView, ElectorView {
   /** Set when this node is about to stop, so that it doesn't become a voter. */
   isLeaving = false;
+  isStopped = false;
   /** Whether the members that this node knows have answered its request for a list. */
   hasAsked = false;
   /** Number of changes of the list that this node is preparing or proposing. */
@@ -71,7 +74,6 @@ export class ListAdopter implements VotersView, ElectorView {
   readonly #registers: Registers;
   readonly #belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>;
   readonly #repair: Pick<Repair, 'hasCaughtUp' | 'unheld'>;
-  #isStopped = false;
   /** Monotonic time at which this process last gave up a list that it was on. */
   #seatedMs = Number.NEGATIVE_INFINITY;
   /** Instances that other nodes report as permanently gone. Holds only current and previous voters. */
@@ -94,7 +96,7 @@ export class ListAdopter implements VotersView, ElectorView {
     registers: Registers,
     memory: ClaimsMemory,
     belonging: Pick<Belonging, 'isSettled' | 'settled' | 'isSameAsBefore'>,
-    repair: Pick<Repair, 'hasCaughtUp' | 'isStopping' | 'unheld' | 'takeFrom'>,
+    repair: Source & Pick<Repair, 'unheld'>,
     hashOf: KeyHash,
   ) {
     this.#repair = repair;
@@ -107,8 +109,8 @@ export class ListAdopter implements VotersView, ElectorView {
     this.succession = new Succession(ports, peers, client, memory, this);
     const copier = new DecisionCopier(ports, peers, client, registers, memory, repair);
     this.rightToVote = new RightToVote(ports, peers, copier, memory, (voter) => this.isGoneForGood(voter), hashOf);
-    this.ttlLimit = new TtlLimit(ports.clock, peers.voters, registers, this.rightToVote);
-    this.rightToVote.onRivalClaims = (seconds) => this.ttlLimit.require(seconds);
+    this.ttlLimit = new TtlLimit(ports.clock, peers.voters, registers.table, this.rightToVote);
+    this.rightToVote.rivals.onClaims = (seconds) => this.ttlLimit.require(seconds, true);
     this.acceptor = new Acceptor(ports.clock, peers, registers, memory, this);
     ports.metrics.gauge(
       'repram_voters',
@@ -117,12 +119,12 @@ export class ListAdopter implements VotersView, ElectorView {
     );
     ports.metrics.gauge(
       'repram_claims_blocked_seconds',
-      'Time for which this node must still wait for old claims to expire before it votes on any key.',
+      'Time for which this node must still wait for old claims to expire before it grants any claim.',
       () => (this.blocked?.keys === undefined ? (this.blocked?.seconds ?? 0) : 0),
     );
     ports.metrics.gauge(
       'repram_claims_blocked_keys',
-      'Keys on which this node does not vote until their old claims have expired, while it votes on all others.',
+      'Keys for which this node grants no claim until their old claims have expired, while all others are free.',
       () => this.blocked?.keys ?? 0,
     );
     this.#restore();
@@ -145,6 +147,14 @@ export class ListAdopter implements VotersView, ElectorView {
   get hasRival(): boolean {
     const isMissing = (node: Counted): boolean => typeof node === 'object' && !isLive(node) && !isGone(node);
     return !this.mayUseList || holdsForMajority(this.#peers.voters.nodesOf(this.#rivalVoters), isMissing);
+  }
+
+  /**
+   * Whether this node has a list that can decide. If most voters of a mixed enclave have exited, the earlier releases
+   * wait for their claims to expire before they elect a list.
+   */
+  get areThere(): boolean {
+    return this.list !== undefined && !(this.#peers.voters.isMixed && this.isLost);
   }
 
   /** Whether this node has found its cluster. Until then, it proposes no list. */
@@ -177,12 +187,18 @@ export class ListAdopter implements VotersView, ElectorView {
     return this.isLearning ? 0 : this.rightToVote.waitMsOf(key);
   }
 
-  /** Whether this node's answer counts for a quorum read. */
+  /** Whether this node votes, and whether its answer counts for a quorum read. */
   get mayRead(): boolean {
     return this.rightToVote.hasValues && !this.succession.isClosed;
   }
 
-  get mayVote(): boolean {
+  /** Set if `mayRead` is true. */
+  get cover(): Cover | undefined {
+    return this.succession.isClosed ? undefined : this.rightToVote.cover;
+  }
+
+  /** Like `mayRead`, but false while all keys are blocked. */
+  get mayGrant(): boolean {
     return this.rightToVote.isComplete && !this.succession.isClosed;
   }
 
@@ -248,7 +264,7 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** Saves exactly which keys may still be held, so that the others are free at once after a restart. Never rejects. */
   saveForRestart(): Promise<void> {
-    return this.memory.keepOnly(this.#registers.current(), [...this.gone, ...this.#stopping]);
+    return this.memory.keepOnly(this.#registers.table.current(), [...this.gone, ...this.#stopping]);
   }
 
   /** Whether a conditional write could get a higher version than this plain write without having seen it. */
@@ -271,7 +287,7 @@ export class ListAdopter implements VotersView, ElectorView {
     if (isBegun) this.memory.forget();
     this.rightToVote.follow(list, isOtherEra && !isReplacement);
     if (!isOtherEra) return;
-    if (!isBegun && this.#strengthOf(before, true) === 2 && this.#registers.size > 0)
+    if (!isBegun && this.#strengthOf(before, true) === 2 && this.#registers.table.size > 0)
       this.#ports.log.warn(TWO_LISTS_WARNING);
     void this.#handOver(before);
   }
@@ -280,6 +296,7 @@ export class ListAdopter implements VotersView, ElectorView {
     const before = this.list?.voters ?? [];
     if (isIn(before, this.#peers.self)) this.#seatedMs = this.#ports.clock.monotonicMs();
     this.#peers.voters.set(list);
+    this.#peers.voters.listedMs = this.#ports.clock.version('').ms;
     // The message that brought the list also advanced the clock to the old list's last ballots. Advance it once more,
     // so that the new list's ballots are higher.
     this.#ports.clock.version('', { ms: this.#ports.clock.clusterMs() + 1, logical: 0 });
@@ -296,17 +313,18 @@ export class ListAdopter implements VotersView, ElectorView {
   /** What this node tells another node about the list. */
   get announcement(): QuestionOf<'voters'> {
     const { list, gone } = this;
-    return { op: 'voters', gone, ...(list && { list }), ...this.#wait };
+    return { op: 'voters', gone, ...(list && { list }), ...this.#ownState };
   }
 
   /** Processes another node's announcement, or its reply to one. */
   heardFrom(news: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string; readonly isLeaving?: true }): void {
-    const { list, gone, waitMs = 0, instance = '', isLeaving } = news;
+    const { list, gone, waitMs = 0, instance = '', isLeaving, cover } = news;
     if (list !== undefined) this.heard(list);
     this.#heardGone(gone);
     if (!isIn(this.list?.voters ?? [], { instance })) return;
     this.#waits.set(instance, this.#ports.clock.monotonicMs() + waitMs);
     if (isLeaving) this.#stopping.add(instance);
+    if (cover === 'lacking') this.rightToVote.standBy();
   }
 
   /** Whether a voter is waiting for old claims to expire. */
@@ -321,15 +339,15 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /** May be called again after `stop`. */
   start(): void {
-    this.#isStopped = false;
+    this.isStopped = false;
     this.isLeaving = false;
     this.memory.start();
     this.rightToVote.start();
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#registers.stop();
+    this.isStopped = true;
+    this.#registers.table.stop();
     this.memory.stop();
     this.rightToVote.stop();
   }
@@ -358,7 +376,7 @@ export class ListAdopter implements VotersView, ElectorView {
       ...(this.isLeaving && { isLeaving: true }),
       ...((this.changes > 0 || this.succession.isClosed) && { isChanging: true }),
       ...(this.hasRival && { hasRival: true }),
-      ...this.#wait,
+      ...this.#ownState,
     };
   }
 
@@ -376,10 +394,10 @@ export class ListAdopter implements VotersView, ElectorView {
     this.heard(list);
     const { rightToVote } = this;
     const lesson: Known | undefined = isMerge
-      ? { blocks: rightToVote.rivalBlocks, hasValues: true }
+      ? { blocks: rightToVote.rivalBlocks, cover: 'share' }
       : rightToVote.lessonFor(list, this.#supports(from, 'scopes'));
     if (lesson === undefined || this.list === undefined || compareLists(this.list, list) < 0) return { op: 'learn' };
-    const { blocks, scope, hasValues } = lesson;
+    const { blocks, scope, cover } = lesson;
     const reply = { op: 'learn', ...(scope && { scope }) } as const;
     const nowMs = this.#ports.clock.monotonicMs();
     if (fromHash !== undefined) return { ...reply, ...pageOfBlocks(blocks, fromHash, nowMs) };
@@ -388,10 +406,11 @@ export class ListAdopter implements VotersView, ElectorView {
     if (waitMs > 0 && !this.#supports(from, 'lists')) return { op: 'learn' };
     return {
       ...reply,
-      page: this.#registers.page(position),
+      page: this.#registers.table.page(position),
       ...(rightToVote.rivalBlocks.endMs <= nowMs && { isIntact: true }),
       ...(waitMs > 0 && { waitMs }),
-      ...(!hasValues && { lacksValues: true }),
+      ...(cover && { cover }),
+      ...((cover === undefined || cover === 'lacking') && { lacksValues: true }),
     };
   }
 
@@ -418,9 +437,9 @@ export class ListAdopter implements VotersView, ElectorView {
     return formatHostPort(this.#peers.self.address);
   }
 
-  get #wait(): { readonly waitMs?: number } {
-    const waitMs = this.rightToVote.longestWaitMs;
-    return waitMs > 0 ? { waitMs } : {};
+  get #ownState(): { readonly waitMs?: number; readonly cover?: Cover } {
+    const { longestWaitMs: waitMs, cover } = this.rightToVote;
+    return { ...(waitMs > 0 && { waitMs }), ...(cover && { cover }) };
   }
 
   /**
@@ -457,6 +476,7 @@ export class ListAdopter implements VotersView, ElectorView {
     this.succession.restore(promised);
     if (list === undefined) return;
     this.#peers.voters.set(list);
+    this.#peers.voters.listedMs = this.#ports.clock.version('').ms;
     this.#heardGone(gone);
     this.rightToVote.restore(list);
   }
@@ -493,7 +513,7 @@ export class ListAdopter implements VotersView, ElectorView {
   async #handOver(before: VoterList): Promise<void> {
     this.#rivals++;
     this.#rivalVoters = before.voters;
-    for (let attempts = 0; !this.#isStopped; attempts++) {
+    for (let attempts = 0; !this.isStopped; attempts++) {
       const voters = this.#runningIn(before);
       if (voters.length === 0 || (await this.#tellOfRival({ ...before, voters, former: [] }))) break;
       await this.#ports.clock.sleep(ceilingMs(attempts, AGAIN));

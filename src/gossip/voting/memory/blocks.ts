@@ -7,7 +7,7 @@ export type KeyHash = (key: string) => number;
 const NEVER_MS = Number.NEGATIVE_INFINITY;
 
 /**
- * The keys that a voter must not vote on yet, and until when. A key is blocked if it may have a conditional value that
+ * The keys for which a voter must grant no claim yet, and until when. A key is blocked if it may have a conditional value that
  * the voter couldn't learn, for example because the other voters restarted. The block ends when that value expires.
  *
  * Immutable. Keys are stored as hashes, and times are monotonic.
@@ -97,7 +97,7 @@ export class Blocks {
   }
 }
 
-/** What a node reports while it can't vote on some keys or on any. */
+/** What a node reports while it can't grant claims on some keys or on any. */
 export interface Blocked {
   /** Time until the keys are free again. */
   readonly seconds: number;
@@ -113,12 +113,12 @@ export const LOSS_TEXT = 'values and tasks may be lost, counters may start again
 /** Says what is blocked, for how long and why. Clients recognize a block by the words "blocked for". */
 export function blockedText({ seconds, keys }: Blocked): string {
   if (keys === undefined)
-    return `counters, queues, claims, conditional writes and deletes are blocked for ${waitText(seconds)}`;
+    return `claims, and conditional writes and deletes with a hold, are blocked for ${waitText(seconds)}`;
   const named = keys === 1 ? '1 key' : `${keys} keys`;
   return `claims, conditional writes and deletes of ${named} are blocked for up to ${waitText(seconds)}`;
 }
 
-export function waitText(seconds: number): string {
+export function waitText(seconds: number, held: 'claims' | 'leases' = 'claims'): string {
   const time = seconds < 120 ? `${seconds} s` : `${Math.ceil(seconds / 60)} min`;
-  return `${time}, until the claims from before the restart or removal of most voters have expired`;
+  return `${time}, until the ${held} from before the restart or removal of most voters have expired`;
 }

@@ -1,5 +1,5 @@
 import { endOf } from '../../basics/entry.js';
-import { compareReadings, compareVersions, isDeletion } from '../../basics/version.js';
+import { compareReadings, isDeletion } from '../../basics/version.js';
 import type { ClusterClock } from '../../ports/cluster-clock.js';
 import type { Store } from '../../ports/store.js';
 import { LOWEST, type RegisterRecord, TRANSIT_MS, VOTE_TIMEOUT_MS, voteTimeoutMs } from '../../wire/votes.js';
@@ -57,11 +57,7 @@ export class Retention {
     if (!(isDeletion(version) || decided?.holdSeconds === 0)) return false;
     const entry = compareReadings(version, accepted) >= 0 ? this.#store.entryOrMarker(key) : undefined;
     if (entry === undefined || endOf(entry) + (isDeletion(version) ? TRANSIT_MS : LATE_VOTE_MS) < untilMs) return false;
-    if (isDeletion(version) || decided === undefined || decided.expiresAtMs <= endedMs) return true;
-    const isSame = compareVersions(entry.version, decided.version) === 0;
-    // A lower maximum TTL or a jump of the clock can make the stored copy expire early.
-    const isCut = isSame && entry.expiresAtMs + LATE_VOTE_MS < decided.expiresAtMs;
-    return !isCut && this.#mayForgetData();
+    return isDeletion(version) || decided === undefined || decided.expiresAtMs <= endedMs || this.#mayForgetData();
   }
 
   /**

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { OPERATIONS } from '../../../client/session-format.js';
 import { MAX_WIRE_TTL_S } from '../../../gossip/basics/limits.js';
-import type { TtlRange } from '../../../gossip/replication/writes/receiver.js';
+import type { TtlRange } from '../../../gossip/replication/ttl-limits.js';
 import {
   type CallOf,
   isCursor,

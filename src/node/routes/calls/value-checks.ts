@@ -1,5 +1,6 @@
 import { MAX_KEY_BYTES } from '../../../gossip/basics/limits.js';
 import type { Serving } from '../../../gossip/peers/serving.js';
+import type { Lookup } from '../../../gossip/replication/lookups.js';
 import type { ReadOutcome } from '../../../gossip/replication/quorum-reader.js';
 import { type Condition, KEEP_TTL } from '../../../gossip/wire/conditional-change.js';
 import { REMOVED, REMOVED_FOR_S } from '../../http/replies.js';
@@ -41,7 +42,8 @@ export function departureOf({ refusal }: Pick<Serving, 'refusal'>): Unavailable 
   return refusal === 'removed' ? { text: REMOVED, retryAfter: REMOVED_FOR_S } : undefined;
 }
 
-export function failedRead(outcome: Exclude<ReadOutcome, { readonly kind: 'found' | 'absent' }>): Unavailable {
+export function failedRead(outcome: Exclude<ReadOutcome | Lookup, { readonly kind: 'found' | 'absent' }>): Unavailable {
+  if (outcome.kind === 'unsure') return busy(`Cannot tell which keys exist: ${outcome.why}`);
   if (outcome.kind === 'overloaded') return busy('Too many reads are waiting for a quorum');
   return busy(`Quorum not reached: ${outcome.why ?? `${outcome.answered} of ${outcome.needed} replicas answered`}`);
 }

@@ -16,7 +16,9 @@ import {
 import type { Entry } from '../../../gossip/basics/entry.js';
 import { MAX_VALUE_BYTES } from '../../../gossip/basics/limits.js';
 import type { Log, Metrics } from '../../../gossip/ports/ports.js';
-import type { TtlRange } from '../../../gossip/replication/writes/receiver.js';
+import type { Lookup } from '../../../gossip/replication/lookups.js';
+import type { ReadOutcome } from '../../../gossip/replication/quorum-reader.js';
+import type { TtlRange } from '../../../gossip/replication/ttl-limits.js';
 import { type Condition, IF_FIRST_IN_LINE, KEEP_TTL } from '../../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../../gossip/wire/fields.js';
 import type { Scope } from '../../config/scope.js';
@@ -55,7 +57,7 @@ import {
   percentDecode,
   type RequestTarget,
 } from '../../http/request-target.js';
-import { entityTag, hasNews, isoTime, remainingSeconds } from '../../store/entry-facts.js';
+import { entityTag, hasNews, isoTime, remainingSeconds, valueIn } from '../../store/entry-facts.js';
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import { type CallCounts, countAs } from '../calls/call-counts.js';
 import type { ClientAccess } from '../calls/client-access.js';
@@ -116,6 +118,7 @@ export class DataRoutes {
     this.waits = new Waits(
       { clock: core.clock, metrics },
       core.store,
+      { lookups: core.gossip.lookups, refusals: core.gossip.repair.shortfall.refusals },
       () => core.serving.refusal !== undefined,
       () => core.tree.isCutOff,
       () => core.tree.transient.watchParent(),
@@ -169,7 +172,7 @@ export class DataRoutes {
     if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     if (call.kind === 'read') {
       if (target.query !== '') return this.#readWithQuery(req, res, key, target);
-      return this.#answer(req, res, this.#core.store.get(key));
+      return this.#read(req, res, key);
     }
     const refusal = refusalOfChange(req.headers);
     if (refusal !== undefined) return replyRefusal(req, res, refusal.code, refusal.text);
@@ -202,12 +205,18 @@ export class DataRoutes {
       }
       return this.#readLater(req, res, key, seconds, target);
     }
-    if (consistency === 'quorum') return this.#readFromQuorum(req, res, key);
-    return this.#answer(req, res, this.#core.store.get(key));
+    if (consistency === 'quorum') return this.#answerWith(req, res, await this.#core.gossip.reader.read(key));
+    return this.#read(req, res, key);
   }
 
-  async #readFromQuorum(req: IncomingMessage, res: ServerResponse, key: string): Promise<void> {
-    const outcome = await this.#core.gossip.reader.read(key);
+  #read(req: IncomingMessage, res: ServerResponse, key: string): void | Promise<void> {
+    const { store, gossip } = this.#core;
+    const entry = store.get(key);
+    if (entry !== undefined || gossip.lookups.isSure) return this.#answer(req, res, entry);
+    return gossip.lookups.find(key).then((outcome) => this.#answerWith(req, res, outcome));
+  }
+
+  #answerWith(req: IncomingMessage, res: ServerResponse, outcome: ReadOutcome | Lookup): void {
     switch (outcome.kind) {
       case 'found':
         return this.#answer(req, res, outcome.entry, this.#isStored(outcome.entry));
@@ -232,29 +241,30 @@ export class DataRoutes {
     const { store, serving, tree } = this.#core;
     const failover = flagIn(target.query, 'failover');
     if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
-    const isReady = (): boolean => isNews(req, store.entry(key));
-    if (seconds > 0 && !isReady()) {
+    let lacked: Entry | undefined;
+    if (seconds > 0 && !isNews(req, store.entry(key))) {
       const address = clientAddress(req, this.#trustProxy);
       const refusal = this.waits.refusalOf(address);
       if (refusal !== undefined) return replyUnavailable(req, res, busy(refusal));
-      await this.waits.hold({ key, address, isReady, canFailOver: failover.value }, seconds * 1000, (end) => {
+      const waiter = { key, address, isNews: isNews.bind(undefined, req), canFailOver: failover.value };
+      lacked = await this.waits.hold(waiter, seconds * 1000, (end) => {
         // A half-close almost always means that the client is gone. Otherwise we'd only notice when a write fails.
         onceHalfClosed(res, end);
         onceClosed(res, end);
       });
       markCutOff(res, tree.isCutOff);
     }
-    const entry = store.get(key);
-    if (!isNews(req, entry)) {
+    if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
+    if (!isNews(req, store.get(key))) {
       if (serving.successor !== undefined) return redirect(req, res, serving.successor, target);
       const departure = departureOf(serving);
       if (departure !== undefined) return replyUnavailable(req, res, departure, serving.isDraining ? CLOSE : []);
     }
-    this.#answer(req, res, entry);
+    return this.#read(req, res, key);
   }
 
   /**
-   * Returns true if the bytes are the local store's own memory. A quorum read may return another replica's value
+   * Returns true if the bytes are the local store's own memory. A quorum read or a lookup may return another replica's value
    * instead.
    */
   #isStored({ key, bytes }: Entry): boolean {
@@ -324,7 +334,7 @@ function keyOf(res: ServerResponse, { path, query }: RequestTarget): Parsed<stri
 }
 
 /** Returns true if the entry differs from what the client says it has in `If-None-Match`. */
-function isNews(req: IncomingMessage, entry: Entry | undefined): entry is Entry {
+function isNews(req: IncomingMessage, entry: Entry | undefined): boolean {
   return hasNews(req.headers['if-none-match'], entry);
 }
 
@@ -457,7 +467,9 @@ export class PlainRoutes implements PlainHandler {
 
   #read(call: ReadCall, key: string, socket: Socket, onAnswer: OnAnswer): boolean {
     const { core, admission, data, counts } = this.#parts;
-    const answer = data.answerTo(core.store.get(key));
+    const entry = core.store.get(key);
+    if (entry === undefined && !core.gossip.lookups.isSure) return false;
+    const answer = data.answerTo(entry);
     if (answer.body.byteLength > MAX_COPIED_BYTES || !admission.admitsPlain(socket)) return false;
     counts.count(call, answer.status);
     onAnswer(this.#marked(answer));

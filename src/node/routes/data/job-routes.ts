@@ -166,7 +166,7 @@ export class JobRoutes {
       onGone(end);
       void result.then(end);
     };
-    const waiter = { key: RESERVED_PREFIX, address, isReady: () => false, canFailOver: true };
+    const waiter = { key: RESERVED_PREFIX, address, isNews: () => false, canFailOver: true };
     await this.#data.waits.hold(waiter, waitMs, onEnd);
     stopWaiting();
     return result;

@@ -1,9 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Entry } from '../../../gossip/basics/entry.js';
 import type { Metrics } from '../../../gossip/ports/ports.js';
 import type { KeyQuery, Store } from '../../../gossip/ports/store.js';
+import type { Lookups } from '../../../gossip/replication/lookups.js';
 import type { Scope } from '../../config/scope.js';
 import type { Core } from '../../core.js';
-import type { AnswerWriter } from '../../http/answers.js';
+import type { AnswerWriter, BodyParts } from '../../http/answers.js';
 import {
   BASE_HEADERS,
   corsHeaders,
@@ -17,33 +19,36 @@ import { factsOf } from '../../store/entry-facts.js';
 import type { EntryFacts } from '../../store/key-json.js';
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import { inlineEntry, valuesIn } from '../calls/inline-values.js';
+import { entriesOf, pagesOf, replyUnsure } from './borrowed-keys.js';
 
 const ALLOW = 'GET, HEAD, OPTIONS';
 const HEADERS: RawHeaders = [...BASE_HEADERS, 'Content-Type', 'application/json'];
 
 /**
- * Handles `GET /v1/keys`, which lists this node's keys. It uses node:http directly because long lists need
+ * Handles `GET /v1/keys`, which lists the keys. It uses node:http directly because long lists need
  * backpressure.
  */
 export class KeyRoutes {
   readonly names = 'key-prefix';
   readonly #clock: Core['clock'];
   readonly #store: Pick<Store, 'keys' | 'get'>;
+  readonly #lookups: Lookups;
   readonly #answers: AnswerWriter;
   readonly #malformed;
 
   constructor(
     metrics: Metrics,
-    { clock, store }: { readonly clock: Core['clock']; readonly store: Pick<Store, 'keys' | 'get'> },
+    { clock, store, gossip }: Pick<Core, 'clock' | 'store' | 'gossip'>,
     answers: AnswerWriter,
   ) {
     this.#clock = clock;
     this.#store = store;
+    this.#lookups = gossip.lookups;
     this.#answers = answers;
     this.#malformed = countMalformed(metrics);
   }
 
-  handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): void {
+  handle(req: IncomingMessage, res: ServerResponse, { query }: RequestTarget, scope: Scope): void | Promise<void> {
     if (req.method !== 'GET' && req.method !== 'HEAD') return replyMethodNotAllowed(req, res, ALLOW);
     const details = flagIn(query, 'details');
     const wanted = keyQuery(query);
@@ -57,20 +62,32 @@ export class KeyRoutes {
     const outside = scope.refusalOf(this, prefix);
     if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     const maxBytes = values.value;
+    const prefixes = scope.within(this.names, prefix);
     const itemOf =
-      details.value || maxBytes !== undefined ? (key: string) => this.#detailsOf(key, maxBytes) : undefined;
-    const list = keyList(keysUnder(this.#store, scope.within(this.names, prefix)), wanted.value, itemOf, maxBytes);
-    const first = list.next();
+      details.value || maxBytes !== undefined ? (entry: Entry) => this.#detailsOf(entry, maxBytes) : undefined;
+    if (!this.#lookups.isSure) {
+      const parts = borrowedList(this.#lookups, prefixes, wanted.value, itemOf, maxBytes);
+      return parts.next().then(
+        (first) => this.#send(req, res, first, parts),
+        (error: unknown) => replyUnsure(req, res, error),
+      );
+    }
+    const storedItemOf = (key: string): object | undefined => {
+      const entry = this.#store.get(key);
+      return entry && itemOf?.(entry);
+    };
+    const list = keyList(keysUnder(this.#store, prefixes), wanted.value, itemOf && storedItemOf, maxBytes);
+    this.#send(req, res, list.next(), list);
+  }
+
+  #send(req: IncomingMessage, res: ServerResponse, first: IteratorResult<Buffer, Buffer>, rest: BodyParts): void {
     const length = first.done ? ['Content-Length', String(first.value.byteLength)] : [];
     res.writeHead(200, [...HEADERS, ...length, ...corsHeaders(req.headers.origin)]);
     if (req.method === 'HEAD') res.end();
-    else this.#answers.endWithParts(res, first, list);
+    else this.#answers.endWithParts(res, first, rest);
   }
 
-  /** Returns `undefined` if the value expired after its key was listed. */
-  #detailsOf(key: string, maxValueBytes: number | undefined): EntryFacts | undefined {
-    const entry = this.#store.get(key);
-    if (entry === undefined) return undefined;
+  #detailsOf(entry: Entry, maxValueBytes: number | undefined): EntryFacts {
     return maxValueBytes === undefined
       ? factsOf(entry, this.#clock.nowMs())
       : inlineEntry(entry, maxValueBytes, this.#clock);
@@ -163,6 +180,40 @@ export function* keyList(
     yield Buffer.from(text);
     text = '';
   }
+}
+
+/** Like `keyList`, for a node that may lack values. It gets the keys from other nodes, so each part may fail. */
+async function* borrowedList(
+  lookups: Lookups,
+  prefixes: readonly string[],
+  query: Pick<KeyQuery, 'cursor' | 'limit'>,
+  itemOf: ((entry: Entry) => object) | undefined,
+  maxValueBytes: number | undefined,
+): AsyncGenerator<Buffer, Buffer, undefined> {
+  let [text, separator, last] = [openingOf(maxValueBytes), '', ''];
+  let remaining = query.limit ?? Number.POSITIVE_INFINITY;
+  for await (const keys of pagesOf(lookups, prefixes, query)) {
+    const listed = keys.slice(0, remaining);
+    for await (const item of itemOf ? itemsOf(lookups, listed, itemOf) : listed) {
+      text += separator + JSON.stringify(item);
+      separator = ',';
+      if (text.length < PART_LENGTH) continue;
+      yield Buffer.from(text);
+      text = '';
+    }
+    last = listed.at(-1) ?? last;
+    remaining -= listed.length;
+    if (listed.length < keys.length) return Buffer.from(`${text}],"next_cursor":${JSON.stringify(last)}}`);
+  }
+  return Buffer.from(`${text}]}`);
+}
+
+async function* itemsOf(
+  lookups: Lookups,
+  keys: readonly string[],
+  itemOf: (entry: Entry) => object,
+): AsyncGenerator<object> {
+  for await (const entry of entriesOf(lookups, keys)) if (entry !== undefined) yield itemOf(entry);
 }
 
 function openingOf(maxValueBytes: number | undefined): string {

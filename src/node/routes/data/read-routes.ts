@@ -9,18 +9,17 @@ import type { BodyReader } from '../../http/bodies.js';
 import {
   BASE_HEADERS,
   corsHeaders,
-  RETRY,
   replyMethodNotAllowed,
   replyRefusal,
   replyRemoved,
   replyText,
 } from '../../http/replies.js';
 import { countMalformed, parameterIn, type RequestTarget } from '../../http/request-target.js';
-import { waitingOf } from '../../status/readiness.js';
 import { factsOf } from '../../store/entry-facts.js';
 import { accept, type Parsed, refuse } from '../../text.js';
 import { inlineEntry, maxValueSizeIn } from '../calls/inline-values.js';
 import { INVALID_KEY } from '../calls/value-checks.js';
+import { entriesOf, replyUnsure } from './borrowed-keys.js';
 import { replyToBadBody } from './data-routes.js';
 
 export const MAX_READ_KEYS = 1000;
@@ -34,7 +33,7 @@ const INVALID_BODY: string = `Invalid body: expected JSON such as {"keys":["a","
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
-/** Handles `POST /v1/read`, which reads many keys from this node's copy. The keys wouldn't fit into a URL. */
+/** Handles `POST /v1/read`, which reads many keys at once. The keys wouldn't fit into a URL. */
 export class ReadRoutes {
   readonly names = 'key';
   readonly #core: Core;
@@ -66,34 +65,30 @@ export class ReadRoutes {
       const outside = scope.refusalOf(this, key);
       if (outside !== undefined) return replyRefusal(req, res, 'out_of_scope', outside);
     }
-    this.#answer(req, res, keys.value, maxBytes.value);
+    try {
+      await this.#answer(req, res, keys.value, maxBytes.value);
+    } catch (error) {
+      replyUnsure(req, res, error);
+    }
   }
 
-  #answer(req: IncomingMessage, res: ServerResponse, keys: readonly string[], maxBytes: number): void {
-    const entries = keys.map((key) => this.#core.store.get(key));
-    const missing = keys.filter((_, index) => entries[index] === undefined);
-    const waiting = missing.length > 0 ? waitingOf(this.#core).waiting : undefined;
-    if (waiting !== undefined)
-      return replyText(req, res, 503, `This node is not ready and cannot tell which keys exist: ${waiting}`, RETRY);
-    const items = this.#itemsOf(
-      entries.filter((entry) => entry !== undefined),
-      maxBytes,
-    );
+  async #answer(req: IncomingMessage, res: ServerResponse, keys: readonly string[], maxBytes: number): Promise<void> {
+    const { clock, store, gossip } = this.#core;
+    const [items, missing]: [object[], string[]] = [[], []];
+    let room = MAX_VALUES_BYTES;
+    const add = (entry: Entry | undefined): void => {
+      if (entry === undefined) return void missing.push(keys[items.length + missing.length] as string);
+      const size = entry.bytes.byteLength > maxBytes ? 0 : entry.bytes.byteLength;
+      if (size > room) return void items.push({ ...factsOf(entry, clock.nowMs()), value_omitted: 'response_full' });
+      room -= size;
+      items.push(inlineEntry(entry, maxBytes, clock));
+    };
+    if (gossip.lookups.isSure) for (const key of keys) add(store.get(key));
+    else for await (const entry of entriesOf(gossip.lookups, keys)) add(entry);
     const body = Buffer.from(JSON.stringify({ max_value_size: maxBytes, keys: items, missing }));
     const content = ['Content-Type', 'application/json', 'Content-Length', String(body.length)];
     res.writeHead(200, [...BASE_HEADERS, ...content, ...corsHeaders(req.headers.origin)]);
     this.#answers.endWithValue(res, body, false);
-  }
-
-  #itemsOf(entries: readonly Entry[], maxBytes: number): object[] {
-    const { clock } = this.#core;
-    let room = MAX_VALUES_BYTES;
-    return entries.map((entry) => {
-      const size = entry.bytes.byteLength > maxBytes ? 0 : entry.bytes.byteLength;
-      if (size > room) return { ...factsOf(entry, clock.nowMs()), value_omitted: 'response_full' };
-      room -= size;
-      return inlineEntry(entry, maxBytes, clock);
-    });
   }
 
   #refuse(req: IncomingMessage, res: ServerResponse, fault = 'Bad request'): void {

@@ -1,6 +1,10 @@
+import type { Entry } from '../../../gossip/basics/entry.js';
+import { isReservedKey } from '../../../gossip/basics/reserved-keys.js';
 import { textBytes } from '../../../gossip/basics/text.js';
 import { type Clock, counters, type Ports } from '../../../gossip/ports/ports.js';
 import { Ticker } from '../../../gossip/ports/timers.js';
+import type { Lookups } from '../../../gossip/replication/lookups.js';
+import type { Shortfall } from '../../../gossip/replication/repair/shortfall.js';
 import { queueMicrotask } from '../../runtime/real-time.js';
 import type { MemoryStore } from '../../store/memory-store.js';
 
@@ -30,8 +34,8 @@ export interface ValueWaiter {
   readonly key: string;
   /** The client's address. */
   readonly address: string;
-  /** Returns true once there is something to respond with. */
-  readonly isReady: () => boolean;
+  /** Whether the client would get this value or deletion as its response. */
+  readonly isNews: (entry: Entry | undefined) => boolean;
   /** Whether the client has other nodes, and wants the wait to end early if this node is cut off. */
   readonly canFailOver?: boolean;
 }
@@ -40,7 +44,14 @@ interface Wait extends ValueWaiter {
   readonly untilMs: number;
   /** The deadline that applies while the node is cut off. */
   readonly cutOffUntilMs: number;
-  readonly resolve: () => void;
+  readonly resolve: (entry: Entry | undefined) => void;
+  /** News that isn't in the store. */
+  entry?: Entry;
+}
+
+/** Where the values come from that this node lacks. */
+interface Elsewhere extends Pick<Shortfall, 'refusals'> {
+  readonly lookups: Pick<Lookups, 'isSure' | 'find'>;
 }
 
 /**
@@ -49,7 +60,8 @@ interface Wait extends ValueWaiter {
  */
 export class Waits {
   readonly #clock: Clock;
-  readonly #store: Pick<MemoryStore, 'observe'>;
+  readonly #store: Pick<MemoryStore, 'observe' | 'entry'>;
+  readonly #elsewhere: Elsewhere;
   readonly #isNodeLeaving: () => boolean;
   readonly #isCutOff: () => boolean;
   readonly #watchParent: () => () => void;
@@ -71,13 +83,16 @@ export class Waits {
   /** @param isNodeLeaving once this returns true, all waits end */
   constructor(
     { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
-    store: Pick<MemoryStore, 'observe'>,
+    store: Pick<MemoryStore, 'observe' | 'entry'>,
+    elsewhere: Elsewhere,
     isNodeLeaving: () => boolean,
     isCutOff: () => boolean,
     watchParent: () => () => void,
   ) {
     this.#clock = clock;
     this.#store = store;
+    this.#elsewhere = elsewhere;
+    elsewhere.refusals.subscribe((entry) => this.#offer(entry));
     this.#isNodeLeaving = isNodeLeaving;
     this.#isCutOff = isCutOff;
     this.#watchParent = watchParent;
@@ -107,18 +122,27 @@ export class Waits {
   }
 
   /**
-   * Resolves when it is time to respond or the client disconnects.
+   * Resolves when it is time to respond or the client disconnects. If the news isn't in the store, it resolves with that
+   * value or deletion.
    *
    * @param onGone registers a callback to run when the client disconnects
    */
-  hold(waiter: ValueWaiter, ms: number, onGone: (end: () => void) => void): Promise<void> {
+  hold(waiter: ValueWaiter, ms: number, onGone: (end: () => void) => void): Promise<Entry | undefined> {
     return new Promise((resolve) => {
       const nowMs = this.#clock.monotonicMs();
       const cutOffMs = waiter.canFailOver ? Math.min(ms, CUT_OFF_NOTICE_MS) : ms;
       const wait: Wait = { ...waiter, untilMs: nowMs + ms, cutOffUntilMs: nowMs + cutOffMs, resolve };
       this.#add(wait);
       onGone(() => this.#end(wait));
+      const { lookups } = this.#elsewhere;
+      if (lookups.isSure || isReservedKey(wait.key)) return;
+      void lookups.find(wait.key).then((found) => 'entry' in found && this.#offer(found.entry));
     });
+  }
+
+  #offer(entry: Entry): void {
+    for (const wait of this.#byKey.get(entry.key) ?? []) if (wait.isNews(entry)) wait.entry = entry;
+    this.#wake(entry.key);
   }
 
   #add(wait: Wait): void {
@@ -155,7 +179,7 @@ export class Waits {
       this.#stopWatchingParent?.();
       this.#stopWatchingParent = undefined;
     }
-    wait.resolve();
+    wait.resolve(wait.entry);
   }
 
   /**
@@ -184,7 +208,7 @@ export class Waits {
         return;
       }
       this.#woken.delete(wait);
-      if (isOverdue(wait) || wait.isReady()) this.#end(wait);
+      if (isOverdue(wait) || wait.entry || wait.isNews(this.#store.entry(wait.key))) this.#end(wait);
     }
     this.#isTurnComing = false;
   }

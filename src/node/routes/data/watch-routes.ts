@@ -84,7 +84,7 @@ export class WatchRoutes {
   constructor(
     ports: Pick<Ports, 'clock' | 'metrics' | 'budgets'>,
     nodeId: string,
-    { clock, store, serving, tree }: Pick<Core, 'clock' | 'store' | 'serving' | 'tree'>,
+    { clock, store, serving, tree, gossip }: Pick<Core, 'clock' | 'store' | 'serving' | 'tree' | 'gossip'>,
     options: StreamOptions,
   ) {
     this.#nodeId = nodeId;
@@ -98,6 +98,7 @@ export class WatchRoutes {
     this.#changes = new KeyChanges(clock, store, () => {
       if (this.#isRead) this.#gather();
     });
+    gossip.repair.shortfall.refusals.subscribe((entry) => this.#changes.refused(entry));
     const names = { readers: 'key changes', metric: 'repram_watch_streams' };
     this.#streams = new EventStreams(ports, names, options, () => this.#endIfUnread());
     this.limitConnections(Number.POSITIVE_INFINITY);

@@ -1,0 +1,261 @@
+import {
+  type Cover,
+  compareEras,
+  follows,
+  keptUnder,
+  leaseLimitOf,
+  type Voter,
+  type VoterList,
+} from '../../wire/voter-list.js';
+import type { Scope } from '../../wire/votes.js';
+import { Blocks } from '../memory/blocks.js';
+import type { Scopes } from '../memory/claims-memory.js';
+import { type Gaps, isAwaited, withList, withVotesOf } from './gaps.js';
+
+// What a node knows about the time before its list, as a pure state machine. `RightToVote` runs it.
+
+/** What a voter knows about the decisions and values of earlier lists. */
+export interface Known {
+  /** The keys that may have a decision within `scope` that is missing from its registers. */
+  readonly blocks: Blocks;
+  /** See the `scope` of a `learn` reply. */
+  readonly scope?: Scope | undefined;
+  /** `undefined` until the voter has copied the values. */
+  readonly cover: Cover | undefined;
+}
+
+/** A node's time as a voter of one list. The list may name a previous process with the same data directory. */
+export interface Term extends Known {
+  readonly list: VoterList;
+  readonly scope: Scope;
+  /** What the node must block if it can't learn the past: all keys, for the list's TTL limit. */
+  readonly guess: Blocks;
+  /** Monotonic time by which the leases that the node may have missed have ended. */
+  readonly leasesEndMs: number;
+  /** True until the node has the values and has asked enough previous voters. */
+  readonly isLearning: boolean;
+  /** Set if the node knows enough to vote while it is learning. It then votes with this cover. */
+  readonly keptCover?: Cover | undefined;
+  /** Ids of the unreachable previous voters whose values the node is waiting for. */
+  readonly awaited?: readonly string[];
+  /** Set if this process has been on every list since it last knew the whole past. */
+  readonly gaps?: Gaps | undefined;
+}
+
+/** Whether a list names this process, only an earlier process with its data directory, or neither. */
+export type Seat = 'own' | 'inherited' | 'none';
+
+export interface Standing {
+  readonly seat: Seat;
+  /** The last two terms, the latest first. If the node has a seat, the first is its term under the current list. */
+  readonly terms: readonly Term[];
+  /** Number of rival voters that the node has yet to learn from. */
+  readonly merges: number;
+  /** The blocks inherited from rival lists. Claims granted under those lists may still be held. */
+  readonly rivalBlocks: Blocks;
+  /** Conditional writes up to this cluster time may have been decided without the node. */
+  readonly votingSinceMs: number;
+}
+
+export const NEW_NODE: Standing = {
+  seat: 'none',
+  terms: [],
+  merges: 0,
+  rivalBlocks: Blocks.NONE,
+  votingSinceMs: Number.NEGATIVE_INFINITY,
+};
+
+/**
+ * - `outside`: the node isn't on the list.
+ * - `standing-in`: the list names its previous process. It only teaches, and votes on the next list.
+ * - `learning`: it is a new voter that doesn't have the values yet.
+ * - `merging`: it is learning from the voters of a rival list.
+ * - `voting`: it votes and answers quorum reads. Keys may still be blocked for claims.
+ */
+export type Phase = 'outside' | 'standing-in' | 'learning' | 'merging' | 'voting';
+
+/**
+ * - `restored`: the node has resumed with the list in its data directory.
+ * - `listed`: it has adopted a list. `isRival` is true if that list doesn't descend from its last one.
+ * - `learned`: `GapFiller` has updated the current term.
+ * - `rival-met`, `rival-taught`, `rival-done`: the steps of learning from one voter of a rival list.
+ */
+export type StandingEvent =
+  | { readonly kind: 'restored'; readonly list: VoterList; readonly seat: Seat; readonly scopes: Scopes }
+  | { readonly kind: 'listed'; readonly list: VoterList; readonly seat: Seat; readonly isRival: boolean }
+  | { readonly kind: 'learned'; readonly term: Term }
+  | { readonly kind: 'rival-met' | 'rival-done' }
+  | { readonly kind: 'rival-taught'; readonly blocks: Blocks };
+
+/**
+ * - `learn`: start to fill the gaps of the new term.
+ * - `save`: write the list and the blocks to the data directory.
+ * - `announce`: learning has ended, so review the list and log any block.
+ */
+export type StandingEffect = 'learn' | 'save' | 'announce';
+
+/** The facts that a transition reads besides its event. */
+export interface Situation {
+  readonly monotonicMs: number;
+  readonly clusterMs: number;
+  /** This process. */
+  readonly instance: string;
+  /** What the previous process may have voted for. */
+  readonly formerBlocks: Blocks;
+  hasExited(voter: Voter): boolean;
+}
+
+export interface Transition {
+  readonly standing: Standing;
+  readonly effects: readonly StandingEffect[];
+}
+
+export function nextStanding(standing: Standing, event: StandingEvent, now: Situation): Transition {
+  switch (event.kind) {
+    case 'restored':
+      return restored(standing, event, now);
+    case 'listed':
+      return listed(standing, event, now);
+    case 'learned':
+      return learned(standing, event.term);
+    case 'rival-met':
+      return { standing: { ...standing, merges: standing.merges + 1 }, effects: [] };
+    case 'rival-taught':
+      return { standing: { ...standing, rivalBlocks: standing.rivalBlocks.or(event.blocks) }, effects: [] };
+    case 'rival-done':
+      return progressed({ ...standing, merges: standing.merges - 1, votingSinceMs: now.clusterMs });
+  }
+}
+
+/** The previous process's values are gone, and its record says when its decisions expire. */
+function restored(
+  standing: Standing,
+  { list, seat, scopes: { current = 'share', previous } }: StandingEvent & { readonly kind: 'restored' },
+  now: Situation,
+): Transition {
+  const saved = { ...worstCaseUnder(list, now.monotonicMs), blocks: now.formerBlocks, cover: undefined };
+  const before = { ...list, number: list.number - 1, voters: list.former };
+  const term: Term = { ...saved, list, scope: current, isLearning: current === 'votes' };
+  const terms = [
+    ...(seat === 'none' ? [] : [term]),
+    ...(previous === undefined ? [] : [{ ...saved, list: before, scope: previous, isLearning: false }]),
+  ];
+  return { standing: { ...standing, seat, terms }, effects: seat !== 'none' && term.isLearning ? ['learn'] : [] };
+}
+
+function listed(
+  standing: Standing,
+  { list, seat, isRival }: StandingEvent & { readonly kind: 'listed' },
+  now: Situation,
+): Transition {
+  const isBegun = list.former.length === 0 && list.era.losses > 0;
+  // A wait for old claims carries over from a rival list.
+  const carried = isRival ? standing.terms.find(({ isLearning }) => !isLearning)?.blocks : undefined;
+  const rivalBlocks = (isBegun ? Blocks.NONE : standing.rivalBlocks).or(carried ?? Blocks.NONE);
+  if (seat === 'none') return { standing: { ...standing, seat, rivalBlocks }, effects: ['save'] };
+  const term = termUnder(standing, list, seat, now);
+  const votingSinceMs = seat === 'own' && term.keptCover === undefined ? now.clusterMs : standing.votingSinceMs;
+  return {
+    standing: { ...standing, seat, terms: [term, ...standing.terms.slice(0, 1)], rivalBlocks, votingSinceMs },
+    effects: term.isLearning ? ['learn', 'save'] : ['save'],
+  };
+}
+
+function termUnder(standing: Standing, list: VoterList, seat: Seat, now: Situation): Term {
+  const [last] = standing.terms;
+  const before = last !== undefined && list.former.length > 0 && follows(last.list, list) ? last : undefined;
+  const knowsPast = before !== undefined && before.scope !== 'votes';
+  const hasShare = knowsPast && keptUnder(byNode(before.list), byNode(list)) === 'all';
+  const own = seat === 'own' && standing.seat === 'own' ? before : undefined;
+  return {
+    list,
+    ...worstCaseUnder(list, now.monotonicMs),
+    ...keptFrom(knowsPast ? own : undefined, list),
+    blocks: before?.blocks ?? now.formerBlocks,
+    scope: hasShare ? 'share' : 'votes',
+    isLearning: seat === 'own' || !hasShare,
+    gaps: own && gapsAfter(own, now),
+  };
+}
+
+/** Returns what a voter that stays on the list keeps from its last term. */
+function keptFrom(
+  before: Term | undefined,
+  list: VoterList,
+): Pick<Term, 'cover' | 'keptCover'> & Partial<Pick<Term, 'leasesEndMs'>> {
+  if (before?.cover === undefined) return { cover: undefined };
+  // Even a voter that had every value may have missed writes under the previous list.
+  const keptCover = before.cover === 'lacking' ? 'lacking' : 'share';
+  const kept = keptUnder(before.list, list);
+  if (kept === 'all') return { cover: keptCover, keptCover, leasesEndMs: before.leasesEndMs };
+  return kept === 'votes' ? { cover: undefined, keptCover } : { cover: undefined };
+}
+
+function gapsAfter({ list, gaps, scope, blocks, isLearning }: Term, now: Situation): Gaps | undefined {
+  const isKept = gaps && isAwaited(gaps, now.hasExited) && (scope !== 'all' || blocks.endMs > now.monotonicMs);
+  if (!isKept && scope !== 'all') return undefined;
+  const earlier = isKept
+    ? { ...gaps, isPassedOn: gaps.isPassedOn || !isLearning }
+    : { blocks, isPassedOn: false, open: [] };
+  return withVotesOf(withList(earlier, list.voters), now.instance);
+}
+
+function learned(standing: Standing, term: Term): Transition {
+  const [before, ...earlier] = standing.terms;
+  const next = { ...standing, terms: [term, ...earlier] };
+  const isSame = term.blocks === before?.blocks && term.scope === before.scope && term.isLearning === before.isLearning;
+  return isSame ? { standing: next, effects: [] } : progressed(next);
+}
+
+function progressed(standing: Standing): Transition {
+  return { standing, effects: isLearning(standing) ? ['save'] : ['save', 'announce'] };
+}
+
+/** Returns the term under the current list. */
+export function termOf({ seat, terms }: Standing): Term | undefined {
+  return seat === 'none' ? undefined : terms[0];
+}
+
+export function isLearning(standing: Standing): boolean {
+  return termOf(standing)?.isLearning === true || standing.merges > 0;
+}
+
+export function phaseOf(standing: Standing): Phase {
+  const term = termOf(standing);
+  if (term === undefined) return 'outside';
+  if (standing.seat === 'inherited') return 'standing-in';
+  if (standing.merges > 0) return 'merging';
+  return (term.cover ?? term.keptCover) ? 'voting' : 'learning';
+}
+
+/** Returns the keys on which the node must grant no claim. */
+export function blocksOf(standing: Standing): Blocks {
+  const term = standing.seat === 'own' ? termOf(standing) : undefined;
+  const own = term?.keptCover || term?.scope === 'all' ? term.blocks : term?.guess;
+  return (own ?? Blocks.NONE).or(standing.rivalBlocks);
+}
+
+const BEST_FIRST: readonly Cover[] = ['whole', 'share', 'lacking'];
+
+/** Combines the node's terms under the list before `list` and under later lists. */
+export function knownBefore({ terms }: Standing, list: VoterList): Known | undefined {
+  const isRecent = ({ list: other, scope }: Term): boolean =>
+    follows(other, list) ||
+    (compareEras(other.era, list.era) === 0 && other.number >= list.number && scope !== 'votes');
+  const recent = terms.filter(isRecent);
+  const [newest, oldest] = [recent[0], recent.at(-1)];
+  if (newest === undefined || oldest === undefined) return undefined;
+  const blocks = newest.scope === 'all' ? oldest.blocks.and(newest.blocks) : oldest.blocks;
+  const cover = BEST_FIRST.find((each) => each === oldest.cover || each === newest.cover);
+  return { blocks, scope: oldest.scope, cover };
+}
+
+/** Assumes that every key was claimed, and every task leased, for as long as the list allows. */
+export function worstCaseUnder(list: VoterList, nowMs: number): Pick<Term, 'guess' | 'leasesEndMs'> {
+  return { guess: Blocks.of(nowMs + list.longestSeconds * 1000), leasesEndMs: nowMs + leaseLimitOf(list) * 1000 };
+}
+
+/** Names the voters by their nodes, so that a restarted process counts as the same voter. */
+function byNode(list: VoterList): VoterList {
+  return { ...list, voters: list.voters.map((voter) => ({ ...voter, instance: voter.id })) };
+}

@@ -1,0 +1,94 @@
+import { formatHostPort } from '../../basics/address.js';
+import type { Peers } from '../../peers/peers.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
+import { isIn, MAX_VOTERS, type VoterList } from '../../wire/voter-list.js';
+import type { ListAdopter } from './list-adopter.js';
+import { type ListSearch, PATIENCE_MS } from './list-search.js';
+
+/** One node's view of its enclave's voters. */
+export interface VotersReport {
+  /** Identifies the list. Empty if the node knows no voters that can decide. */
+  readonly list: string;
+  readonly seats: number;
+  /** Ids of the voters whose processes are still running. */
+  readonly running: readonly string[];
+  /** Whether the node is a voter and has learned enough to vote. */
+  readonly canVote: boolean;
+}
+
+/** Says what this node still waits for before it counts as a voter. Readiness and `status` report that. */
+export class SeatStatus {
+  readonly #ports: GossipPorts;
+  readonly #peers: Peers;
+  readonly #voters: ListAdopter;
+  readonly #search: ListSearch;
+  #hasJoined = false;
+  /** Set once this node has been able to serve calls that need a majority. */
+  #hasHadMajority = false;
+
+  constructor(ports: GossipPorts, peers: Peers, voters: ListAdopter, search: ListSearch) {
+    this.#ports = ports;
+    this.#peers = peers;
+    this.#voters = voters;
+    this.#search = search;
+  }
+
+  /**
+   * Whether this node is about to become a voter for the first time, or is still learning. Until then, the cluster
+   * can't afford to stop another node.
+   */
+  get isJoining(): boolean {
+    const { members, voters } = this.#peers;
+    const { list } = this.#voters;
+    if (this.#hasJoined || voters.isMixed || members.ownCopies === 0) return false;
+    if (list === undefined) return this.#isListDue;
+    const isJoining = this.#awaitsSeatOn(list);
+    this.#hasJoined = !isJoining && this.#voters.isSettled && !this.awaitsMajority;
+    return isJoining && voters.hasVoters;
+  }
+
+  /** Whether this node has never been able to serve quorum calls, because most voters are missing. */
+  get awaitsMajority(): boolean {
+    const { list, isMixed } = this.#peers.voters;
+    return !this.#hasHadMajority && !this.#hasJoined && list !== undefined && !isMixed && !this.#hasMajority;
+  }
+
+  /** Called at each review of the list. */
+  noteMajority(list: VoterList): void {
+    this.#hasHadMajority ||= this.#hasMajority && !this.#awaitsSeatOn(list);
+  }
+
+  get #hasMajority(): boolean {
+    return this.#peers.voters.majorityIn(this.#peers.self.enclave) === 'held';
+  }
+
+  #awaitsSeatOn(list: VoterList): boolean {
+    const { self, voters } = this.#peers;
+    if (isIn(list.voters, self)) return this.#voters.isLearning;
+    if (!voters.maySeat(formatHostPort(self.address))) return false;
+    const taken = list.voters.filter(({ address }) => voters.maySeat(address));
+    return taken.length < MAX_VOTERS || voters.nodesOf(list.voters).includes('self');
+  }
+
+  /** Whether this node is about to hear of a list, or its enclave is about to elect the first one. */
+  get #isListDue(): boolean {
+    const isLate =
+      this.#ports.clock.monotonicMs() - (this.#search.unlistedMs ?? Number.POSITIVE_INFINITY) >= PATIENCE_MS;
+    const isAlone = this.#peers.members.votingPeers().length === 0 && this.#voters.memory.leftMs === 0;
+    return (this.#search.capable.length > 0 || isAlone) && !isLate;
+  }
+
+  /** Ids of the absent nodes that this node needs. They have the values, or may know a list if this node knows none. */
+  get awaited(): readonly string[] {
+    if (this.#voters.list !== undefined || this.#peers.voters.isUnlisted) return this.#voters.rightToVote.awaited;
+    return this.#search.likelyVoters.filter(({ verified, state }) => verified && state === 'dead').map(({ id }) => id);
+  }
+
+  get report(): VotersReport {
+    const { list, mayGrant } = this.#voters;
+    if (list === undefined || !this.#voters.areThere) return { list: '', seats: 0, running: [], canVote: false };
+    const { era, number, voters } = list;
+    const running = voters.filter((voter) => this.#voters.isRunning(voter)).map(({ id }) => id);
+    return { list: `${era.by}-${era.losses}-${number}`, seats: voters.length, running, canVote: mayGrant };
+  }
+}
