@@ -112,6 +112,7 @@ function entries(lie: Inventions) {
 
 export const QUESTIONS: { readonly [Op in ReplicaOp]: (lie: Inventions) => QuestionOf<Op> } = {
   read: (lie) => ({ op: 'read', key: lie.entry().key, held: lie.version(), ...lie.maybe({ lineage: true }) }),
+  keys: () => ({ op: 'keys', prefix: '', limit: 1000 }),
   give: (lie) => ({ op: 'give', entries: entries(lie), ...lie.maybe({ expired: expired(lie) }) }),
   digest: () => ({ op: 'digest', root: new Uint8Array(DIGEST_BYTES) }),
   leaves: () => ({ op: 'leaves', branches: [0, 1] }),
@@ -160,6 +161,7 @@ export const REPLIES: { readonly [Op in ReplicaOp]: (lie: Inventions) => Replica
     ...{ op: 'read', replicas: lie.one(1, 1000), witness: lie.witness(), canRead: true },
     ...lie.one({}, { entry: lie.entry() }, { version: lie.entry().version, expiredMs: lie.nowMs }),
   }),
+  keys: (lie) => ({ op: 'keys', keys: [lie.entry().key] }),
   give: (lie) => ({ op: 'give', taken: lie.one(0, 1000), expired: expired(lie) }),
   digest: (lie) => ({ op: 'digest', ...lie.maybe({ branches: new Uint8Array(BRANCHES * DIGEST_BYTES) }) }),
   leaves: () => ({ op: 'leaves', leaves: new Uint8Array(), maxTtl: 1, capacity: 1 }),

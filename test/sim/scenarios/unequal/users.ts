@@ -43,7 +43,7 @@ export class Users {
   readonly #subjects = [...subjectsOf(KINDS), ...this.#jobs];
   /** The keys of confirmed values that nobody changes. */
   readonly #notes: string[] = [];
-  /** The first violation of each invariant. The run goes on, so that a known fault doesn't hide the others. */
+  /** The first violation of each invariant. The run goes on, so that it can report the gravest. */
   readonly #findings = new Map<string, string>();
 
   constructor(nodes: UnequalNodes) {
@@ -101,6 +101,9 @@ export class Users {
       const when = seat.node?.isReady ? '' : ' before it is ready';
       this.#found(INVARIANTS.absence, `${this.#nodes.describe(seat)} says${when} that ${key} doesn't exist`);
     }
+    const { result: listed } = await timed(program, 'keys note/', () => program.client.keys('note/'));
+    const missing = listed && this.#notes.find((key) => !listed.includes(key));
+    if (missing) this.#found(INVARIANTS.absence, `${this.#nodes.describe(seat)} doesn't list ${missing}`);
   }
 
   /** If most nodes have room and can be dialled, all calls must soon work on the ordinary nodes that aren't `away`. */
