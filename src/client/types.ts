@@ -88,7 +88,8 @@ export type Tag = string | { readonly version: string };
 export interface HoldOptions {
   /**
    * Pass false if the key is data, such as a session, rather than a lock. If most voters crash, the key then goes on
-   * from the newest surviving copy instead of being blocked until its value expires.
+   * from the newest surviving copy instead of being blocked until its value expires. The call doesn't wait for old
+   * claims either, so don't use this on a lock's key.
    */
   readonly hold?: boolean | undefined;
 }

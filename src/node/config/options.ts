@@ -252,7 +252,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     maxTtlSeconds: {
       name: 'max-ttl',
-      summary: 'Maximum TTL; longer TTLs are lowered to it',
+      summary: 'Maximum TTL that this node grants to clients; longer TTLs are lowered to it',
       type: lifetime({ min: 1, max: MAX_WIRE_TTL_S }),
       fallback: 86_400,
     },

@@ -127,7 +127,7 @@ export const REFUSALS = {
   Forbidden: text('The token is invalid or does not allow this operation or name.', ERROR_HEADER),
   TooManyRequests: text('Too many requests from this address.', 'Retry-After', ERROR_HEADER),
   Unavailable: text(
-    'The node is busy, shutting down or removed. Retry, or use another node.',
+    'The node is busy, shutting down or removed, or cannot tell whether a key exists. Retry, or use another node.',
     'Retry-After',
     ERROR_HEADER,
   ),

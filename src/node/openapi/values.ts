@@ -82,7 +82,7 @@ const READ = [
   optional(
     'query',
     'consistency',
-    '`one` reads this node’s copy. `quorum` returns the newest value from a quorum of replicas.',
+    '`one` reads this node’s copy, or another node’s if this node may lack the key. `quorum` returns the newest value from a quorum of replicas.',
     {
       type: 'string',
       enum: CONSISTENCIES,
@@ -165,7 +165,7 @@ const WITH_VALUES = [
 const READ_VALUES: ApiOperation = {
   operationId: 'readValues',
   summary: 'Read many keys',
-  description: 'Reads this node’s copy. A node that is not ready returns 503 instead of reporting a key as missing.',
+  description: 'Reads this node’s copy. A node that may lack a key asks other nodes, and returns 503 if none can tell.',
   parameters: [MAX_VALUE_SIZE],
   requestBody: {
     required: true,
