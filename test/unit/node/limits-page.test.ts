@@ -29,6 +29,7 @@ import { MAX_MEMBERS } from '../../../src/gossip/peers/member-table.js';
 import { MAX_WAITING_MESSAGES } from '../../../src/gossip/peers/sender.js';
 import { MAX_TOMBSTONES } from '../../../src/gossip/peers/tombstones.js';
 import { type Budgets, FULL_BUDGETS } from '../../../src/gossip/ports/budgets.js';
+import { MAX_PENDING_LOOKUPS } from '../../../src/gossip/replication/lookups.js';
 import {
   MAX_HINT_TEXT_BYTES,
   MAX_HINTS,
@@ -127,6 +128,7 @@ const LIMITS: readonly Row[] = [
   ['Pipelined requests', MAX_WAITING],
   ['Pending plain writes', MAX_PENDING_WRITES, budget('writes')],
   ['Pending quorum reads', MAX_PENDING_READS],
+  ['Pending [lookups](protocol.md#missing-keys) on other nodes', MAX_PENDING_LOOKUPS],
   ['`/v1/events` streams', MAX_EVENT_STREAMS, MAX_EVENT_STREAMS_PER_ADDRESS],
   ['`/v1/watch` streams', MAX_WATCHERS],
   ['Buffered cluster events', MAX_KEPT_EVENTS],
