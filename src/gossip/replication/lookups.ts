@@ -4,7 +4,6 @@ import { compareVersions, isDeletion } from '../basics/version.js';
 import type { Belonging } from '../belonging/belonging.js';
 import { type Member, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
-import { FULL_FAN_OUT } from '../peers/quorum.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { countersBy, shuffled } from '../ports/ports.js';
 import type { KeyPage } from '../ports/store.js';
@@ -71,7 +70,7 @@ export class Lookups {
       name: 'repram_lookups_total',
       help: 'Plain reads and pages of listings for which this node asked others because it may lack values, by outcome.',
       label: 'outcome',
-      values: ['found', 'absent', 'listed', 'unsure'],
+      values: ['found', 'absent', 'listed', 'unsure', 'overloaded'],
     });
   }
 
@@ -116,7 +115,10 @@ export class Lookups {
     const { clock } = this.#ports;
     const known = own();
     if (known !== undefined) return known;
-    if (this.#pending >= MAX_PENDING_LOOKUPS) return OVERLOADED;
+    if (this.#pending >= MAX_PENDING_LOOKUPS) {
+      this.#outcomes.overloaded.inc();
+      return OVERLOADED;
+    }
     this.#pending++;
     let outcome = await ask(this.#parts.uplink());
     while (outcome === undefined && clock.monotonicMs() - this.#startedMs < STARTING_MS) {
@@ -224,9 +226,7 @@ export class Lookups {
       2 * Number(!supports(member, 'shortfalls')) +
       Number(member.id !== this.#preferred);
     const askable = this.#peers.members.votingPeers().filter((member) => supports(member, 'replicaRequests'));
-    return shuffled(this.#ports.rng, askable)
-      .sort((a, b) => rankOf(a) - rankOf(b))
-      .slice(0, FULL_FAN_OUT);
+    return shuffled(this.#ports.rng, askable).sort((a, b) => rankOf(a) - rankOf(b));
   }
 }
 
