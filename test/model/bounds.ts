@@ -10,7 +10,7 @@ export interface Search {
 /** @param lists the first list and the second, such as `abc abd` */
 function register(
   lists: string,
-  extras: readonly ('crash' | 'offers' | 'plain write' | 'forgetting')[],
+  extras: readonly ('crash' | 'offers' | 'plain write' | 'forgetting' | 'full voters')[],
   ...defects: string[]
 ): Search {
   const maskOf = (ids: string): number => [...ids].reduce((mask, id) => mask | (1 << 'abcde'.indexOf(id)), 0);
@@ -21,6 +21,7 @@ function register(
     OFFERS: Number(extras.includes('offers')),
     PLAIN: Number(extras.includes('plain write')),
     FORGETS: Number(extras.includes('forgetting')),
+    FULL: Number(extras.includes('full voters')),
   };
   return { title: [lists.replace(' ', ' to '), ...extras].join(', '), model: 'register', bounds, defects };
 }
@@ -44,6 +45,7 @@ export const QUICK: readonly Search[] = [
   register('abc ab', ['crash', 'offers'], 'a-restart-of-all-ends-every-claim'),
   register('abc abd', [], 'new-voters-vote-without-having-learnt'),
   register('abc ab', ['offers', 'forgetting'], 'undecided-values-are-forgotten'),
+  register('a abc', ['offers', 'forgetting', 'full voters'], 'full-voters-testify'),
 ];
 
 export const LARGE: readonly Search[] = [
@@ -58,4 +60,6 @@ export const LARGE: readonly Search[] = [
   register('abc abd', ['crash', 'offers'], 'ballots-lag-behind-the-list'),
   register('abcd abc', ['offers']),
   register('abc abd', ['offers', 'forgetting'], 'new-voters-copy-only-registers'),
+  register('a abc', ['plain write', 'full voters'], 'full-voters-testify'),
+  register('abc ab', ['forgetting', 'full voters']),
 ];

@@ -13,6 +13,7 @@
  *   OFFERS   1 if a voter may also offer its value, which takes one round
  *   PLAIN    1 if a client also makes a plain write, whose version is below both ballots
  *   FORGETS  1 if a voter may drop its register once the value is in its store
+ *   FULL     1 if a learner may have no room for a value that is only in a store
  */
 
 #define BIT(n) (1 << (n))
@@ -36,7 +37,8 @@ typedef Register {
   byte accepted;
   bit isInherited;
   bit isForgotten;  /* `accepted` is only in the store, so a reader takes it as final, and it travels with the values */
-  byte teachers   /* the old voters that this node has learned the key from */
+  byte teachers;  /* the old voters that this node has learned the key from */
+  byte sources    /* those of them whose values have all fitted. Used only with FULL */
 }
 
 typedef Proposer {
@@ -46,6 +48,7 @@ typedef Proposer {
   byte base;      /* the value that it replaces */
   bit sawPlain;
   byte replies;
+  byte witnesses; /* see WITNESS */
   byte accepts;
   byte voucher
 }
@@ -64,7 +67,7 @@ byte reported;    /* the values that a client was told about */
 byte hasPlain;
 byte plainAcks;
 
-hidden byte group, theirs, at, best, isAgreed, isOpen, ok;
+hidden byte group, witnessed, theirs, at, best, isAgreed, isOpen, ok;
 
 #define LIST(n) HAS(adopted, n)
 #define STAYING (OLD & NEW & ~restarted)
@@ -76,6 +79,23 @@ hidden byte group, theirs, at, best, isAgreed, isOpen, ok;
 #define HAS_LEARNED(n) (!LIST(n) || SIZE(node[n].teachers) >= HALF(0))
 #define VOTES(n, under) \
   (LIST(n) == under && HAS(VOTERS(under) & ~unseated, n) && (HAS_LEARNED(n) || KEEPS_VOTING(n)))
+
+/* A remaining voter needs no values if any half of the new list has them all. */
+#define HAS_SHARE(n) (HAS(STAYING, n) && (SIZE(OLD & NEW) < HALF(1) || HALF(1) >= HALF(0)))
+/* The covers. Any other voter has a share. */
+#define IS_WHOLE(n) (SIZE(node[n].sources) >= HALF(0))
+#ifdef full_voters_testify
+#define IS_LACKING(n) false
+#else
+#define IS_LACKING(n) (FULL && LIST(n) && HAS_LEARNED(n) && !IS_WHOLE(n) && !HAS_SHARE(n))
+#endif
+/* The voters that an answer stands for: a whole voter answers for all, and a lacking voter for none. */
+#define WITNESS(n) (IS_WHOLE(n) -> NEW : (IS_LACKING(n) -> 0 : BIT(n)))
+/* The rule of `haveAllValues`. */
+#define HAVE_ALL_VALUES(answers, witnesses, list) \
+  (SIZE(answers) >= MAJORITY(list) && (!FULL || answers == VOTERS(list) || SIZE(witnesses) >= MAJORITY(list)))
+#define KNOWS_ALL(n) (HAS_LEARNED(n) && !IS_LACKING(n))
+
 #define HISTORY(value) (BIT(value) | BIT(proposer[value].base))
 #define IS_PLAIN_CONFIRMED (SIZE(plainAcks) >= MAJORITY(0))
 #define P proposer[p]
@@ -91,19 +111,22 @@ inline store(n, value, inherited) {
 /* Combines the registers of `group`, as a proposer combines replies. */
 inline combine() {
   theirs = (group & adopted) != 0;
-  best = 0; isAgreed = 1;
-  isOpen = SIZE(group) == MAJORITY(theirs);
+  best = 0; isAgreed = 1; witnessed = 0;
+  /* A proposer asks more than a majority only if some voters lack values. */
+  isOpen = SIZE(group) == MAJORITY(theirs) || FULL && SIZE(group) > MAJORITY(theirs);
   for (at : 0 .. N - 1) {
     if
     :: isOpen && HAS(group, at) ->
       isOpen = VOTES(at, theirs);
       best = best | BIT(node[at].accepted);
+      witnessed = witnessed | (FULL -> WITNESS(at) : 0);
 #ifndef copied_votes_count_as_agreement
       isAgreed = isAgreed && !node[at].isInherited
 #endif
     :: else
     fi
   }
+  isOpen = isOpen && HAVE_ALL_VALUES(group, witnessed, theirs);
   isAgreed = isAgreed && SIZE(best) == 1;
   best = (HAS(best, 2) -> 2 : HAS(best, 1))
 }
@@ -135,7 +158,7 @@ inline check() {
 #else
 #define KNOWS_NO_PLAIN(n) (P.base || P.sawPlain || !HAS(hasPlain, n))
 #endif
-#define FITS(n) (R.promised < p && R.accepted <= P.base && KNOWS_NO_PLAIN(n) && HAS_LEARNED(n))
+#define FITS(n) (R.promised < p && R.accepted <= P.base && KNOWS_NO_PLAIN(n) && KNOWS_ALL(n))
 
 inline begin(p, how, under) {
   P.phase = PREPARING;
@@ -148,6 +171,7 @@ inline promise(p, n, isHeard) {
   if
   :: isHeard && P.phase == PREPARING ->
     P.replies = P.replies | BIT(n);
+    P.witnesses = P.witnesses | (FULL -> WITNESS(n) : 0);
 #ifndef voters_that_have_forgotten_vote
     P.base = (R.accepted > P.base -> R.accepted : P.base);
 #endif
@@ -201,8 +225,8 @@ end:
   :: d_step { P.phase == IDLE -> begin(p, TWO_ROUNDS, 0) }
   :: d_step { P.phase == IDLE && MAY_USE(1) -> begin(p, TWO_ROUNDS, 1) }
   :: d_step {
-      P.kind == TWO_ROUNDS && P.phase == PREPARING && SIZE(P.replies) >= MAJORITY(P.list) ->
-      P.phase = ACCEPTING; P.replies = 0
+      P.kind == TWO_ROUNDS && P.phase == PREPARING && HAVE_ALL_VALUES(P.replies, P.witnesses, P.list) ->
+      P.phase = ACCEPTING; P.replies = 0; P.witnesses = 0
     }
   od
 }
@@ -219,7 +243,7 @@ end:
   /* The proposer runs on this voter, and vouches that its own register fits. */
   :: d_step {
       P.phase == IDLE && OFFERS && MAY_USE(LIST(n)) && VOTES(n, LIST(n)) && MAY_OFFER(LIST(n)) &&
-      HAS_LEARNED(n) && R.promised < p && (!R.accepted || HAS(reported, R.accepted)) ->
+      KNOWS_ALL(n) && R.promised < p && (!R.accepted || HAS(reported, R.accepted)) ->
       begin(p, VOUCHED, LIST(n));
       P.voucher = n; P.base = R.accepted; P.sawPlain = HAS(hasPlain, n);
       R.promised = p
@@ -230,14 +254,15 @@ end:
 inline adopt(m) {
   node[m].isInherited = node[m].isInherited || (!LIST(m) && node[m].accepted);
   adopted = adopted | BIT(m);
-  node[m].teachers = node[m].teachers | BIT(m) & OLD & NEW & ~blocked
+  node[m].teachers = node[m].teachers | BIT(m) & OLD & NEW & ~blocked;
+  node[m].sources = node[m].sources | FULL * (BIT(m) & STAYING)
 }
 
-/* A remaining voter copies no values if any half of the new list has them all. */
+/* With FULL, a voter that has its share may copy the rest, to answer for a lacking voter. */
 #ifdef new_voters_copy_only_registers
 #define COPIES_VALUES(n) false
 #else
-#define COPIES_VALUES(n) (!(HAS(STAYING, n) && (SIZE(OLD & NEW) < HALF(1) || HALF(1) >= HALF(0))))
+#define COPIES_VALUES(n) (FULL || !HAS_SHARE(n))
 #endif
 
 /* Only decided values reach a store. */
@@ -247,29 +272,36 @@ inline adopt(m) {
 #define IS_STORED HAS(reported, R.accepted)
 #endif
 
+/* Registers always fit. A stored value fits only with `hasRoom`. */
+inline learn(n, t, hasRoom) {
+  adopt(t);
+#ifndef teachers_keep_the_old_list
+  informed = informed | PLAIN * (BIT(n) | BIT(t));
+#endif
+#ifndef new_voters_vote_without_having_learnt
+  if
+  :: node[t].accepted > R.accepted && !node[t].isForgotten -> best = node[t].accepted; store(n, best, 1)
+  :: node[t].accepted > R.accepted && node[t].isForgotten && COPIES_VALUES(n) && hasRoom ->
+    best = node[t].accepted; store(n, best, 1); R.isForgotten = 1
+  :: else
+  fi;
+#endif
+  hasPlain = hasPlain | ((HAS(hasPlain, t) && hasRoom) << n);
+  R.teachers = R.teachers | BIT(t) & ~blocked;
+  R.teachers = (HAS_LEARNED(n) -> OLD : R.teachers);
+  R.sources = R.sources | (FULL && hasRoom -> BIT(t) & ~restarted : 0);
+  R.sources = (IS_WHOLE(n) -> OLD : R.sources);
+  check()
+}
+
 /* Node n learns from the old voter t. It may do so again, and also after it has started to vote. */
 proctype Learn(byte n, t) {
 end:
   do
-  :: d_step {
-      LIST(n) && !HAS(unseated, n) ->
-      adopt(t);
-#ifndef teachers_keep_the_old_list
-      informed = informed | PLAIN * (BIT(n) | BIT(t));
+  :: d_step { LIST(n) && !HAS(unseated, n) -> learn(n, t, true) }
+#if FULL
+  :: d_step { LIST(n) && !HAS(unseated, n) && !IS_WHOLE(n) -> learn(n, t, false) }
 #endif
-#ifndef new_voters_vote_without_having_learnt
-      if
-      :: node[t].accepted > R.accepted && !node[t].isForgotten -> best = node[t].accepted; store(n, best, 1)
-      :: node[t].accepted > R.accepted && node[t].isForgotten && COPIES_VALUES(n) ->
-        best = node[t].accepted; store(n, best, 1); R.isForgotten = 1
-      :: else
-      fi;
-#endif
-      hasPlain = hasPlain | (HAS(hasPlain, t) << n);
-      R.teachers = R.teachers | BIT(t) & ~blocked;
-      R.teachers = (HAS_LEARNED(n) -> OLD : R.teachers);
-      check()
-    }
   od
 }
 
@@ -279,7 +311,7 @@ inline crash(n) {
   blocked = blocked | (R.accepted -> BIT(n) : 0);
 #endif
   /* Until the list changes, the promise stands for cluster time, which a restart doesn't turn back. */
-  R.accepted = 0; R.isInherited = 0; R.isForgotten = 0; R.teachers = 0;
+  R.accepted = 0; R.isInherited = 0; R.isForgotten = 0; R.teachers = 0; R.sources = 0;
   hasPlain = hasPlain & ~BIT(n);
   restarted = restarted | BIT(n);
 #ifndef restarted_voters_keep_their_seat
