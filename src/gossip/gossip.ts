@@ -204,8 +204,10 @@ export class Gossip {
     this.polls = voting.polls;
     this.filter = peers.filter;
     this.volunteers = new VolunteerRequests(ports, peers, this.repair, voting.changer, this.ttl);
+    this.quorums = new Quorums(peers, options);
     this.lookups = new Lookups(ports, peers, {
       client,
+      quorums: this.quorums,
       repair: this.repair,
       belonging,
       voters: voting.changer,
@@ -223,7 +225,7 @@ export class Gossip {
     );
     this.replication = options.replication;
     this.voterTable = peers.voters;
-    this.quorums = new Quorums(peers, options);
+
     const context = { peers, quorums: this.quorums };
     this.reader = new QuorumReader(ports, timeoutMs, context, client, applier, voting, belonging, this.repair);
     this.receiver = new Receiver(ports, peers, applier, voting.voters);

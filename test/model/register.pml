@@ -93,7 +93,7 @@ hidden byte group, witnessed, theirs, at, best, isAgreed, isOpen, ok;
 #define WITNESS(n) (IS_WHOLE(n) -> NEW : (IS_LACKING(n) -> 0 : BIT(n)))
 /* The rule of `haveAllValues`. */
 #define HAVE_ALL_VALUES(answers, witnesses, list) \
-  (SIZE(answers) >= MAJORITY(list) && (!FULL || answers == VOTERS(list) || SIZE(witnesses) >= MAJORITY(list)))
+  (SIZE(answers) >= MAJORITY(list) && (!FULL || answers == VOTERS(list) && !witnesses || SIZE(witnesses) >= MAJORITY(list)))
 #define KNOWS_ALL(n) (HAS_LEARNED(n) && !IS_LACKING(n))
 
 #define HISTORY(value) (BIT(value) | BIT(proposer[value].base))

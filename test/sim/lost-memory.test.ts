@@ -101,9 +101,26 @@ test('a lease blocks its task until the lease ends, and no other task', async ()
   expect([await add('leased'), await take(90), await add('waiting')]).toEqual(['added', 'leased', 'added']);
   await crash(1, 2, 3);
   await site.run(70);
-  expect([await add('leased'), await add('waiting')]).toEqual(['undecided', 'added']);
+  expect([await add('leased'), await add('waiting')]).toEqual(['added', 'added']);
+  expect([await take(300), await take(300)]).toEqual(['leased', 'empty']);
   await site.run(31);
-  expect(await add('leased')).toBe('added');
+  expect(await take(300)).toBe('leased');
+});
+
+test("a task that is added again during a block doesn't get a second lease when the block is dropped", async () => {
+  const { site, world, nodes, crash, add, take } = await cluster(3);
+  const run = async (machine, call) => (await site.result(nodes[machine].core.jobs.run({ queue, ...call }))).kind;
+  const task = { kind: 'add', id: 'job', ttlSeconds: 3600, delayMs: 0, maxAttempts: 5, data: Buffer.alloc(1) };
+  world.stall(nodes[1], 25_000);
+  await site.run(20);
+  expect(await run(2, { ...task, requestId: newId() })).toBe('added');
+  expect(await run(2, { kind: 'take', leaseId: newId(), leaseSeconds: 540 })).toBe('leased');
+  world.stall(nodes[2], 70_000);
+  await crash(3);
+  expect(await add('job')).toBe('added');
+  await site.run(100);
+  expect(nodes[1].core.gossip.voters.blocked).toBeUndefined();
+  expect(await take(10)).toBe('empty');
 });
 
 describe.each([true, false])('a frozen voter ends the block when it returns (data directories: %s)', (hasDisks) => {
@@ -170,7 +187,7 @@ test('a full voter comes to rest near its cap', async () => {
   expect(nodes[3].core.store.held.bytes / maxStorageBytes).toSatisfy((share) => share > 0.9 && share < 1.25);
 });
 
-test('after --max-ttl is lowered, a counter starts again and a claim stays taken', async () => {
+test('after --max-ttl is lowered, a counter goes on and a claim stays taken', async () => {
   const { site, nodes, machines, start, ready, count, claim, read, votesIn } = await cluster(3);
   expect([await count(), await claim('lock')]).toEqual([1, 'written']);
   await site.run(11);
@@ -181,7 +198,7 @@ test('after --max-ttl is lowered, a counter starts again and a claim stays taken
   }
   await site.run(12);
   expect(await votesIn(5)).toBe(0);
-  expect([await count(), await read('lock'), await claim('lock')]).toEqual([1, 'absent', 'unmet']);
+  expect([await count(), await read('lock'), await claim('lock')]).toEqual([2, 'found', 'unmet']);
 });
 
 describe('after two of three voters crash', () => {
@@ -246,7 +263,8 @@ test("a voter with a lower maximum TTL doesn't end idle data for the others", as
   expect(await count(3, 'early')).toBe(2);
   const deletion = await site.result(nodes[3].change({ key: 'gone', condition: {} }));
   expect(deletion.entry.ttlSeconds).toBeGreaterThan(3500);
-  expect(await world.runUntil(() => !nodes[3].core.store.get('session'), 40_000)).toBe(true);
+  await site.run(60);
+  expect(nodes[3].core.store.get('session')?.ttlSeconds).toBe(3600);
   expect([await count(1, 'early'), await count(3, 'late')]).toEqual([3, 2]);
   expect((await site.result(nodes[3].readOnQuorum('read'))).kind).toBe('found');
   expect((await site.result(nodes[3].change({ key: 'session', condition: {} }))).kind).toBe('deleted');
@@ -267,6 +285,47 @@ test('a full voter still changes and deletes idle data, within its cap', async (
   expect([await count(), await take(10)]).toEqual([2, 'leased']);
   expect((await site.result(nodes[1].change({ key: 'hits', condition: {} }))).kind).toBe('deleted');
   expect(nodes[3].core.store.held.bytes).toBeLessThanOrEqual(maxStorageBytes);
+});
+
+describe('with a voter that has no room for the values', () => {
+  const SMALL = { maxStorageBytes: 200_000 };
+
+  /** n3 has restarted with little memory. */
+  async function lacking() {
+    const parts = await cluster(3);
+    const { site, world, nodes, start, count } = parts;
+    for (let each = 0; each < 20; each++) await site.result(nodes[1].put(`v${each}`, Buffer.alloc(50_000), 3600));
+    expect(await count()).toBe(1);
+    await site.run(16);
+    const restart = async () => {
+      world.kill(nodes[3]);
+      start(3, SMALL);
+      await site.run(20);
+    };
+    await restart();
+    const covers = () => [1, 2, 3].map((machine) => nodes[machine].core.gossip.voters.cover);
+    const reads = (machine) =>
+      site.result(Promise.all(Array.from({ length: 20 }, (_, each) => nodes[machine].readOnQuorum(`v${each}`))));
+    const kinds = async (machine) => [...new Set((await reads(machine)).map(({ kind }) => kind))];
+    return { ...parts, restart, covers, kinds };
+  }
+
+  test('the others copy everything, so that one of them can fail', async () => {
+    const { site, world, nodes, covers, kinds } = await lacking();
+    expect(covers()).toEqual(['whole', 'whole', 'lacking']);
+    world.kill(nodes[2]);
+    await site.run(20);
+    expect([await kinds(1), await kinds(3)]).toEqual([['found'], ['found']]);
+  });
+
+  test('the last large voter goes on after that voter restarts too, and reports the possible loss', async () => {
+    const { site, world, nodes, restart, kinds } = await lacking();
+    world.kill(nodes[2]);
+    await site.run(20);
+    await restart();
+    expect(await kinds(1)).toEqual(['found']);
+    expect(nodes[1].core.gossip.voters.lostAtMs).toBeDefined();
+  });
 });
 
 test('concurrent quorum reads of current copies share one request', async () => {

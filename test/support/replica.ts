@@ -37,7 +37,7 @@ export class Replica {
     this.store = new MemoryStore({ clock, metrics, log: new RecordingLog() }, { maxBytes: options.maxBytes ?? 0 });
     const own = new ClusterClock(clock);
     const { repairBandwidth = UNLIMITED } = options;
-    const shortfall = new Shortfall({ clock, log: new RecordingLog() });
+    const shortfall = new Shortfall({ clock: own, log: new RecordingLog(), store: this.store });
     const sink = { merge: this.merge, shortfall, copySeconds: TTL.maxSeconds };
     this.#local = new LocalReplica({ clock: own, metrics, store: this.store }, sink, { repairBandwidth });
     this.#answers = new RepairAnswers(own, this.#local);

@@ -245,7 +245,7 @@ class Calls:
         return Decided(key, given, adjusted, answer.version, fence, answer.whole("x-remaining-ttl"))
 
     async def delete(self, key: str, version: str, limits: Optional[Limits] = None) -> bool:
-        # Only a delete without a condition and a hold works while the key is blocked.
+        # On nodes of 0.5, only a delete without a condition and a hold works while the key is blocked.
         condition = {"If-Match": version} if self.hold or version != "*" else {}
         call = Call("DELETE", path_of(key), limits or self.open, condition, changes=key)
         return (await self._change(call)).status == 200

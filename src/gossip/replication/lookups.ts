@@ -1,4 +1,5 @@
 import type { Entry } from '../basics/entry.js';
+import { majorityOf } from '../basics/majority.js';
 import { compareKeys } from '../basics/text.js';
 import { compareVersions, isDeletion } from '../basics/version.js';
 import type { Belonging } from '../belonging/belonging.js';
@@ -9,6 +10,8 @@ import { countersBy, shuffled } from '../ports/ports.js';
 import type { KeyPage } from '../ports/store.js';
 import type { Uplink } from '../ports/uplink.js';
 import type { QuestionOf, ReplicaReply } from '../wire/requests.js';
+import { type Cover, haveAllValues } from '../wire/voter-list.js';
+import type { Quorums } from './quorums.js';
 import type { Repair } from './repair/repair.js';
 import type { ReplicaClient } from './replica-client.js';
 
@@ -43,7 +46,8 @@ export interface LookupParts {
   readonly client: ReplicaClient;
   readonly repair: Pick<Repair, 'hasCaughtUp' | 'shortfall'>;
   readonly belonging: Pick<Belonging, 'isSettled'>;
-  readonly voters: { readonly awaitsMajority: boolean };
+  readonly voters: { readonly awaitsMajority: boolean; readonly cover: Cover | undefined };
+  readonly quorums: Pick<Quorums, 'readsAskVoters'>;
   uplink(): Uplink | undefined;
 }
 
@@ -74,7 +78,7 @@ export class Lookups {
     });
   }
 
-  /** Whether a key that is missing from the store doesn't exist. Otherwise, call `find`. */
+  /** Whether a key that is missing from the store doesn't exist. */
   get isSure(): boolean {
     const { repair, voters } = this.#parts;
     const uplink = this.#parts.uplink();
@@ -82,14 +86,24 @@ export class Lookups {
     return !repair.shortfall.isOpen && repair.hasCaughtUp && !voters.awaitsMajority;
   }
 
-  /** Returns the key's value from the store, or else from another node if this one isn't sure. Never rejects. */
-  find(key: string): Promise<Lookup> {
+  /** Whether to answer a read with what the store has returned for the key. Otherwise, call `find`. */
+  trusts(key: string, stored: Entry | undefined): boolean {
+    return stored === undefined ? this.isSure : !this.#parts.repair.shortfall.isOutdated(key);
+  }
+
+  /** Returns the key's value from the store, or from another node if this one can't trust its store. Never rejects. */
+  async find(key: string): Promise<Lookup> {
     const { store } = this.#ports;
     const own = (): Lookup | undefined => {
       const entry = store.get(key);
-      return entry ? { kind: 'found', entry } : this.isSure ? ABSENT : undefined;
+      return this.trusts(key, entry) ? lookupOf(entry) : undefined;
     };
-    return this.#run(own, (uplink) => (uplink ? this.#findThrough(uplink, key) : this.#findAmongMembers(key)));
+    const outcome = await this.#run(own, (uplink) =>
+      uplink ? this.#findThrough(uplink, key) : this.#findAmongMembers(key),
+    );
+    // An outdated value is better than none.
+    const entry = outcome.kind === 'unsure' ? store.get(key) : undefined;
+    return entry ? lookupOf(entry) : outcome;
   }
 
   /** Returns one page of the enclave's keys. Never rejects. */
@@ -188,7 +202,7 @@ export class Lookups {
 
   /**
    * Passes the members' answers to `take`, until it returns true. Resolves with true if that happened, a member lacks
-   * nothing, or every node that could have a value has answered.
+   * nothing, or every running member has answered and no dead one is needed.
    */
   async #askMembers<Op extends 'read' | 'keys'>(
     question: QuestionOf<Op>,
@@ -197,14 +211,23 @@ export class Lookups {
     const { clock } = this.#ports;
     const { belonging, voters } = this.#parts;
     const endMs = clock.monotonicMs() + LOOKUP_MS;
-    let haveAllAnswered = belonging.isSettled && !voters.awaitsMajority && !this.#peers.members.hasDeadReplica;
+    let haveAllAnswered = belonging.isSettled && !voters.awaitsMajority;
+    const covers = [voters.cover];
     for (const member of this.#askingOrder()) {
       if (clock.monotonicMs() >= endMs) return false;
       const answer = await this.#ask(member, question);
       haveAllAnswered &&= answer !== undefined;
+      covers.push(answer?.cover);
       if (answer !== undefined && (take(answer) || lacksNothing(answer))) return true;
     }
-    return haveAllAnswered;
+    return haveAllAnswered && (!this.#peers.members.hasDeadReplica || this.#isQuorum(covers));
+  }
+
+  /** Whether these voters have every confirmed value, whatever the dead nodes have. */
+  #isQuorum(covers: readonly (Cover | undefined)[]): boolean {
+    const seats = this.#parts.quorums.readsAskVoters ? this.#peers.voters.list?.voters.length : undefined;
+    const ofVoters = covers.filter((cover) => cover !== undefined);
+    return seats !== undefined && haveAllValues(ofVoters, majorityOf(seats), seats);
   }
 
   async #ask<Op extends 'read' | 'keys'>(
@@ -228,6 +251,10 @@ export class Lookups {
     const askable = this.#peers.members.votingPeers().filter((member) => supports(member, 'replicaRequests'));
     return shuffled(this.#ports.rng, askable).sort((a, b) => rankOf(a) - rankOf(b));
   }
+}
+
+function lookupOf(entry: Entry | undefined): Lookup {
+  return entry ? { kind: 'found', entry } : ABSENT;
 }
 
 function lacksNothing({ mayLack, isCatchingUp }: Pick<ReplicaReply<'read'>, 'mayLack' | 'isCatchingUp'>): boolean {

@@ -205,7 +205,8 @@ export class ReplicaHandler {
 
   #keys(question: QuestionOf<'keys'>): ReplicaReply<'keys'> {
     const { keys, nextCursor: cursor } = this.#lookups.ownKeys(question);
-    return { op: 'keys', keys, ...(cursor !== undefined && { cursor }), ...this.#admission };
+    const { cover } = this.#voters;
+    return { op: 'keys', keys, ...(cursor !== undefined && { cursor }), ...(cover && { cover }), ...this.#admission };
   }
 
   #copyOf({ key, held }: QuestionOf<'read'>): ReplicaReply<'read'> {

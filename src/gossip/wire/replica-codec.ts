@@ -102,8 +102,14 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       limit: fields.count('limit', MAX_LISTED_KEYS),
       ...readCursor(fields),
     }),
-    reply: ({ keys, cursor, mayLack }) => ({ keys, cursor, lacks: mayLack }),
-    readReply: (fields) => ({ op: 'keys', keys: readKeys(fields), ...readCursor(fields), ...readMayLack(fields) }),
+    reply: ({ keys, cursor, mayLack, cover }) => ({ keys, cursor, lacks: mayLack, cover }),
+    readReply: (fields) => ({
+      op: 'keys',
+      keys: readKeys(fields),
+      ...readCursor(fields),
+      ...readMayLack(fields),
+      ...present({ cover: fields.parsed('cover', readCover) }),
+    }),
   },
   job: {
     question: ({ call, ticket }) => ({ call, ticket }),

@@ -176,7 +176,7 @@ interface Replies {
     readonly cover?: Cover;
   } & Admission;
   /** `cursor` is set if there are more keys. */
-  readonly keys: { readonly keys: readonly string[]; readonly cursor?: string } & Admission;
+  readonly keys: { readonly keys: readonly string[]; readonly cursor?: string; readonly cover?: Cover } & Admission;
   readonly give: {
     /** Number of entries that the responder accepted or already had. The rest didn't fit in its store. */
     readonly taken: number;

@@ -175,9 +175,9 @@ export function readCover(value: unknown): Cover | undefined {
  */
 export function haveAllValues(covers: readonly (Cover | undefined)[], needed: number, seats: number): boolean {
   if (covers.length < needed) return false;
-  return (
-    covers.length === seats || covers.includes('whole') || covers.filter((each) => each !== 'lacking').length >= needed
-  );
+  const lacking = covers.filter((each) => each === 'lacking').length;
+  // If no voter has room for everything, the whole list has what is left.
+  return covers.includes('whole') || covers.length - lacking >= needed || lacking === seats;
 }
 
 /** In an enclave of up to this many nodes, every node is a voter. */

@@ -77,12 +77,12 @@ export class Queues {
   async #add(call: CallOf<'add'>): Promise<JobOutcome> {
     const { id, requestId, ttlSeconds } = call;
     const order = this.#clock.version('');
-    const plan: Update['plan'] = (present, wasUsed) => {
+    const plan: Update['plan'] = (present, wasUsed, heldMs) => {
       // Only this call can have used a generated id. Its task may be done by now, and must not be added again.
       if (id === requestId ? wasUsed : remembers(present, requestId)) return 'keep';
       const [former, nowMs] = [decodeTask(present), this.#clock.nowMs()];
       if (former !== undefined && stateOf(former, nowMs) !== 'expired') return 'keep';
-      return this.#keys.encode(newTask(call, order, addsIn(present), nowMs), nowMs);
+      return this.#keys.encode(newTask(call, order, addsIn(present), nowMs), nowMs, id === requestId ? 0 : heldMs);
     };
     const isLikelyKept = this.#index.queue(call.queue)?.tasks.has(id) ?? false;
     const outcome = await this.#keys.writer.update(keyOfTask(call), {

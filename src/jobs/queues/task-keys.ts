@@ -29,8 +29,10 @@ export class TaskKeys {
     this.#maxSeconds = maxSeconds;
   }
 
-  encode(task: Task, nowMs: number): NewValue {
-    return encodeTask(task, nowMs, this.#maxSeconds);
+  /** @param heldMs how long a lost lease may still run. This value replaces it, so it delays the task that long */
+  encode(task: Task, nowMs: number, heldMs = 0): NewValue {
+    const isEarly = heldMs > 0 && task.leaseId === '' && task.dueMs < nowMs + heldMs;
+    return encodeTask(isEarly ? { ...task, dueMs: nowMs + heldMs } : task, nowMs, this.#maxSeconds);
   }
 
   /** Returns this node's copy, which may be outdated. */
@@ -45,11 +47,11 @@ export class TaskKeys {
   /** @param kind `fenced` if the new version becomes a fencing number, `rare` if the step usually keeps the task */
   async change(name: TaskName & Pick<Update, 'untilMs'>, step: Step, kind?: 'fenced' | 'rare'): Promise<UpdateOutcome> {
     let ended: Task | undefined;
-    const plan: Update['plan'] = (present) => {
+    const plan: Update['plan'] = (present, _wasUsed, heldMs) => {
       const [task, nowMs] = [decodeTask(present), this.#clock.nowMs()];
       const next = task && present ? step(task, nowMs, present) : 'keep';
       ended = undefined;
-      if (typeof next === 'object' && 'order' in next) return this.encode(next, nowMs);
+      if (typeof next === 'object' && 'order' in next) return this.encode(next, nowMs, heldMs);
       if (next !== 'keep') ended = task;
       return next;
     };

@@ -2,6 +2,7 @@ import type { Entry } from '../../gossip/basics/entry.js';
 import { PLACE_PREFIX } from '../../gossip/basics/reserved-keys.js';
 import { isShareable } from '../../gossip/basics/version.js';
 import type { Gossip } from '../../gossip/gossip.js';
+import { forwards } from '../../gossip/peers/quorum.js';
 import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Store, StoreObserver } from '../../gossip/ports/store.js';
@@ -60,10 +61,10 @@ export class Places implements StoreObserver {
     const [text, ttlSeconds] = sinceMs === undefined ? ['', 1] : [`place1 ${sinceMs} ${line}`, PLACE_TTL_S];
     if (source !== undefined && !store.admitsFrom(source, key, Buffer.byteLength(text))) return;
     const [version, createdMs] = [clock.version(this.#self.id, store.lastVersion(key)), clock.nowMs()];
-    // A node must not learn that it is next before it learns that the claim is taken.
+    // A node must not learn that it is next before it learns that the claim is taken. So the claim takes the same routes.
     const claim = line.startsWith(CLAIM_LINE) ? store.get(line.slice(CLAIM_LINE.length)) : undefined;
     if (claim && !isShareable(claim.version) && claim.bytes.byteLength <= LARGE_VALUE_BYTES)
-      this.#gossip.writer.rush(claim, (id) => this.#origins.has(id), false);
+      this.#gossip.writer.rush(claim, (id) => this.#origins.has(id), forwards(members.enclavePeers().length));
     const entry = {
       key,
       bytes: Buffer.from(text),

@@ -62,7 +62,7 @@ export interface CallParts {
   readonly changes: Pick<ValueChanges, 'start'>;
   readonly counts: Pick<CallCounts, 'countSessionCall'>;
   readonly jobs: Pick<JobRoutes, 'answer'>;
-  readonly waits: Pick<Waits, 'refusalOf' | 'hold'>;
+  readonly waits: Pick<Waits, 'refusalOf' | 'hold' | 'currentEntry'>;
   readonly watch: Pick<WatchRoutes, 'poll'>;
 }
 
@@ -118,7 +118,7 @@ export class SessionCalls {
   #read(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     const { store, gossip } = this.#parts.core;
     const entry = store.get(key);
-    if (entry !== undefined || gossip.lookups.isSure) session.answer(call.operation, readAnswer(call, declared, entry));
+    if (gossip.lookups.trusts(key, entry)) session.answer(call.operation, readAnswer(call, declared, entry));
     else this.#readElsewhere(session, detached(call), declared, gossip.lookups.find(key));
   }
 
@@ -255,9 +255,9 @@ export class SessionCalls {
   #wait(session: Session, call: DecodedCall, declared: ReadCall, key: string): void {
     const { core, waits } = this.#parts;
     const { address, canFailOver } = session;
-    const { store, gossip } = core;
+    const { gossip } = core;
     const isNews = (entry: Entry | undefined): boolean => hasNews(knownBy(call), entry);
-    if (isNews(store.entry(key))) return this.#read(session, call, declared, key);
+    if (isNews(waits.currentEntry(key))) return this.#read(session, call, declared, key);
     const refusal = waits.refusalOf(address);
     if (refusal !== undefined) return session.answer(call.operation, unavailable(call, busy(refusal)));
     const answer = async (lacked: Entry | undefined): Promise<CallAnswer> =>

@@ -1,10 +1,13 @@
 // Deliberate bugs for the checks of nodes that differ.
 
 import { Roots } from '../../../src/gossip/peers/roots.js';
+import { Shortfall } from '../../../src/gossip/replication/repair/shortfall.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
+import { RightToVote } from '../../../src/gossip/voting/learning/right-to-vote.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { INVARIANTS } from '../oracle/invariant.js';
-import { type Mutation, method } from './patch.js';
+import { MODELS } from '../scenarios/programs/subject.js';
+import { getter, type Mutation, method } from './patch.js';
 
 export const UNEQUAL: readonly Mutation[] = [
   {
@@ -36,5 +39,18 @@ export const UNEQUAL: readonly Mutation[] = [
     scenario: 'unequal',
     seed: 11,
     plant: method(Applier, 'merge', (_, merge, entry) => (entry.key.startsWith('note/') ? 'stale' : merge(entry))),
+  },
+  {
+    name: 'a-full-node-trusts-its-store',
+    caughtBy: INVARIANTS.absence,
+    scenario: 'unequal',
+    plant: method(Shortfall, 'open', () => undefined),
+  },
+  {
+    name: 'full-voters-testify',
+    caughtBy: MODELS.values,
+    scenario: 'unequal',
+    seed: 7,
+    plant: getter(RightToVote, 'cover', (_, cover) => cover && 'whole'),
   },
 ];

@@ -135,7 +135,7 @@ export class AntiEntropySession {
     this.#local = local;
     this.#askOther = ask;
     this.#options = options;
-    this.#selection = new Selection(ports.clock, local.store, options);
+    this.#selection = new Selection(ports.clock, local, options);
     this.#startedAtMs = ports.clock.monotonicMs();
     this.#startedMs = ports.clock.clusterMs();
   }
@@ -442,6 +442,7 @@ class Selection {
   unheld = 0;
   readonly #clock: ClusterClock;
   readonly #store: Store;
+  readonly #shortfall: LocalReplica['shortfall'];
   readonly #settlingMs: number;
   readonly #only: OneWay | undefined;
   readonly #isUploading: SessionOptions['isUploading'];
@@ -449,13 +450,14 @@ class Selection {
 
   constructor(
     clock: ClusterClock,
-    store: Store,
+    { store, shortfall }: LocalReplica,
     { settlingMs = SETTLING_MS, only, isUploading, onUnheld }: SessionOptions,
   ) {
     this.#clock = clock;
     this.#store = store;
     this.#settlingMs = settlingMs;
     this.#only = only;
+    this.#shortfall = shortfall;
     this.#isUploading = isUploading;
     this.#onUnheld = onUnheld;
   }
@@ -471,6 +473,7 @@ class Selection {
     const fits = this.#fits(bytes, this.#store.capacity + (held?.bytes.byteLength ?? 0));
     if (fits) return true;
     this.unheld++;
+    if (held !== undefined) this.#shortfall.outdate(item);
     this.#onUnheld?.(item);
     return false;
   }

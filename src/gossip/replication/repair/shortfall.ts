@@ -1,6 +1,14 @@
 import type { Entry } from '../../basics/entry.js';
+import { ownedText } from '../../basics/text.js';
+import { compareVersions, type Version } from '../../basics/version.js';
 import { EventQueue } from '../../ports/event-queue.js';
+import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Ports } from '../../ports/ports.js';
+import type { Store } from '../../ports/store.js';
+import type { KeyVersion } from '../../wire/requests.js';
+
+/** Maximum number of outdated keys to remember. Beyond that, reads get the older copy. */
+const MAX_OUTDATED = 16_384;
 
 /**
  * Records that this node may lack values that other replicas have, usually because it had no room for them. The
@@ -13,7 +21,12 @@ export class Shortfall {
   /** Monotonic time at which this node last missed a value. */
   #missedMs: number | undefined;
 
-  constructor({ clock, log }: Pick<Ports, 'clock' | 'log'>) {
+  /** By key, the version that didn't fit although an older one is stored. Bounded by `MAX_OUTDATED`. */
+  readonly #newer = new Map<string, Version>();
+  readonly #store: Pick<Store, 'lastVersion'>;
+
+  constructor({ clock, log, store }: Pick<GossipPorts, 'clock' | 'log' | 'store'>) {
+    this.#store = store;
     this.#clock = clock;
     this.refusals = new EventQueue(log, 'refused writes');
   }
@@ -26,8 +39,26 @@ export class Shortfall {
     this.#missedMs = this.#clock.monotonicMs();
   }
 
+  /** Called if the newer version of a stored key doesn't fit. */
+  outdate({ key, version }: KeyVersion): void {
+    this.open();
+    // A repeated key goes to the end, so that the oldest is dropped.
+    this.#newer.delete(key);
+    this.#newer.set(ownedText(key), version);
+    const [oldest = key] = this.#newer.keys();
+    if (this.#newer.size > MAX_OUTDATED) this.#newer.delete(oldest);
+  }
+
+  isOutdated(key: string): boolean {
+    const newer = this.#newer.size > 0 ? this.#newer.get(key) : undefined;
+    const stored = newer && this.#store.lastVersion(key);
+    return newer !== undefined && stored !== undefined && compareVersions(stored, newer) < 0;
+  }
+
   /** Called when this node has every value that was written up to this monotonic time. */
   hasAllUpTo(ms: number): void {
-    if (this.#missedMs !== undefined && this.#missedMs <= ms) this.#missedMs = undefined;
+    if (this.#missedMs === undefined || this.#missedMs > ms) return;
+    this.#missedMs = undefined;
+    this.#newer.clear();
   }
 }

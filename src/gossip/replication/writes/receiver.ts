@@ -107,7 +107,8 @@ export class Applier {
     this.#clock.follow(entry.version);
     const outcome = this.#store.put(this.#bounded(entry));
     if (outcome !== 'full') return outcome;
-    this.shortfall.open();
+    if (this.#store.entry(entry.key) === undefined) this.shortfall.open();
+    else this.shortfall.outdate(entry);
     if (!isCopy) this.shortfall.refusals.add(entry);
     return outcome;
   }

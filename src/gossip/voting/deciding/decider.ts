@@ -58,8 +58,9 @@ export interface Proposal {
    *
    * @param present its `bytes` are empty, unless `readsValue` is set or an older node wrote the value
    * @param wasUsed whether the voters know of any version of the key, even a deleted one
+   * @param heldMs how long somebody may still hold the key through a value that the voters have lost
    */
-  plan(present: Present, wasUsed?: boolean): ProposedValue;
+  plan(present: Present, wasUsed?: boolean, heldMs?: number): ProposedValue;
   /** Whether `plan` needs the value's bytes, and a creation time that is never too early. */
   readonly readsValue?: true;
   /** Set if the value is so small that voters should always send it. That saves a round if this node's copy is stale. */
@@ -273,8 +274,8 @@ class ProposalState {
   #expired: Version | undefined;
   /** Whether the answers of blocked voters count. */
   #passesBlocks: boolean;
-  /** Set if this attempt relies on such an answer. It must then neither grant a claim nor erase one by accident. */
-  #mayMissClaim = false;
+  /** The longest block among the answers that this attempt relies on. */
+  #blockedMs = 0;
 
   constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
     this.#ports = ports;
@@ -347,7 +348,7 @@ class ProposalState {
     if (promises.kind !== 'majority') return promises.kind;
     // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';
-    this.#mayMissClaim = promises.told.some(({ waitMs }) => waitMs !== undefined);
+    this.#blockedMs = promises.told.reduce((longestMs, { waitMs = 0 }) => Math.max(longestMs, waitMs), 0);
     const state = stateOf(promises.told);
     const lost = promises.told.length === list?.voters.length ? this.#lostIn(state) : undefined;
     if (lost === undefined) return this.#propose(ballot, state, askedMs);
@@ -366,6 +367,11 @@ class ProposalState {
     if (!this.#needsValue || this.#proposal.isConcluding || this.isOpen || !decided || decided !== newest)
       return undefined;
     return lacksBytes(state, clock.nowMs()) && !registers.withValue(this.#key, decided).bytes ? decided : undefined;
+  }
+
+  /** If so, this attempt must neither grant a claim nor erase one by accident. */
+  get #mayMissClaim(): boolean {
+    return this.#blockedMs > 0;
   }
 
   /** Arranges a retry in which only voters without a block count. */
@@ -395,7 +401,7 @@ class ProposalState {
     }
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal, nowMs);
     if (present === 'no-bytes') return this.#askForValue();
-    const plan = this.#obstacle ? 'keep' : this.#proposal.plan(present, newest !== undefined);
+    const plan = this.#obstacle ? 'keep' : this.#proposal.plan(present, newest !== undefined, this.#blockedMs);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, state, present);
     if (!this.#ports.clock.isPast(this.#proposal.untilMs)) return this.#change(ballot, newest, present, plan);
     this.#obstacle = { kind: 'late' };

@@ -214,7 +214,8 @@ export class GapFiller {
     if (verdict.kind === 'whole' && !this.#lacksOthers) return this.#update({ cover: 'whole', awaited: [] });
     if (this.#fromAll !== 'unasked' || !copier.mayCopyValues) return this.#update({ awaited: [] });
     this.#update({ awaited: verdict.kind === 'await' ? verdict.ids : [] });
-    if (verdict.kind === 'lacking') this.#update({ cover: cover ?? 'lacking' });
+    if (verdict.kind === 'lacking') this.#update({ cover: 'lacking' });
+    if (verdict.kind === 'go-on') this.#update({ cover: cover ?? 'lacking' });
     if (verdict.kind === 'ask-all' || verdict.kind === 'whole')
       void this.#askAll('isLoss' in verdict && verdict.isLoss);
   }
@@ -229,7 +230,7 @@ export class GapFiller {
     const haveAllFitted = await this.#parts.copier.valuesFromAll(this.#term.list, this.#signal);
     if (this.#signal.aborted) return;
     this.#fromAll = haveAllFitted ? 'unasked' : 'partial';
-    this.#update({ cover: haveAllFitted ? 'whole' : (this.#term.cover ?? 'lacking') });
+    this.#update({ cover: haveAllFitted ? 'whole' : 'lacking' });
     if (isLoss) this.#parts.onLoss();
     this.#judge();
   }

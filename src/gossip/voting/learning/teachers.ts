@@ -28,12 +28,13 @@ export type Reach = 'may-answer' | 'unreachable' | 'exited';
 /**
  * - `whole`: the learner has every value.
  * - `wait`: it may soon get more.
- * - `lacking`: it can't get the rest now, so it goes on and admits that it may lack values.
+ * - `lacking`: it has no room for the rest.
+ * - `go-on`: it can't reach the rest now. It keeps its cover, or starts as `lacking`.
  * - `await`: half of the teachers are merely unreachable. They have every value, so it waits for them.
  * - `ask-all`: no teacher has more, so it copies what the running members have. With `isLoss`, values may be lost.
  */
 export type ValuesVerdict =
-  | { readonly kind: 'whole' | 'wait' | 'lacking' }
+  | { readonly kind: 'whole' | 'wait' | 'lacking' | 'go-on' }
   | { readonly kind: 'await'; readonly ids: readonly string[] }
   | { readonly kind: 'ask-all'; readonly isLoss: boolean };
 
@@ -47,15 +48,15 @@ export function judgeValues(
   const copied = teachers.filter(({ values }) => values === 'copied').map(({ cover }) => cover);
   if (copied.length > 0 && haveAllValues(copied, needed, teachers.length)) return { kind: 'whole' };
   const partial = teachers.filter(({ values }) => values === 'partial').length;
-  const mayGoOn = isVoting || (teachers.length > 0 && copied.length + partial >= needed);
-  if (mayGoOn && partial > 0) return { kind: 'lacking' };
+  const hasHalf = teachers.length > 0 && copied.length + partial >= needed;
+  if (partial > 0 && (hasHalf || isVoting)) return { kind: 'lacking' };
   const open = teachers.filter(
     (teacher) => (teacher.values === 'unknown' || teacher.values === 'offered') && reachOf(teacher) !== 'exited',
   );
   if (open.some((teacher) => reachOf(teacher) === 'may-answer')) return { kind: 'wait' };
-  if (mayGoOn) return open.length > 0 ? { kind: 'lacking' } : { kind: 'ask-all', isLoss: false };
-  if (open.length > 0 && open.length >= needed) return { kind: 'await', ids: open.map(({ voter }) => voter.id) };
-  return { kind: 'ask-all', isLoss: teachers.length > 0 };
+  if (hasHalf) return open.length > 0 ? { kind: 'go-on' } : { kind: 'ask-all', isLoss: false };
+  if (open.length === 0 || open.length < needed) return { kind: 'ask-all', isLoss: teachers.length > 0 };
+  return isVoting ? { kind: 'go-on' } : { kind: 'await', ids: open.map(({ voter }) => voter.id) };
 }
 
 /**

@@ -1,8 +1,8 @@
-import { holdsForMajority } from '../../basics/majority.js';
+import { majorityOf } from '../../basics/majority.js';
 import { isAvailableFor } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { isIn, type VoterList } from '../../wire/voter-list.js';
+import { haveAllValues, isIn, type VoterList } from '../../wire/voter-list.js';
 import type { CandidatePicker } from './candidate-picker.js';
 import type { ListAdopter } from './list-adopter.js';
 import type { ListProposer } from './list-proposer.js';
@@ -104,13 +104,14 @@ export class Leaving {
     return outcomes.some((outcome) => outcome.kind === 'ok' && outcome.answer.isChanging);
   }
 
-  /** Whether a majority of the voters has learned and had room for the values, or all voters that answer have learned. */
+  /** Whether the voters that have learned have all values, or all voters that answer have copied what they can. */
   async #haveLearned({ voters }: VoterList): Promise<boolean> {
     const answers = await Promise.all(voters.map((voter) => this.#voters.ask(voter, this.#voters.announcement)));
     for (const answer of answers) if (answer !== undefined) this.#voters.heardFrom(answer);
-    return (
-      holdsForMajority(answers, (answer) => answer?.isReady === true && answer.cover !== 'lacking') ||
-      answers.every((answer) => answer?.isReady ?? true)
-    );
+    const covers = answers.filter((answer) => answer?.isReady).map((answer) => answer?.cover);
+    if (haveAllValues(covers, majorityOf(voters.length), voters.length)) return true;
+    // A voter with a share is about to copy the values that the full voters lack.
+    const isCopying = covers.includes('lacking') && covers.includes('share') && !covers.includes('whole');
+    return !isCopying && answers.every((answer) => answer?.isReady ?? true);
   }
 }

@@ -6,6 +6,7 @@ import type { GossipPorts } from '../../ports/gossip-ports.js';
 import type { Timer } from '../../ports/ports.js';
 import type { ReplicaClient } from '../../replication/replica-client.js';
 import type { QuestionOf, ReplicaReply } from '../../wire/requests.js';
+import type { Cover } from '../../wire/voter-list.js';
 import { isIn, type VoterList } from '../../wire/voter-list.js';
 import type { Blocked } from '../memory/blocks.js';
 import { CandidatePicker } from './candidate-picker.js';
@@ -118,6 +119,11 @@ export class ListChanger {
     return this.#voters.mayRead;
   }
 
+  /** See `ListAdopter.cover`. */
+  get cover(): Cover | undefined {
+    return this.#voters.cover;
+  }
+
   /** Set while this node waits for old claims to expire. */
   get blocked(): Blocked | undefined {
     return this.#voters.blocked;
@@ -199,7 +205,9 @@ export class ListChanger {
     const [before, nowMs] = [this.#review, clock.monotonicMs()];
     const { review, effects } = nextReview(before, event, nowMs);
     this.#review = review;
-    if (review.dueMs !== before.dueMs || event.kind === 'started') this.#setTimer(review.dueMs - nowMs);
+    // A timer can fire a millisecond early, and is then needed again for the same time.
+    if (review.dueMs !== before.dueMs || event.kind === 'started' || event.kind === 'due')
+      this.#setTimer(review.dueMs - nowMs);
     for (const effect of effects) {
       if (effect === 'ask-around') this.#search.askSome();
       else if (effect === 'review')

@@ -118,7 +118,7 @@ export class DataRoutes {
     this.waits = new Waits(
       { clock: core.clock, metrics },
       core.store,
-      { lookups: core.gossip.lookups, refusals: core.gossip.repair.shortfall.refusals },
+      { lookups: core.gossip.lookups, shortfall: core.gossip.repair.shortfall },
       () => core.serving.refusal !== undefined,
       () => core.tree.isCutOff,
       () => core.tree.transient.watchParent(),
@@ -212,7 +212,7 @@ export class DataRoutes {
   #read(req: IncomingMessage, res: ServerResponse, key: string): void | Promise<void> {
     const { store, gossip } = this.#core;
     const entry = store.get(key);
-    if (entry !== undefined || gossip.lookups.isSure) return this.#answer(req, res, entry);
+    if (gossip.lookups.trusts(key, entry)) return this.#answer(req, res, entry);
     return gossip.lookups.find(key).then((outcome) => this.#answerWith(req, res, outcome));
   }
 
@@ -242,7 +242,7 @@ export class DataRoutes {
     const failover = flagIn(target.query, 'failover');
     if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
     let lacked: Entry | undefined;
-    if (seconds > 0 && !isNews(req, store.entry(key))) {
+    if (seconds > 0 && !isNews(req, this.waits.currentEntry(key))) {
       const address = clientAddress(req, this.#trustProxy);
       const refusal = this.waits.refusalOf(address);
       if (refusal !== undefined) return replyUnavailable(req, res, busy(refusal));
@@ -468,7 +468,7 @@ export class PlainRoutes implements PlainHandler {
   #read(call: ReadCall, key: string, socket: Socket, onAnswer: OnAnswer): boolean {
     const { core, admission, data, counts } = this.#parts;
     const entry = core.store.get(key);
-    if (entry === undefined && !core.gossip.lookups.isSure) return false;
+    if (!core.gossip.lookups.trusts(key, entry)) return false;
     const answer = data.answerTo(entry);
     if (answer.body.byteLength > MAX_COPIED_BYTES || !admission.admitsPlain(socket)) return false;
     counts.count(call, answer.status);

@@ -50,7 +50,8 @@ interface Wait extends ValueWaiter {
 }
 
 /** Where the values come from that this node lacks. */
-interface Elsewhere extends Pick<Shortfall, 'refusals'> {
+interface Elsewhere {
+  readonly shortfall: Pick<Shortfall, 'refusals' | 'isOutdated'>;
   readonly lookups: Pick<Lookups, 'isSure' | 'find'>;
 }
 
@@ -92,7 +93,7 @@ export class Waits {
     this.#clock = clock;
     this.#store = store;
     this.#elsewhere = elsewhere;
-    elsewhere.refusals.subscribe((entry) => this.#offer(entry));
+    elsewhere.shortfall.refusals.subscribe((entry) => this.#offer(entry));
     this.#isNodeLeaving = isNodeLeaving;
     this.#isCutOff = isCutOff;
     this.#watchParent = watchParent;
@@ -106,6 +107,11 @@ export class Waits {
   /** Limits waiters to half of the node's connections, leaving the rest for other requests. */
   limitConnections(connections: number): void {
     this.#most = Math.min(MAX_WAITS, Math.ceil(connections / 2));
+  }
+
+  /** Returns the key's value or deletion in the store, unless a newer value didn't fit. */
+  currentEntry(key: string): Entry | undefined {
+    return this.#elsewhere.shortfall.isOutdated(key) ? undefined : this.#store.entry(key);
   }
 
   /** Returns why another request from this address can't wait, or `undefined` if it can. */
@@ -208,7 +214,7 @@ export class Waits {
         return;
       }
       this.#woken.delete(wait);
-      if (isOverdue(wait) || wait.entry || wait.isNews(this.#store.entry(wait.key))) this.#end(wait);
+      if (isOverdue(wait) || wait.entry || wait.isNews(this.currentEntry(wait.key))) this.#end(wait);
     }
     this.#isTurnComing = false;
   }

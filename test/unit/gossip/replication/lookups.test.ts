@@ -26,6 +26,9 @@ interface Setup {
   readonly awaitsMajority?: boolean;
   readonly hasDeadReplica?: boolean;
   readonly uptimeMs?: number;
+  readonly isOutdated?: boolean;
+  /** This node's cover on a list of three. */
+  readonly cover?: string;
 }
 
 class Bench {
@@ -35,7 +38,7 @@ class Bench {
     { clock: this.clock, metrics: this.metrics, log: new RecordingLog() },
     { maxBytes: 0 },
   );
-  readonly shortfall: { isOpen: boolean };
+  readonly shortfall: { isOpen: boolean; isOutdated: () => boolean };
   readonly lookups: Lookups;
   /** The ids of the members that were asked, in order. */
   asked = '';
@@ -51,17 +54,18 @@ class Bench {
       await clock.sleep(timeoutMs);
       return { kind: 'timeout' };
     };
-    this.shortfall = { isOpen: isFull };
+    this.shortfall = { isOpen: isFull, isOutdated: () => setup.isOutdated === true };
     const parts = {
       client: { ask },
       repair: { hasCaughtUp, shortfall: this.shortfall },
       belonging: { isSettled },
-      voters: { awaitsMajority: setup.awaitsMajority },
+      voters: { awaitsMajority: setup.awaitsMajority, cover: setup.cover },
+      quorums: { readsAskVoters: true },
       uplink: () => setup.parent,
     };
     this.lookups = new Lookups(
       { clock, metrics, store, rng: new SeededRng(1) } as never,
-      { members } as never,
+      { members, voters: { list: { voters: [1, 2, 3] } } } as never,
       parts as never,
     );
     clock.advance(uptimeMs);
@@ -133,6 +137,10 @@ describe('find', () => {
 
     ['a silent member may have the value', { peers: [full(), last(SILENT)] }, 'unsure', 'ab'],
     ['so may a dead member', { peers: [full()], hasDeadReplica: true }, 'unsure', 'a'],
+    ['unless a majority has answered', { peers: [full({ cover: 'share' })], cover: 'share', hasDeadReplica: true }, 'absent', 'a'],
+    ['that has every value', { peers: [full({ cover: 'lacking' })], cover: 'share', hasDeadReplica: true }, 'unsure', 'a'],
+    ['an outdated copy is looked up', { stored: [value(1)], isOutdated: true, peers: [sure(V2)] }, 'v2', 'a'],
+    ['and is better than no answer', { stored: [value(1)], isOutdated: true, peers: [SILENT] }, 'v1', 'a'],
     ['so may a cluster that is not found yet', { isSettled: false }, 'unsure', ''],
     ['so may the missing voters', { peers: [full()], awaitsMajority: true }, 'unsure', 'a'],
 

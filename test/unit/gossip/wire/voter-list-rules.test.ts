@@ -15,6 +15,7 @@ test.each([
   ['lacking lacking', 2, 3, false],
   ['whole lacking', 2, 3, true],
   ['lacking lacking lacking', 2, 3, true],
+  ['share lacking lacking', 2, 3, false],
   ['whole whole', 3, 5, false],
   ['share share lacking lacking', 3, 5, false],
   ['share share share lacking', 3, 5, true],
