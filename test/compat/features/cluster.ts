@@ -65,7 +65,7 @@ export class Cluster extends Site {
     const child = this.launch('child', undefined, {
       ...options,
       seeds: [this.nodes[parent].address],
-      config: { inbound: 'false' },
+      config: { ...options.config, inbound: 'false' },
     });
     for (const { id } of this.world.members) if (id !== parent) this.link('child', id, { path: 'refused' });
     await this.run(1);

@@ -4,9 +4,10 @@ import type { Case, EnclaveCase } from './case.js';
 import { Cluster } from './cluster.js';
 import { jobBatches, jobs, outcomes } from './jobs.js';
 import { addressChecks, digests, membership } from './membership.js';
+import { shortfalls } from './shortfalls.js';
 import { deadlines, lines, outcomesOfChildren } from './transients.js';
 import { authority, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
-import { blockedKeys, holds, idleData, offers } from './votes.js';
+import { blockedData, blockedKeys, holds, idleData, offers } from './votes.js';
 import { batches, listsInWrites, remarks, replicaRequests, seats } from './writes.js';
 
 /**
@@ -35,6 +36,8 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   idleData: { since: 10, cases: idleData },
   authority: { since: 11, cases: authority },
   addressChecks: { since: 12, cases: addressChecks },
+  shortfalls: { since: 13, cases: shortfalls },
+  blockedData: { since: 13, cases: blockedData },
 };
 
 test('every feature has a case', () => {

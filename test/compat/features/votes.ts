@@ -7,6 +7,26 @@ function stepsTo(cluster: Cluster, ids = Object.keys(cluster.nodes)) {
   return ids.flatMap((id) => cluster.requests('n1', id, 'vote')).flatMap(({ steps }) => steps);
 }
 
+/** `n1` has lost its claims on these keys in a crash, so they are blocked for an hour. */
+async function withBlocked(keys: readonly string[], version: number): Promise<Cluster> {
+  const cluster = await Cluster.of('n1', version);
+  for (const key of keys) await cluster.claim('n1', key, 3600);
+  // The peer joins after the crash. If `n1` had to learn from an earlier voter, it would block all keys.
+  cluster.world.kill(cluster.nodes.n1);
+  await cluster.join('n1');
+  await cluster.run(15);
+  await cluster.join('peer', version);
+  return cluster;
+}
+
+/** Returns the answer of `n1` to the peer. */
+async function prepareBlockedKey(version: number) {
+  const cluster = await withBlocked(['lock'], version);
+  const { era, number } = cluster.list;
+  const steps = [{ kind: 'prepare', key: 'lock', ballot: cluster.nodes.peer.core.clock.version('peer') }];
+  return cluster.ask('peer', 'n1', { op: 'vote', era, number, steps });
+}
+
 export const blockedKeys: Case[] = [
   {
     name: 'asks a previous voter for its blocked keys',
@@ -21,16 +41,7 @@ export const blockedKeys: Case[] = [
   {
     name: 'tells a proposer that only one key is blocked',
     async observe(version) {
-      const cluster = await Cluster.of('n1', version);
-      await cluster.claim('n1', 'lock', 3600);
-      // The peer joins after the crash. If `n1` had to learn from an earlier voter, it would block all keys.
-      cluster.world.kill(cluster.nodes.n1);
-      await cluster.join('n1');
-      await cluster.run(15);
-      await cluster.join('peer', version);
-      const { era, number } = cluster.list;
-      const steps = [{ kind: 'prepare', key: 'lock', ballot: cluster.nodes.peer.core.clock.version('peer') }];
-      const { results, waitMs } = await cluster.ask('peer', 'n1', { op: 'vote', era, number, steps });
+      const { results, waitMs } = await prepareBlockedKey(version);
       return { results: results?.map(({ kind }) => kind), blocksAll: waitMs > 0 };
     },
     unused: { results: undefined, blocksAll: true },
@@ -88,5 +99,38 @@ export const idleData: Case[] = [
     },
     unused: [true, true],
     used: [true, false],
+  },
+];
+
+export const blockedData: Case[] = [
+  {
+    name: 'answers for a blocked key, and marks the answer with the wait',
+    async observe(version) {
+      const { results } = await prepareBlockedKey(version);
+      return results.map(({ kind, waitMs }) => ({ kind, isBlocked: waitMs > 0 }));
+    },
+    unused: [{ kind: 'waiting', isBlocked: true }],
+    used: [{ kind: 'told', isBlocked: true }],
+  },
+  {
+    name: 'counts on a key that is blocked for claims',
+    start: (version) => withBlocked(['mixed', 'upgraded', 'joined'], version),
+    async observeIn(cluster, key) {
+      const claim = await cluster.claim('n1', key);
+      const count = await cluster.call('n1', { ...counting(), key });
+      return { isClaimBlocked: claim.blockedMs > 0, count: count.kind };
+    },
+    unused: { isClaimBlocked: true, count: 'undecided' },
+    used: { isClaimBlocked: true, count: 'counted' },
+  },
+  {
+    name: 'keeps the limit for leases short when a claim raises the TTL limit',
+    async observe(version) {
+      const cluster = await Cluster.of('n1 peer', version);
+      await cluster.claim('n1', 'lock', 3600);
+      return [cluster.list.longestSeconds, cluster.list.leaseSeconds];
+    },
+    unused: [3600, undefined],
+    used: [3600, 60],
   },
 ];
