@@ -62,12 +62,19 @@ const heldSlots: fc.Arbitrary<HeldSlot> = fc
 
 /** Extensions with the extra fields that a node announces about itself. */
 const ownExtensions: fc.Arbitrary<NodeExtension> = fc
-  .tuple(extensions, fc.integer({ min: 1, max: 5 }), fc.boolean(), fc.option(heldSlots, { nil: undefined }))
-  .map(([extension, protocol, returning, heldSlot]) => ({
+  .tuple(
+    extensions,
+    fc.integer({ min: 1, max: 5 }),
+    fc.boolean(),
+    fc.option(heldSlots, { nil: undefined }),
+    fc.option(fc.integer({ min: 1, max: MAX_WIRE_TTL_S })),
+  )
+  .map(([extension, protocol, returning, heldSlot, maxTtlSeconds]) => ({
     ...extension,
     ...(protocol > 1 && { protocol }),
     ...(returning && { returning }),
     ...(heldSlot && { heldSlot }),
+    ...(maxTtlSeconds !== null && { maxTtlSeconds }),
   }));
 
 export const nodeInfos: fc.Arbitrary<NodeInfo> = fc.record(

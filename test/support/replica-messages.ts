@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import type { Entry } from '../../src/gossip/basics/entry.js';
-import { MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
+import { MAX_LISTED_KEYS, MAX_VALUE_BYTES } from '../../src/gossip/basics/limits.js';
 import { MAX_LOGICAL, type Version } from '../../src/gossip/basics/version.js';
 import type {
   HeldKey,
@@ -10,7 +10,7 @@ import type {
   ReplicaRequest,
 } from '../../src/gossip/wire/requests.js';
 import { names } from './messages.js';
-import { voteMessages, witnesses } from './vote-messages.js';
+import { covers, voteMessages, witnesses } from './vote-messages.js';
 
 const DIGEST_BYTES = 8;
 
@@ -58,12 +58,17 @@ const rooms = fc
   .option(fc.nat(MAX_VALUE_BYTES), { nil: undefined })
   .map((capacity) => (capacity === undefined ? {} : { capacity }));
 
+const admissions = fc.constantFrom({}, { mayLack: true } as const);
+
 const ofVoters = voteMessages({ keys, names, versions, entries });
 
 const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
   ofVoters.questions,
   fc.tuple(keys, optionalVersions).map(([key, held]) => ({ op: 'read', key, ...(held && { held }) }) as const),
   keys.map((key) => ({ op: 'read', key, lineage: true }) as const),
+  fc
+    .tuple(fc.oneof(fc.constant(''), keys), fc.integer({ min: 1, max: MAX_LISTED_KEYS }), cursors)
+    .map(([prefix, limit, cursor]) => ({ op: 'keys', prefix, limit, ...cursor }) as const),
   leaves.map((asked) => ({ op: 'list', leaves: asked, markers: true }) as const),
   lists.map((given) => ({ op: 'give', entries: given }) as const),
   expiredLists.map((expired) => ({ op: 'give', entries: [], expired }) as const),
@@ -84,13 +89,19 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   fc
     .tuple(witnesses, fc.boolean())
     .map(([witness, canRead]) => ({ op: 'read', witness, ...(canRead && { canRead }) }) as const),
+  fc
+    .tuple(witnesses, covers, admissions)
+    .map(([witness, cover, admission]) => ({ op: 'read', witness, cover, ...admission }) as const),
+  fc
+    .tuple(fc.array(keys, { maxLength: 5 }), cursors, admissions)
+    .map(([found, cursor, admission]) => ({ op: 'keys', keys: found, ...cursor, ...admission }) as const),
   fc.array(versions, { maxLength: 9 }).map((lineage) => ({ op: 'read', lineage }) as const),
   heldKeys.map((item) => ({ op: 'list', items: [{ ...item, keptMs: 5000 }] }) as const),
   fc.nat(16_384).map((taken) => ({ op: 'give', taken }) as const),
   expiredLists.map((expired) => ({ op: 'give', taken: 1, expired }) as const),
   fc
-    .option(digests(256), { nil: undefined })
-    .map((branches) => ({ op: 'digest', ...(branches && { branches }) }) as const),
+    .tuple(fc.option(digests(256)), admissions)
+    .map(([branches, admission]) => ({ op: 'digest', ...(branches && { branches }), ...admission }) as const),
   fc
     .tuple(
       fc.nat(20).chain((count) => digests(count * 64)),

@@ -3,7 +3,7 @@ import type { Entry } from '../../src/gossip/basics/entry.js';
 import type { Version } from '../../src/gossip/basics/version.js';
 import type { ChangeOutcome } from '../../src/gossip/wire/conditional-change.js';
 import type { ReplicaQuestion, ReplicaReply } from '../../src/gossip/wire/requests.js';
-import type { VoterList, Witness } from '../../src/gossip/wire/voter-list.js';
+import type { Cover, VoterList, Witness } from '../../src/gossip/wire/voter-list.js';
 import type { Decided, RegisterRecord, StepResult, VoteStep } from '../../src/gossip/wire/votes.js';
 
 interface VoteArbitraries {
@@ -19,6 +19,9 @@ const eras = fc.record({ losses: fc.nat(), sinceMs: moments, by: instances });
 const wait = { waitMs: fc.nat() };
 const hashes = fc.integer({ min: 0, max: 2 ** 52 - 1 });
 const flag = fc.constant(true as const);
+
+export const covers: fc.Arbitrary<Cover> = fc.constantFrom('whole', 'share', 'lacking');
+const cover = { cover: covers };
 
 export const witnesses: fc.Arbitrary<Witness> = fc.record({
   instance: instances,
@@ -69,14 +72,17 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
     needsOthers: fc.constant(false),
     replacesValue: fc.boolean(),
   });
+  // On the wire, a wait of 0 means that the key isn't blocked.
+  const blocks = someOf({ waitMs: fc.integer({ min: 1 }) });
   const results: fc.Arbitrary<StepResult> = fc.oneof(
     fc.constantFrom({ kind: 'accepted' } as const, { kind: 'full' } as const, { kind: 'unsaved' } as const),
     fc.constant({ kind: 'declined' } as const),
     fc.nat().map((waitMs) => ({ kind: 'waiting', waitMs }) as const),
     versions.map((promised) => ({ kind: 'refused', promised }) as const),
-    fc.tuple(optional(versions), optional(decided), optional(stored)).map(([accepted, of, held]) => {
+    fc.tuple(optional(versions), optional(decided), optional(stored), blocks).map(([accepted, of, held, block]) => {
       return {
         kind: 'told',
+        ...block,
         ...(accepted && { accepted }),
         ...(of && { decided: of }),
         ...(held && { held }),
@@ -86,21 +92,20 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
   const records: fc.Arbitrary<RegisterRecord> = fc
     .tuple(keys, optional(versions), optional(decided))
     .map(([key, accepted, of]) => ({ key, ...(accepted && { accepted }), ...(of && { decided: of }) }));
-  const voters = fc.array(
-    fc.record({ id: names, instance: instances, incarnation: moments, address: fc.constant('host:1') }),
-    {
-      minLength: 1,
-      maxLength: 7,
-    },
-  );
+  const voter = fc.record({ id: names, instance: instances, incarnation: moments, address: fc.constant('host:1') });
+  const voters = fc.array(voter, { minLength: 1, maxLength: 7 });
   const gone = fc.array(instances, { maxLength: 10 });
-  const lists: fc.Arbitrary<VoterList> = fc.record({
-    era: eras,
-    number: fc.nat(),
-    voters,
-    former: voters,
-    longestSeconds: fc.nat(),
-  });
+  const lists: fc.Arbitrary<VoterList> = fc
+    .tuple(
+      fc.record({ era: eras, number: fc.nat(), voters, former: voters, longestSeconds: fc.nat() }),
+      someOf({ leaseSeconds: fc.nat() }),
+      fc.option(voter, { freq: 2 }),
+    )
+    .map(([list, limit, tieBreaker]) => {
+      const breaksTies =
+        tieBreaker && list.voters.length % 2 === 0 && list.voters.every(({ id }) => id !== tieBreaker.id);
+      return { ...list, ...limit, ...(breaksTies && { tieBreaker }) };
+    });
   const conditions = fc.record({ ifMatch: optional(fc.constant('"a-b"')), ifNoneMatch: optional(fc.constant('*')) });
   const outcomes: fc.Arbitrary<ChangeOutcome> = fc.oneof(
     fc.constantFrom('absent', 'unknown', 'full', 'overloaded').map((kind) => ({ kind }) as ChangeOutcome),
@@ -123,7 +128,7 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
         }),
       fc.tuple(keys, conditions).map(([key, condition]) => ({ op: 'change', key, condition }) as const),
       fc
-        .tuple(someOf({ list: lists, rival: lists, ...wait }), gone)
+        .tuple(someOf({ list: lists, rival: lists, ...wait, ...cover }), gone)
         .map(([parts, of]) => ({ op: 'voters', gone: of, ...parts }) as const),
       fc.tuple(eras, fc.nat(), versions, optional(lists)).map(([era, number, ballot, next]) => {
         return { op: 'succeed', after: { era, number }, ballot, ...(next && { next }) } as const;
@@ -133,12 +138,14 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
       }),
     ),
     replies: fc.oneof(
-      fc.array(results, { maxLength: 5 }).map((of) => ({ op: 'vote', results: of }) as const),
+      fc
+        .tuple(fc.array(results, { maxLength: 5 }), someOf({ ...wait, ...cover }))
+        .map(([of, parts]) => ({ op: 'vote', results: of, ...parts }) as const),
       someOf({ list: lists, ...wait }).map((parts) => ({ op: 'vote', ...parts }) as const),
       fc.array(fc.tuple(hashes, fc.nat()), { maxLength: 5 }).map((blocked) => ({ op: 'learn', blocked }) as const),
       outcomes.map((outcome) => ({ op: 'change', outcome }) as const),
       fc
-        .tuple(fc.boolean(), gone, someOf({ list: lists, isLeaving: flag, isChanging: flag, ...wait }))
+        .tuple(fc.boolean(), gone, someOf({ list: lists, isLeaving: flag, isChanging: flag, ...wait, ...cover }))
         .map(([isReady, of, parts]) => ({ op: 'voters', isReady, gone: of, ...parts }) as const),
       fc
         .tuple(versions, versions, lists, someOf({ hasForgotten: flag, longestSeconds: fc.nat() }))
@@ -151,7 +158,13 @@ export function voteMessages({ keys, names, versions, entries }: VoteArbitraries
           versions,
           fc.nat(),
           fc.boolean(),
-          someOf({ lacksValues: flag, isIntact: flag, scope: fc.constantFrom('all', 'share', 'votes'), ...wait }),
+          someOf({
+            lacksValues: flag,
+            isIntact: flag,
+            scope: fc.constantFrom('all', 'share', 'votes'),
+            ...wait,
+            ...cover,
+          }),
         )
         .map(([of, floor, next, isLast, parts]) => {
           return { op: 'learn', page: { records: of, floor, next, isLast }, ...parts } as const;

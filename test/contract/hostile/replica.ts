@@ -1,4 +1,5 @@
 import { Encoder } from 'cbor-x/index-no-eval';
+import { MAX_LISTED_KEYS } from '../../../src/gossip/basics/limits.js';
 import { each, type HostileInput, requestBytes, requestText } from './input.js';
 
 const REPLICA = '/v1/replica';
@@ -22,6 +23,7 @@ const ENTRY: ReplicaFields = {
   version: [Date.now(), 0, text('peer')],
 };
 const GIVE: ReplicaFields = { ...READ, op: 'give', entries: [ENTRY] };
+const KEYS: ReplicaFields = { ...READ, op: 'keys', prefix: text(''), limit: 10 };
 
 const body = (name: string, bytes: Uint8Array, expect: HostileInput['expect'] = 400): HostileInput => ({
   name,
@@ -81,6 +83,9 @@ export const REPLICA_INPUTS: readonly HostileInput[] = [
     ),
   ),
   question('too many keys', { ...READ, op: 'fetch' }, { keys: Array(16_385).fill(text('k')) }),
+  question('a listing for an unknown node', KEYS, {}, 403),
+  question('a listing that is too long', KEYS, { limit: MAX_LISTED_KEYS + 1 }),
+  question('a prefix that is too long', KEYS, { prefix: Buffer.alloc(3000, 'p') }),
   question('a leaf out of range', { ...READ, op: 'list' }, { leaves: [16_384] }),
   question('a branch out of range', { ...READ, op: 'leaves' }, { branches: [256] }),
   question('too many branches', { ...READ, op: 'leaves' }, { branches: Array(257).fill(0) }),
