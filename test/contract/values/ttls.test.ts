@@ -5,9 +5,10 @@ import { TOOLS } from '../../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { JOB_CALLS, type JobRoute } from '../../../src/node/routes/calls/job-calls.js';
 import { VALUE_CALLS } from '../../../src/node/routes/calls/value-calls.js';
-import { ask } from '../support/ask.js';
+import { ask, metric } from '../support/ask.js';
 import { callsBySession, connectBySession, keepSessionsOpen } from '../support/session-calls.js';
 import { startTestNode } from '../support/test-node.js';
+import { get, TreeNodes } from '../support/tree-nodes.js';
 
 const [MIN, MAX] = [300, 86_400];
 
@@ -176,3 +177,26 @@ test("an attached node grants no more than its parent's maximum", async () => {
   const added = await fetch(`${attached.url}/v1/queues/long/add?ttl=30d`, { method: 'POST', body: 'x' });
   expect(await added.json()).toMatchObject({ ttl: MAX });
 });
+
+test.each(['true', 'false'] as const)(
+  'a lower maximum limits clients but not copies, with inbound %s',
+  async (inbound) => {
+    const nodes = new TreeNodes();
+    onTestFinished(() => nodes.stop());
+    const writer = await nodes.substrate('writer');
+    await writer.client.put('repaired', 1, { ttl: MAX });
+    const peers = [{ host: '127.0.0.1', port: writer.port }];
+    const short = await nodes.start({ inbound, peers, maxTtlSeconds: 2 * MIN });
+    await expect.poll(async () => (await ask(short.port, 'GET', '/readyz')).status).toBe(200);
+    await writer.client.put('replicated', 1, { ttl: MAX });
+    await writer.client.create('decided', 1, { ttl: MAX });
+    for (const key of ['repaired', 'replicated', 'decided']) {
+      const { headers } = await get(short, key, '?wait=1m');
+      expect(headers['x-original-ttl'], key).toBe(String(MAX));
+      expect(Number(headers['x-remaining-ttl']), key).toBeGreaterThan(MAX - MIN);
+    }
+    expect(await metric(short.port, 'repram_lookups_total{outcome="found"}')).toBe(0);
+    const own = await ask(short.port, 'PUT', `/v1/data/own?ttl=${MAX}`, { body: 'x' });
+    expect(own.headers['x-original-ttl']).toBe(String(2 * MIN));
+  },
+);
