@@ -12,6 +12,8 @@ import { forAll } from '../support/property.js';
 import { VirtualClock } from '../support/virtual-clock.js';
 
 const CAP = 4 * footprint(1, 200);
+/** A longer TTL would make the store remember expired versions for longer than the model does. */
+const TTL_SECONDS = EXPIRED_MEMORY_MS / 1000;
 
 /** A reference implementation of the store's contract: a plain list with no index. */
 class NaiveStore {
@@ -112,7 +114,13 @@ const puts = fc
       ({ naive }, { clock, store }) => {
         const nowMs = clock.nowMs();
         const make = (): Entry =>
-          entry(nowMs, { key, version, expiresAtMs: nowMs + lifeMs, bytes: new Uint8Array(length).fill(seed) });
+          entry(nowMs, {
+            key,
+            version,
+            ttlSeconds: TTL_SECONDS,
+            expiresAtMs: nowMs + lifeMs,
+            bytes: new Uint8Array(length).fill(seed),
+          });
         if (naive.needsMarker(make(), nowMs)) return;
         expect(store.put(make())).toBe(naive.put(make(), nowMs));
       },

@@ -7,6 +7,7 @@ import type { Self } from '../../src/gossip/peers/self.js';
 import { Stalls } from '../../src/gossip/peers/stalls.js';
 import { ClusterClock } from '../../src/gossip/ports/cluster-clock.js';
 import type { UplinkWrite } from '../../src/gossip/ports/uplink.js';
+import { Shortfall } from '../../src/gossip/replication/repair/shortfall.js';
 import type { NodeInfo, PutMessage } from '../../src/gossip/wire/message.js';
 import { PROTOCOL } from '../../src/gossip/wire/protocol.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../src/gossip/wire/replica-codec.js';
@@ -256,14 +257,17 @@ export class TransientBench {
       age: { admitsFrom: () => this.isTimely, admitsData: () => true, met: () => undefined },
     };
     const belonging: Pick<Belonging, 'remembered' | 'attached'> = { remembered: [], attached: () => undefined };
+    const shortfall = new Shortfall(ports);
     const gossip: Pick<Gossip, 'receive' | 'applier' | 'belonging' | 'repair'> = {
-      repair: { stalls: new Stalls(ports) } as Gossip['repair'],
+      repair: { stalls: new Stalls(ports), shortfall } as Gossip['repair'],
       belonging: belonging as Belonging,
       receive: (message) => {
         if (message.type === 'PUT') this.received.push(message);
         return { kind: 'ok' };
       },
       applier: {
+        shortfall,
+        copySeconds: Number.POSITIVE_INFINITY,
         merge: this.replica.merge,
         mergeExpired: (expired) => void this.mergedExpired.push(expired),
       },

@@ -25,7 +25,8 @@ async function read({ url }: RunningNode, path: string): Promise<unknown> {
 beforeAll(async () => {
   dataDir = await mkdtemp(join(tmpdir(), 'blocks-'));
   const first = await startTestNode({ dataDir });
-  for (const key of ['a', 'b']) await connect(first.url, { WebSocket: false }).create(key, 'x', { ttl: '1h' });
+  for (const key of ['a', 'b', 'counter', 'data'])
+    await connect(first.url, { WebSocket: false }).create(key, 'x', { ttl: '1h' });
   await first.stop();
   member = await startTestNode({ dataDir });
   attached = await startTestNode({ inbound: 'false', peers: [{ host: '127.0.0.1', port: member.port }] });
@@ -55,11 +56,21 @@ test.each([
       () => repram.create('a', 'x'),
       () => repram.delete('a'),
       () => repram.update('a', () => 1),
-      () => repram.increment('a'),
       () => repram.claim('a', { wait: '10m' }),
     ]) {
       await expect(call()).rejects.toSatisfy((error) => error instanceof Busy && error.retryAfterMs > 3_500_000);
     }
+  }
+});
+
+test('counters and changes without a hold pass a block, which stays for claims', async () => {
+  const [first, second] = [client(member), client(attached)];
+  expect([(await first.increment('counter')).value, (await second.increment('counter')).value]).toEqual([1, 2]);
+  for (const repram of [first, second]) {
+    expect(await repram.create('data', 1, { hold: false })).toMatchObject({ key: 'data' });
+    await repram.update('data', () => 2, { hold: false });
+    expect(await repram.delete('data', { hold: false })).toBe(true);
+    await expect(repram.create('data', 'x')).rejects.toMatchObject({ code: 'blocked' });
   }
 });
 

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, createSecret, NotEncrypted } from '../../../src/client/index.js';
+import { MemberTable } from '../../../src/gossip/peers/member-table.js';
 import { AntiEntropy } from '../../../src/gossip/replication/repair/anti-entropy.js';
 import { TOOLS } from '../../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
@@ -58,9 +59,13 @@ test('members and transients read many keys', async () => {
   expect(keys.filter(({ value }) => !value)).toMatchObject([{ key: LARGE[32], value_omitted: 'response_full' }]);
 });
 
-test('a node that is catching up reports no key as missing', async () => {
+test('a node that is catching up reports no key as missing while a replica is dead', async () => {
   const spy = vi.spyOn(AntiEntropy.prototype, 'catchUp', 'get').mockReturnValue({ kind: 'comparing', members: 1 });
   onTestFinished(() => spy.mockRestore());
+  // There is no other replica that could have the key.
+  expect(await (await read(['none'])).json()).toMatchObject({ missing: ['none'] });
+  const dead = vi.spyOn(MemberTable.prototype, 'hasDeadReplica', 'get').mockReturnValue(true);
+  onTestFinished(() => dead.mockRestore());
   expect([(await read(KEYS)).status, (await read(['none'])).status]).toEqual([200, 503]);
 });
 

@@ -41,6 +41,7 @@ describe('ReplicaHandler', () => {
         replicas: 2,
         witness: { instance: SELF.instance, list: undefined },
         isCatchingUp: true,
+        mayLack: true,
       },
     });
   });

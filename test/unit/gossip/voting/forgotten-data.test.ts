@@ -56,7 +56,7 @@ test.each(
   if (finds.includes('older')) write('lost', { accepting: [c] });
   const decided = write('decided', { accepting: [a, b], storing: [a] });
   await idle();
-  expect([a.registers.size, b.registers.size]).toEqual([0, 1]);
+  expect([a.registers.table.size, b.registers.table.size]).toEqual([0, 1]);
   const newest = finds.includes('plain') ? write('plain', { storing: [a] }) : decided;
   await propose(proposal, { promising: [a, c], accepting: [b, c] });
   expect(newestOn(b, c)).toEqual(newest);
@@ -79,7 +79,7 @@ test.each([
   const { a, b, write, idle } = voting();
   write('decided', { accepting: [a, b], storing: [a], earlyMs });
   await idle();
-  expect(a.registers.size).toBe(size);
+  expect(a.registers.table.size).toBe(size);
 });
 
 test('a recall of idle data leaves no register', async () => {
@@ -88,13 +88,13 @@ test('a recall of idle data leaves no register', async () => {
   await idle();
   expect(await propose(RECALL, { promising: [a, c], accepting: [a, c] })).toMatchObject({ present: { version } });
   await idle();
-  expect([a, b, c].map(({ registers }) => registers.size)).toEqual([0, 0, 0]);
+  expect([a, b, c].map(({ registers }) => registers.table.size)).toEqual([0, 0, 0]);
 });
 
 test('a voter keeps the register of live data while a member of an earlier release may propose', async () => {
   const { a, b, write, idle } = voting();
-  a.registers.mayForgetData = () => false;
+  a.registers.table.mayForgetData = () => false;
   write('decided', { accepting: [a, b], storing: [a, b] });
   await idle();
-  expect([a.registers.size, b.registers.size]).toEqual([1, 0]);
+  expect([a.registers.table.size, b.registers.table.size]).toEqual([1, 0]);
 });

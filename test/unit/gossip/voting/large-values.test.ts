@@ -27,8 +27,8 @@ function smallVoter() {
   const clock = new ClusterClock(time);
   const ports = { clock, metrics: new ReadableMetrics(), rng: new SeededRng(1), store, budgets: LEAST_BUDGETS };
   const registers = new Registers(ports);
-  onTestFinished(() => registers.stop());
-  const writer = new ConditionalWriter(ports, { maxSeconds: 60 }, {}, {}, {}, registers);
+  onTestFinished(() => registers.table.stop());
+  const writer = new ConditionalWriter(ports, { maxSeconds: 60 }, {}, {}, {}, registers.table);
   const untilMs = clock.nowMs() + 60_000;
   const decided = { version: VERSION, former: [], ttlSeconds: 60, expiresAtMs: untilMs, untilMs, bytes: LARGEST };
   const accept = (key) => registers.take({ kind: 'accept', key, ballot: VERSION, decided });
@@ -53,7 +53,7 @@ test('a voter drops the large values that reached its store when it accepts the 
   accept('waiting');
   stored.set('stored', VERSION);
   accept('next');
-  const [first, second] = registers.page().records.map(({ decided }) => decided.bytes?.byteLength);
+  const [first, second] = registers.table.page().records.map(({ decided }) => decided.bytes?.byteLength);
   expect([first, second]).toEqual([undefined, MAX_VALUE_BYTES]);
 });
 

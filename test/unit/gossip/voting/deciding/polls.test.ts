@@ -38,7 +38,8 @@ function polling(replies = {}, self = 'a', ids = ['a', 'b', 'c']) {
     doubted: () => view.doubts++,
   };
   const clock = new ClusterClock(time);
-  const polls = new Polls(clock, { self: { id: self, instance: self } }, view);
+  const voters = { allSupport: () => true };
+  const polls = new Polls(clock, { self: { id: self, instance: self }, voters }, view);
   /** Starts a poll and runs for 10 ms. `outcome` is set once the poll ends. */
   const poll = async (key = 'k') => {
     const state = {};
@@ -46,7 +47,7 @@ function polling(replies = {}, self = 'a', ids = ['a', 'b', 'c']) {
     await time.run(10);
     return state;
   };
-  return { time, clock, view, polls, poll, requests, heard };
+  return { time, clock, view, voters, polls, poll, requests, heard };
 }
 
 test('a poll ends immediately if there is no voter list', async () => {
@@ -208,11 +209,15 @@ test('a poll says if the waiting voters are too few to keep the others from deci
   expect((await poll()).outcome).toEqual({ kind: 'waiting', waitMs: 9000, isMinority: true });
 });
 
-test('a read counts a waiting voter as one that knows nothing about the key', async () => {
-  const { time, polls } = polling({ b: () => ({ waitMs: 9000 }), c: () => undefined });
+test.each([
+  ['counts as knowing nothing beside an earlier release', false, { kind: 'majority', told: { length: 2 } }],
+  ["doesn't count once data may pass a block", true, { kind: 'waiting' }],
+])('in a read, a waiting voter that tells nothing %s', async (_, allSupport, expected) => {
+  const { time, voters, polls } = polling({ b: () => ({ waitMs: 9000 }), c: () => undefined });
+  voters.allSupport = () => allSupport;
   const outcome = polls.ask({ kind: 'look', key: 'k', ballot: ballot(0) }, true);
   await time.run(10);
-  expect(await outcome).toMatchObject({ kind: 'majority', told: { length: 2 } });
+  expect(await outcome).toMatchObject(expected);
 });
 
 test('a poll succeeds without a voter that is waiting for old claims to expire', async () => {

@@ -24,7 +24,7 @@ function voterWithStore(maxBytes) {
   const decider = new Decider(
     { ...ports, registers },
     { id: 'a', instance: 'a' },
-    { roundTripMs: 0, ask, offer: () => undefined, list: { longestSeconds: 3600 } },
+    { roundTripMs: 0, ask, offer: () => undefined, list: { voters: [{ id: 'a' }], longestSeconds: 3600 } },
     5000,
     spread,
   );
@@ -58,9 +58,9 @@ test('a finished delete keeps only its entry in the store, which still hides the
   await write('held', 3600);
   await remove('task');
   time.advance(9000);
-  expect(registers.size).toBe(2);
+  expect(registers.table.size).toBe(2);
   time.advance(6000);
-  expect([registers.get('task'), registers.size]).toEqual([undefined, 1]);
+  expect([registers.table.get('task'), registers.table.size]).toEqual([undefined, 1]);
   expect(store.held.bytes - metrics.value('repram_registers_bytes')).toBe(256 + 4 + 256 + 4 + 1);
   // A voter that missed the delete passes its old decision on.
   const decided = { ...old, former: [], untilMs: old.expiresAtMs };
@@ -71,7 +71,7 @@ test('a finished delete keeps only its entry in the store, which still hides the
   });
   // The decision is old, so it goes with the next sweep.
   time.advance(5000);
-  expect(registers.size).toBe(1);
+  expect(registers.table.size).toBe(1);
 });
 
 test('a delete keeps its register if the store lacks it, or if a later ballot has confirmed it', async () => {
@@ -85,7 +85,7 @@ test('a delete keeps its register if the store lacks it, or if a later ballot ha
   registers.take({ kind: 'accept', key: 'confirmed', ballot: { ...version, ms: version.ms + 5 }, decided });
   store.put(entryOf('confirmed', decided));
   time.advance(60_000);
-  expect(registers.size).toBe(2);
+  expect(registers.table.size).toBe(2);
 });
 
 test('a voter keeps its own expiry for a write that keeps the expiry, but not for a renewal', () => {
@@ -103,11 +103,11 @@ test('a proposer prepares again if the voter list changes before the accept phas
   const steps = [];
   const polls = {
     roundTripMs: 0,
-    list: { number: 1 },
+    list: { number: 1, voters: [{ id: 'a' }] },
     offer: () => undefined,
     async ask({ kind }) {
       steps.push(`${kind} under ${this.list.number}`);
-      if (steps.length === 1) this.list = { number: 2 };
+      if (steps.length === 1) this.list = { ...this.list, number: 2 };
       return { kind: 'majority', told: [] };
     },
   };
@@ -132,7 +132,7 @@ function voter() {
     hasRoomBeside: () => true,
   };
   const registers = new Registers({ clock, metrics: new ReadableMetrics(), store });
-  registers.onUnshared = (key) => void unshared.push(key);
+  registers.table.onUnshared = (key) => void unshared.push(key);
   const prepare = (key, ballot) => registers.take({ kind: 'prepare', key, ballot });
   const look = (key) => registers.take({ kind: 'look', key, ballot: ballot(0) });
   const accept = (key, ballot, bytes = new Uint8Array(1)) => {
@@ -201,9 +201,9 @@ test('pages include every accepted key, and repeat a key that changed in between
   const { registers, accept, prepare } = voter();
   prepare('only promised', ballot(1));
   for (let i = 0; i < 2049; i++) accept(`${i}`, ballot(1));
-  const first = registers.page();
+  const first = registers.table.page();
   accept('0', ballot(2));
-  const second = registers.page(first.next);
+  const second = registers.table.page(first.next);
   expect([first.records.length, first.isLast]).toEqual([2048, false]);
   expect([second.records.map(({ key }) => key), second.isLast]).toEqual([['2048', '0'], true]);
 });
@@ -246,7 +246,7 @@ test('learning an old decision does not shorten the memory of a fresh promise', 
   }
   const decided = { version: old, former: [], ttlSeconds: 1, expiresAtMs: untilMs, untilMs };
   registers.learn([{ key: 'k', accepted: old, decided }], ballot(0));
-  registers.page();
+  registers.table.page();
   expect(registers.mayOvertake('k', ballot(clock.clusterMs() - 1))).toBe(true);
 });
 
@@ -257,7 +257,7 @@ test('a key has a long history only while it is busy', async () => {
       time.advance(pauseMs);
       await write('k', 60);
     }
-    return registers.get('k').decided.former.length;
+    return registers.table.get('k').decided.former.length;
   };
   expect([await historyAfter(5), await historyAfter(500)]).toEqual([32, 8]);
 });
@@ -266,7 +266,7 @@ test('a sweep yields to other work, and still forgets every expired key', async 
   const { time, write, registers } = voterWithStore(100_000_000);
   for (let at = 0; at < 2500; at++) await write(`key${at}`, 1);
   const sizes = new Set();
-  registers.onForgotten = () => time.setTimer(0, () => sizes.add(registers.size));
+  registers.table.onForgotten = () => time.setTimer(0, () => sizes.add(registers.table.size));
   time.advance(16_000);
   expect([...sizes]).toEqual([1500, 500, 0]);
 });

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { Shortfall } from '../../../../../src/gossip/replication/repair/shortfall.js';
 import { Waits } from '../../../../../src/node/routes/data/waits.js';
 import { MemoryStore } from '../../../../../src/node/store/memory-store.js';
 import { entry } from '../../../../support/entries.js';
@@ -10,9 +11,10 @@ function setUp(isCutOff = () => false) {
   const ports = { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() };
   const store = new MemoryStore(ports, { maxBytes: 0 });
   const watchParent = () => () => undefined;
-  const waits = new Waits(ports, store, () => false, isCutOff, watchParent);
+  const elsewhere = { lookups: { isSure: true }, refusals: new Shortfall(ports).refusals };
+  const waits = new Waits(ports, store, elsewhere, () => false, isCutOff, watchParent);
   const hold = (address: string, key: string, ms: number) =>
-    waits.hold({ key, address, isReady: () => store.get(key) !== undefined }, ms, () => undefined);
+    waits.hold({ key, address, isNews: (found) => found !== undefined }, ms, () => undefined);
   return { ...ports, store, waits, hold };
 }
 
@@ -60,7 +62,7 @@ test('ends waits early while the node is cut off, but only for clients that have
   let isCutOff = false;
   const { clock, metrics, waits } = setUp(() => isCutOff);
   const hold = (canFailOver: boolean) =>
-    void waits.hold({ key: 'k', address: '192.0.2.1', isReady: () => false, canFailOver }, 60_000, () => undefined);
+    void waits.hold({ key: 'k', address: '192.0.2.1', isNews: () => false, canFailOver }, 60_000, () => undefined);
   const waitingAfter = async (ms: number) => {
     clock.advance(ms);
     await Promise.resolve();
