@@ -53,6 +53,8 @@ export async function startScriptedNode(parts: Partial<NodeConfig> = {}, port = 
     const self = createSelf(config, boundPort, ports);
     const platform = { ...ports, dial: nobody, dialer: { dial: nobody }, askNode: nobody };
     const real = createCore(config, self, platform, { localHealth: false, sources: [] });
+    // Gossip never starts, so the node would never finish catching up.
+    Object.defineProperty(real.gossip.lookups, 'isSure', { value: true });
     const core = { ...real, operations, groups, migrations };
     const router = new Router({ ...ports, clientTokens }, config, self, core, new EventLog(ports));
     ({ gossip, store } = real);
