@@ -113,6 +113,11 @@ export class DrillNode extends NodeProcess {
   async countKeys(prefix: string): Promise<number> {
     return (await this.keys(prefix)).length;
   }
+
+  /** Whether the node itself stores `count` keys with this prefix. While it catches up, it also lists others' keys. */
+  async stores(prefix: string, count: number): Promise<boolean> {
+    return (await this.metric('repram_store_entries')) >= count && (await this.countKeys(prefix)) === count;
+  }
 }
 
 interface Watch {

@@ -52,7 +52,7 @@ async function withSite<T>(
 }
 
 async function allHave(nodes: readonly DrillNode[], key: string): Promise<boolean> {
-  return (await Promise.all(nodes.map((node) => node.countKeys(key)))).every((count) => count === 1);
+  return (await Promise.all(nodes.map((node) => node.stores(key, 1)))).every(Boolean);
 }
 
 async function isStalled(node: DrillNode): Promise<boolean> {

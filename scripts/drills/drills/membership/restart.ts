@@ -44,9 +44,7 @@ async function restartOnce(cluster: DrillCluster, victim: DrillNode, keys: numbe
     const member = listed.get(victim.id);
     return member?.state === 'alive' && (member.incarnation ?? 0) >= startedAtMs;
   });
-  const returning = msUntil({ timeoutMs: TIMEOUT_MS, sinceMs }, async () => {
-    return (await victim.countKeys(PREFIX)) === keys;
-  });
+  const returning = msUntil({ timeoutMs: TIMEOUT_MS, sinceMs }, () => victim.stores(PREFIX, keys));
   const [noticed, dataMs] = await Promise.all([noticing, returning]);
   return { noticedMs: longest(noticed), dataMs };
 }
