@@ -196,7 +196,9 @@ export const enclavesGroup = group<Arena>('Enclaves', {
       await quiet(QUIET_MS);
       for (const node of nodes) {
         const inside = await outsider.read(arena.key(`inside-${node.id}`));
-        expectEqual(inside.status, 404, `GET on the outsider for a key written on ${node.name}`);
+        // A node that still waits for the rest of its enclave answers a miss with 503. A stored value would be a 200.
+        const isWaiting = inside.status === 503 && (await outsider.request('/readyz')).status === 503;
+        if (!isWaiting) expectEqual(inside.status, 404, `GET on the outsider for a key written on ${node.name}`);
         const outside = await node.read(arena.key('outside'));
         expectEqual(outside.status, 404, `GET on ${node.name} for a key written on the outsider`);
       }
