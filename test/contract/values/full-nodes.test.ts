@@ -112,4 +112,15 @@ describe.each(['member', 'transient'])('a full %s', (name) => {
     expect(await stream.next()).toMatchObject({ kind: 'written', key, size: large('v').length });
     expect((await get(full[name], key)).body.toString()).toBe(large('v'));
   });
+
+  test('stops returning an old value once a larger one replaces it', async () => {
+    const key = `grown:${name}`;
+    await put(roomy, key, 'small');
+    const headers = [`If-None-Match: ${(await get(full[name], key, '?wait=5m')).headers['etag']}`];
+    await put(roomy, key, large('g'));
+    expect((await ask(full[name].port, 'GET', `/v1/data/${key}?wait=5m`, { headers })).body.toString()).toBe(
+      large('g'),
+    );
+    expect((await get(full[name], key)).body.toString()).toBe(large('g'));
+  });
 });

@@ -11,7 +11,7 @@ function setUp(isCutOff = () => false) {
   const ports = { clock: new VirtualClock(), log: new RecordingLog(), metrics: new ReadableMetrics() };
   const store = new MemoryStore(ports, { maxBytes: 0 });
   const watchParent = () => () => undefined;
-  const elsewhere = { lookups: { isSure: true }, refusals: new Shortfall(ports).refusals };
+  const elsewhere = { lookups: { isSure: true }, shortfall: new Shortfall({ ...ports, store }) };
   const waits = new Waits(ports, store, elsewhere, () => false, isCutOff, watchParent);
   const hold = (address: string, key: string, ms: number) =>
     waits.hold({ key, address, isNews: (found) => found !== undefined }, ms, () => undefined);
