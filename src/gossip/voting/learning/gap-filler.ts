@@ -2,6 +2,7 @@ import { overlapOf } from '../../basics/majority.js';
 import { isLive, type Member, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { Clock } from '../../ports/ports.js';
+import { ceilingMs } from '../../ports/timers.js';
 import { isIn, type Voter } from '../../wire/voter-list.js';
 import { Blocks } from '../memory/blocks.js';
 import type { DecisionCopier } from './decision-copier.js';
@@ -13,6 +14,9 @@ import { blocksFrom, judgeValues, type Reach, type Teacher } from './teachers.js
 const TICK_MS = { learning: 25, afterwards: 1000 } as const;
 /** The pause between two requests to a teacher is this share of the time since the first one, up to the limit. */
 const PAUSE = { share: 0.1, learningMs: 1000, afterwardsMs: 5000 } as const;
+
+/** Backoff between the announcements of a voter that lacks values. */
+const TELLING = { baseMs: 1000, capMs: 60_000 } as const;
 
 /** A teacher's new answer must shorten the wait by this much. Smaller differences may just be network latency. */
 const SHORTER_MS = 1000;
@@ -69,8 +73,11 @@ export class GapFiller {
   #fromAll: 'unasked' | 'copying' | 'partial' = 'unasked';
   /** Set if a share of the values isn't enough, because another voter lacks some. */
   #wantsAll = false;
+  /** Set if this voter lacks values that no teacher has. */
   #lacksOthers = false;
   #isRunning = false;
+  /** How often this voter has announced that it lacks values, and the monotonic time of the next announcement. */
+  #telling = { count: 0, dueMs: Number.NEGATIVE_INFINITY };
 
   /**
    * @param own what this node knows as a voter of the previous list
@@ -128,7 +135,9 @@ export class GapFiller {
 
   /** The announcement carries this voter's cover. It is repeated, because it may be lost. */
   #tellVoters(): void {
-    const { voters } = this.#parts.peers;
+    const [{ voters }, nowMs, { count, dueMs }] = [this.#parts.peers, this.#parts.clock.monotonicMs(), this.#telling];
+    if (nowMs < dueMs) return;
+    this.#telling = { count: count + 1, dueMs: nowMs + ceilingMs(count, TELLING) };
     for (const node of voters.nodesOf(this.#term.list.voters)) if (typeof node === 'object') voters.doubts.add(node);
   }
 

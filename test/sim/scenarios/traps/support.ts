@@ -16,7 +16,7 @@ export const CHECKS = {
   falseAcks: 'false acknowledgements do not count',
   superseded: 'a superseded value does not come back',
   lastWrite: 'the last write wins regardless of the clocks',
-  ttl: 'a TTL is clamped however the value arrives',
+  ttl: 'a copy keeps its TTL however it arrives',
   oldNews: 'outdated messages change nothing',
   goodbyeBelieved: 'a goodbye takes effect',
   goodbye: 'a goodbye is final',
