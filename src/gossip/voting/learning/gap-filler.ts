@@ -10,10 +10,14 @@ import { missingIn, withVotesOf } from './gaps.js';
 import type { Known, Term } from './standing.js';
 import { blocksFrom, judgeValues, type Reach, type Teacher } from './teachers.js';
 
-/** How often this node judges the answers while it is learning, and afterwards. */
-const TICK_MS = { learning: 25, afterwards: 1000 } as const;
-/** The pause between two requests to a teacher is this share of the time since the first one, up to the limit. */
-const PAUSE = { share: 0.1, learningMs: 1000, afterwardsMs: 5000 } as const;
+/**
+ * How often this node judges the answers while it is learning, and afterwards. The pause between two requests to a
+ * teacher is `share` of the time since the first one, up to `mostMs`.
+ */
+const PACE = {
+  learning: { tickMs: 25, share: 0.1, mostMs: 1000 },
+  afterwards: { tickMs: 250, share: 1, mostMs: 5000 },
+} as const;
 
 /** Backoff between the announcements of a voter that lacks values. */
 const TELLING = { baseMs: 1000, capMs: 60_000 } as const;
@@ -114,7 +118,7 @@ export class GapFiller {
     for (this.#judge(); !this.#isOver; this.#judge()) {
       if (!this.#term.isLearning && this.#term.cover === 'lacking') this.#tellVoters();
       for (const teacher of this.#sources) if (teacher.dueMs <= clock.monotonicMs()) void this.#learnFrom(teacher);
-      await clock.sleep(this.#term.isLearning ? TICK_MS.learning : TICK_MS.afterwards, this.#signal);
+      await clock.sleep(this.#pace.tickMs, this.#signal);
     }
     this.#isRunning = false;
   }
@@ -141,6 +145,10 @@ export class GapFiller {
     for (const node of voters.nodesOf(this.#term.list.voters)) if (typeof node === 'object') voters.doubts.add(node);
   }
 
+  get #pace(): (typeof PACE)[keyof typeof PACE] {
+    return this.#term.isLearning ? PACE.learning : PACE.afterwards;
+  }
+
   get #isOver(): boolean {
     return this.#signal.aborted || !(this.#wantsValues || this.#wantsDecisions);
   }
@@ -164,8 +172,8 @@ export class GapFiller {
     teacher.dueMs = Number.POSITIVE_INFINITY;
     teacher.giveUpMs = copier.attempted(member, await this.#ask(teacher, member));
     this.#judge();
-    const [nowMs, mostMs] = [clock.monotonicMs(), this.#term.isLearning ? PAUSE.learningMs : PAUSE.afterwardsMs];
-    teacher.dueMs = nowMs + Math.min(PAUSE.share * (nowMs - sinceMs), mostMs);
+    const [nowMs, { share, mostMs }] = [clock.monotonicMs(), this.#pace];
+    teacher.dueMs = nowMs + Math.min(share * (nowMs - sinceMs), mostMs);
   }
 
   /** Returns false if a request failed. */

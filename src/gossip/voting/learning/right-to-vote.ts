@@ -58,7 +58,7 @@ export class RightToVote {
     this.#peers = peers;
 
     this.#memory = memory;
-    this.rivals = new Rivals(ports, peers, copier, (event) => this.#handle(event));
+    this.rivals = new Rivals(ports, peers, copier, hasExited, (event) => this.#handle(event));
     this.rivals.onUnheld = () => this.#learning?.filler.lackValues();
     this.#parts = {
       clock: ports.clock,

@@ -22,12 +22,20 @@ export class Rivals {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
   readonly #copier: DecisionCopier;
+  readonly #hasExited: (voter: Voter) => boolean;
   readonly #report: (event: StandingEvent) => void;
   /** The rival voters that this node has learned from, oldest first. Bounded by `MAX_MERGED`. */
   readonly #merged = new Set<string>();
   #merging: Promise<void> = Promise.resolve();
 
-  constructor(ports: GossipPorts, peers: Peers, copier: DecisionCopier, report: (event: StandingEvent) => void) {
+  constructor(
+    ports: GossipPorts,
+    peers: Peers,
+    copier: DecisionCopier,
+    hasExited: (voter: Voter) => boolean,
+    report: (event: StandingEvent) => void,
+  ) {
+    this.#hasExited = hasExited;
     this.#ports = ports;
     this.#peers = peers;
     this.#copier = copier;
@@ -51,11 +59,13 @@ export class Rivals {
   }
 
   /** Gives up if the voter is dead, or if attempts have failed for too long. */
-  async #mergeFrom({ id, instance }: Voter, rival: VoterList, sinceMs: number, signal: AbortSignal): Promise<void> {
-    const { clock } = this.#ports;
+  async #mergeFrom(voter: Voter, rival: VoterList, sinceMs: number, signal: AbortSignal): Promise<void> {
+    const [{ clock }, { id, instance }] = [this.#ports, voter];
     let endMs: number | undefined = sinceMs + GIVE_UP_MS;
     do {
       const member = this.#peers.members.get(id);
+      // A node that started after the voter exited will never meet it.
+      if (member === undefined && this.#hasExited(voter)) return;
       if (member !== undefined) {
         if (!isLive(member) || member.extension?.instance !== instance) return;
         endMs = this.#copier.attempted(member, await this.#copyFrom(member, rival, signal), sinceMs);
