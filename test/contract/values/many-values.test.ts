@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { connect, createSecret, NotEncrypted } from '../../../src/client/index.js';
-import { MemberTable } from '../../../src/gossip/peers/member-table.js';
 import { AntiEntropy } from '../../../src/gossip/replication/repair/anti-entropy.js';
+import { ListChanger } from '../../../src/gossip/voting/list/list-changer.js';
 import { TOOLS } from '../../../src/node/mcp/tools.js';
 import type { RunningNode } from '../../../src/node/node.js';
 import { DescribedApi } from '../support/described-api.js';
@@ -59,13 +59,13 @@ test('members and transients read many keys', async () => {
   expect(keys.filter(({ value }) => !value)).toMatchObject([{ key: LARGE[32], value_omitted: 'response_full' }]);
 });
 
-test('a node that is catching up reports no key as missing while a replica is dead', async () => {
+test('a node that is catching up reports no key as missing while most voters are down', async () => {
   const spy = vi.spyOn(AntiEntropy.prototype, 'catchUp', 'get').mockReturnValue({ kind: 'comparing', members: 1 });
   onTestFinished(() => spy.mockRestore());
   // There is no other replica that could have the key.
   expect(await (await read(['none'])).json()).toMatchObject({ missing: ['none'] });
-  const dead = vi.spyOn(MemberTable.prototype, 'hasDeadReplica', 'get').mockReturnValue(true);
-  onTestFinished(() => dead.mockRestore());
+  const down = vi.spyOn(ListChanger.prototype, 'awaitsMajority', 'get').mockReturnValue(true);
+  onTestFinished(() => down.mockRestore());
   expect([(await read(KEYS)).status, (await read(['none'])).status]).toEqual([200, 503]);
 });
 
