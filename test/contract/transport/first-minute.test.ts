@@ -35,7 +35,7 @@ test('a member and its seed both warn that the seed has attached, until it joins
   const detail = expect.stringMatching(/attached instead of joining.*--address/);
   const warning = async (node: typeof seed) => (await status(node))['attached_seeds'];
   await expect.poll(() => warning(member)).toEqual({ detail, seeds: [`127.0.0.1:${port}`] });
-  expect(await warning(seed)).toEqual({ detail, seeds: [] });
+  await expect.poll(() => warning(seed)).toEqual({ detail, seeds: [] });
   expect(await warning(await tree.child('unlisted', [member]))).toBeUndefined();
   await seed.stop();
   await tree.substrate('seed', [member], { httpPort: port });
