@@ -23,6 +23,7 @@ import {
 type Turn = (scale: number) => Promise<Sample>;
 
 const CLIENTS = 8;
+const FLOOD_CLIENTS = 30;
 /** Seconds. Writes and counters last equally long. */
 const TTL = 600;
 
@@ -44,8 +45,10 @@ async function rotating(turn: (client: Repram, scale: number) => Promise<Sample>
   };
 }
 
-function increments(client: Repram, callers: number, seconds: number): ReturnType<typeof onNewKeys> {
-  return onNewKeys(callers, seconds, (key) => client.increment(key, { initialTtl: TTL }));
+function increments(clients: readonly Repram[], callers: number, seconds: number): ReturnType<typeof onNewKeys> {
+  let calls = 0;
+  const next = () => clients[calls++ % clients.length] as Repram;
+  return onNewKeys(callers, seconds, (key) => next().increment(key, { initialTtl: TTL }));
 }
 
 function valuesOf(client: Repram): MeasuredValues {
@@ -99,12 +102,16 @@ const LOADS: Readonly<Record<ContentionOrder['load'], () => Promise<Turn>>> = {
   counters: () =>
     rotating(async (client, scale) => {
       const writes = await onNewKeys(AT_ONCE, scale / 2, (key) => client.put(key, '1', { ttl: TTL }));
-      const { rate, unknown, failed } = await increments(client, AT_ONCE, scale / 2);
+      const { rate, unknown, failed } = await increments([client], AT_ONCE, scale / 2);
       return { writes: writes.rate, rate, ratio: rate / writes.rate, unknown, failed: failed + writes.failed };
     }),
+  // The flood meets new clients, as after a deployment. Open sessions would hide how they cope with a burst.
   flood: () =>
     rotating(async (client, scale) => {
-      const [few, many] = [await increments(client, 1000, 2 * scale), await increments(client, 8000, 20 * scale)];
+      const few = await increments([client], 1000, 2 * scale);
+      const clients = await connectOurs(FLOOD_CLIENTS);
+      const many = await increments(clients, 8000, 20 * scale);
+      await Promise.all(clients.map((fresh) => fresh.close()));
       const [unknown, failed] = [few.unknown + many.unknown, few.failed + many.failed];
       return { few: few.rate, many: many.rate, ratio: many.rate / few.rate, unknown, failed };
     }),

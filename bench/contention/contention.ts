@@ -168,7 +168,7 @@ const PARTS: readonly Part[] = [
     isSlow: true,
     figures: [
       higher('few', '1,000 callers', '/s'),
-      higher('many', '8,000 callers', '/s'),
+      higher('many', '8,000 callers on 30 new clients', '/s'),
       higher('ratio', '  ÷ 1,000 callers', '', '≥ 0.8'),
       ...failures('', '0'),
     ],

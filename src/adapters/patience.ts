@@ -1,10 +1,8 @@
 import { NotReachable, OutcomeUnknown, type Repram, type Written } from '../client/index.js';
-import { later, secondsText } from '../client/time.js';
+import { afterSilence, secondsText } from '../client/time.js';
 
 /** A visitor can't wait for the client's timeout. A cut-off node may hold a write for 5 s, and a failover takes 2 s. */
 const SILENCE_MS = 7000;
-/** Silence is counted in timer ticks, so a process that is short of CPU doesn't blame the cluster for its own pauses. */
-const TICKS = 8;
 const MAX_ATTEMPTS = 5;
 
 type Call<T> = (signal: AbortSignal) => Promise<T>;
@@ -41,7 +39,7 @@ export class Patience {
     return this.#run(call, SILENCE_MS, OutcomeUnknown);
   }
 
-  /** Like `changeOnce`, but retries after an unknown outcome. The write may be applied twice. */
+  /** Like `changeOnce`, but retries if a cluster without request ids leaves the outcome unknown. It may apply twice. */
   change<T>(call: Call<T>): Promise<T> {
     return this.changeOnce(async (signal) => {
       for (let attempt = 1; ; attempt++) {
@@ -61,14 +59,8 @@ export class Patience {
     isFromMajority: (result: T) => boolean = () => true,
   ): Promise<T> {
     const controller = new AbortController();
-    let [answers, quietTicks] = [this.#answers, 0];
-    const tick = (): void => {
-      quietTicks = answers === this.#answers ? quietTicks + 1 : 0;
-      answers = this.#answers;
-      if (quietTicks < TICKS) cancel = later(silenceMs / TICKS, tick);
-      else controller.abort(new Failure(silenceText(silenceMs)));
-    };
-    let cancel = later(silenceMs / TICKS, tick);
+    const onSilence = (): void => controller.abort(new Failure(silenceText(silenceMs)));
+    const cancel = afterSilence(silenceMs, () => this.#answers, onSilence);
     try {
       const result = await call(controller.signal);
       if (isFromMajority(result)) this.#answers++;

@@ -366,14 +366,14 @@ export class Client implements Repram {
   /** These calls skip `#order`, so that a renewal never waits behind the callers that want the same claim. */
   readonly #claimCalls: ClaimCalls = {
     closers: this.#renewals,
-    create: async (key, value, { ttl, isInLine }) => {
-      const answer = await this.#propose(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, undefined, { isInLine });
+    create: async (key, value, { ttl, ...marks }) => {
+      const answer = await this.#propose(key, await this.#bodyOf(key, value), ttl, IF_ABSENT, undefined, marks);
       // Any other 412 describes the value that is in the way.
-      const doOthersWait = isInLine && answer.status === 412 && !answer.facts.version;
+      const doOthersWait = marks.isInLine && answer.status === 412 && !answer.facts.version;
       return doOthersWait ? OTHERS_WAIT : this.#granted(key, ttl, answer);
     },
-    replace: async (key, value, { ttl, etag, signal }) =>
-      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, { isRenewal: true }),
+    replace: async (key, value, { ttl, etag, signal, settleMs }) =>
+      this.#change(key, await this.#bodyOf(key, value), ttl, tagOf(etag), signal, { isRenewal: true, settleMs }),
     delete: (key, { etag, signal }) => this.#delete(key, tagOf(etag), signal),
     readHolder: async (key, signal) => {
       const answer = await this.#askValue('GET', key, { quorum: true, signal });

@@ -27,8 +27,9 @@ export function createClient(
   const send = options.fetch ?? globalFetch();
   const secrets = 'secret' in options ? secretsIn(options.secret) : secretsOfEnvironment(onWarning);
   const cipher = secrets.length === 0 ? undefined : new Cipher(secrets);
+  const timeoutMs = milliseconds('timeout', timeout);
   return new Client(
-    new Nodes(urls, milliseconds('timeout', timeout), shown, send, webSocketOf(options), exchange),
+    new Nodes(urls, { timeoutMs, token: shown, send, Socket: webSocketOf(options), exchange, warn: onWarning }),
     onWarning,
     cipher,
     wantsExact(options, false),

@@ -1,4 +1,4 @@
-import { NotReadable, secretNeeded } from './errors.js';
+import { NotReadable, type OutcomeUnknown, secretNeeded } from './errors.js';
 import {
   CREATED_AT_HEADER,
   FENCE_HEADER,
@@ -20,6 +20,8 @@ export interface ClientAnswer {
   /** Metadata of the value. */
   readonly facts: Facts;
   readonly bytes: Uint8Array<ArrayBuffer>;
+  /** Set if an earlier attempt may have taken effect, and this answer may not be about that attempt. */
+  readonly doubt?: OutcomeUnknown | undefined;
 }
 
 export interface Facts {

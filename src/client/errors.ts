@@ -66,8 +66,8 @@ export class NotReachable extends ClientError {
 }
 
 /**
- * A conditional write, a delete, an increment or a call on a queue may or may not have been applied, because the node
- * or a majority of its peers did not respond. Read the key with `quorum` to find out.
+ * A conditional write, a delete, an increment or a call on a queue may or may not have been applied, because no
+ * majority answered in time, or the nodes are too old for a safe repeat. Read the key with `quorum` to find out.
  */
 export class OutcomeUnknown extends ClientError {
   override readonly name = 'OutcomeUnknown';
@@ -267,7 +267,7 @@ export function unreachable(url: string, error: unknown): NotReachable {
 /** `fetch` errors only say that the fetch failed. Node.js puts the real reason in `cause`. */
 function reasonOf(error: unknown): string {
   if (error instanceof TimeUp) return error.message;
-  const { cause, message } = error as Error;
+  const { cause, message = String(error) } = error as Error;
   const { code = '', message: detail } = (cause ?? {}) as { code?: string; message?: string };
   return FAILURES[code] ?? (detail || code || message);
 }
@@ -277,9 +277,6 @@ export function isPassing(error: unknown): boolean {
   return error instanceof ClientError && ERROR_CODES[error.code].repeat !== 'no';
 }
 
-/** How often to ask again during a block, because it can end early. */
-export const BLOCK_POLL_MS = 1000;
-
 /** Whether the voters wait for old claims to expire. */
 export function isBlock(error: unknown): error is Busy {
   return error instanceof Busy && error.code === 'blocked';
@@ -288,11 +285,6 @@ export function isBlock(error: unknown): error is Busy {
 /** Whether the error is a block that lasts until `endMs`, on the `performance.now()` clock. */
 export function blocksUntil(error: unknown, endMs: number): boolean {
   return isBlock(error) && performance.now() + error.retryAfterMs >= endMs;
-}
-
-/** Whether the error is a block that a caller with this deadline can wait out. */
-export function canWaitOut(error: unknown, endMs: number): boolean {
-  return isBlock(error) && !blocksUntil(error, endMs);
 }
 
 /** Error codes that mean the request was never sent. */

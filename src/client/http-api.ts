@@ -25,6 +25,21 @@ export const DEADLINE_HEADER = 'X-REPRAM-Deadline';
 /** The cluster time in milliseconds. Nodes send it in answer to a deadline and to a health check. */
 export const CLUSTER_TIME_HEADER = 'X-REPRAM-Time';
 
+/**
+ * A conditional write, a delete or an increment may carry `CLIENT[.SERIAL.OLDEST[.SINCE]]` in this header. A repeat with
+ * the same id gets the first result. See "Request ids" in api.md.
+ */
+export const REQUEST_ID_HEADER = 'X-REPRAM-Request-Id';
+
+/** The query parameter that replaces that header. Our clients use it, because a proxy may drop a header silently. */
+export const REQUEST_ID_PARAMETER = 'request';
+
+/** Sent with the cluster time if the node and its whole enclave know request ids. */
+export const REPEATS_HEADER = 'X-REPRAM-Repeats';
+
+/** Sent with the cluster time once the node knows its cluster. */
+export const CLUSTER_ID_HEADER = 'X-REPRAM-Cluster-Id';
+
 /** Names the cause of a refusal with one of `ERROR_CODES`. */
 export const ERROR_HEADER = 'X-REPRAM-Error';
 

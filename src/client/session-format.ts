@@ -46,6 +46,9 @@ export const CALL = {
  * The body of `DEADLINE` has the same format as `DEADLINE_HEADER`. It applies to all later changes, and is answered
  * with `TIME_STATUS`. Earlier releases return 400.
  *
+ * The body of `REQUEST_ID` has the same format as `REQUEST_ID_HEADER`. It gets no answer, and applies only to the next
+ * call. Earlier releases return 400.
+ *
  * The other operations are the calls on counters and queues. The key is the counter's key or the queue's name. The body
  * is the query string of the HTTP call, followed by a line feed and the HTTP body if there is one. The answer has the
  * same status and body as over HTTP. Releases that lack the call return 400.
@@ -79,9 +82,13 @@ export const OPERATIONS = {
   QUEUES: 25,
   TURN: 26,
   DEADLINE: 27,
+  REQUEST_ID: 28,
 } as const;
 
-/** An answer with this status or `LATE_STATUS` has the cluster time in `created`. */
+/**
+ * An answer with this status or `LATE_STATUS` has the cluster time in `created`. This status also has the cluster's id in
+ * place of the ETag, and a `size` of 1 in place of `REPEATS_HEADER`.
+ */
 export const TIME_STATUS = 204;
 
 /**

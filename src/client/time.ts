@@ -164,6 +164,39 @@ export function later(ms: number, task: () => void): () => void {
   return startTimer(ms, task, false);
 }
 
+/** A late tick counts for at most this many intervals. */
+const MAX_TICK_INTERVALS = 2.5;
+
+/**
+ * The clock for silence. Calls `task` every `ms` with the time that has passed, without keeping the process alive. A
+ * late tick counts for little, so that a process that has stalled reads its input before it blames others.
+ */
+export function everyTick(ms: number, task: (passedMs: number) => void): () => void {
+  const wait = (sinceMs: number): (() => void) =>
+    later(ms, () => {
+      const nowMs = performance.now();
+      cancel = wait(nowMs);
+      task(Math.min(Math.max(ms, nowMs - sinceMs), MAX_TICK_INTERVALS * ms));
+    });
+  let cancel = wait(performance.now());
+  return () => cancel();
+}
+
+const SILENCE_TICKS = 8;
+
+/** Calls `task` once `countOf` has returned the same number for `ms`. Returns a function that cancels it. */
+export function afterSilence(ms: number, countOf: () => number, task: () => void): () => void {
+  let [count, silentMs] = [countOf(), 0];
+  const cancel = everyTick(ms / SILENCE_TICKS, (passedMs) => {
+    silentMs = count === countOf() ? silentMs + passedMs : 0;
+    count = countOf();
+    if (silentMs < ms) return;
+    cancel();
+    task();
+  });
+  return cancel;
+}
+
 /** Returns the milliseconds since it was started. */
 export type Stopwatch = () => number;
 

@@ -466,8 +466,8 @@ export interface Repram {
 
   /**
    * Writes a value only if the key doesn't exist, and returns `undefined` if it does. If several clients try at once,
-   * only one succeeds. Like `replace` and `delete`, throws `OutcomeUnknown` if the client cannot tell whether the
-   * change was applied.
+   * only one succeeds. Like `replace` and `delete`, it is repeated safely if a node fails. It throws `OutcomeUnknown`
+   * if the change may have been applied and no majority answers in time.
    */
   create(key: string, value: unknown, options?: CreateOptions): Promise<Decided | undefined>;
   /** Writes a value only if the current version matches `etag`. Returns `undefined` if it doesn't. */
@@ -495,8 +495,8 @@ export interface Repram {
   claim(key: string, options: ClaimOptions): Promise<Claim | undefined>;
 
   /**
-   * Adds to a whole number. A missing key counts as 0. A call counts at most once, and throws `OutcomeUnknown` if the
-   * client cannot tell whether it did. A client that encrypts can't count.
+   * Adds to a whole number. A missing key counts as 0. A call counts at most once, even if a node fails, and throws
+   * `OutcomeUnknown` like `create`. A client that encrypts can't count.
    */
   increment(key: string, options?: IncrementOptions): Promise<Count>;
   /** Returns the queue with this name: up to 128 letters, digits and `_ . : -`. It sends no request. */

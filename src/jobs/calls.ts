@@ -3,6 +3,7 @@ import { MAX_WIRE_TTL_S } from '../gossip/basics/limits.js';
 import { isName } from '../gossip/basics/text.js';
 import { isClientKey, isCount, isJsonObject, type JsonObject } from '../gossip/wire/fields.js';
 import type { Feature } from '../gossip/wire/protocol.js';
+import { isRepeatText, MAX_REQUEST_ID_CHARS } from '../gossip/wire/request-id.js';
 
 // The calls on counters and queues, and their outcomes. Nodes send them to each other as they are, so each type is
 // derived from the checks of its fields.
@@ -76,7 +77,10 @@ export const FAILURES = [
 ] as const;
 export type Failure = (typeof FAILURES)[number];
 
-const INCREMENT = { by: isInteger, limit: optional(isInteger), ttlSeconds: isSeconds };
+const isRequestId = (value: unknown): value is string => isText(value) && value.length <= MAX_REQUEST_ID_CHARS;
+
+/** `id` is the text of a `RequestId`. Earlier releases ignore it. */
+const INCREMENT = { by: isInteger, limit: optional(isInteger), ttlSeconds: isSeconds, id: optional(isRequestId) };
 const LEASED = { queue: isQueueName, id: isTaskId, leaseId: isRandomId };
 /**
  * A deadline in cluster time, for the calls that would do harm after their client has moved on. The others only read,
@@ -117,8 +121,9 @@ const CALLS = {
 };
 
 /** What became of one increment. `value` is the counter after it. */
-const COUNT = { value: isInteger, refusal: optional(between(1, 2)) };
-export const REFUSALS = { limit: 1, range: 2 } as const;
+const COUNT = { value: isInteger, refusal: optional(between(1, 4)) };
+/** `unsure` answers a repeat whose receipt may be lost. An earlier release reads a code above 2 as an unknown outcome. */
+export const REFUSALS = { limit: 1, range: 2, notANumber: 3, unsure: 4 } as const;
 
 const STATS = { waiting: isNatural, running: isNatural, delayed: isNatural, aside: isNatural, oldestMs: isNatural };
 const ATTEMPTS = { attempts: isNatural, failure: optional(oneOf(...FAILURES)), message: optional(isData) };
@@ -195,6 +200,7 @@ const SINCE_OUTCOMES: ReadonlySet<JobCall['kind']> = new Set(['postpone', 'get',
 
 /** Returns the feature that a node needs for the call. Release 0.3 would ignore the fields that it doesn't know. */
 export function featureFor(call: JobCall): Feature | undefined {
+  if (call.kind === 'increment') return call.steps.some(({ id }) => isRepeatText(id)) ? 'receipts' : undefined;
   const hasNewField =
     (call.kind === 'add' && (call.resultSeconds ?? call.limitSeconds)) ||
     (call.kind === 'done' && (call.data ?? call.failure)) ||

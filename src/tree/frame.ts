@@ -147,6 +147,8 @@ export interface ViewFrame {
    * of the replicas that it can't reach. Earlier releases never send it.
    */
   readonly cutOffFrom?: readonly Candidate[];
+  /** Set while a member's release doesn't know request ids. */
+  readonly lacksRepeats?: true;
 }
 
 export const ASK_KINDS = ['replica', 'read'] as const;

@@ -1,4 +1,7 @@
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
 import { isPythonUsable, NO_PYTHON, pythonSucceeds } from '../../scripts/lib/python.mjs';
 import { ERROR_CODES } from '../../src/client/index.js';
 import { startDivided } from '../contract/support/divided-nodes.js';
@@ -10,6 +13,9 @@ import { PYTHON_TESTS_MS, pythonTestClasses, runPythonTests } from '../support/p
 vi.setConfig({ testTimeout: PYTHON_TESTS_MS });
 
 const TOKEN = 'token-of-the-python-client';
+
+/** This release has no request ids. */
+const RELEASE_0_4 = resolve('build/release-f569d918/dist/node/cli/main.js');
 
 const cluster = new ProcessCluster({ REPRAM_MIN_TTL: '2' });
 const hasPython = isPythonUsable();
@@ -34,6 +40,7 @@ test.concurrent.for(
     'test_deadlines.Deadlines',
     'test_waiting.Waits',
     'test_async.Async',
+    'test_repeats.RequestIds',
     'test_lines.Lines',
     'test_claims.Renewals',
     'test_values.Values',
@@ -57,6 +64,9 @@ test.concurrent.for(
     'test_values.ManyValues',
     'test_values.Enums',
     'test_errors.Codes',
+    'test_clusters.StandIns',
+    'test_repeats.Serials',
+    'test_repeats.Policy',
   ),
 )('%s passes on three nodes', (name) =>
   runPythonTests(name, cluster.nodes, { ERROR_CODES: JSON.stringify(ERROR_CODES) }),
@@ -84,6 +94,22 @@ test.concurrent.for(classes('test_access.Https'))('%s passes on a node with a cu
   await runPythonTests(name, [node], env).finally(() => node.stop());
 });
 
+test.concurrent.for(classes('test_clusters.TwoClusters'))('%s passes with a second cluster', async (name) => {
+  const other = await startTestNode();
+  await runPythonTests(name, [...cluster.nodes, other]).finally(() => other.stop());
+});
+
+test.concurrent.for(classes('test_repeats.EarlierRelease'))('%s passes on release 0.4', async (name, { skip }) => {
+  skip(!existsSync(RELEASE_0_4), 'run .ci/upgrade --build-only first');
+  const node = new NodeProcess('earlier', await freePort(), {});
+  try {
+    await node.start({ command: [process.execPath, RELEASE_0_4] });
+    await runPythonTests(name, [node]);
+  } finally {
+    await node.kill();
+  }
+});
+
 test.concurrent('every class in test/python runs exactly once', async () => {
   expect(listed.toSorted()).toEqual((await pythonTestClasses()).toSorted());
 });
@@ -93,6 +119,16 @@ describe('failover', () => {
   test.for(classes('test_failover.CutOff'))('%s passes on a divided cluster', async (name) => {
     const { nodes, stop } = await startDivided();
     await runPythonTests(name, nodes).finally(stop);
+  });
+
+  const [failing] = classes('test_failover.FailingNode');
+  test.for(['killed', 'frozen'])("no call raises if the client's own node is %s", async (how) => {
+    const own = new ProcessCluster();
+    try {
+      await runPythonTests(`${failing}.test_${how}`, (await own.start(3)).nodes);
+    } finally {
+      await own.stop();
+    }
   });
 
   // KilledNode must run last because it kills a node.

@@ -1,7 +1,7 @@
 /** One exhaustive search. The models explain their bounds. */
 export interface Search {
   readonly title: string;
-  readonly model: 'register' | 'succession';
+  readonly model: 'register' | 'succession' | 'repeats';
   readonly bounds: Readonly<Record<string, number>>;
   /** Deliberate defects that this search must find. Those of the simulation have the same names. */
   readonly defects?: readonly string[];
@@ -31,7 +31,19 @@ function succession(VOTERS: number, N: number, ...defects: string[]): Search {
   return { title, model: 'succession', bounds: { VOTERS, N }, defects };
 }
 
+/** @param OTHER the ballot of another caller. The call's attempts have 2 and 4 */
+function repeats(OTHER: number, ...defects: string[]): Search {
+  return { title: `a repeated call, another caller at ballot ${OTHER}`, model: 'repeats', bounds: { OTHER }, defects };
+}
+
 export const QUICK: readonly Search[] = [
+  repeats(
+    3,
+    'a-decision-loses-the-receipts',
+    'receipts-go-without-a-horizon',
+    'a-repeat-answers-without-a-vote',
+    'repeats-ignore-a-loss',
+  ),
   succession(2, 3, 'one-node-alone-changes-the-voters', 'wiped-electors-count'),
   register(
     'abc',
@@ -49,6 +61,8 @@ export const QUICK: readonly Search[] = [
 ];
 
 export const LARGE: readonly Search[] = [
+  repeats(1),
+  repeats(5),
   succession(3, 3),
   succession(4, 5),
   register('abcd', ['crash', 'offers'], 'restarted-voters-keep-their-seat'),

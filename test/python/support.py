@@ -150,10 +150,11 @@ def raw_proxy(reply, received):
     return Raw
 
 
-def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda etag: etag):
+def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda etag: etag, has_ids=True, seen=None):
     """
     Returns a handler that forwards to the first node, and drops the response if `loses(method)` is true. `path` and
-    `etag` rewrite what passes through.
+    `etag` rewrite what passes through. Without `has_ids`, the node looks like a release without request ids. The list
+    `seen` gets the method, path and request id of each request.
 
     A busy machine must not change what a test sees. So health checks skip `loses` and `path`, and changes lose their
     deadline, because a missed deadline would repeat them.
@@ -169,6 +170,8 @@ def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda 
         def forward(self):
             is_call = self.path != HEALTH
             del self.headers["X-REPRAM-Deadline"]
+            if seen is not None:
+                seen.append((self.command, self.path, self.path.partition("request=")[2] or None))
             body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
             node = http.client.HTTPConnection(URLS[0][len("http://") :])
             node.request(self.command, path(self.path) if is_call else HEALTH, body, dict(self.headers))
@@ -180,7 +183,8 @@ def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda 
                 return
             self.send_response_only(answer.status)
             for name, value in answer.getheaders():
-                self.send_header(name, etag(value) if name.lower() == "etag" else value)
+                if has_ids or name.lower() not in ("x-repram-repeats", "x-repram-cluster-id"):
+                    self.send_header(name, etag(value) if name.lower() == "etag" else value)
             self.end_headers()
             self.wfile.write(content)
 
@@ -189,16 +193,16 @@ def way_to_node(loses=lambda method: False, path=lambda path: path, etag=lambda 
     return Way
 
 
-def stand_in(respond):
+def stand_in(respond, health=lambda: (200, {}, "")):
     """
     Returns a handler that looks like a healthy node. `respond(method, path)` returns the status, headers and body.
-    It doesn't see health checks, because any slow response causes one.
+    Health checks go to `health` instead, because any slow response causes one.
     """
 
     class StandIn(Silent):
         def answer(self):
             self.rfile.read(int(self.headers.get("Content-Length", 0)))
-            status, headers, body = (200, {}, "") if self.path == HEALTH else respond(self.command, self.path)
+            status, headers, body = health() if self.path == HEALTH else respond(self.command, self.path)
             with suppress(OSError):
                 self.send_response(status)
                 for name, value in {"X-REPRAM-Node": "1", "Content-Length": len(body), **headers}.items():

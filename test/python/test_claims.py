@@ -82,7 +82,7 @@ class Renewals(unittest.TestCase):
 
     def test_recovers_claims_and_reports_writes_whose_response_was_lost(self):
         losses = []
-        with served(way_to_node(lambda method: method in losses and not losses.remove(method))) as url:
+        with served(way_to_node(lambda method: method in losses and not losses.remove(method), has_ids=False)) as url:
             with connect(url) as client:
                 losses.append("PUT")
                 with client.claim("found", ttl=6, wait=0) as held:

@@ -26,8 +26,8 @@ class Counters(unittest.IsolatedAsyncioTestCase):
         self.assertEqual({count.value for count in counts}, {1, 2})
 
     @mock.patch("repram._liveness.LEAVE", 20)
-    def test_fails_over_only_if_the_call_had_no_effect(self):
-        for handler in (way_to_node(lambda method: method == "POST"), refusing(504)):
+    def test_without_an_id_fails_over_only_if_the_call_had_no_effect(self):
+        for handler in (way_to_node(lambda method: method == "POST", has_ids=False), refusing(504)):
             with served(handler) as url, connect([url, URLS[0]]) as client:
                 self.assertRaisesRegex(repram.OutcomeUnknown, "incremented", client.increment, "once")
         with served(refusing(503)) as busy, served(refusing(404)) as old, dead_node() as dead:

@@ -11,11 +11,12 @@ import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from types import SimpleNamespace
 from unittest import mock
 
 import repram
+import support
 from repram import connect, connect_async
 from support import URLS, Silent, result, served, stand_in
 
@@ -113,9 +114,7 @@ class Deadlines(unittest.TestCase):
     def test_a_late_create_does_not_take_a_released_lock(self):
         async def case(client, key, relay, reply):
             relay.hold(reply)
-            with self.assertRaises(repram.OutcomeUnknown):
-                await result(client.create(key, "first"))
-            await result(client.delete(key, etag=await result(client.create(key, "second"))))
+            await result(client.delete(key, etag=await result(client.create(key, "first"))))
             self.assertEqual((relay.deliver(), await result(client.get(key, quorum=True))), (408, None))
 
         self.with_both_clients(case)
@@ -132,9 +131,21 @@ class Deadlines(unittest.TestCase):
 
     def test_a_slow_line_gets_longer_deadlines(self):
         with relayed() as (url, relay), connect(url) as client:
-            relay.delay = 1
+            relay.delay = 1.2
             self.assertEqual(client.increment(secrets.token_hex(8)).value, 1)
+            self.assertTrue(client.put("deadlines/slow", 1))
+            self.assertTrue(client.queue("slow-line").add("x").added)
         self.assertGreater(len(relay.spans), 1)
+
+    @mock.patch("repram._liveness.LEAVE", 1)
+    def test_a_first_put_works_if_all_nodes_are_distant(self):
+        class Distant(Silent):
+            def handle(self):
+                with suppress(OSError), socket.create_connection(NODE) as node:
+                    support.relay(self.connection, node, lambda: not time.sleep(1.3))
+
+        with ExitStack() as stack, connect([stack.enter_context(served(Distant)) for _ in range(3)]) as client:
+            self.assertTrue(client.put("deadlines/distant", 1))
 
     @mock.patch("repram._deadlines._WINDOW", 600)
     def test_closing_ends_the_wait_and_other_threads_do_not_share_it(self):
@@ -152,10 +163,12 @@ class Deadlines(unittest.TestCase):
             first = client.create(secrets.token_hex(8), 1)
             relay.hold()
             with mock.patch("repram._deadlines.Deadlines.waited_out", side_effect=AssertionError):
-                self.assertTrue(client.replace(first.key, 2, etag=first))
-            self.assertIn(relay.deliver(), (408, 412))
+                second = client.replace(first.key, 2, etag=first)
+            # The late attempt may get the result of its repeat.
+            self.assertIn(relay.deliver(), (200, 408, 412))
+            self.assertEqual(client.get_entry(first.key, quorum=True).version, second.version)
 
-    @mock.patch("repram._claims._MIN_SETTLING", 600)
+    @mock.patch("repram._claims._MIN_REWRITING", 600)
     def test_a_short_claim_outlasts_the_wait_for_a_deadline(self):
         with relayed() as (url, relay), mock.patch("repram._deadlines._WINDOW", 2.1), connect(url) as client:
             relay.hold()

@@ -160,7 +160,7 @@ class Encryption(unittest.TestCase):
 
     def test_recognizes_its_claim_after_lost_responses(self):
         losses = ["PUT"]
-        with served(way_to_node(lambda method: method in losses and not losses.remove(method))) as url:
+        with served(way_to_node(lambda method: method in losses and not losses.remove(method), has_ids=False)) as url:
             with connect(url, secret=SECRET) as client:
                 with client.claim("found encrypted", ttl=60, wait=0) as held:
                     losses.append("PUT")

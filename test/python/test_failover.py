@@ -9,13 +9,21 @@ import signal
 import threading
 import time
 import unittest
-from concurrent.futures import ThreadPoolExecutor
+from collections import Counter
+from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import closing, suppress
 from unittest import mock
 
 import repram
+import support
 from repram import connect, connect_async
 from support import NODES, URLS, raw_proxy, result, run_program, served, stand_in, timeouts_stopped_until
+
+
+def heard_as_earlier_release(client, url):
+    """The node then gets a change without a health check, and without a request id."""
+    client._calls.nodes.liveness[url].heard()
+    client._calls.nodes.identities.heard(url, repram._request.Answer(200, {}))
 
 
 class CutOff(unittest.TestCase):
@@ -159,10 +167,9 @@ class HungNode(unittest.TestCase):
 
         self.with_both_clients(put, create, first_key)
 
-    def test_an_increment_that_it_may_have_received_stays_off_the_other_nodes(self):
+    def test_an_increment_without_an_id_stays_off_the_other_nodes(self):
         async def increment(client, key):
-            # A node that has just responded gets the increment without a health check.
-            client._calls.nodes.liveness[URLS[2]].heard()
+            heard_as_earlier_release(client, URLS[2])
             with self.assertRaisesRegex(repram.OutcomeUnknown, f"{URLS[2]}: the node has been unresponsive"):
                 await result(client.increment(key))
             self.assertIsNone(await result(client.get(key, quorum=True)))
@@ -176,7 +183,7 @@ class HungNode(unittest.TestCase):
 
         def timed_out(client):
             nodes = client._calls.nodes
-            nodes.liveness[URLS[2]].heard()
+            heard_as_earlier_release(client, URLS[2])
             with mock.patch.object(nodes.connections, "_request", wraps=nodes.connections._request) as request:
                 with timeouts_stopped_until(lambda: request.called):
                     with self.assertRaisesRegex(repram.OutcomeUnknown, f"{URLS[2]}: no response within"):
@@ -254,3 +261,80 @@ class HungNode(unittest.TestCase):
         self.assertLess(time.monotonic() - began, 8)
         with self.assertRaisesRegex(repram.ClaimLost, "not renewed in time"):
             held.check()
+
+
+class FailingNode(unittest.TestCase):
+    """Programs use the first node while it fails. Each test needs its own cluster."""
+
+    def run_programs(self, fail):
+        returned = Counter()
+        is_over = threading.Event()
+
+        async def increment(client, key):
+            await result(client.increment(key, initial_ttl=600))
+
+        async def update(client, key):
+            await result(client.update(key, support.increment, initial_ttl=600))
+
+        async def create_replace_delete(client, key):
+            created = await result(client.create(key, 1))
+            self.assertTrue(created)
+            self.assertTrue(await result(client.replace(key, 2, etag=created)))
+            self.assertTrue(await result(client.delete(key)))
+
+        async def claim(client, key):
+            if isinstance(client, repram.Repram):
+                client.claim(key, wait=0).release()
+            else:
+                async with client.try_claim(key) as held:
+                    self.assertTrue(held)
+
+        async def repeat(client, call, key, caller):
+            while not is_over.is_set():
+                await call(client, key)
+                returned[key, caller] += 1
+
+        def callers(client, name):
+            calls = [increment, increment, increment, update, update, create_replace_delete, claim]
+            return [(client, call, f"{name}/{call.__name__}", caller) for caller, call in enumerate(calls)]
+
+        async def tasks():
+            async with connect_async(URLS) as client:
+                await asyncio.gather(*(repeat(*one) for one in callers(client, "async")))
+
+        def each_returns(times):
+            before = dict(returned)
+            while len(returned) < 14 or any(count < before.get(at, 0) + times for at, count in dict(returned).items()):
+                done, _ = wait(programs, 0.05, FIRST_EXCEPTION)
+                for program in done:
+                    program.result()
+
+        with connect(URLS) as client, ThreadPoolExecutor(8) as threads:
+            programs = [threads.submit(asyncio.run, repeat(*one)) for one in callers(client, "sync")]
+            programs.append(threads.submit(asyncio.run, tasks()))
+            try:
+                each_returns(5)
+                fail(each_returns)
+            finally:
+                is_over.set()
+            for program in programs:
+                program.result()
+            for key in {key for key, _ in returned if key.endswith(("increment", "update"))}:
+                count = sum(count for (other, _), count in returned.items() if other == key)
+                self.assertEqual(client.get_json(key, quorum=True), count, key)
+
+    def test_killed(self):
+        def kill(each_returns):
+            os.kill(NODES[0]["pid"], signal.SIGKILL)
+            each_returns(5)
+
+        self.run_programs(kill)
+
+    def test_frozen(self):
+        def freeze(each_returns):
+            os.kill(NODES[0]["pid"], signal.SIGSTOP)
+            each_returns(5)
+            os.kill(NODES[0]["pid"], signal.SIGCONT)
+            each_returns(20)
+
+        self.run_programs(freeze)

@@ -61,9 +61,10 @@ class Updates(unittest.IsolatedAsyncioTestCase):
             list(pool.map(lambda _: client.update("turns", fn), range(20)))
         self.assertEqual(fn.call_count, 20)
 
-    def test_does_not_retry_an_unknown_outcome(self):
+    def test_does_not_retry_an_unknown_outcome_without_an_id(self):
         self.client().create("uncertain", 1)
-        with served(way_to_node(loses=lambda method: method == "PUT")) as url:
+        losses = ["PUT"]
+        with served(way_to_node(lambda method: method in losses and losses.pop(), has_ids=False)) as url:
             with self.assertRaises(repram.OutcomeUnknown):
                 self.client(url).update("uncertain", increment)
         self.assertEqual(self.client().get("uncertain", quorum=True), "2")

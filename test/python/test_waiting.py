@@ -1,8 +1,11 @@
 """Tests of what all waits share: failover, retries and sockets."""
 
 import asyncio
+import base64
+import hashlib
 import json
 import os
+import queue
 import secrets
 import socket
 import threading
@@ -49,6 +52,29 @@ def freezing_at(*markers):
 
     with served(Freezing) as url:
         yield url, frozen
+
+
+@contextmanager
+def session_server(greeting=b""):
+    """Yields a URL whose sessions send `greeting` and answer no call, and a queue of the Close codes that it gets."""
+    codes = queue.SimpleQueue()
+
+    class Server(stand_in(lambda *_: (404, {}, ""))):
+        def do_GET(self):
+            if self.path != "/v1/session":
+                return self.answer()
+            proof = hashlib.sha1((self.headers["Sec-WebSocket-Key"] + repram._websocket._GUID).encode()).digest()
+            self.wfile.write(
+                b"HTTP/1.1 101 OK\r\nSec-WebSocket-Accept: %b\r\n\r\n" % base64.b64encode(proof) + greeting
+            )
+            while head := self.rfile.read(6):
+                payload = bytes(byte ^ head[2 + at % 4] for at, byte in enumerate(self.rfile.read(head[1] & 127)))
+                if head[0] == 0x88:
+                    return codes.put(int.from_bytes(payload, "big"))
+            codes.put(1006)
+
+    with served(Server) as url:
+        yield url, codes
 
 
 def waits_of(other):
@@ -237,6 +263,26 @@ class Sockets(unittest.TestCase):
             self.assertTrue(polled.acquire(timeout=60))
             self.client.put(self.name, bytes(100_000))
             self.assertEqual(waiting.result().value, bytes(100_000))
+
+    def test_a_session_answers_a_close_frame(self):
+        for greeting, code in ((b"\x88\x05\x03\xe9bye", 1001), (b"\x88\x00", 0), (b"\x81\x04text", 1002)):
+            with sessions_only(), session_server(greeting) as (url, codes), ThreadPoolExecutor() as threads:
+                with connect(url) as client:
+                    threads.submit(client.wait, "a")
+                    self.assertEqual(codes.get(timeout=60), code)
+
+    def test_a_session_sends_a_close_frame_before_its_program_exits(self):
+        with session_server() as (url, codes):
+            run_program(f"""if True:
+                import threading, repram
+                repram._waiting._MAX_POLLS, repram._sessions._CLOSING = 0, 15
+                client, sent, batch = repram.connect("{url}"), threading.Event(), repram._sessions._Session._batch
+                repram._sessions._Session._batch = lambda session: sent.set() or batch(session)
+                repram._io.in_thread(lambda: client.wait("a"))
+                sent.wait()
+                client.close()
+            """)
+            self.assertEqual(codes.get(timeout=60), 1000)
 
     def test_a_wait_without_a_connection_keeps_asking(self):
         refused = mock.patch("repram._websocket.WebSocket.shake_hands", side_effect=OSError)

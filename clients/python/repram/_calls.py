@@ -14,6 +14,7 @@ from typing import (
     Callable,
     Dict,
     Hashable,
+    Literal,
     Mapping,
     MutableMapping,
     Optional,
@@ -26,7 +27,7 @@ from ._arguments import KEEP, AskedTtl, path_of, utf8
 from ._cipher import Cipher
 from ._clock import now
 from ._earlier_nodes import cannot_keep_expiry
-from ._errors import BadUsage, ClientError, NotReadable, OutcomeUnknown, Refused, timed_out, with_code
+from ._errors import BadUsage, NotReadable, OutcomeUnknown, Refused, timed_out, with_code
 from ._io import Limits
 from ._lines import Claimants, Line, Turn
 from ._nodes import Nodes
@@ -37,9 +38,6 @@ from ._results import Decided, Entry, KeyInfo, UnreadableEntry, Written
 from ._ttls import TtlWarnings, adjustment
 
 _T = TypeVar("_T")
-
-# Delay before retrying a write whose outcome is unknown, in seconds.
-AGAIN = 0.2
 
 
 class Calls:
@@ -217,13 +215,17 @@ class Calls:
         condition: Mapping[str, str],
         limits: Optional[Limits] = None,
         in_line: bool = False,
+        role: Literal["", "claim", "renewal"] = "",
     ) -> Optional[Decided]:
+        """Returns `None` if the condition fails. For a claim, an earlier attempt of this write may be the reason."""
         path = path_of(key) + ("" if ttl is None else f"?ttl={self.ttl_text(ttl)}")
+        call = Call("PUT", path, limits or self.open, condition, self.encrypted(key, body), changes=key)
+        call.is_claim, call.may_check = role == "claim", role != "renewal"
         if in_line:
-            path += ("?" if ttl is None else "&") + "in_line=true"
-        stored = self.encrypted(key, body)
+            # A rejection by the line would say nothing about an earlier attempt.
+            call.path, call.repeat_path = path + ("?" if ttl is None else "&") + "in_line=true", path
         try:
-            answer = await self._change(Call("PUT", path, limits or self.open, condition, stored, changes=key))
+            answer = await self._change(call, "written")
         except Refused as error:
             if ttl == KEEP and cannot_keep_expiry(error.status, error.words):
                 hint = "this node's release can't keep an expiry; upgrade the node, or pass a duration as 'ttl'"
@@ -248,46 +250,20 @@ class Calls:
         # On nodes of 0.5, only a delete without a condition and a hold works while the key is blocked.
         condition = {"If-Match": version} if self.hold or version != "*" else {}
         call = Call("DELETE", path_of(key), limits or self.open, condition, changes=key)
-        return (await self._change(call)).status == 200
+        return (await self._change(call, "deleted")).status == 200
 
-    async def _change(self, call: Call) -> Answer:
-        """
-        Performs a conditional write or a delete at most once.
-
-        If the outcome is unknown, it retries only when the call expects a specific version and the key still has that
-        version. That is safe because at most one of two calls that expect the same version can succeed. Otherwise it
-        raises `OutcomeUnknown`. Comparing values would not be enough, since another client may have written the same
-        value.
-        """
-        end = now() + self.nodes.timeout
+    async def _change(self, call: Call, what: str) -> Answer:
+        """Performs a conditional write or a delete at most once."""
         if not self.hold:
             call.path += ("&" if "?" in call.path else "?") + "hold=false"
-        version = call.headers.get("If-Match", "")
-        call.is_guarded = re.fullmatch('"[^"]*"', version) is not None
-        try:
-            return await self.nodes.ask(call)
-        except OutcomeUnknown:
-            if not call.is_guarded:
-                raise
-            try:
-                answer = await self._again(replace(call, limits=call.limits.before(end)), version)
-            except ClientError:
-                answer = None
-            call.limits.check()
-            # If the version has changed, our first attempt may have changed it, so the outcome is still unknown.
-            if answer is None or answer.status >= 400:
-                raise
-            return answer
-
-    async def _again(self, call: Call, version: str) -> Optional[Answer]:
-        """Retries while the key still has `version`. Returns `None` if it changes."""
-        there = Call("HEAD", call.path.split("?")[0] + QUORUM, call.limits)
-        while (await self.nodes.ask(there)).version == version:
-            try:
-                return await self.nodes.ask(call)
-            except OutcomeUnknown:
-                await call.limits.pause(AGAIN)
-        return None
+        call.is_guarded = re.fullmatch('"[^"]*"', call.headers.get("If-Match", "")) is not None
+        call.doubt_text = f"{call.changes!r} may or may not have been {what}"
+        answer = await self.nodes.ask(call)
+        # Without a request id, the repeat may have failed because our first attempt changed the version. Comparing
+        # values wouldn't tell, since another client may have written the same value.
+        if call.is_in_doubt and answer.status >= 400 and not call.is_claim:
+            raise OutcomeUnknown(f"{call.doubt_text}: a response was lost, and the key has changed since")
+        return answer
 
     def _adjusted(self, key: str, asked: Optional[int], given: int, warns: bool = True) -> Optional[str]:
         """Reports and returns how the node changed the TTL of a value."""

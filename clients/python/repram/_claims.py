@@ -9,12 +9,13 @@ import secrets
 import threading
 from contextlib import suppress
 from dataclasses import replace
+from math import inf
 from typing import Awaitable, Optional, TypeVar, Union
 
 from ._arguments import Duration, body_of, end_after, is_zero, lifetime, milliseconds, path_of
-from ._calls import AGAIN, Calls
+from ._calls import Calls
 from ._clock import now
-from ._errors import ClaimLost, ClientError, Ended, OutcomeUnknown, Refused
+from ._errors import ClaimLost, ClientError, Ended, Refused
 from ._io import TICK, Asyncio, Limits, in_thread, run_blocking
 from ._lease import ClaimLease
 from ._listing import with_query
@@ -37,8 +38,8 @@ _FAILOVER_WAIT = 5
 _MAX_FAILURES = 3
 _NO_LINE = (400, 403, 404, 405)
 
-# Even a short claim gets this many seconds to settle an unknown outcome, which takes a second to report.
-_MIN_SETTLING = 5
+# If a claim expires before its response arrives, it is written again for a TTL, but at least for this many seconds.
+_MIN_REWRITING = 5
 
 # Without a line, all waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random
 # time of up to `_SPREAD` seconds and tries only if no new holder has appeared. The range doubles with each attempt, up
@@ -330,37 +331,26 @@ async def _take_in_thread(calls: Calls, lease: ClaimLease, ttl: int, in_line: bo
 
 
 async def _write_claim(calls: Calls, lease: ClaimLease, ttl: int, in_line: bool) -> Union[Claim, Entry, None]:
-    end = now() + max(ttl, _MIN_SETTLING)
-    condition = {"If-None-Match": "*"}
+    condition, end = {"If-None-Match": "*"}, inf
     while True:
-        fault: Optional[OutcomeUnknown] = None
-        began = now()
-        try:
-            written = await calls.write(
-                lease.key, lease.text, ttl, condition, replace(calls.open, grace=_GRACE), in_line
-            )
-            # The program may be exiting, and then Python 3.12 can't start the renewal thread.
-            calls.open.check()
-            if written is not None and now() < began + written.ttl:
-                claim = Claim(lease, written)
-                lease.hold(claim, written, began)
-                if calls.open.stop.is_set():
-                    claim.release()
-                    calls.open.check()
-                return claim
-        except OutcomeUnknown as error:
-            if now() >= end:
-                raise
-            fault = error
-        # The write may have succeeded after all. Its response may have been lost, or a proxy may have sent the
-        # request twice and shown us the rejection of the duplicate.
+        began, limits = now(), replace(calls.open, grace=_GRACE)
+        written = await calls.write(lease.key, lease.text, ttl, condition, limits, in_line, "claim")
+        # The program may be exiting, and then Python 3.12 can't start the renewal thread.
+        calls.open.check()
+        if written is not None and now() < began + written.ttl:
+            claim = Claim(lease, written)
+            lease.hold(claim, written, began)
+            if calls.open.stop.is_set():
+                claim.release()
+                calls.open.check()
+            return claim
+        end = min(end, now() + max(ttl, _MIN_REWRITING))
+        # The value may be ours. Without a request id, we may have seen the rejection of our own repeat, or a proxy's.
         there = await calls.read_stored(lease.key, True)
-        is_own = there is not None and calls.is_own_claim(there, lease.text)
-        # If we tried to replace our own value and the key is free, that value has simply expired.
-        has_expired = "If-Match" in condition and there is None and now() < end
-        # After an unknown outcome, only a write with a later deadline proves that the first is over.
-        if fault is None and not is_own and not has_expired:
+        if there is not None and calls.is_own_claim(there, lease.text):
+            condition = {"If-Match": there.version}
+        elif there is None and (written is not None or "If-Match" in condition) and now() < end:
+            # Our own value has expired.
+            condition = {"If-None-Match": "*"}
+        else:
             return there
-        condition = {"If-Match": there.version} if there is not None and is_own else {"If-None-Match": "*"}
-        if fault is not None:
-            await calls.open.pause(AGAIN)

@@ -28,7 +28,9 @@ async def increment(calls: Calls, key: str, by: int, limit: Optional[int], initi
         limit=None if limit is None else whole_number("limit", limit),
         initial_ttl=calls.ttl_text(asked),
     )
-    answer = await calls.nodes.ask(Call("POST", path, calls.open, body=b"", changes=key, feature="counters"))
+    doubt = f"{key!r} may or may not have been incremented"
+    call = Call("POST", path, calls.open, body=b"", changes=key, feature="counters", doubt_text=doubt)
+    answer = await calls.nodes.ask(call)
     count = json.loads(answer.body)
     # 0.3.0 doesn't report the TTL.
     given = count.get("ttl", asked)

@@ -31,6 +31,10 @@ class Deadline(NamedTuple):
     end: float
     """When the span ends, on the clock of `now`."""
 
+    @property
+    def start(self) -> float:
+        return self.end - (self.until_ms - self.from_ms) / 1000
+
 
 class Deadlines:
     """

@@ -62,8 +62,8 @@ class NotReachable(ClientError):
 
 class OutcomeUnknown(ClientError):
     """
-    A change may or may not have been applied, because the node or a majority of its peers did not respond. After a
-    conditional write or a delete, read the key with `quorum=True` to find out.
+    A change may or may not have been applied, and repeating it didn't tell. No majority responded in time, or some
+    nodes run an earlier release. After a conditional write or a delete, read the key with `quorum=True` to find out.
     """
 
     code = "outcome_unknown"
@@ -140,7 +140,7 @@ def with_code(error: _E, code: str) -> _E:
 
 
 def is_passing(error: BaseException) -> bool:
-    """Whether the call is worth retrying, on another node or later. Only `Nodes.ask` looks for an upgraded node."""
+    """Whether the call is worth retrying, on another node or later. Only `Retries` looks for an upgraded node."""
     return isinstance(error, ClientError) and ERROR_CODES[error.code].repeat != "no" and error.code != "unknown_call"
 
 
@@ -152,11 +152,6 @@ def is_block(error: BaseException) -> bool:
 def blocks_for(error: BaseException, seconds: float) -> bool:
     """Whether the error is a block that lasts at least this long."""
     return isinstance(error, Busy) and is_block(error) and error.retry_after >= seconds
-
-
-def can_wait_out(error: BaseException, seconds: float) -> bool:
-    """Whether the error is a block that ends within this time."""
-    return is_block(error) and not blocks_for(error, seconds)
 
 
 def may_have_happened(error: ClientError) -> bool:

@@ -10,11 +10,12 @@ from math import inf
 from typing import Optional
 
 from ._arguments import Duration, body_of, lifetime, path_of
-from ._calls import AGAIN, Calls
+from ._calls import Calls
 from ._clock import now
 from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, Refused, is_passing
 from ._io import TICK, Asyncio, Limits, run_blocking
 from ._renewal import ATTEMPTS, RENEWALS, Handle, Renewal
+from ._retry_policy import AGAIN
 
 # The default TTL in seconds. It matches the default minimum TTL of a node.
 _DEFAULT_TTL = 300
@@ -149,7 +150,8 @@ class Keeper(Renewal):
                     if written := await self._calls.write(self._key, body, ttl, {condition: "*"}, limits):
                         return written.ttl
             except OutcomeUnknown:
-                # A node failed during the write. Writing twice is harmless, and a plain write would raise the TTL.
+                # Earlier releases have no request ids.
+                # Writing twice is harmless, and a plain write would raise the TTL.
                 await limits.pause(AGAIN)
 
     def _written(self, ttl: int, pace: int) -> None:

@@ -134,8 +134,9 @@ class ClaimLease(Lease):
     def _is_renewed(self, began: float) -> bool:
         try:
             with self._request(Limits(self.over)) as limits:
+                condition = {"If-Match": self._version}
                 written = run_blocking(
-                    self._calls.write(self.key, self.text, self.ttl, {"If-Match": self._version}, limits)
+                    self._calls.write(self.key, self.text, self.ttl, condition, limits, role="renewal")
                 )
         except ClientError:
             written = None

@@ -1,49 +1,41 @@
-"""Chooses the node for a call, and fails over."""
+"""Chooses the node for a call, and sends one attempt to it."""
 
 from __future__ import annotations
 
+import os
 import re
 import threading
+import time
 import urllib.parse
+import weakref
 from dataclasses import replace
+from functools import partial
 from math import inf
 from typing import Callable, Dict, Iterable, List, Optional, Set, Tuple
 
 from ._arguments import DATA, base_url
 from ._clock import now
 from ._deadlines import Deadlines
-from ._errors import (
-    BadUsage,
-    Busy,
-    ClientError,
-    Ended,
-    NotReachable,
-    OutcomeUnknown,
-    Outdated,
-    Refused,
-    TimeUp,
-    can_wait_out,
-    is_passing,
-    may_have_happened,
-    with_code,
-)
+from ._errors import BadUsage, ClientError, NotReachable, Outdated, Refused, TimeUp, with_code
 from ._failures import lacks_outcomes, refusal, unreachable
 from ._http import Connection
-from ._io import POLL, TICK, Limits, run_blocking
-from ._liveness import CHECK, FAIL, LEAVE, Liveness, Unresponsive
-from ._pool import SURE, Connections
+from ._identities import Identities
+from ._io import TICK, Limits, in_background, run_blocking
+from ._liveness import FAIL, LEAVE, Liveness, Unresponsive
+from ._pool import Connections
 from ._request import Answer, Attempt, Call
+from ._request_ids import RequestIds
+from ._retries import Retries
 from ._sessions import Sessions
+
+_HEALTH = "/v1/health"
 
 # A key is fragile if it matches either of these: proxies would rewrite or reject it in a URL path.
 _ODD_SEGMENT = re.compile(r"(^|/)\.{0,2}(/|\Z)")
 _ODD_CHARACTER = re.compile(r"[%?#;\\\x00-\x1f\x7f]")
 
-# Seconds between attempts during a block, which can end early.
-_BLOCK_POLL = 1
-
-# A change moves on to the next node after missing this many deadlines.
-_MAX_MISSES = 8
+# Seconds after the first response until the client asks the other nodes for their cluster. Short programs never do.
+_SURVEY = 1
 
 # Maximum number of redirects to follow. A node's replacement may itself have been replaced.
 _MAX_MOVES = 3
@@ -103,9 +95,13 @@ class Nodes:
             raise BadUsage("connect needs at least one node URL, such as 'http://localhost:8080'")
         self.timeout = timeout
         self.can_fail_over = len(self.urls) > 1
-        self._deadlines = Deadlines(self.can_fail_over)
-        self.connections = Connections(ca_file, token, self._deadlines)
-        self.liveness = {url: Liveness(url, self) for url in self.urls}
+        self.deadlines = Deadlines(self.can_fail_over)
+        self.request_ids = RequestIds()
+        self.identities = Identities(self.urls)
+        # The process that has started the survey. A forked child doesn't have its thread.
+        self._surveyed_by = 0
+        self.connections = Connections(ca_file, token, self.deadlines)
+        self.liveness: Dict[str, Liveness] = {url: Liveness(url, self) for url in self.urls}
         self._sessions = {
             url: Sessions(url, self.connections, self.liveness[url], self.can_fail_over) for url in self.urls
         }
@@ -148,8 +144,11 @@ class Nodes:
     def _is_with_majority(self, url: str) -> bool:
         """Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet."""
         call = Call("GET", "/readyz", Limits())
+        attempt = Attempt(call, now() + min(self.timeout, _READY))
+        attempt.needs_new_connection = True
         try:
-            answer = run_blocking(self._request(url, call, Attempt(call, now() + min(self.timeout, _READY))))
+            run_blocking(self.vet(url, attempt))
+            answer = run_blocking(self._request(url, call, attempt))
         except ClientError:
             return False
         return answer.status == 200 and not answer.is_cut_off
@@ -171,16 +170,20 @@ class Nodes:
     def close(self) -> None:
         self.is_closed = True
         self.connections.end()
+        for sessions in self._sessions.values():
+            sessions.join()
 
     def responds(self, url: str, limits: Limits, needs_new_connection: bool) -> bool:
-        """Sends a health check, and blocks until it ends."""
-        call = Call("GET", "/v1/health", limits)
+        """Sends a health check, and blocks until it ends. A node of another cluster doesn't count."""
+        call = Call("GET", _HEALTH, limits)
         attempt = Attempt(call, now() + FAIL / 2, stays=not self.can_fail_over)
         attempt.needs_new_connection = needs_new_connection
         try:
-            return run_blocking(self._exchange(url, call, attempt)).is_from_node
+            answer = run_blocking(self._exchange(url, call, attempt))
+            run_blocking(self._reject_if_foreign(url, attempt, True))
         except ClientError:
             return False
+        return answer.is_from_node
 
     def attempt(self, url: str, call: Call, end: float, stays: bool = False) -> Attempt:
         return Attempt(call, end, self.liveness[url], stays or not self.can_fail_over)
@@ -194,85 +197,14 @@ class Nodes:
             node.suspect()
 
     async def ask(self, call: Call, urls: Optional[Iterable[str]] = None) -> Answer:
-        """
-        Tries each node in turn. A node that sends `Retry-After` is retried after that delay if the timeout allows.
-        A plain PUT or a call on a queue is repeated once the deadline of its last attempt has passed.
-        """
+        """Runs a call on the first node that can answer it. `Retries` decides which nodes get it, and how often."""
         preferred = self.urls[0]
-        faults: Dict[str, ClientError] = {}
-        queue = [(0.0, url) for url in (self.urls if urls is None else urls)]
-        end = call.clock.now() + self.timeout
-        while queue and queue[0][0] < end:
-            at, url = queue.pop(0)
-            await call.limits.pause(at - call.clock.now())
-            asked = call.clock.now()
-            # The pause can overrun the deadline if this process is busy.
-            if asked >= end and faults:
-                break
-            call.update_wait()
-            # Split the remaining time so that one slow node can't use all of it.
-            share = (end - asked) / (len(queue) + 1) + call.waits
-            # If the retry of a conditional call timed out, a clear rejection would turn into an unknown outcome.
-            if call.changes and isinstance(faults.get(url), Busy) and share < CHECK:
-                continue
-            # A long poll lasts long enough for the nodes that have failed to return.
-            stays = bool(faults) and not queue and not call.waits
-            try:
-                answer = await self._ask_one(url, call, asked + share, stays)
-                # A late answer from the node that we preferred at the start must not undo a move that happened since.
-                if url != preferred:
-                    self._prefer(url)
-                return await self._leave(url, call, answer, end) if answer.is_cut_off and urls is None else answer
-            except ClientError as error:
-                call.is_in_doubt |= may_have_happened(error)
-                needs_upgrade = isinstance(error, Outdated) and not call.has_fallback
-                if isinstance(error, OutcomeUnknown) or not (is_passing(error) or needs_upgrade):
-                    raise
-                call.limits.check()
-                self._note_fault(queue, faults, url, error, call.clock.now(), end)
-            # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing immediately
-            # would be retried forever.
-            end += min(call.waits, call.clock.now() - asked)
-        # An upgrade is needed only if no other node may take the call later.
-        outdated = [fault for fault in faults.values() if isinstance(fault, Outdated)]
-        if outdated and len(outdated) == len(faults):
-            raise with_code(
-                Refused("; ".join(map(str, outdated)), outdated[0].status, outdated[0].words), outdated[0].code
-            )
-        # Prefer a node's response to a connection error.
-        said = [fault for fault in faults.values() if not isinstance(fault, (NotReachable, Outdated))]
-        if not said:
-            raise NotReachable("; ".join(map(str, faults.values())))
-        if isinstance(said[0], Busy) and said[0].retry_after < inf:
-            said[0].args = (f"{said[0]}; cannot retry within the {self.timeout:g} s timeout",)
-        raise said[0]
-
-    def _note_fault(
-        self,
-        queue: List[Tuple[float, str]],
-        faults: Dict[str, ClientError],
-        url: str,
-        error: ClientError,
-        moment: float,
-        end: float,
-    ) -> None:
-        """Records why a node failed, and requeues it if a later attempt may succeed."""
-        former, cause, order = faults.get(url), error.__cause__, self.urls
-        # A node's `Busy` response explains more than a later timeout.
-        if not (isinstance(former, Busy) and isinstance(cause, TimeUp)):
-            faults[url] = error
-        if isinstance(error, Busy):
-            queue.append((moment + (_BLOCK_POLL if can_wait_out(error, end - moment) else error.retry_after), url))
-        elif isinstance(cause, Unresponsive) and not cause.has_other:
-            # The other nodes have failed their health checks all this time.
-            for _, other in queue:
-                faults.setdefault(other, unreachable(other, cause, False))
-            queue.clear()
-        elif isinstance(cause, TimeUp) and former is None and len(queue) + len(faults) > 1:
-            # Retry once: the node may have stalled only briefly, and the others may fail.
-            queue.append((moment, url))
-        # While this node failed, the client may have found one that responds.
-        queue.sort(key=lambda place: (place[0], order.index(place[1])))
+        retries = Retries(self, call, self.urls if urls is None else urls, call.clock.now() + self.timeout)
+        url, answer = await retries.run()
+        # A late answer from the node that we preferred at the start must not undo a move that happened since.
+        if url != preferred or url in retries.errors:
+            self._prefer(url)
+        return await self._leave(url, call, answer, retries.end) if answer.is_cut_off and urls is None else answer
 
     async def _leave(self, url: str, call: Call, answer: Answer, end: float) -> Answer:
         """
@@ -284,60 +216,41 @@ class Nodes:
             return answer
         try:
             if call.is_worth_repeating(answer) and call.clock.now() < end:
-                answer = await self._ask_one(better, call, end, False)
+                _, answer = await Retries(self, call, [better], end).run()
             self._prefer(better)
         except ClientError:
             self.was_no_better()
         return answer
 
-    async def _ask_one(self, url: str, call: Call, end: float, stays: bool) -> Answer:
-        if call.uses_session:
-            return await self._sessions[url].ask(call, self.attempt(url, call, end, stays))
-        if not call.changes:
-            send = self._send_change if call.has_deadline else self._request
-            return await send(url, call, self.attempt(url, call, end, stays))
-        if self.liveness[url].heard_at < now() - SURE:
-            health = call.health_check()
-            answer = await self._request(url, health, self.attempt(url, health, end, stays))
-            if answer.is_cut_off and await self.better_than(url, call.limits) is not None:
+    async def vet(self, url: str, attempt: Attempt, must_check: bool = False) -> bool:
+        """Raises if the node shouldn't get the attempt's call. Returns whether that took a health check."""
+        is_checked = must_check or self.identities.needs_check(url)
+        if is_checked:
+            health = attempt.call.aside(_HEALTH)
+            answer = await self._exchange(url, health, attempt)
+            # A proxy may reject health checks, and pass other calls.
+            if not (answer.status == 200 if answer.is_from_node else answer.status in range(400, 500)):
+                raise refusal(url, answer)
+            if must_check and answer.is_cut_off and await self.better_than(url, health.limits) is not None:
                 raise NotReachable(f"{url} is cut off from its cluster")
-        try:
-            return await self._send_change(url, call, self.attempt(url, call, end, stays))
-        except ClientError as error:
-            if not may_have_happened(error):
-                raise
-            what = {"PUT": "written", "POST": "incremented", "DELETE": "deleted"}[call.method]
-            raise OutcomeUnknown(f"{call.changes!r} may or may not have been {what}: {error}") from error
+        await self._reject_if_foreign(url, attempt, is_checked)
+        return is_checked
 
-    async def _send_change(self, url: str, call: Call, attempt: Attempt) -> Answer:
-        """Sends a change again if it misses its deadline. If its outcome is unknown, this raises after the deadline."""
-        misses = 0
-        while True:
-            sent = now()
-            try:
-                answer = await self._request(url, call, attempt)
-            except ClientError as error:
-                # `Ended` counts too, because `take` and `keep` set their own limits and then try again.
-                if may_have_happened(error) or isinstance(error, Ended):
-                    await self._abandon(url, attempt)
-                attempt.open = None
-                misses += 1
-                if error.code != "deadline_passed" or misses == _MAX_MISSES:
-                    raise
-                took = now() - sent
-                await attempt.pause(min(self._deadlines.missed(took), attempt.timeout()))
-                # A timeout would turn this clear refusal into an unknown outcome.
-                if attempt.timeout() <= min(took, CHECK) or (call.limits.stop.is_set() and not call.limits.grace):
-                    raise
-            else:
-                self._deadlines.met(now() - sent)
-                return answer
+    async def _reject_if_foreign(self, url: str, attempt: Attempt, may_ask: bool) -> None:
+        if may_ask and self.identities.is_foreign(url):
+            answer = await self._exchange(url, attempt.call.aside("/v1/topology"), attempt)
+            self.identities.compare_peers(url, answer.body)
+        if self.identities.is_foreign(url):
+            raise self.identities.rejection(url)
 
-    async def _abandon(self, url: str, attempt: Attempt) -> None:
-        # Other calls shouldn't meet the same fault while this one waits.
-        if attempt.open is not None and now() + POLL < attempt.open.end and not attempt.call.limits.stop.is_set():
-            self.avoid(url)
-        await self.connections.wait_out(attempt)
+    async def send(self, url: str, call: Call, attempt: Attempt) -> Answer:
+        """Sends a call once."""
+        if self.identities.of[url].cluster:
+            # Even if the call gets no answer, it must not be repeated on another cluster.
+            self.identities.use(url)
+        if call.uses_session:
+            return await self._sessions[url].ask(call, attempt)
+        return await self._request(url, call, attempt)
 
     async def _request(self, url: str, call: Call, attempt: Attempt) -> Answer:
         send = self._exchange_key if call.path.startswith(DATA) else self._exchange
@@ -408,23 +321,48 @@ class Nodes:
 
     async def open(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
         """Returns the response as soon as its headers arrive. Follows redirects from nodes that have been replaced."""
-        node, moves = self.liveness[url], 0
+        target, moves = url, 0
         while True:
             try:
-                connection, response = await self.connections.send(url, call, attempt)
+                connection, response = await self.connections.send(target, call, attempt)
             except BaseException as error:
                 self._unanswered(attempt, error)
                 raise
-            place = None if moves == _MAX_MOVES or response.status not in _MOVED else _place_after(url, call, response)
+            is_moved = moves < _MAX_MOVES and response.status in _MOVED
+            place = _place_after(target, call, response) if is_moved else None
             if place is None:
-                self.has_answered = self.has_answered or response.is_from_node
-                # A proxy may reject health checks. Only its 5xx suggests that the node is gone.
-                if response.is_from_node or response.status < 500:
-                    node.heard()
+                self._heard(url, call, response)
                 return connection, response
             connection.wire.close()
-            url = place
+            target = place
             moves += 1
+
+    def _heard(self, url: str, call: Call, response: Answer) -> None:
+        # A proxy may reject health checks. Only its 5xx suggests that the node is gone.
+        if not response.is_from_node:
+            if response.status < 500:
+                self.liveness[url].heard()
+                if call.path == _HEALTH and self.identities.of[url].repeats == "unknown":
+                    self.identities.heard(url, Answer(response.status, {}))
+            return
+        self.has_answered = True
+        self.liveness[url].heard()
+        if "x-repram-time" in response.headers or (call.path == _HEALTH and response.status == 200):
+            self.identities.heard(url, response)
+        if call.path not in (_HEALTH, "/readyz"):
+            self.identities.use(url)
+        if self.can_fail_over and self._surveyed_by != os.getpid():
+            self._surveyed_by = os.getpid()
+            in_background(partial(_survey, weakref.ref(self)))
+
+
+def _survey(reference: Callable[[], Optional[Nodes]]) -> None:
+    """Asks each node for its cluster while ours is still there to compare with."""
+    time.sleep(_SURVEY)
+    if (nodes := reference()) is not None and not nodes.is_closed:
+        for url, identity in nodes.identities.of.items():
+            if identity.repeats == "unknown":
+                in_background(partial(nodes.responds, url, Limits(), needs_new_connection=False))
 
 
 def _place_after(url: str, call: Call, response: Answer) -> Optional[str]:

@@ -12,25 +12,23 @@ from ._arguments import text_of
 from ._clock import now
 from ._deadlines import Deadlines
 from ._dial import dial
-from ._errors import BadUsage, Ended, TimeUp
+from ._errors import BadUsage, Ended
 from ._failures import unreachable
 from ._http import Connection
 from ._io import Io
 from ._request import Answer, Attempt, Call
+from ._retry_policy import FRESH
 
 # Maximum number of reads and writes that a client runs at once in one event loop, and of its idle connections.
 # Long polls don't count, so they can never block the write that they are waiting for.
 MAX_CALLS = 64
 
-
-# A call that must not be applied twice needs a node and a connection that have responded within this many seconds.
-# Otherwise it gets a health check or a new connection, because a lost request would leave its outcome unknown.
-SURE = 5
-
 # A NAT or load balancer may drop a connection without telling either end. A reused connection counts as dead if a
-# response is this many seconds overdue. A call that can't be repeated waits longer, since the node may just be slow.
+# response is this many seconds overdue. A change waits longer, since a slow node may still give a clear refusal. With
+# a request id, it leaves time for a repeat while the nodes remember its result.
 _OVERDUE = 1
 _CHANGE_OVERDUE = 10
+_CHANGE_WITH_ID_OVERDUE = 6
 
 # An upload gets extra time at this rate, in bytes per second.
 _SLOW_UPLOAD = 50_000
@@ -43,7 +41,9 @@ def _connection_end(call: Call, attempt: Attempt) -> float:
     """Returns when to give up on a reused connection. A repeatable call keeps half of its time for a new connection."""
     due = attempt.call.clock.now() + call.waits + len(call.body or b"") / _SLOW_UPLOAD
     end = min(attempt.end, call.limits.until - attempt.call.clock.stalled)
-    return due + (_CHANGE_OVERDUE if call.changes else min(_OVERDUE, (end - due) / 2))
+    if call.changes:
+        return due + (_CHANGE_WITH_ID_OVERDUE if attempt.request_id else _CHANGE_OVERDUE)
+    return due + min(_OVERDUE, (end - due) / 2)
 
 
 class Connections:
@@ -70,32 +70,24 @@ class Connections:
         return self._context
 
     async def send(self, url: str, call: Call, attempt: Attempt) -> Tuple[Connection, Answer]:
-        """Returns the response as soon as its headers arrive. Raises `NotReachable` if there is no response."""
+        """Sends a request once. Returns the response as soon as its headers arrive, or raises `NotReachable`."""
         idle = None if attempt.needs_new_connection else self._take(call, url)
-        if idle is not None:
-            began = now()
-            attempt.connection_end = _connection_end(call, attempt)
-            try:
-                return idle, await self._request(idle, call, attempt)
-            except OSError as error:
-                self._drop_idle(call.limits.io, url, began)
-                call.is_in_doubt = True
-                if call.changes or isinstance(error, TimeUp):
-                    raise unreachable(url, error, True) from error
-            except Ended:
-                # It is normal for a long poll to reach the caller's deadline.
-                if not call.waits and now() >= call.limits.until:
-                    self._drop_idle(call.limits.io, url, began)
-                raise
-            finally:
-                attempt.connection_end = inf
-            if not await self.wait_out(attempt):
-                call.limits.check()
-        connection = await self.dial(url, attempt)
+        connection, began = idle or await self.dial(url, attempt), now()
+        attempt.needs_new_connection = False
+        attempt.connection_end = inf if idle is None else _connection_end(call, attempt)
         try:
             return connection, await self._request(connection, call, attempt)
         except OSError as error:
+            if idle is not None:
+                self._drop_idle(call.limits.io, url, began)
             raise unreachable(url, error, True) from error
+        except Ended:
+            # It is normal for a long poll to reach the caller's deadline.
+            if idle is not None and not call.waits and now() >= call.limits.until:
+                self._drop_idle(call.limits.io, url, began)
+            raise
+        finally:
+            attempt.connection_end = inf
 
     async def dial(self, url: str, attempt: Attempt) -> Connection:
         try:
@@ -106,10 +98,13 @@ class Connections:
             raise unreachable(url, OSError(f"invalid host name ({error})"), False) from error
 
     async def _request(self, connection: Connection, call: Call, attempt: Attempt) -> Answer:
-        call.sent_to, call.sent_at = connection.url, now()
         try:
-            deadline = self._deadlines.next(len(call.body or b""), attempt.timeout()) if call.has_deadline else None
-            attempt.open = None if attempt.call.is_guarded else deadline
+            deadline = None
+            if call.has_deadline:
+                deadline = attempt.deadline = self._deadlines.next(len(call.body or b""), attempt.timeout())
+                # On a slow line, the response takes as long as the deadline allows.
+                attempt.connection_end = max(attempt.connection_end, deadline.end - attempt.call.clock.stalled)
+            call.sent_to, call.sent_at = connection.url, now()
             answer = await connection.request(call, attempt, deadline)
         except BaseException:
             connection.wire.close()
@@ -117,16 +112,6 @@ class Connections:
         if 0 < (cluster_ms := answer.whole("x-repram-time")) < _LATEST_MS:
             self._deadlines.heard(cluster_ms)
         return answer
-
-    async def wait_out(self, attempt: Attempt) -> bool:
-        """Waits until an unanswered request can no longer take effect. Returns `False` if the caller cancels first."""
-        if attempt.open is not None:
-            await attempt.pause(attempt.open.end - now())
-            if attempt.call.limits.stop.is_set() and now() < attempt.open.end:
-                return False
-            self._deadlines.waited_out(attempt.open)
-            attempt.open = None
-        return True
 
     def _drop_idle(self, io: Io, url: str, since: float) -> None:
         """Closes the connections that haven't responded since another one failed. They probably failed with it."""
@@ -146,7 +131,8 @@ class Connections:
                 connection = idle.pop()
             except IndexError:  # Another thread took the last one.
                 return None
-            end = min(connection.idle_until, connection.idle_since + SURE) if call.changes else connection.idle_until
+            # A dropped connection would stall a change for seconds, or leave its outcome unknown.
+            end = min(connection.idle_until, connection.idle_since + FRESH) if call.changes else connection.idle_until
             if now() < end and connection.is_quiet():
                 return connection
             connection.wire.close()

@@ -10,7 +10,7 @@ import secrets
 from typing import Any, List, Optional, Tuple
 
 from ._arguments import Duration, end_after, lifetime, milliseconds, seconds_of, text_of, utf8, whole_number
-from ._calls import AGAIN, Calls
+from ._calls import Calls
 from ._clock import now
 from ._errors import (
     BadUsage,
@@ -26,6 +26,7 @@ from ._io import Limits
 from ._listing import with_query
 from ._request import Answer, Call
 from ._results import Added, QueueInfo, QueueStats
+from ._retry_policy import AGAIN
 from ._waiting import LEAST_WAIT, Wait
 
 _NAME = re.compile(r"\w[\w.:-]{0,127}", re.ASCII)
@@ -118,11 +119,12 @@ class QueueCalls:
 
     async def settle(self, call: Call, doubt: str, insists_until: float = 0, may_drop_body: bool = False) -> Answer:
         """
-        Repeats a call within the client's timeout while it may have been applied. Then it raises `OutcomeUnknown` with
-        the text `doubt`. Until `insists_until`, it also repeats a call that had no effect.
+        Raises `OutcomeUnknown` with the text `doubt` if the call may have been applied. Until `insists_until`, it
+        starts over if the call had no effect.
         With `may_drop_body`, nodes that are too old for an error message get the call without it.
         """
         limits, end = call.limits, call.clock.now() + self.calls.nodes.timeout
+        call.doubt_text, call.may_drop_body = doubt, may_drop_body
         while True:
             try:
                 return await self.calls.nodes.ask(call)
@@ -136,9 +138,7 @@ class QueueCalls:
                     continue
                 left = end - call.clock.now()
                 may_repeat = _may_pass(error) and left > 2 * AGAIN and not blocks_for(error, left)
-                if call.is_in_doubt and not may_repeat:
-                    raise OutcomeUnknown(f"{doubt}: {error}") from error
-                if not call.is_in_doubt and not (may_repeat and now() < insists_until):
+                if call.is_in_doubt or not (may_repeat and now() < insists_until):
                     raise
             await limits.pause(AGAIN)
             call.limits = limits.before(end + call.clock.stalled)

@@ -15,6 +15,7 @@ from ._errors import TimeUp
 from ._io import TICK, Limits
 from ._liveness import CHECK, Liveness
 from ._results import Entry
+from ._retry_policy import Kind
 
 # Compressing proxies turn the ETag "a-b" into W/"a-b" or "a-b-gzip".
 _ALTERED_TAG = re.compile(r'(?:W/)?"([0-9a-z]+-[0-9a-z]+)(?:[-;][^"]*)?"')
@@ -79,10 +80,7 @@ class Call:
     waits: float = 0
     """How long the node may hold a long poll, in seconds. This time doesn't count toward the timeout."""
     changes: str = ""
-    """
-    The key, if this is a conditional write, a delete or an increment. These calls must not be applied twice, so they
-    fail over to another node only if the first attempt certainly had no effect.
-    """
+    """The key, if this is a conditional write, a delete or an increment. These calls must not be applied twice."""
     clock: CallClock = field(default_factory=CallClock)
     feature: str = ""
     """'counters' or 'queues'. The voters decide these calls, and earlier releases don't have them."""
@@ -92,11 +90,21 @@ class Call:
     """The call uses a part of queues that release 0.3 doesn't have."""
     met_outdated: bool = False
     """Whether a node has rejected the call for that reason."""
+    may_drop_body: bool = False
+    """The caller can repeat the call without its body for such a node."""
     sent_to: str = ""
     sent_at: float = 0
     """Where and when the request was last sent."""
     is_in_doubt: bool = False
     """Whether an attempt that failed may still have been applied."""
+    doubt_text: str = ""
+    """Starts the message of `OutcomeUnknown`. Without it, a call in doubt raises the error of its attempts."""
+    is_claim: bool = False
+    """The caller can recognize its own value, so the write can be repeated without a request id."""
+    repeat_path: str = ""
+    """Replaces `path` once the call is in doubt."""
+    may_check: bool = True
+    """Whether there is time for a health check before the call."""
     is_guarded: bool = False
     """The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed."""
     path_for: Optional[Callable[[float], str]] = None
@@ -117,8 +125,17 @@ class Call:
     def has_deadline(self) -> bool:
         return self.method in ("PUT", "DELETE") or (self.method == "POST" and self.feature != "")
 
-    def health_check(self) -> Call:
-        return Call("GET", "/v1/health", self.limits, clock=self.clock)
+    @property
+    def kind(self) -> Kind:
+        if self.changes:
+            return "exclusive" if self.is_guarded or self.is_claim else "change"
+        if self.method == "PUT":
+            return "put"
+        return "queue" if self.has_deadline else "read"
+
+    def aside(self, path: str) -> Call:
+        """Returns a read that prepares this call."""
+        return Call("GET", path, self.limits, clock=self.clock)
 
     def is_worth_repeating(self, answer: Answer) -> bool:
         """
@@ -158,17 +175,25 @@ class Attempt:
         # When to give up on the connection, but not on the node.
         self.connection_end = inf
         self.needs_new_connection = False
-        # The deadline of a request that was sent, and may still take effect.
-        self.open: Optional[Deadline] = None
+        self.request_id = ""
+        # When the call itself went to the transport, after any health check.
+        self.sent_at = 0.0
+        # Set when a change is sent.
+        self.deadline: Optional[Deadline] = None
         self._start = call.clock.now()
         self._seconds = end - self._start
         self.began = self._start + call.clock.stalled
 
-    def timeout(self) -> float:
+    def allow(self, seconds: float) -> None:
+        """Leaves the attempt at least this long from now."""
+        if (end := self.call.clock.now() + seconds) > self.end:
+            self.end, self._seconds = end, seconds
+
+    def timeout(self, end: Optional[float] = None) -> float:
         """Returns how much longer the client will wait for a response. Unlike `left`, it never raises."""
         clock, limits = self.call.clock, self.call.limits
         until = max(limits.until - clock.stalled, self._start + limits.grace)
-        return min(self.end, self.connection_end, until) - clock.now()
+        return min(self.end if end is None else end, until) - clock.now()
 
     async def pause(self, seconds: float) -> None:
         """Returns early if the caller cancels the call."""

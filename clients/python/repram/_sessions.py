@@ -33,6 +33,9 @@ _DROPPED = 2
 # A session closes after this many seconds without a caller.
 _IDLE = 1
 
+# How long to wait for the answer to a Close frame, in seconds.
+_CLOSING = 0.25
+
 # Seconds before the next session opens, after one was lost and after a node or proxy refused one.
 _REST_LOST = 1
 _REST_REFUSED = 10
@@ -67,6 +70,13 @@ class Sessions:
             raise NoSession
         return answer
 
+    def join(self) -> None:
+        """Gives the sessions of a closed client time to send their Close frames, since the program may exit next."""
+        _, sessions = self._open.get(os.getpid(), (None, []))
+        end = now() + _CLOSING
+        while now() < end and any(one.is_open for one in list(sessions)):
+            time.sleep(POLL / 10)
+
     def _reserve(self, id: int) -> _Session:
         lock, sessions = self._open.setdefault(os.getpid(), (threading.Lock(), []))
         with lock:
@@ -91,6 +101,7 @@ class _Session:
         self.held: Set[int] = set()
         # Set when the session ends.
         self.rests_until = inf
+        self.is_open = False
         self._url = url
         self._connections = connections
         self._liveness = liveness
@@ -140,9 +151,13 @@ class _Session:
         except NotReachable as error:
             self._fault = error
         finally:
-            self.rests_until = now() + rest
-            for id in list(self._callers):
-                self._answer(id, None)
+            self.is_open = False
+            self._end(rest)
+
+    def _end(self, rest: float) -> None:
+        self.rests_until = now() + rest
+        for id in list(self._callers):
+            self._answer(id, None)
 
     def _attempt(self, seconds: float) -> Attempt:
         return Attempt(self._call, self._call.clock.now() + seconds, self._liveness, self._stays)
@@ -161,7 +176,11 @@ class _Session:
             except OSError:
                 return _REST_REFUSED
             self._liveness.heard()
+            self.is_open = True
             await self._serve(connection, socket)
+            self._end(0)
+            if os.getpid() == self._pid:
+                await socket.close(Attempt(self._call, self._call.clock.now() + _CLOSING))
             return 0
         except OSError as error:
             raise unreachable(self._url, error, False) from error

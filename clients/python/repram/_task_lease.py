@@ -10,7 +10,6 @@ from math import inf
 from typing import Any, Callable, Optional, TypeVar
 
 from ._arguments import Duration, end_after, lifetime, milliseconds
-from ._calls import AGAIN
 from ._clock import now
 from ._errors import ClientError, Ended, NotReachable, OutcomeUnknown, is_block, is_passing, with_code
 from ._failures import refusal
@@ -20,6 +19,7 @@ from ._listing import with_query
 from ._outcomes import Failure, error_body
 from ._queue_calls import QueueCalls
 from ._request import Answer, Call
+from ._retry_policy import AGAIN
 from ._waiting import Next, Wait
 
 _T = TypeVar("_T")

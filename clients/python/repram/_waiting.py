@@ -7,7 +7,7 @@ import random
 from math import inf
 from typing import Awaitable, Callable, Optional, TypeVar, Union
 
-from ._calls import AGAIN, Calls
+from ._calls import Calls
 from ._clock import now
 from ._error_codes import ERROR_CODES
 from ._errors import ClientError, Ended, NotReachable, Refused, blocks_for, is_block, is_passing, may_have_happened
@@ -15,6 +15,7 @@ from ._io import TICK, Limits
 from ._liveness import LEAVE
 from ._pool import MAX_CALLS
 from ._request import Answer, Call
+from ._retry_policy import AGAIN
 from ._sessions import NoSession
 
 _T = TypeVar("_T")

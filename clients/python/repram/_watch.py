@@ -179,6 +179,9 @@ class _Watch:
         path = with_query("/v1/watch", prefix=self._prefix, **self._values) + self._nodes.failover_query
         call = Call("GET", path, self._limits, headers)
         attempt = self._nodes.attempt(url, call, now() + min(self._nodes.timeout / len(self._nodes.urls), FAIL))
+        # An idle connection may have been dropped, and a stream never returns its connection to the pool anyway.
+        attempt.needs_new_connection = True
+        await self._nodes.vet(url, attempt)
         connection, response = await self._nodes.open(url, call, attempt)
         try:
             if response.status != 200 or not response.is_from_node:
@@ -187,7 +190,7 @@ class _Watch:
             # A forked child reconnects, because reading from this connection would take events from its parent.
             pid = os.getpid()
             while os.getpid() == pid:
-                attempt.end = call.clock.now() + _MAX_SILENCE
+                attempt.allow(_MAX_SILENCE)
                 added = await connection.read(attempt)
                 if added == b"":
                     return

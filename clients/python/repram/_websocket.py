@@ -6,14 +6,18 @@ import base64
 import hashlib
 import os
 import struct
+from contextlib import suppress
 from typing import List, Optional, Tuple
 
 from ._http import Connection
 from ._request import Attempt, Call
 
 _GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
-_CONTINUATION, _BINARY, _PING, _PONG = 0, 2, 9, 10
+_CONTINUATION, _BINARY, _CLOSE, _PING, _PONG = 0, 2, 8, 9, 10
 _FINAL = _MASKED = 0x80
+
+# The status codes of a Close frame.
+_NORMAL, _PROTOCOL_ERROR = struct.pack("!H", 1000), struct.pack("!H", 1002)
 
 # Maximum size of a message from a node, in bytes. It has room for the largest answer to every poll of a session.
 _MAX_MESSAGE = 64 * 1024 * 1024
@@ -24,6 +28,7 @@ class WebSocket:
 
     def __init__(self, connection: Connection):
         self.is_closed = False
+        self._has_sent_close = False
         self._connection = connection
         self._unread = bytearray()
         self._message = bytearray()
@@ -44,8 +49,21 @@ class WebSocket:
         masked = int.from_bytes(data, "big") ^ int.from_bytes((mask * (size // 4 + 1))[:size], "big")
         await self._connection.wire.send(bytes([_FINAL | kind]) + length + mask + masked.to_bytes(size, "big"), attempt)
 
+    async def close(self, attempt: Attempt) -> None:
+        """Sends a Close frame and waits for the answer. Closing a socket with unread data could discard the frame."""
+        await self._send_close(_NORMAL, attempt)
+        with suppress(OSError):
+            while not self.is_closed:
+                await self.feed(await self._connection.read(attempt), attempt)
+
+    async def _send_close(self, code: bytes, attempt: Attempt) -> None:
+        if not self._has_sent_close:
+            self._has_sent_close = True
+            with suppress(OSError):
+                await self.send(code, attempt, _CLOSE)
+
     async def feed(self, data: bytes, attempt: Attempt) -> List[bytes]:
-        """Returns the messages that `data` completes, and answers pings."""
+        """Returns the messages that `data` completes, and answers Ping and Close frames."""
         self._unread += data
         if len(self._unread) + len(self._message) > _MAX_MESSAGE:
             raise OSError("a WebSocket message is too large")
@@ -62,6 +80,7 @@ class WebSocket:
                 await self.send(payload[:125], attempt, _PONG)
             elif kind != _PONG:
                 self.is_closed = True
+                await self._send_close(payload[:2] if kind == _CLOSE else _PROTOCOL_ERROR, attempt)
                 break
         self.is_closed |= not data
         return messages

@@ -1,12 +1,10 @@
 import { dataPath, jsonOf, waitingMs } from '../arguments.js';
 import type { Closers } from '../closing.js';
 import type { Nodes } from '../connection/nodes.js';
-import { OutcomeUnknown } from '../errors.js';
 import { randomHex } from '../secrets.js';
-import { later, onAbort, pause } from '../time.js';
+import { later, onAbort } from '../time.js';
 import { type AskedTtl, askedTtl, lifetime } from '../ttls.js';
 import type { Claim, ClaimOptions, Decided, DeleteOptions, Entry, ReplaceOptions } from '../types.js';
-import { AGAIN_MS } from './conditional.js';
 import { HeldLease, type Leased } from './held-lease.js';
 import { Lease } from './lease.js';
 import { knownOf, type Turn, type Turns } from './turns.js';
@@ -20,7 +18,7 @@ const CLAIM_TTL = '15s';
 /** Maximum time an aborted `claim()` call waits to release a claim it has just acquired, in milliseconds. */
 const LEAVING_MS = 1000;
 
-/** Even a short claim gets this long to settle an unknown outcome, which takes a second to report. */
+/** Even with a short timeout, a claim gets this long to settle an unknown outcome, which takes a second to report. */
 const MIN_SETTLING_MS = 5000;
 
 export const OTHERS_WAIT = 'others-wait';
@@ -31,9 +29,13 @@ export interface ClaimCalls {
   create(
     key: string,
     value: string,
-    options: { readonly ttl: AskedTtl; readonly isInLine: boolean },
+    options: { readonly ttl: AskedTtl; readonly isInLine: boolean; readonly settleMs: number },
   ): Promise<Decided | typeof OTHERS_WAIT | undefined>;
-  replace(key: string, value: string, options: { readonly ttl: number } & ReplaceOptions): Promise<Decided | undefined>;
+  replace(
+    key: string,
+    value: string,
+    options: { readonly ttl: number; readonly settleMs?: number } & ReplaceOptions,
+  ): Promise<Decided | undefined>;
   delete(key: string, options: DeleteOptions): Promise<boolean>;
   /** A quorum read. Unlike `getEntry`, it doesn't fail if it can't decrypt the value, which is then someone else's. */
   readHolder(key: string, signal?: AbortSignal): Promise<Entry | undefined>;
@@ -135,52 +137,28 @@ function unlessAborted(
 
 /** Acquires the claim. If another client holds it, returns that holder instead. */
 async function take(claimant: Claimant, isInLine: boolean): Promise<Turn<Acquired>> {
-  const endMs = performance.now() + Math.max(claimant.ttl * 1000, MIN_SETTLING_MS);
+  const { repram, key, ttl, text } = claimant;
+  const settleMs = Math.max(claimant.nodes.timeoutMs, MIN_SETTLING_MS);
+  const endMs = performance.now() + settleMs;
   let own: Entry | undefined;
   for (let isMarked = isInLine; ; isMarked = false) {
-    const outcome = await write(claimant, own, isMarked);
-    if (outcome === OTHERS_WAIT) return {};
-    if (isAcquired(outcome)) return { taken: outcome };
-    if (outcome !== undefined && performance.now() >= endMs) throw outcome;
-    // The write may have succeeded after all. Its response may have been lost, or a browser or proxy may have sent the
-    // request twice and shown us the rejection of the duplicate.
-    const there = await claimant.repram.readHolder(claimant.key);
+    const lease = new Lease();
+    const written = await (own === undefined
+      ? repram.create(key, text, { ttl: askedTtl('ttl', ttl, claimant.exactTtl), isInLine: isMarked, settleMs })
+      : repram.replace(key, text, { ttl, etag: own, settleMs }));
+    if (written === OTHERS_WAIT) return {};
+    if (written !== undefined && lease.age() < written.ttl * 1000) return { taken: { claimant, written, lease } };
+    // The value may be ours after all: the answer came too late to trust, or a node without request ids rejected a repeat.
+    const there = await repram.readHolder(key);
     // If we tried to replace our own value and the key is free, that value has simply expired.
     const hasExpired = own !== undefined && there === undefined && performance.now() < endMs;
     own = ownOf(claimant, there);
-    // After an unknown outcome, only a write with a later deadline proves that the first is over.
-    if (outcome !== undefined) await pause(AGAIN_MS, undefined);
-    else if (own === undefined && !hasExpired) return heldBy(there);
+    if (own === undefined && !hasExpired) return heldBy(there);
   }
 }
 
 function heldBy(entry: Entry | undefined): Turn<Acquired> {
   return { holder: entry && knownOf(entry) };
-}
-
-/** Makes one attempt to write the claim. Returns `OutcomeUnknown` instead of throwing it. */
-async function write(
-  claimant: Claimant,
-  own: Entry | undefined,
-  isInLine: boolean,
-): Promise<Acquired | OutcomeUnknown | typeof OTHERS_WAIT | undefined> {
-  const { repram, key, ttl, text } = claimant;
-  const lease = new Lease();
-  try {
-    const written = await (own === undefined
-      ? repram.create(key, text, { ttl: askedTtl('ttl', ttl, claimant.exactTtl), isInLine })
-      : repram.replace(key, text, { ttl, etag: own }));
-    if (written === OTHERS_WAIT) return written;
-    const isInTime = written !== undefined && lease.age() < written.ttl * 1000;
-    return isInTime ? { claimant, written, lease } : undefined;
-  } catch (error) {
-    if (error instanceof OutcomeUnknown) return error;
-    throw error;
-  }
-}
-
-function isAcquired(outcome: Acquired | OutcomeUnknown | undefined): outcome is Acquired {
-  return outcome !== undefined && 'written' in outcome;
 }
 
 function ownOf({ text }: Claimant, entry: Entry | undefined): Entry | undefined {

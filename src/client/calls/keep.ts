@@ -1,10 +1,10 @@
 import type { RequestBody } from '../arguments.js';
 import { type Closers, DISPOSE } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
+import { AGAIN_MS } from '../connection/retry-policy.js';
 import { isPassing, OutcomeUnknown, Refused } from '../errors.js';
 import { laterOn, onAbort, pause, stopwatch, TimeUp, within } from '../time.js';
 import type { Presence } from '../types.js';
-import { AGAIN_MS } from './conditional.js';
 
 /**
  * How many times a value is renewed per TTL, and how many attempts each renewal gets. This lets several attempts fail
@@ -105,7 +105,7 @@ class Keeper {
     }
   }
 
-  /** Retries if a node fails during the write. Writing twice is harmless, and a plain write would raise the TTL. */
+  /** Retries if a node without request ids fails. Writing twice is harmless, and a plain write would raise the TTL. */
   async #overwrite(body: RequestBody, signal: AbortSignal): Promise<number> {
     for (;;) {
       try {

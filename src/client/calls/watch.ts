@@ -355,6 +355,10 @@ interface Query {
  * `streamEvents`.
  */
 async function* changesAt(nodes: Nodes, url: string, query: Query): AsyncGenerator<WatchEvent, void, undefined> {
+  await nodes.admit(url, query.signal).catch((error: unknown) => {
+    query.signal?.throwIfAborted();
+    throw error instanceof ClientError ? error : unreachable(url, error);
+  });
   // Sessions carry no values.
   const hasSession = !query.withValues && (yield* changesBySession(nodes, url, query));
   if (hasSession) return;

@@ -1,8 +1,7 @@
-import { isInterruption, mayHaveHappened } from '../errors.js';
 import type { Deadline, Deadlines } from './deadlines.js';
 import { isChange, type NodeRequest } from './node-request.js';
 
-/** One try of a call on one node. It may take several requests. */
+/** One try of a call on one node. It sends at most one request. */
 export class Attempt {
   /** A long poll that finds no connection replaces this with a call that doesn't wait. */
   call: NodeRequest;
@@ -11,45 +10,27 @@ export class Attempt {
   readonly ms: number;
   /** See `OpenCall`. */
   readonly stays: boolean;
-  readonly #deadlines: Deadlines;
-  /** The deadline of a request that was sent, and may still take effect. */
-  #open: Deadline | undefined;
+  /** See `REQUEST_ID_HEADER`. */
+  requestId: string | undefined;
+  mustUseHttp = false;
+  /** Whether to end the request if its connection seems dropped. It may only be slow, so a call does that once. */
+  mayDrop = true;
+  /** Set once a change has been sent. */
+  deadline: Deadline | undefined;
 
-  constructor(call: NodeRequest, ms: number, stays: boolean, deadlines: Deadlines) {
+  constructor(call: NodeRequest, ms: number, stays: boolean) {
     this.call = call;
     this.ms = ms;
     this.stays = stays;
-    this.#deadlines = deadlines;
   }
 
   get leftMs(): number {
     return Math.max(1, this.startMs + this.ms - performance.now());
   }
 
-  get mayStillApply(): boolean {
-    return this.#open !== undefined;
-  }
-
   /** Starts the deadline of a change that is about to be sent, and returns its text. */
-  stamp(): string | undefined {
-    const { call } = this;
-    if (!isChange(call)) return undefined;
-    const deadline = this.#deadlines.next(call.body?.length ?? 0, this.leftMs);
-    if (!call.isGuarded) this.#open = deadline;
-    return deadline.text;
-  }
-
-  wasRefused(): void {
-    this.#open = undefined;
-  }
-
-  failed(fault: unknown): void {
-    if (this.call.signal?.aborted || isInterruption(fault) || !mayHaveHappened(fault)) this.#open = undefined;
-  }
-
-  /** Waits until the last request can no longer take effect. */
-  async waitOut(signal: AbortSignal | undefined): Promise<void> {
-    if (this.#open !== undefined) await this.#deadlines.waitOut(this.#open, signal);
-    this.#open = undefined;
+  stamp(deadlines: Deadlines): string | undefined {
+    if (isChange(this.call)) this.deadline = deadlines.next(this.call.body?.length ?? 0, this.leftMs);
+    return this.deadline?.text;
   }
 }

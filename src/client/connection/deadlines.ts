@@ -17,10 +17,13 @@ const BYTES_PER_MS = { withFailover: 250, alone: 25 } as const;
 
 /** The span of cluster time in which one attempt may take effect. */
 export interface Deadline {
+  readonly fromMs: number;
   readonly untilMs: number;
   /** The value of `DEADLINE_HEADER`. */
   readonly text: string;
-  /** When the span ends, on the `performance.now()` clock. */
+  /** When the span starts, when the attempt was sent, and when the span ends, on the `performance.now()` clock. */
+  readonly startMs: number;
+  readonly sentMs: number;
   readonly endMs: number;
 }
 
@@ -55,7 +58,8 @@ export class Deadlines {
     const untilMs = Math.floor(Math.min(stepMs + this.#windowMs + uploadMs, nowMs + limitMs));
     if (this.#last.fromMs !== fromMs || this.#last.untilMs !== untilMs)
       this.#last = { fromMs, untilMs, text: `${fromMs}-${untilMs}` };
-    return { untilMs, text: this.#last.text, endMs: localMs + untilMs - nowMs };
+    const [startMs, endMs] = [localMs + fromMs - nowMs, localMs + untilMs - nowMs];
+    return { fromMs, untilMs, text: this.#last.text, startMs, sentMs: localMs, endMs };
   }
 
   /** Waits until an unanswered attempt can no longer take effect. */

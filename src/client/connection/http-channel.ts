@@ -1,6 +1,7 @@
 import { type ClientAnswer, factsIn, whole } from '../entry.js';
 import { refusal, TooOld, unsendableKey } from '../errors.js';
 import {
+  CLUSTER_ID_HEADER,
   CLUSTER_TIME_HEADER,
   CUT_OFF_HEADER,
   DEADLINE_HEADER,
@@ -8,22 +9,35 @@ import {
   HEALTH_PATH,
   isFromNode,
   READY_PATH,
+  REPEATS_HEADER,
+  REQUEST_ID_PARAMETER,
 } from '../http-api.js';
 import { KeyPaths } from '../key-paths.js';
 import { MAX_BODY_BYTES, OPERATIONS } from '../session-format.js';
-import { noAnswerWithin, onAbort, within } from '../time.js';
+import { noAnswerWithin, within } from '../time.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
 import type { Exchange, ExchangeRequest, Fetch, HttpReply, ReplyHead } from './exchange.js';
 import { DROPPED_MS, LEAVE_MS, type Liveness, type Reach, STALE_MS } from './liveness.js';
-import { isExpected, isSentOnce, type NodeRequest, pathOf, waitMsOf, withFailover, withQuery } from './node-request.js';
+import {
+  isChange,
+  isExpected,
+  isOnQueue,
+  type NodeRequest,
+  pathOf,
+  risksDoubt,
+  waitMsOf,
+  withFailover,
+  withQuery,
+} from './node-request.js';
 import { hasCors } from './platform.js';
+import type { Report } from './report.js';
 import { type Limit, streamEvents } from './stream.js';
 
 /** Maximum number of requests to one node at once. As many long polls may be open beside them. Each needs a socket. */
 export const MAX_REQUESTS = 64;
 
-/** On a connection in use, a call that needs a quorum is resent only after this time. It may just be queued. */
+/** On a connection in use, a call that needs a quorum counts as dropped only after this time. It may be queued. */
 const QUORUM_MS = 6000;
 
 /** A proxy that compresses drops Content-Length, and only that header gives the size on earlier releases. */
@@ -37,6 +51,8 @@ const RECENT_JOBS: readonly number[] = [
   OPERATIONS.CLEAR,
   OPERATIONS.QUEUES,
 ];
+
+type Topology = Partial<Record<'peers' | 'dead', readonly { readonly address: string; readonly http_port: number }[]>>;
 
 export interface HttpParts {
   readonly exchange: Exchange;
@@ -52,6 +68,7 @@ export class HttpChannel {
   readonly #url: string;
   readonly #parts: HttpParts;
   readonly #liveness: Liveness;
+  readonly #report: Report;
   readonly #keyPaths = new KeyPaths();
   /** Whether the node has reported its time, and so allows `DEADLINE_HEADER`. */
   #isTimed = false;
@@ -59,14 +76,16 @@ export class HttpChannel {
   #idleConnections = 0;
   #calls = 0;
 
-  constructor(url: string, parts: HttpParts, liveness: Liveness) {
+  constructor(url: string, parts: HttpParts, { liveness, report }: { liveness: Liveness; report: Report }) {
     this.#url = url;
     this.#parts = parts;
     this.#liveness = liveness;
+    this.#report = report;
   }
 
-  get isCalling(): boolean {
-    return this.#calls > 0;
+  /** The number of calls in flight. */
+  get calls(): number {
+    return this.#calls;
   }
 
   /** Rejects if the caller aborts, the time is up, the connection fails or the node is silent. */
@@ -80,54 +99,23 @@ export class HttpChannel {
     }
   }
 
-  /**
-   * Sends the request once more if its connection was dropped. Two reads race, since the first may only be slow. A
-   * write is aborted, and its repeat waits for its deadline.
-   */
-  #askWatched(
-    attempt: Attempt,
-    signal: AbortSignal,
-    onSilence: (reason: Error) => void,
-  ): Promise<ClientAnswer | Error> {
+  #askWatched(attempt: Attempt, signal: AbortSignal, end: (reason: Error) => void): Promise<ClientAnswer | Error> {
     const [{ call, stays }, liveness] = [attempt, this.#liveness];
-    const isWrite = call.method === 'PUT';
-    // A first request has no old connection to suspect. A large upload may only be slow, and would start over.
-    const mayResend = liveness.responses > 0 && !isSentOnce(call) && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
-    const open = { waitsMs: waitMsOf(call), stays, onSilence };
-    if (!mayResend) return this.#send(attempt, signal).finally(liveness.watch(open));
-    const droppedMs = (isWrite || call.value?.isQuorum) && liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
-    return new Promise((resolve) => {
-      const running = new Set<AbortController>();
-      const abortAll = (): void => {
-        for (const request of running) request.abort(signal.reason);
-        running.clear();
-      };
-      const finish = (outcome: Promise<ClientAnswer | Error>): void => {
-        endWatch();
-        forget();
-        abortAll();
-        resolve(outcome);
-      };
-      const start = (): void => {
-        const request = new AbortController();
-        running.add(request);
-        const outcome = this.#send(attempt, request.signal);
-        const settled = () => running.delete(request) && finish(outcome);
-        outcome.then(settled, settled);
-      };
-      const onDropped = (): void => {
-        if (isWrite) abortAll();
-        start();
-      };
-      const forget = onAbort(signal, () => finish(Promise.reject(signal.reason)));
-      const endWatch = liveness.watch({ ...open, droppedMs, onDropped });
-      start();
-    });
+    const droppedMs =
+      (isChange(call) || call.value?.isQuorum) && liveness.wasHeardWithin(STALE_MS) ? QUORUM_MS : LEAVE_MS;
+    const onDropped = this.#mayDrop(attempt) ? () => end(new Error('the connection was dropped')) : undefined;
+    const endWatch = liveness.watch({ waitsMs: waitMsOf(call), stays, droppedMs, onSilence: end, onDropped });
+    return this.#send(attempt, signal).finally(endWatch);
+  }
+
+  /** A first request has no old connection to suspect. A large upload may only be slow, and would start over. */
+  #mayDrop({ call, mayDrop, requestId }: Attempt): boolean {
+    const isRepeatable = requestId !== undefined || isOnQueue(call) || !risksDoubt(call);
+    return mayDrop && isRepeatable && this.#liveness.responses > 0 && (call.body?.length ?? 0) <= MAX_BODY_BYTES;
   }
 
   async #send(attempt: Attempt, signal: AbortSignal): Promise<ClientAnswer | Error> {
     const { method, body } = attempt.call;
-    if (attempt.mayStillApply) await attempt.waitOut(signal);
     const { path, headers } = this.#headOf(attempt);
     const reply = await this.#keyPaths.send<HttpReply>(this.#url, path, {
       send: (sent) => this.#read(sent, { method, headers, body, signal }),
@@ -138,17 +126,15 @@ export class HttpChannel {
   }
 
   #headOf(attempt: Attempt): { readonly path: string; readonly headers: Readonly<Record<string, string>> } {
-    const { call } = attempt;
-    const [path, { headers = {} }, deadline] = [
-      pathOf(call, this.#url, this.#parts.canFailOver),
-      call,
-      attempt.stamp(),
-    ];
+    const [{ call, requestId }, deadline] = [attempt, attempt.stamp(this.#parts.deadlines)];
+    const [plain, { headers = {} }] = [pathOf(call, this.#url, this.#parts.canFailOver), call];
+    const path = requestId === undefined ? plain : withQuery(plain, `${REQUEST_ID_PARAMETER}=${requestId}`);
     if (deadline === undefined)
       return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
     // Older nodes would make a browser reject the header.
     if (call.job === undefined && hasCors() && !this.#isTimed)
       return { path: withQuery(path, `deadline=${deadline}`), headers };
+
     return { path, headers: { ...headers, [DEADLINE_HEADER]: deadline } };
   }
 
@@ -156,17 +142,20 @@ export class HttpChannel {
     this.#idleConnections = Math.max(0, this.#idleConnections - 1);
     const reply = await this.#parts.exchange(this.#url, path, request);
     this.#idleConnections = Math.min(MAX_REQUESTS, this.#idleConnections + 1);
-    this.#hear(reply);
+    this.#hear(reply, path);
     return reply;
   }
 
   /** Returns false for a proxy's report that it can't reach the node. */
-  #hear(reply: ReplyHead): boolean {
+  #hear(reply: ReplyHead, path: string): boolean {
     if (reply.status >= 500 && !isFromNode(reply)) return false;
     this.#liveness.heard();
     const clusterMs = whole(reply.headers.get(CLUSTER_TIME_HEADER) ?? '');
     if (clusterMs !== undefined) this.#parts.deadlines.heard(clusterMs);
     this.#isTimed ||= clusterMs !== undefined;
+    // Releases without deadlines report nothing, even in their health.
+    if (clusterMs !== undefined || (path === HEALTH_PATH && reply.status === 200))
+      this.#report.heard(reply.headers.has(REPEATS_HEADER), reply.headers.get(CLUSTER_ID_HEADER));
     return true;
   }
 
@@ -175,13 +164,26 @@ export class HttpChannel {
    * each idle one, and one more. A check that gets no response closes its connection.
    */
   checkHealth(reach: Reach, signal: AbortSignal): Promise<void> {
-    const idle = { one: 0, known: this.#idleConnections, all: this.isCalling ? MAX_REQUESTS : 0 }[reach];
+    const idle = { one: 0, known: this.#idleConnections, all: this.#calls > 0 ? MAX_REQUESTS : 0 }[reach];
     // Start counting anew, or a node with slow writes would get a burst of checks for each of them.
     if (idle > 0) this.#idleConnections = 0;
     const check = async (): Promise<void> => {
-      if (!this.#hear(await this.#get(HEALTH_PATH, STALE_MS, signal))) throw new Error('only a proxy responded');
+      if (!this.#hear(await this.#get(HEALTH_PATH, STALE_MS, signal), HEALTH_PATH))
+        throw new Error('only a proxy responded');
     };
     return Promise.any(Array.from({ length: 1 + idle }, check));
+  }
+
+  /** Updates the node's report in the background. The short timeout keeps it from delaying the program's exit. */
+  async askReport(signal: AbortSignal): Promise<void> {
+    this.#hear(await this.#get(HEALTH_PATH, LEAVE_MS, signal), HEALTH_PATH);
+  }
+
+  /** Returns the `host:port` of each member that the node knows, dead or alive. */
+  async peers(): Promise<readonly string[]> {
+    const { body } = await this.#get('/v1/topology', Math.min(this.#parts.timeoutMs, STALE_MS), undefined);
+    const { peers = [], dead = [] }: Topology = JSON.parse(new TextDecoder().decode(body));
+    return [...peers, ...dead].map(({ address, http_port: port }) => `${address}:${port}`);
   }
 
   /** Asks for readiness rather than health: a node that has just restarted isn't cut off, but has no data yet. */

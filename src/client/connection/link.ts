@@ -1,21 +1,23 @@
 import type { ClientAnswer } from '../entry.js';
-import { isInterruption, isLate, mayHaveHappened, sessionRefusal, unreachable } from '../errors.js';
+import { isInterruption, mayHaveHappened, sessionRefusal, unreachable } from '../errors.js';
+import { HEALTH_PATH } from '../http-api.js';
 import { Slots } from '../slots.js';
-import { noAnswerWithin, pause, TimeUp, within } from '../time.js';
-import type { Attempt } from './attempt.js';
-import type { Deadlines } from './deadlines.js';
+import { noAnswerWithin, TimeUp, unlessAborted, within } from '../time.js';
+import { Attempt } from './attempt.js';
+import { NeedsHttp } from './faults.js';
 import { HttpChannel, type HttpParts, MAX_REQUESTS } from './http-channel.js';
 import { CHECK_MS, type Failover, Liveness, Unresponsive } from './liveness.js';
-import { isChange, isExpected, isSentOnce } from './node-request.js';
+import { isExpected, risksDoubt } from './node-request.js';
 import { canShareWork } from './platform.js';
+import { Report } from './report.js';
 import { answerOf } from './session-calls.js';
 import type { SessionAnswer } from './session-frames.js';
-import { type SessionParts, Sessions } from './sessions.js';
-
-/** A change moves on to the next node after missing this many deadlines. */
-const MAX_MISSES = 8;
+import { needsHttp, type SessionParts, Sessions } from './sessions.js';
 
 type Outcome = ClientAnswer | Error;
+
+/** Ends a shared health check for a reason that concerns only the call that started it. */
+const CUT_SHORT = Symbol('cut short');
 
 interface LinkOwner extends Failover {
   /** Makes later calls try this node last. */
@@ -29,25 +31,26 @@ interface LinkOwner extends Failover {
 export class Link {
   readonly url: string;
   readonly liveness: Liveness;
+  readonly report: Report = new Report();
+  readonly http: HttpChannel;
   readonly #owner: LinkOwner;
-  readonly #deadlines: Deadlines;
-  readonly #http: HttpChannel;
   readonly #sessions: Sessions;
   readonly #sockets = new Slots(MAX_REQUESTS);
   readonly #pollSockets = new Slots(MAX_REQUESTS);
   /** For long polls that found no connection. They leave half of the sockets to other calls. */
   readonly #shortPolls = new Slots(MAX_REQUESTS / 2);
+  /** The health check that concurrent calls share. */
+  #check: Promise<Outcome> | undefined;
 
   constructor(url: string, parts: HttpParts & SessionParts, owner: LinkOwner) {
     this.url = url;
     this.#owner = owner;
-    this.#deadlines = parts.deadlines;
     this.liveness = new Liveness(
-      (reach, signal) => this.#http.checkHealth(reach, signal),
+      (reach, signal) => this.http.checkHealth(reach, signal),
       parts.canFailOver ? owner : undefined,
     );
-    this.#http = new HttpChannel(url, parts, this.liveness);
-    this.#sessions = new Sessions(url, parts, this.liveness, () => this.#http.isCalling);
+    this.http = new HttpChannel(url, parts, this);
+    this.#sessions = new Sessions(url, parts, this);
   }
 
   /** Closes the sessions for good. Reads that are still running finish over HTTP. */
@@ -60,14 +63,37 @@ export class Link {
     return this.#sessions.isInProcess;
   }
 
-  isWithMajority(): Promise<boolean> {
-    return this.#http.isWithMajority();
+  /** Sends one request. Returns an error if the node refused it, or if nothing was sent. Rejects without a response. */
+  send(attempt: Attempt): Promise<Outcome> {
+    return this.#suspecting(this.#transmit(attempt), attempt.call.untilMs !== undefined);
   }
 
-  /** Returns an error if the node refused the call, or if nothing was sent. Rejects if a request got no response. */
-  send(attempt: Attempt): Promise<Outcome> {
-    const sending = isChange(attempt.call) ? this.#sendChange(attempt) : this.#transmit(attempt);
-    return this.#suspecting(sending, attempt.call.untilMs !== undefined);
+  /** Asks for the node's health within the limits of an attempt, which also updates `report`. Ends like `send`. */
+  async check({ call: { signal }, ms, startMs, stays, mayDrop }: Attempt): Promise<Outcome> {
+    for (let shared = this.#check; shared !== undefined; shared = this.#check) {
+      const outcome = await within(ms, signal, (limited) => unlessAborted(shared, limited), startMs).catch((error) => {
+        // If the check only ran out of its own caller's time, this call needs another.
+        if (error !== CUT_SHORT && !(stays && error instanceof Unresponsive)) throw error;
+      });
+      if (outcome !== undefined) return outcome;
+    }
+    this.#sessions.checkFresh();
+    const attempt = new Attempt({ method: 'GET', path: HEALTH_PATH, signal }, startMs + ms - performance.now(), stays);
+    const check = this.send(Object.assign(attempt, { mayDrop }));
+    if (canShareWork()) this.#share(check, signal);
+    return check;
+  }
+
+  #share(check: Promise<Outcome>, signal: AbortSignal | undefined): void {
+    this.#check = check
+      .finally(() => {
+        this.#check = undefined;
+      })
+      .catch((error: unknown) => {
+        const isOwnTimeout = error instanceof TimeUp && !(error instanceof Unresponsive);
+        throw signal?.aborted || isOwnTimeout || isInterruption(error) ? CUT_SHORT : error;
+      });
+    this.#check.catch(() => undefined);
   }
 
   askChanges(body: string, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
@@ -81,7 +107,7 @@ export class Link {
   ): AsyncGenerator<T, void, undefined> {
     const { responses } = this.liveness;
     try {
-      yield* this.#http.stream<T>(path, headers, signal);
+      yield* this.http.stream<T>(path, headers, signal);
     } catch (error) {
       this.#unanswered(error, responses, false);
       throw error;
@@ -107,71 +133,29 @@ export class Link {
     else if (!isLongPoll && isTimeout(error)) this.#owner.avoid();
   }
 
-  /** Sends a change again if it misses its deadline. If its outcome is unknown, this ends only after the deadline. */
-  async #sendChange(attempt: Attempt): Promise<Outcome> {
-    for (let misses = 1; ; misses++) {
-      const sentMs = performance.now();
-      const outcome = await this.#transmit(attempt).catch(async (error: unknown) => {
-        await this.#abandon(attempt, error);
-        throw error;
-      });
-      if (!(outcome instanceof Error)) {
-        this.#met(attempt, performance.now() - sentMs);
-        return outcome;
-      }
-      await this.#abandon(attempt, outcome);
-      if (!isLate(outcome) || misses === MAX_MISSES) return outcome;
-      const tookMs = performance.now() - sentMs;
-      const pauseMs = this.#deadlines.missed(tookMs);
-      await pause(Math.min(pauseMs, attempt.leftMs), attempt.call.signal);
-      // A timeout would turn this clear refusal into an unknown outcome.
-      if (attempt.leftMs <= 1 + Math.min(tookMs, CHECK_MS)) return outcome;
-    }
-  }
-
-  #met({ call }: Attempt, tookMs: number): void {
-    if (this.isInProcess && call.untilMs === undefined) this.#deadlines.metInProcess(tookMs);
-    else this.#deadlines.met(tookMs);
-  }
-
-  async #abandon(attempt: Attempt, fault: unknown): Promise<void> {
-    attempt.failed(fault);
-    // Other calls shouldn't meet the same fault while this one waits.
-    if (attempt.mayStillApply) this.#owner.avoid();
-    await attempt.waitOut(attempt.call.signal);
-  }
-
   async #transmit(attempt: Attempt): Promise<Outcome> {
     const [{ call }, hadSession] = [attempt, this.#sessions.isOpen];
-    const answer = await this.#sessions.ask(attempt);
-    if (answer !== undefined)
-      return isExpected(call, answer.status) ? answerOf(call, answer) : sessionRefusal(this.url, answer);
-    if (attempt.mayStillApply) await attempt.waitOut(call.signal);
+    const asking = this.#sessions.ask(attempt);
+    // No pause before an HTTP request, so that the next call of a burst counts it.
+    const answer = asking && (await asking);
+    if (answer !== undefined) {
+      if (isExpected(call, answer.status)) return answerOf(call, answer);
+      return needsHttp(call, answer.status)
+        ? new NeedsHttp(`${this.url} takes this call only over HTTP`)
+        : sessionRefusal(this.url, answer);
+    }
     if (call.untilMs !== undefined) return this.#poll(attempt);
     // A session may open while the call waits for a socket.
-    const ask = () => (hadSession || !this.#sessions.isOpen ? this.#askByHttp(attempt) : undefined);
+    const ask = () => (hadSession || !this.#sessions.isOpen ? this.http.ask(attempt) : undefined);
     return (await this.#inSlot(this.#sockets, attempt, ask)) ?? this.#transmit(attempt);
   }
 
   /** If all sockets for long polls are taken, this asks without waiting. In a queue, it could miss its result. */
   #poll(attempt: Attempt): Promise<Outcome> {
     if (this.#pollSockets.take(this.url))
-      return this.#askByHttp(attempt).finally(() => this.#pollSockets.release(this.url));
+      return this.http.ask(attempt).finally(() => this.#pollSockets.release(this.url));
     attempt.call = { ...attempt.call, untilMs: undefined };
     return this.#inSlot(this.#shortPolls, attempt, () => this.#transmit(attempt));
-  }
-
-  /** Retries once, because a keep-alive connection goes stale when its node restarts and we only find out by using it. */
-  async #askByHttp(attempt: Attempt): Promise<Outcome> {
-    try {
-      return await this.#http.ask(attempt);
-    } catch (error) {
-      const mayRepeat = !isSentOnce(attempt.call) && !(error instanceof TimeUp) && !isInterruption(error);
-      if (!mayRepeat || this.liveness.responses === 0) throw error;
-      attempt.failed(error);
-      await attempt.waitOut(attempt.call.signal);
-      return this.#http.ask(attempt);
-    }
   }
 
   /** Returns an error if the call got no slot. Nothing was sent then, so even a conditional write may move on. */
@@ -188,7 +172,7 @@ export class Link {
     }
     try {
       // With so little time left, the outcome would be unknown.
-      const isShort = !isFree && isSentOnce(call) && attempt.leftMs < Math.min(ms / 2, CHECK_MS);
+      const isShort = !isFree && risksDoubt(call) && attempt.leftMs < Math.min(ms / 2, CHECK_MS);
       return isShort ? unreachable(this.url, noAnswerWithin(ms)) : await task();
     } finally {
       slots.release(this.url);

@@ -1,4 +1,4 @@
-import { later, secondsText, TimeUp } from '../time.js';
+import { everyTick, secondsText, TimeUp } from '../time.js';
 import { canShareWork } from './platform.js';
 
 /**
@@ -23,6 +23,9 @@ export const DROPPED_MS = 2000;
 export const STALE_MS = 5000;
 
 export const TICK_MS = 100;
+
+/** A session starts its watch up to a tick late, and its ping needs time to return. */
+const PING_AHEAD_MS = 2 * TICK_MS;
 
 /** The reason that calls end on a silent node. */
 export class Unresponsive extends TimeUp {
@@ -49,7 +52,9 @@ export interface OpenCall {
   readonly droppedMs?: number;
   onSilence(reason: Unresponsive): void;
   /** Called at most once. A NAT or load balancer can drop a connection without telling either end. */
-  onDropped?(): void;
+  readonly onDropped?: (() => void) | undefined;
+  /** Sends a ping on the call's own connection. Called shortly before the node would get a health check. */
+  readonly ping?: () => void;
 }
 
 /** How many of the idle connections a health check tests, because they may all have been dropped. */
@@ -88,8 +93,12 @@ export class Liveness {
     this.#responses++;
   }
 
+  get quietMs(): number {
+    return performance.now() - this.#heardMs;
+  }
+
   wasHeardWithin(ms: number): boolean {
-    return performance.now() - this.#heardMs <= ms;
+    return this.quietMs <= ms;
   }
 
   /** Returns a function to call when the call ends. */
@@ -137,7 +146,7 @@ class Monitor {
   #silentMs = 0;
   #nextCheckMs = 0;
   /** Set once another node has responded during this silence. */
-  #move: (() => void) | undefined;
+  #move: { readonly run: () => void; readonly atMs: number } | undefined;
 
   constructor(node: Liveness) {
     this.#node = node;
@@ -171,7 +180,10 @@ class Monitor {
   #start(): void {
     if (this.#cancelTick !== undefined) return;
     this.#reset();
-    this.#schedule();
+    this.#cancelTick = everyTick(TICK_MS, (ms) => {
+      this.#tick(ms);
+      this.#stopIfIdle();
+    });
   }
 
   #stopIfIdle(): void {
@@ -186,16 +198,6 @@ class Monitor {
     this.#silentMs = -this.#node.pingMs;
     this.#nextCheckMs = 0;
     this.#move = undefined;
-  }
-
-  /** A late tick counts for little, so that a process that has stalled reads its input before it blames the node. */
-  #schedule(): void {
-    const sinceMs = performance.now();
-    this.#cancelTick = later(TICK_MS, () => {
-      this.#schedule();
-      this.#tick(Math.min(Math.max(TICK_MS, performance.now() - sinceMs), CHECK_MS / 2));
-      this.#stopIfIdle();
-    });
   }
 
   #tick(ms: number): void {
@@ -217,6 +219,7 @@ class Monitor {
     let isDue = false;
     for (const [call, ages] of this.#calls) {
       ages.openMs += ms;
+      if (ages.openMs >= (call.waitsMs || CHECK_MS) - PING_AHEAD_MS) call.ping?.();
       if (ages.openMs <= (call.waitsMs ?? 0)) continue;
       isDue = true;
       if (this.#silentMs < CHECK_MS) ages.lateMs += ms;
@@ -248,16 +251,18 @@ class Monitor {
     const [atMs, responses] = [this.#nextCheckMs, this.#responses];
     this.#nextCheckMs = [CHECK_MS, SEARCH_MS, RECHECK_MS].find((ms) => ms > atMs) ?? atMs + RECHECK_MS;
     const [reach, signal] = [reachAt(atMs), this.#checkSignal];
+    const sinceMs = this.#silentMs;
     if (atMs !== SEARCH_MS) void this.#node.check(reach, signal);
     const move = atMs >= SEARCH_MS && (await this.#node.failover?.findOther(reach, signal));
     if (!move || signal.aborted || responses !== this.#node.responses) return;
-    this.#move = move;
+    // On a slow line, this node's answer may need twice as long as the other's, because it needs a new connection.
+    this.#move ??= { run: move, atMs: Math.max(LEAVE_MS, 2 * this.#silentMs - sinceMs) };
     this.#leaveIfDue();
   }
 
   #leaveIfDue(): void {
-    if (this.#move === undefined || this.#silentMs < LEAVE_MS) return;
-    this.#move();
+    if (this.#move === undefined || this.#silentMs < this.#move.atMs) return;
+    this.#move.run();
     this.#move = undefined;
     this.#endCalls(new Unresponsive(true));
   }

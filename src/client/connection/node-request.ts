@@ -1,6 +1,7 @@
 import type { RequestBody } from '../arguments.js';
 import { OPERATIONS } from '../session-format.js';
 import type { AskedTtl } from '../ttls.js';
+import { canBeInDoubt, type Kind } from './retry-policy.js';
 
 /** Long-poll duration. Proxies may close connections that stay idle for longer. */
 export const POLL_MS = 20_000;
@@ -36,6 +37,10 @@ export interface NodeRequest {
   readonly isRenewal?: boolean | undefined;
   /** The call needs a version or a lease that ends with it, so it can be repeated before its deadline has passed. */
   readonly isGuarded?: boolean | undefined;
+  /** Set while acquiring a claim: the timeout that starts when an outcome is unknown. */
+  readonly settleMs?: number | undefined;
+  /** Returns the request to send after an unknown outcome, if that differs. */
+  readonly repeat?: (() => NodeRequest) | undefined;
 }
 
 interface ValueCall {
@@ -44,10 +49,7 @@ interface ValueCall {
   readonly isQuorum?: boolean;
   /** The version the caller already has. */
   readonly known?: string | undefined;
-  /**
-   * The condition of a conditional write or a delete, in session format. These calls must not be applied twice, so they
-   * fail over to another node only if the first attempt certainly had no effect.
-   */
+  /** The condition of a conditional write or a delete, in session format. */
   readonly condition?: string;
   /** Makes a create fail while other claims wait for the key. */
   readonly isInLine?: boolean | undefined;
@@ -66,14 +68,23 @@ export interface JobCall {
   query(url: string, waitMs: number): string;
 }
 
-/** Whether the call ends with `OutcomeUnknown` once it may have been applied. Only its caller may repeat it. */
-export function isSentOnce({ method, value, job }: NodeRequest): boolean {
-  return job === undefined ? value?.condition !== undefined : method === 'POST' && job.operation !== OPERATIONS.TURN;
+export function kindOf({ method, value, job, isGuarded, settleMs }: NodeRequest): Kind {
+  if (job !== undefined) {
+    if (method !== 'POST' || job.operation === OPERATIONS.TURN) return 'read';
+    return job.operation === OPERATIONS.INCREMENT ? 'change' : 'queue';
+  }
+  if (value?.condition === undefined) return method === 'PUT' ? 'put' : 'read';
+  return isGuarded || settleMs !== undefined ? 'exclusive' : 'change';
+}
+
+/** Whether an unanswered attempt leaves the call's outcome unknown. */
+export function risksDoubt(call: NodeRequest): boolean {
+  return canBeInDoubt(kindOf(call));
 }
 
 /** Whether each attempt of the call carries a deadline. */
 export function isChange(call: NodeRequest): boolean {
-  return call.method === 'PUT' || isSentOnce(call);
+  return kindOf(call) !== 'read';
 }
 
 /** Calls on queues can settle an unknown outcome, so they don't test a connection before they use it. */

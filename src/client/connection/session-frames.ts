@@ -57,6 +57,7 @@ export class CallBatch {
   }
 
   #write(data: string | Uint8Array, at: number): number {
+    if (data.length === 0) return 0;
     if (typeof data === 'string') return this.#encoder.encodeInto(data, this.#bytes.subarray(at)).written;
     this.#bytes.set(data, at);
     return data.length;

@@ -4,7 +4,8 @@ import { LATE_STATUS } from '../http-api.js';
 import { IN_PROCESS, MAX_BATCH_BYTES, OPERATIONS, SESSION_PATH, TIME_STATUS } from '../session-format.js';
 import { every, noAnswerWithin, onAbort, platformClock, startTimeout, unlessAborted } from '../time.js';
 import type { WebSocketClass, WebSocketLike } from '../types.js';
-import { CHECK_MS, DROPPED_MS, type Liveness, STALE_MS, TICK_MS, type Unresponsive } from './liveness.js';
+import { DROPPED_MS, type Liveness, STALE_MS, TICK_MS, type Unresponsive } from './liveness.js';
+import type { Report } from './report.js';
 import { CallBatch, readAnswers, type SessionAnswer, type SessionCall } from './session-frames.js';
 
 /** An idle session is closed after this time. Keep it short, because an open session prevents Node.js from exiting. */
@@ -20,11 +21,17 @@ export const UNKNOWN = 400;
 const OLD_PING: SessionCall = { operation: OPERATIONS.HEAD, key: 'ping' };
 /** Only pings and deadlines have this id. */
 const PING_ID = 0;
+/** The id of calls that get no answer. */
+const NO_ID = -1;
+
+/** A burst of calls waits this many ticks for a session to open. A proxy may never let it. */
+const OPENING_TICKS = 10;
 
 interface SessionOwner {
   /** Whether HTTP calls are in flight. If so, the session stays open, since more calls may follow when they finish. */
   isCalling(): boolean;
   readonly liveness: Liveness;
+  readonly report: Report;
   toldTime(clusterMs: number): void;
   /** Called when the session opens, at most once. */
   opened(): void;
@@ -61,15 +68,18 @@ export class Session {
   readonly #stopLooking: () => void;
   #isOpen = false;
   #isOver = false;
-  /** Set while the node owes the session a message. */
+  /** Set while calls are open and no message has come. */
   #endWatch: (() => void) | undefined;
   #unusedMs = 0;
   #isPinging = false;
   #hasAnswered = false;
   /** The deadline that applies to the next change, or false if the node's release has none. */
   #deadline: string | false = '0-0';
-  /** When the session opened or last received a message. */
-  #heardMs = 0;
+  /** Whether the node has been quiet for so long that the connection may be gone. */
+  #isStale = false;
+  /** Whether the current watch expects a message soon. */
+  #isDue = false;
+  #ticks = 0;
 
   /** The number of calls that wait for the session to open. */
   #awaiting = 0;
@@ -79,6 +89,12 @@ export class Session {
     this.#endOpening = resolve;
   });
 
+  #endPatience: (() => void) | undefined;
+  /** Resolves when the session has taken too long to open. */
+  readonly #patience: Promise<undefined> = new Promise((resolve) => {
+    this.#endPatience = () => resolve(undefined);
+  });
+
   /** Starts connecting to the node at `url`. */
   constructor(Socket: WebSocketClass, url: string, token: string | undefined, owner: SessionOwner) {
     this.#socket = new Socket(url.replace(/^http/, 'ws') + SESSION_PATH);
@@ -86,10 +102,9 @@ export class Session {
     this.#owner = owner;
     this.#isInProcess = IN_PROCESS in Socket;
     const opened = (): void => {
-      if (token !== undefined) this.#send(-1, { operation: OPERATIONS.TOKEN, key: '', body: token });
+      if (token !== undefined) this.#send(NO_ID, { operation: OPERATIONS.TOKEN, key: '', body: token });
       this.#isOpen = !this.#isOver;
       this.#unusedMs = 0;
-      this.#heardMs = performance.now();
       this.#socket.unref?.();
       this.#forgetWatch();
       owner.opened();
@@ -107,15 +122,27 @@ export class Session {
     return this.#isOpen;
   }
 
-  /** Waits up to `ms` for the session to open or end. Rejects if the node is silent, or if `signal` aborts. */
-  async opened(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  /** Whether the session is about to open. Ticks measure that, because a burst of calls can stall the process. */
+  get opensSoon(): boolean {
+    return !this.#isOpen && this.#ticks < OPENING_TICKS;
+  }
+
+  /**
+   * Waits up to `ms` for the session to open or end. Rejects if the node is silent, or if `signal` aborts.
+   *
+   * @param isBrief wait only while `opensSoon`
+   */
+  async opened(ms: number, signal: AbortSignal | undefined, isBrief = false): Promise<void> {
     this.#awaiting++;
     let cancel = (): void => {};
     const timeout = new Promise<undefined>((resolve) => {
       cancel = startTimeout(ms, () => resolve(undefined));
     });
     try {
-      const silence = await unlessAborted(Promise.race([this.#opening, timeout]), signal);
+      const silence = await unlessAborted(
+        Promise.race([this.#opening, timeout, ...(isBrief ? [this.#patience] : [])]),
+        signal,
+      );
       if (silence !== undefined) throw silence;
     } finally {
       cancel();
@@ -125,9 +152,10 @@ export class Session {
 
   /** Whether a call can rely on the connection. If it can't, this starts a ping. */
   checkFresh(): boolean {
-    if (this.#isInProcess || performance.now() - this.#heardMs < STALE_MS) return true;
-    this.#ping();
-    return false;
+    if (this.#isInProcess) return true;
+    this.#isStale ||= this.#hasAnswered && !this.#owner.liveness.wasHeardWithin(STALE_MS);
+    if (this.#isStale) this.#ping();
+    return !this.#isStale;
   }
 
   get isIdle(): boolean {
@@ -153,7 +181,12 @@ export class Session {
    * Resolves with the answer, or with `undefined` if the session closes first. Rejects with `TimeUp` after `ms` or
    * if the node is silent, and with the abort reason if `signal` aborts.
    */
-  ask(call: SessionCall, ms: number, signal: AbortSignal | undefined): Promise<SessionAnswer | undefined> {
+  ask(
+    call: SessionCall,
+    ms: number,
+    signal: AbortSignal | undefined,
+    requestId?: string,
+  ): Promise<SessionAnswer | undefined> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     const { id, answer } = this.#asked.open(ms, undefined);
     this.#unusedMs = 0;
@@ -167,6 +200,7 @@ export class Session {
     }
     if (call.isHeld) this.#held.add(id);
     try {
+      if (requestId !== undefined) this.#send(NO_ID, { operation: OPERATIONS.REQUEST_ID, key: '', body: requestId });
       this.#send(id, call);
     } catch (error) {
       this.#asked.fail(id, error);
@@ -181,7 +215,7 @@ export class Session {
 
   /** Browsers can't send WebSocket pings. Repeating the deadline changes nothing, and doesn't count as a call. */
   #ping(): void {
-    if (this.#isPinging) return;
+    if (this.#isPinging || !this.#isOpen) return;
     this.#isPinging = true;
     const body = this.#deadline;
     this.#send(PING_ID, body === false ? OLD_PING : { operation: OPERATIONS.DEADLINE, key: '', body });
@@ -204,13 +238,13 @@ export class Session {
   }
 
   #receive(data: unknown): void {
-    this.#heardMs = performance.now();
-    this.#isPinging = false;
+    this.#isPinging = this.#isStale = false;
     this.#hasAnswered = true;
     this.#owner.liveness.heard();
     this.#forgetWatch();
     const take = (id: number, answer: SessionAnswer) => {
       if (answer.status === TIME_STATUS || answer.status === LATE_STATUS) this.#owner.toldTime(answer.createdMs);
+      if (answer.status === TIME_STATUS) this.#owner.report.heard(answer.size === 1, answer.tag);
       if (id === PING_ID && answer.status === UNKNOWN) this.#deadline = false;
       this.#held.delete(id);
       this.#asked.settle(id, answer);
@@ -222,7 +256,7 @@ export class Session {
 
   #timedOut(overdue: readonly Question<unknown, unknown>[]): void {
     for (const { id, timeoutMs } of overdue) this.#asked.fail(id, noAnswerWithin(timeoutMs));
-    if (overdue.some(({ sinceMs }) => this.#heardMs <= sinceMs)) this.#ping();
+    this.#ping();
   }
 
   /** Whether any call other than a long poll is pending. */
@@ -231,18 +265,17 @@ export class Session {
     return false;
   }
 
-  /** Pings a quiet connection, and tells `Liveness` when a message is due. */
+  /** Tells `Liveness` whether a message is due. */
   #checkConnection(): void {
-    const [{ liveness }, isExpecting] = [this.#owner, this.#isExpecting];
-    // Ping at the last look before the time is up, rather than the first after it.
-    const quietMs = performance.now() - this.#heardMs + TICK_MS;
-    if (this.#asked.size > 0 && quietMs >= (isExpecting ? CHECK_MS : liveness.pingMs)) this.#ping();
-    if (isExpecting || this.#isPinging || this.#awaiting > 0) this.#endWatch ??= this.#watch();
-    else this.#forgetWatch();
+    const isDue = this.#isExpecting || this.#isPinging || this.#awaiting > 0;
+    if (isDue !== this.#isDue || (!isDue && this.#asked.size === 0)) this.#forgetWatch();
+    this.#isDue = isDue;
+    if (isDue || this.#asked.size > 0) this.#endWatch ??= this.#watch();
   }
 
   /** Checks the connection, and closes the session if it is idle. */
   #look(): void {
+    if (++this.#ticks === OPENING_TICKS) this.#endPatience?.();
     if (!this.#isInProcess) this.#checkConnection();
     const isNeeded = this.#asked.size + this.#awaiting > 0 || (this.#isOpen && this.#owner.isCalling());
     this.#unusedMs = isNeeded ? 0 : this.#unusedMs + TICK_MS;
@@ -251,7 +284,10 @@ export class Session {
   }
 
   #watch(): () => void {
-    return this.#owner.liveness.watch({
+    const { liveness } = this.#owner;
+    return liveness.watch({
+      waitsMs: this.#isDue ? 0 : liveness.pingMs,
+      ping: () => this.#ping(),
       droppedMs: this.#isOpen ? DROPPED_MS : STALE_MS,
       onDropped: () => this.#end(this.#isOpen && !this.#hasAnswered ? 'silent' : undefined),
       onSilence: (reason) => {

@@ -3,9 +3,11 @@ import { isExact } from '../ttls.js';
 import type { WebSocketClass } from '../types.js';
 import type { Attempt } from './attempt.js';
 import type { Deadlines } from './deadlines.js';
+import { SessionClosed } from './faults.js';
 import { FAIL_MS, type Liveness } from './liveness.js';
-import { isOnQueue, isSentOnce, type NodeRequest, POLL_MS, waitMsOf } from './node-request.js';
+import { isOnQueue, type NodeRequest, POLL_MS, waitMsOf } from './node-request.js';
 import { mustUseFetch } from './platform.js';
+import type { Report } from './report.js';
 import { Session, type SessionEnd, UNKNOWN } from './session.js';
 import { sessionCallOf } from './session-calls.js';
 import type { SessionAnswer } from './session-frames.js';
@@ -14,11 +16,21 @@ import type { SessionAnswer } from './session-frames.js';
 const BUSY_CALLS = 10;
 const BUSY_MS = 1000;
 
+/** While a session opens, calls wait for it if this many HTTP requests are in flight. */
+const BURST_CALLS = 8;
+
 /** Backoff before reopening a session, depending on how the previous one closed. */
 const REST_MS: Readonly<Record<SessionEnd, number>> = { unused: 0, lost: 1000, refused: 30_000, silent: 300_000 };
 
 /** Long polls that don't fit into a session open another. Together they stay below a node's limit for one address. */
 const MAX_SESSIONS = 4;
+
+/** The node's other parts. */
+interface SessionsOwner {
+  readonly liveness: Liveness;
+  readonly report: Report;
+  readonly http: { readonly calls: number };
+}
 
 export interface SessionParts {
   readonly Socket: WebSocketClass | undefined;
@@ -36,8 +48,7 @@ export class Sessions {
   readonly isInProcess: boolean;
   readonly #url: string;
   readonly #parts: SessionParts;
-  readonly #liveness: Liveness;
-  readonly #isCalling: () => boolean;
+  readonly #owner: SessionsOwner;
   /** Calls that don't wait use the first. */
   #sessions: readonly Session[] = [];
   /** Start of the window in which `#calls` is counted. */
@@ -49,13 +60,11 @@ export class Sessions {
   #holds = true;
   #isClosed = false;
 
-  /** @param isCalling whether HTTP calls to the node are in flight */
-  constructor(url: string, parts: SessionParts, liveness: Liveness, isCalling: () => boolean) {
+  constructor(url: string, parts: SessionParts, owner: SessionsOwner) {
     this.isInProcess = parts.Socket !== undefined && IN_PROCESS in parts.Socket && !mustUseFetch();
     this.#url = url;
     this.#parts = parts;
-    this.#liveness = liveness;
-    this.#isCalling = isCalling;
+    this.#owner = owner;
   }
 
   close(): void {
@@ -72,20 +81,41 @@ export class Sessions {
     return this.#parts.Socket !== undefined && !this.#isClosed && !mustUseFetch();
   }
 
-  /**
-   * Returns `undefined` if the call should use HTTP. Rejects like `Session.ask`, and also if the session closes after
-   * a call was sent that must not be applied twice.
-   */
-  async ask(attempt: Attempt): Promise<SessionAnswer | undefined> {
+  /** See `Session.checkFresh`. Call it before a health check, whose answer would hide a long silence. */
+  checkFresh(): void {
+    if (this.isOpen) this.#sessions[0]?.checkFresh();
+  }
+
+  /** Returns `undefined`, having sent nothing, if the call should use HTTP. Rejects if the call gets no answer. */
+  ask(attempt: Attempt): Promise<SessionAnswer | undefined> | undefined {
     const { call } = attempt;
-    if (!this.#isAllowed || !fitsSession(call)) return undefined;
-    const answer = await (call.untilMs === undefined
-      ? this.#send(this.#sessionFor(call), attempt)
-      : this.#hold(waitMsOf(call), call.signal, (session) => this.#send(session, attempt)));
-    if (answer === undefined || !needsHttp(call, answer.status)) return answer;
-    if (answer.status === UNKNOWN && call.job === undefined && call.untilMs !== undefined) this.#holds = false;
-    attempt.wasRefused();
-    return undefined;
+    if (attempt.mustUseHttp || !this.#isAllowed || !fitsSession(call)) return undefined;
+    if (call.untilMs !== undefined) return this.#poll(attempt);
+    const session = this.#sessions[0] ?? this.#openIfBusy();
+    // In a burst, each call would otherwise open a connection of its own.
+    if (!session?.opensSoon || this.#owner.http.calls < BURST_CALLS) return this.#sendIfFresh(session, attempt);
+    return session.opened(attempt.leftMs / 2, call.signal, true).then(() => this.#sendIfFresh(session, attempt));
+  }
+
+  async #poll(attempt: Attempt): Promise<SessionAnswer | undefined> {
+    const { call } = attempt;
+    const answer = await this.#hold(waitMsOf(call), call.signal, (session) => this.#send(session, attempt));
+    if (answer?.status === UNKNOWN && call.job === undefined) this.#holds = false;
+    return answer;
+  }
+
+  #sendIfFresh(session: Session | undefined, attempt: Attempt): Promise<SessionAnswer> | undefined {
+    return session?.isOpen && (isOnQueue(attempt.call) || session.checkFresh())
+      ? this.#send(session, attempt)
+      : undefined;
+  }
+
+  #send(session: Session, attempt: Attempt): Promise<SessionAnswer> | undefined {
+    const [{ call }, { canFailOver, deadlines }] = [attempt, this.#parts];
+    const sent = sessionCallOf(call, this.#url, canFailOver);
+    if (sent === undefined) return undefined;
+    session.setDeadline(attempt.stamp(deadlines), canFailOver);
+    return session.ask(sent, attempt.leftMs, call.signal, attempt.requestId).then(unlessClosed);
   }
 
   /** Long-polls for changes (see `OPERATIONS.WATCH`). Returns `undefined` if no session is available for that. */
@@ -97,42 +127,27 @@ export class Sessions {
     return this.#holds && answer?.status !== BY_HTTP ? answer : undefined;
   }
 
-  #send(session: Session | undefined, attempt: Attempt): Promise<SessionAnswer | undefined> | undefined {
-    const { call } = attempt;
-    const sent = session && sessionCallOf(call, this.#url, this.#parts.canFailOver);
-    if (session === undefined || sent === undefined) return undefined;
-    session.setDeadline(attempt.stamp(), this.#parts.canFailOver);
-    const answer = session.ask(sent, attempt.leftMs, call.signal);
-    return isSentOnce(call) ? answer.then(unlessClosed) : answer;
-  }
-
-  /** Sends a long poll over a session that has room for it, and once more if that session closes. */
+  /** Sends a long poll over a session that has room for it. */
   async #hold(
     waitMs: number,
     signal: AbortSignal | undefined,
     send: (session: Session) => Promise<SessionAnswer | undefined> | undefined,
   ): Promise<SessionAnswer | undefined> {
-    for (let closings = 0; closings < 2 && this.#holds && this.#isAllowed; ) {
+    while (this.#holds && this.#isAllowed) {
       // A wait spaces out its own polls, so only a long backoff applies.
       const session = this.#sessions.find(({ canHoldMore }) => canHoldMore) ?? this.#open(REST_MS.lost);
       if (session?.isOpen === false) await session.opened(waitMs, signal);
       if (!session?.isOpen) return undefined;
-      if (!session.canHoldMore) continue;
-      const answer = await send(session);
-      if (answer !== undefined) return answer;
-      closings++;
+      if (session.canHoldMore) return send(session);
     }
     return undefined;
   }
 
-  #sessionFor(call: NodeRequest): Session | undefined {
-    const session = this.#sessions[0];
-    if (session !== undefined) return session.isOpen && (isOnQueue(call) || session.checkFresh()) ? session : undefined;
+  #openIfBusy(): Session | undefined {
     if (this.isInProcess) return this.#open(0);
     const nowMs = performance.now();
     if (nowMs - this.#sinceMs > BUSY_MS) [this.#sinceMs, this.#calls] = [nowMs, 0];
-    if (++this.#calls >= BUSY_CALLS) this.#open(0);
-    return undefined;
+    return ++this.#calls >= BUSY_CALLS ? this.#open(0) : undefined;
   }
 
   /** @param ignoredMs how much of a backoff may be left */
@@ -141,8 +156,9 @@ export class Sessions {
     if (this.#sessions.length >= MAX_SESSIONS || performance.now() + ignoredMs < this.#restsUntilMs) return undefined;
     try {
       const session: Session = new Session(Socket as WebSocketClass, this.#url, token, {
-        liveness: this.#liveness,
-        isCalling: () => session === this.#sessions[0] && this.#isCalling(),
+        liveness: this.#owner.liveness,
+        report: this.#owner.report,
+        isCalling: () => session === this.#sessions[0] && this.#owner.http.calls > 0,
         toldTime: (clusterMs) => deadlines.heard(clusterMs),
         opened: () => {
           this.#hasOpened = true;
@@ -172,12 +188,12 @@ function fitsSession({ method, value, job, body = '' }: NodeRequest): boolean {
 }
 
 function unlessClosed(answer: SessionAnswer | undefined): SessionAnswer {
-  if (answer === undefined) throw new Error('session closed before the response arrived');
+  if (answer === undefined) throw new SessionClosed();
   return answer;
 }
 
 /** Every release knows plain reads and writes, so there `UNKNOWN` means that the call is invalid. */
-function needsHttp({ value, untilMs }: NodeRequest, status: number): boolean {
+export function needsHttp({ value, untilMs }: NodeRequest, status: number): boolean {
   if (status !== UNKNOWN) return status === BY_HTTP;
   return value === undefined || untilMs !== undefined || value.condition !== undefined || isExact(value.ttl);
 }

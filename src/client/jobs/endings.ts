@@ -7,7 +7,7 @@ import { jsonIn } from '../json-answers.js';
 import type { CallOptions } from '../types.js';
 import { checkSize, encode, errorBody } from './content.js';
 import { messageOf } from './error-text.js';
-import { type QueueContext, queryOf, queueRequest, type Settled, settle } from './requests.js';
+import { type QueueContext, queryOf, queueRequest } from './requests.js';
 import type { Take } from './take.js';
 
 /** How a worker ends its lease. */
@@ -48,8 +48,8 @@ function lossIn(answer: ClientAnswer): Loss {
   return code === 'time_limit_passed' ? 'time_limit' : 'lost';
 }
 
-export function finishIn({ as }: Pick<Ending, 'as'>, { answer, doubt }: Settled): Finish {
-  if (answer.status !== 200) return doubt !== undefined && lossIn(answer) === 'lost' ? 'unsure' : lossIn(answer);
+export function finishIn({ as }: Pick<Ending, 'as'>, answer: ClientAnswer): Finish {
+  if (answer.status !== 200) return answer.doubt !== undefined && lossIn(answer) === 'lost' ? 'unsure' : lossIn(answer);
   if (as === 'DONE') return 'done';
   const json = jsonIn<{ readonly set_aside: boolean; readonly state?: string }>(answer, 'set_aside');
   if (json.state === 'expired') return 'expired';
@@ -57,7 +57,7 @@ export function finishIn({ as }: Pick<Ending, 'as'>, { answer, doubt }: Settled)
 }
 
 /** Sends the ending as it is. The node judges the size of a result, because only it knows whether one is wanted. */
-export async function sendEnding(context: QueueContext, queue: string, ending: Ending): Promise<Settled> {
+export async function sendEnding(context: QueueContext, queue: string, ending: Ending): Promise<ClientAnswer> {
   const { as, id, result, error } = ending;
   const { cipher } = context;
   if (as === 'DONE' && result !== undefined)
@@ -66,7 +66,7 @@ export async function sendEnding(context: QueueContext, queue: string, ending: E
 }
 
 /** Like `sendEnding`, but also ends the lease if the result can't be encoded, or the nodes are too old for a message. */
-export async function endLease(context: QueueContext, queue: string, ending: Ending): Promise<Settled> {
+export async function endLease(context: QueueContext, queue: string, ending: Ending): Promise<ClientAnswer> {
   if (ending.as === 'RETRY') return retry(context, queue, ending);
   if (ending.result === undefined) return send(context, queue, ending);
   let body: RequestBody;
@@ -83,7 +83,7 @@ export async function endLease(context: QueueContext, queue: string, ending: End
 /** The connections of the clients that have warned about a dropped message. */
 const warned = new WeakSet<QueueContext['nodes']>();
 
-async function retry(context: QueueContext, queue: string, ending: Ending): Promise<Settled> {
+async function retry(context: QueueContext, queue: string, ending: Ending): Promise<ClientAnswer> {
   const body = await errorBody(context.cipher, queue, ending.id, ending.error);
   if (body === undefined) return send(context, queue, ending);
   try {
@@ -102,7 +102,7 @@ async function send(
   ending: Ending,
   body?: RequestBody,
   hasFallback?: true,
-): Promise<Settled> {
+): Promise<ClientAnswer> {
   const { as, id, leaseId, setAside, signal } = ending;
   // A delay that outlasts the task sets it aside. Unlike `set_aside=true`, that works on 0.3.0 too.
   const delay = setAside ? `${MAX_WIRE_TTL_S}s` : ending.delay;
@@ -111,12 +111,12 @@ async function send(
   const head = queueRequest(as, queue, next ? (url) => query + next.queryForDone(url) : query, signal);
   const request = Object.assign(head, { body, hasFallback, isGuarded: next === undefined });
   try {
-    const settled = await settle(nodes, request);
-    next?.readDone(settled.answer);
-    return settled;
+    const answer = await nodes.ask(request);
+    next?.readDone(answer);
+    return answer;
   } catch (error) {
     // 0.3.0 rejects the take, which only the first request carries.
-    if (next !== undefined && error instanceof Refused && error.status === 400) return settle(nodes, request);
+    if (next !== undefined && error instanceof Refused && error.status === 400) return nodes.ask(request);
     throw error;
   }
 }

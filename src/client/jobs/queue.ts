@@ -3,6 +3,7 @@ import { listing } from '../calls/keys.js';
 import { clientClosed } from '../closing.js';
 import type { NodeRequest } from '../connection/node-request.js';
 import { isDelayBeyondDefault } from '../earlier-nodes.js';
+import type { ClientAnswer } from '../entry.js';
 import { Busy } from '../errors.js';
 import { jsonIn } from '../json-answers.js';
 import { type AskedTtl, askedTtl, optionalLifetime, secondsIn, wantsExact } from '../ttls.js';
@@ -25,7 +26,7 @@ import type {
 import { checkSize, contentOf, type ErrorJson, encode, errorOf, type TaskJson } from './content.js';
 import { type Ending, type Finish, finishIn, type Loss, type Renewal, renewalIn, sendEnding } from './endings.js';
 import { statusOf, waitForEnd } from './outcomes.js';
-import { type QueueContext, queryOf, queueRequest, randomId, type Settled, settle } from './requests.js';
+import { type QueueContext, queryOf, queueRequest, randomId } from './requests.js';
 import { type StatsJson, statsOf } from './stats.js';
 import { Take, type Taken, type TakeTerms } from './take.js';
 import { HeldTask } from './task.js';
@@ -109,7 +110,7 @@ export class TaskQueue implements Queue {
       'task',
       await encode(cipher, this.name, parameters.id ?? parameters.request_id, 'task', value),
     );
-    const { answer } = await this.#sendInTurn({ body, ...request }).catch((error: unknown) => {
+    const answer = await this.#sendInTurn({ body, ...request }).catch((error: unknown) => {
       if (parameters.ttl !== undefined || !isDelayBeyondDefault(error)) throw error;
       const ttl = Math.ceil(waitingMs('delay', options.delay) / 1000) + DEFAULT_TTL_S;
       return this.#sendInTurn({
@@ -126,7 +127,7 @@ export class TaskQueue implements Queue {
   }
 
   /** The timeout restarts whenever an add succeeds, so a burst doesn't fail just because it is long. */
-  async #sendInTurn(request: NodeRequest): Promise<Settled> {
+  async #sendInTurn(request: NodeRequest): Promise<ClientAnswer> {
     const [{ nodes, adds }, startMs] = [this.#context, performance.now()];
     const line = adds.take(this.name) ?? (await adds.wait(this.name, request.signal));
     try {
@@ -134,9 +135,9 @@ export class TaskQueue implements Queue {
         const message = `did not add a task to '${this.name}': this client's earlier adds did not succeed in time`;
         throw new Busy(message, 408, Number.POSITIVE_INFINITY, 'timed_out');
       }
-      const settled = await settle(nodes, request);
+      const answer = await nodes.ask(request);
       line.movedMs = performance.now();
-      return settled;
+      return answer;
     } finally {
       adds.release(this.name);
     }
@@ -158,7 +159,7 @@ export class TaskQueue implements Queue {
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
     this.#checkCall('cancel', options, ['signal']);
     const query = queryOf({ id: taskId(id), request_id: randomId() });
-    const { answer } = await this.#settle(queueRequest('CANCEL', this.name, query, options.signal));
+    const answer = await this.#change(queueRequest('CANCEL', this.name, query, options.signal));
     return jsonIn<{ readonly cancelled: boolean }>(answer, 'cancelled').cancelled;
   }
 
@@ -171,7 +172,7 @@ export class TaskQueue implements Queue {
     let cleared = 0;
     let cursor: string | undefined;
     do {
-      const { answer } = await this.#settle(queueRequest('CLEAR', this.name, queryOf({ cursor }), signal));
+      const answer = await this.#change(queueRequest('CLEAR', this.name, queryOf({ cursor }), signal));
       const page = jsonIn<{ readonly cleared: number; readonly next_cursor?: string }>(answer, 'cleared');
       cleared += page.cleared;
       cursor = page.next_cursor;
@@ -179,8 +180,8 @@ export class TaskQueue implements Queue {
     return cleared;
   }
 
-  #settle(request: NodeRequest): Promise<Settled> {
-    return this.#context.calls.finish(settle(this.#context.nodes, request));
+  #change(request: NodeRequest): Promise<ClientAnswer> {
+    return this.#context.calls.finish(this.#context.nodes.ask(request));
   }
 
   async take(options: TakeOptions = {}): Promise<Task | undefined> {
@@ -197,7 +198,7 @@ export class TaskQueue implements Queue {
   /** Returns the seconds that the node granted. */
   async renew({ id, leaseId, lease, signal }: Renewal): Promise<number | Loss> {
     const query = queryOf({ id: taskId(id), lease_id: leaseId, lease: this.#termsOf({ lease }).lease });
-    return renewalIn((await this.#settle(queueRequest('RENEW', this.name, query, signal))).answer);
+    return renewalIn(await this.#change(queueRequest('RENEW', this.name, query, signal)));
   }
 
   async finish(ending: Ending): Promise<Finish> {
@@ -251,8 +252,8 @@ export class TaskQueue implements Queue {
   async restore(id: string, options: CallOptions = {}): Promise<boolean> {
     this.#checkCall('restore', options, ['signal']);
     const request = queueRequest('RESTORE', this.name, queryOf({ id: taskId(id) }), options.signal);
-    const { answer, doubt } = await this.#settle(request);
-    if (answer.status !== 200 && doubt !== undefined) throw doubt;
+    const answer = await this.#change(request);
+    if (answer.status !== 200 && answer.doubt !== undefined) throw answer.doubt;
     return answer.status === 200;
   }
 }

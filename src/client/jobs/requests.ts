@@ -1,14 +1,10 @@
-import { AGAIN_MS } from '../calls/conditional.js';
 import type { Cipher } from '../cipher.js';
 import type { Closers } from '../closing.js';
 import type { JobCall, NodeRequest } from '../connection/node-request.js';
 import type { Nodes } from '../connection/nodes.js';
-import type { ClientAnswer } from '../entry.js';
-import { blocksUntil, isOutdated, isPassing, OutcomeUnknown, wasSetAside } from '../errors.js';
 import { randomHex } from '../secrets.js';
 import { OPERATIONS } from '../session-format.js';
 import type { Slots } from '../slots.js';
-import { pause } from '../time.js';
 import type { TtlWarnings } from '../ttls.js';
 
 /** What queues need from their client. */
@@ -66,36 +62,4 @@ export function queueRequest(
   const [method, end, isGuarded] = ROUTES[name];
   const job = { operation: OPERATIONS[name], subject: queue, query: typeof query === 'string' ? () => query : query };
   return { method, path: `/v1/queues/${queue}${end}`, job, signal, isGuarded };
-}
-
-export interface Settled {
-  readonly answer: ClientAnswer;
-  /** Set if an earlier attempt may have been applied. */
-  readonly doubt?: OutcomeUnknown;
-}
-
-/** Sends a call on a queue. After an unknown outcome, it repeats the call for up to the client's timeout. */
-export async function settle(nodes: Nodes, request: NodeRequest, urls?: readonly string[]): Promise<Settled> {
-  try {
-    return { answer: await nodes.ask(request, urls) };
-  } catch (error) {
-    if (error instanceof OutcomeUnknown) return repeat(nodes, request, error);
-    throw error;
-  }
-}
-
-async function repeat(nodes: Nodes, request: NodeRequest, doubt: OutcomeUnknown): Promise<Settled> {
-  const endMs = performance.now() + nodes.timeoutMs;
-  while (performance.now() < endMs) {
-    try {
-      return { answer: await nodes.ask({ ...request, timeoutMs: endMs - performance.now() }), doubt };
-    } catch (error) {
-      request.signal?.throwIfAborted();
-      if (wasSetAside(error) || (request.hasFallback && isOutdated(error))) throw error;
-      // A rejection of this attempt says nothing about the first.
-      if (!isPassing(error) || blocksUntil(error, endMs)) break;
-    }
-    await pause(AGAIN_MS, request.signal);
-  }
-  throw doubt;
 }

@@ -8,7 +8,7 @@ import type { AskedTtl } from '../ttls.js';
 import type { TaskContent } from '../types.js';
 import { AGAIN, Wait } from '../waiting.js';
 import { contentOf, type TaskJson } from './content.js';
-import { type QueueContext, queryOf, queueRequest, randomId, settle } from './requests.js';
+import { type QueueContext, queryOf, queueRequest, randomId } from './requests.js';
 
 /** How many of a client's takes wait on the node, for each queue. The others wait in the client, which costs nothing. */
 export const MAX_POLLS = 32;
@@ -159,7 +159,7 @@ export class Take {
       return queryOf({ wait: `${waitMs}ms`, lease, lease_id: this.#leaseId });
     };
     const request = { ...queueRequest('TAKE', queue, query, signal), untilMs };
-    const { answer } = await settle(this.#context.nodes, request).catch((error: unknown) => {
+    const answer = await this.#context.nodes.ask(request).catch((error: unknown) => {
       this.#isInDoubt ||= error instanceof OutcomeUnknown;
       throw error;
     });
@@ -193,7 +193,7 @@ export class Take {
     const urls = [...new Set([this.#url, ...nodes.urls])];
     const query = queryOf({ lease_id: this.#leaseId });
     await within(RELEASE_MS, undefined, (signal) =>
-      settle(nodes, queueRequest('RELEASE', this.#terms.queue, query, signal), urls),
+      nodes.ask(queueRequest('RELEASE', this.#terms.queue, query, signal), urls),
     ).catch(() => undefined);
   }
 }

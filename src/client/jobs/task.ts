@@ -5,7 +5,7 @@ import { BadUsage, TooLarge, wasSetAside } from '../errors.js';
 import { laterOn } from '../time.js';
 import type { CallOptions, Duration, PostponeOptions, RetryOptions, Task } from '../types.js';
 import { type Ending, endLease, finishIn, type Loss, renewalIn } from './endings.js';
-import { type QueueContext, queryOf, queueRequest, type Settled } from './requests.js';
+import { type QueueContext, queryOf, queueRequest } from './requests.js';
 import type { Take, Taken } from './take.js';
 
 /** Our time limit ends this much later than the node's, so that the node records it as the reason. */
@@ -129,17 +129,17 @@ export class HeldTask implements Task {
 
   async #report(ending: OwnEnding): Promise<boolean> {
     this.#held.stopRenewing();
-    const settled = await this.#send(ending);
-    const finish = finishIn(ending, settled);
+    const answer = await this.#send(ending);
+    const finish = finishIn(ending, answer);
     // Before the lease runs out, only our own earlier attempt can have ended it.
-    if (finish === 'unsure' && this.#held.hasRunOut) throw settled.doubt;
+    if (finish === 'unsure' && this.#held.hasRunOut) throw answer.doubt;
     if (finish !== 'cancelled' && finish !== 'time_limit') return finish !== 'lost' && finish !== 'expired';
     this.#lose(finish);
     await this.#overrun;
     return false;
   }
 
-  #send(ending: OwnEnding): Promise<Settled> {
+  #send(ending: OwnEnding): Promise<ClientAnswer> {
     return this.#context.calls.finish(
       endLease(this.#context, this.#queue, { id: this.id, leaseId: this.#leaseId, ...ending }),
     );

@@ -394,6 +394,11 @@ export class Belonging {
     return undefined;
   }
 
+  /** Empty while this node has no cluster. */
+  get clusterId(): string {
+    return this.#peers.identity.id;
+  }
+
   /** Records that this node met another cluster and did not join it. */
   sawOther({ id }: ClusterIdentity, address: HostPort): void {
     const ours = this.#peers.identity.id;

@@ -31,6 +31,8 @@ export interface Uplink {
   readonly hasCapacity: boolean;
   /** True while the parent is an older node or belongs to another enclave. It then can't be asked for values. */
   readonly hasNobodyToAsk: boolean;
+  /** Whether the parent and its whole enclave know request ids. */
+  readonly knowsRepeats: boolean;
   /** Forwards a locally stored write to the cluster and waits for the quorum. Never rejects. */
   write(message: PutMessage, entry: Entry, onRemark: (remark: Remark) => void): Promise<UplinkWrite>;
   /** Asks the cluster what the voters have decided for a key. Never rejects. */

@@ -17,6 +17,7 @@ import {
   type NewValue,
   type PresentValue,
 } from '../wire/conditional-change.js';
+import { isRepeat, type RequestId } from '../wire/request-id.js';
 import { isLive } from '../wire/votes.js';
 import {
   CONCLUDE,
@@ -28,6 +29,7 @@ import {
   RECALL,
 } from './deciding/decider.js';
 import type { KeyState } from './deciding/key-state.js';
+import type { ChangeReceipt } from './deciding/receipts.js';
 import type { ListAdopter } from './list/list-adopter.js';
 import type { ListChanger } from './list/list-changer.js';
 import { BEGIN_ADVICE, blockedText, waitText } from './memory/blocks.js';
@@ -46,7 +48,8 @@ export interface ConditionalOptions {
 }
 
 /** A change that depends on the key's current value. Its plan may run several times. A new key has no holder. */
-export interface Update extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'untilMs'> {
+export interface Update
+  extends Pick<Proposal, 'plan' | 'ttlSeconds' | 'isUnfenced' | 'isSmall' | 'isRepeat' | 'untilMs'> {
   /** Set if the plan will probably keep the value. A read is then tried before a vote. */
   readonly isLikelyKept?: boolean;
 }
@@ -127,14 +130,15 @@ export class ConditionalWriter {
     ttlSeconds: NewValue['ttlSeconds'],
     condition: Condition,
     untilMs?: number,
+    requestId?: RequestId,
   ): Promise<ChangeOutcome> {
     const lifetime = ttlSeconds === KEEP_TTL ? ttlSeconds : Math.min(Math.max(1, ttlSeconds), this.#options.maxSeconds);
-    return this.make({ key, condition, value: { bytes, ttlSeconds: lifetime }, untilMs });
+    return this.make({ key, condition, value: { bytes, ttlSeconds: lifetime }, untilMs, requestId });
   }
 
   /** Deletes the value if the condition holds. Never rejects. */
-  delete(key: string, condition: Condition = {}, untilMs?: number): Promise<ChangeOutcome> {
-    return this.make({ key, condition, untilMs });
+  delete(key: string, condition: Condition = {}, untilMs?: number, requestId?: RequestId): Promise<ChangeOutcome> {
+    return this.make({ key, condition, untilMs, requestId });
   }
 
   /** Applies a write or delete if its condition holds. */
@@ -163,15 +167,20 @@ export class ConditionalWriter {
   /** Reads and replaces a value in one decision. Only for members. The caller limits concurrency. Never rejects. */
   async update(
     key: string,
-    { plan, ttlSeconds, isUnfenced = false, isSmall = false, isLikelyKept, untilMs }: Update,
+    { plan, ttlSeconds, isUnfenced = false, isSmall = false, isRepeat = false, isLikelyKept, untilMs }: Update,
   ): Promise<UpdateOutcome> {
     if (!this.#changer.areThere) return this.#noVoters();
     const verdict = await this.#vote(
       key,
-      { plan, ttlSeconds, holdSeconds: 0, isData: true, isUnfenced, isSmall, readsValue: true, untilMs },
+      { plan, ttlSeconds, holdSeconds: 0, isData: true, isUnfenced, isSmall, isRepeat, readsValue: true, untilMs },
       isLikelyKept,
     );
     return verdict.kind === 'changed' || verdict.kind === 'kept' ? verdict : this.#failureOf(key, verdict);
+  }
+
+  /** Whether a repeated call gets its first result here. */
+  get knowsRepeats(): boolean {
+    return this.#uplink?.knowsRepeats ?? this.#decider.knowsReceipts;
   }
 
   /** Routes all further requests for the voters through the uplink. Called when this node changes its role. */
@@ -233,11 +242,11 @@ export class ConditionalWriter {
 
   async #askUplink(uplink: Uplink, change: ConditionalChange): Promise<ChangeOutcome> {
     const outcome = await uplink.change(change);
-    if ('entry' in outcome) this.#ports.store.put(outcome.entry);
+    if ('entry' in outcome && !outcome.isReplay) this.#ports.store.put(outcome.entry);
     return outcome;
   }
 
-  async #decide({ key, condition, value, untilMs }: ConditionalChange): Promise<ChangeOutcome> {
+  async #decide({ key, condition, value, untilMs, requestId }: ConditionalChange): Promise<ChangeOutcome> {
     if (!this.#changer.areThere) return this.#noVoters();
     const held = this.#ports.store.get(key);
     const keepsExpiry = value?.ttlSeconds === KEEP_TTL;
@@ -247,15 +256,38 @@ export class ConditionalWriter {
     const next =
       value && condition.isData ? { bytes: value.bytes, ttlSeconds: value.ttlSeconds, holdSeconds: 0 } : value;
     const proposal: Proposal = {
-      plan: (present) => (isMet(present) ? (next ?? 'nothing') : 'keep'),
+      plan: (present, _wasUsed, _heldMs, receipts) =>
+        !(requestId && receipts?.changeOf(requestId)) && isMet(present) ? (next ?? 'nothing') : 'keep',
+      sign: (receipts, { version, ttlSeconds }, former) =>
+        requestId && receipts.addChange(requestId, { version, ttlSeconds, isNew: former === undefined }),
+      isRepeat: isRepeat(requestId),
       holdSeconds: next?.holdSeconds,
       isData: condition.isData,
       // Voters save an announced TTL before they answer. So announce it only if the write is likely.
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
       untilMs,
     };
-    const verdict = await this.#vote(key, proposal, !seemsMet && held !== undefined);
+    const verdict = await this.#vote(key, proposal, !seemsMet && held !== undefined, requestId);
+    const receipt = requestId && verdict.kind === 'kept' ? verdict.receipts.changeOf(requestId) : undefined;
+    if (verdict.kind === 'kept' && receipt !== undefined) return this.#repeated(key, value, receipt, verdict.present);
     return this.#outcomeOf(key, verdict, value === undefined && isEmpty(condition));
+  }
+
+  /** Returns the result of an earlier attempt. */
+  #repeated(
+    key: string,
+    value: NewValue | undefined,
+    receipt: ChangeReceipt | 'unsure',
+    present: Present,
+  ): ChangeOutcome {
+    // A caller that uses one id for a write and a delete gets no result of the wrong kind.
+    if (receipt === 'unsure' || isDeletion(receipt.version) !== (value === undefined)) return { kind: 'unknown' };
+    const [{ clock }, { version, ttlSeconds, isNew }] = [this.#ports, receipt];
+    const isCurrent = present !== undefined && compareVersions(present.version, version) === 0;
+    const createdMs = isCurrent ? present.createdMs : clock.nowMs() - Math.max(0, clock.sinceMs(version.ms));
+    const bytes = value?.bytes ?? new Uint8Array(0);
+    const entry = { key, bytes, version, ttlSeconds, createdMs, expiresAtMs: createdMs + 1000 * ttlSeconds };
+    return value ? { kind: 'written', entry, isNew, isReplay: true } : { kind: 'deleted', entry, isReplay: true };
   }
 
   #noVoters(): UpdateFailure {
@@ -265,20 +297,20 @@ export class ConditionalWriter {
   }
 
   /** Runs the proposal, and raises the list's TTL limit if the value needs that. */
-  async #vote(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
+  async #vote(key: string, proposal: Proposal, isLikelyKept = false, id?: RequestId): Promise<ProposalResult> {
     const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
-    let verdict = kept ?? (await this.#inTurn(key, proposal));
+    let verdict = kept ?? (await this.#inTurn(key, proposal, id));
     while (verdict.kind === 'too-long' && (await this.#changer.allow(verdict.seconds, isReservedKey(key))))
-      verdict = await this.#inTurn(key, proposal);
+      verdict = await this.#inTurn(key, proposal, id);
     return verdict;
   }
 
   /** Runs proposals for the same key one at a time. */
-  async #inTurn(key: string, proposal: Proposal): Promise<ProposalResult> {
+  async #inTurn(key: string, proposal: Proposal, id?: RequestId): Promise<ProposalResult> {
     const arrival = ++this.#arrivals;
     const run = async (before?: Turn): Promise<Turn> => {
       const mayHaveLost = before !== undefined && failsAfter(before.verdict, proposal);
-      if (mayHaveLost && canShareVerdict(before, proposal, arrival)) return before;
+      if (mayHaveLost && canShareVerdict(before, proposal, arrival, id)) return before;
       const lastArrivalAtStart = this.#arrivals;
       return { proposal, lastArrivalAtStart, verdict: await this.#decider.decide(key, proposal, mayHaveLost) };
     };
@@ -364,9 +396,9 @@ function failsAfter(earlier: ProposalResult, { plan, readsValue }: Proposal): bo
  * Whether a proposal that fails for an earlier turn's value may simply report that value. Many losers of a race then
  * share one round trip. The turn must have started after the proposal arrived, or the key might have changed in between.
  */
-function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number): boolean {
-  if (needsVote(earlier.proposal) || needsVote(proposal)) return false;
-  return earlier.verdict.kind === 'kept' && arrival <= earlier.lastArrivalAtStart;
+function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number, id: RequestId | undefined): boolean {
+  if (needsVote(earlier.proposal) || needsVote(proposal) || earlier.verdict.kind !== 'kept') return false;
+  return arrival <= earlier.lastArrivalAtStart && !(id && earlier.verdict.receipts.changeOf(id));
 }
 
 function lostText(waitMs: number): string {

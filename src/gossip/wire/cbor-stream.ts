@@ -8,6 +8,9 @@ const LIST = 4;
 /** Maximum size of a CBOR item header, in bytes. */
 export const HEAD_BYTES = 9;
 
+/** Up to this length, a loop over the characters is faster than a native call. */
+const SHORT_TEXT = 128;
+
 /**
  * A streaming CBOR (RFC 8949) encoder for lists, unsigned integers and byte strings, using the shortest form of each.
  * Nodes exchange thousands of writes per second, and the CBOR library takes three times as long to encode a write and
@@ -41,8 +44,9 @@ export class CborOutput {
   /** Writes text as a UTF-8 byte string. */
   text(text: string): void {
     const startAt = this.#at;
+    if (text.length > SHORT_TEXT) return this.#wideText(text, startAt);
     this.#head(BYTES, text.length);
-    // Most text is ASCII, and for short strings this loop is faster than a native call.
+    // Most text is ASCII.
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i);
       if (code >= 0x80) return this.#wideText(text, startAt);
@@ -126,6 +130,7 @@ export class CborInput {
     const length = this.#head(BYTES, maxBytes);
     const from = this.#at;
     const to = this.#skip(length);
+    if (length > SHORT_TEXT) return this.#wideText(from, to);
     for (let at = from; at < to; at++) if ((this.#buffer[at] ?? 0) >= 0x80) return this.#wideText(from, to);
     return this.#buffer.toString('latin1', from, to);
   }

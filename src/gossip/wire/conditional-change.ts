@@ -1,4 +1,5 @@
 import type { Entry } from '../basics/entry.js';
+import type { RequestId } from './request-id.js';
 
 /**
  * The precondition of a write: `If-Match` and `If-None-Match`, in the syntax of RFC 9110 section 13.1. If both are set,
@@ -38,6 +39,7 @@ export interface ConditionalChange {
   readonly value?: NewValue | undefined;
   /** The deadline, in cluster time. */
   readonly untilMs?: number | undefined;
+  readonly requestId?: RequestId | undefined;
 }
 
 /** Metadata of the current value, returned when a condition fails. */
@@ -60,10 +62,12 @@ export interface PresentValue extends Pick<Entry, 'createdMs' | 'ttlSeconds' | '
  * - `full`: there is no room for the value. Nothing has changed.
  * - `overloaded`: too many writes are pending. Nothing has changed.
  * - `late`: the deadline has passed. Nothing has changed.
+ *
+ * With `isReplay`, an earlier attempt has made the change. `entry` then has this attempt's bytes, so nobody may store it.
  */
 export type ChangeOutcome =
-  | { readonly kind: 'written'; readonly entry: Entry; readonly isNew: boolean }
+  | { readonly kind: 'written'; readonly entry: Entry; readonly isNew: boolean; readonly isReplay?: true }
   | { readonly kind: 'unmet'; readonly present?: PresentValue | undefined }
   | { readonly kind: 'undecided'; readonly why: string; readonly blockedMs?: number | undefined }
-  | { readonly kind: 'deleted'; readonly entry: Entry }
+  | { readonly kind: 'deleted'; readonly entry: Entry; readonly isReplay?: true }
   | { readonly kind: 'absent' | 'unknown' | 'full' | 'overloaded' | 'late' };

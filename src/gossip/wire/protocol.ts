@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 13;
+export const PROTOCOL = 14;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -52,6 +52,8 @@ const SINCE = {
   shortfalls: 13,
   /** Changes data while keys are blocked for claims, and keeps a separate limit for leases in the list. */
   blockedData: 13,
+  /** Knows request ids, and carries a key's receipts from each decision to the next. */
+  receipts: 14,
 } as const;
 
 export type Feature = keyof typeof SINCE;

@@ -20,8 +20,10 @@ import {
   upTo,
   versionFields,
 } from './replica-fields.js';
+import { readRequestId, requestIdText } from './request-id.js';
 import {
   addMore,
+  addReceipts,
   decodeBlockedKeys,
   decodeOffers,
   decodeRecords,
@@ -29,6 +31,7 @@ import {
   decodeSteps,
   encodeBlockedKeys,
   encodeMore,
+  encodeReceipts,
   encodeRecords,
   encodeResults,
   encodeSteps,
@@ -49,36 +52,31 @@ import {
 /** Codecs for requests to and between voters. Bulk data goes in the `data` field (see `vote-rows.ts`). */
 export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succeed' | 'learn']: OpCodec<Op> } = {
   vote: {
-    question: ({ steps, era, number }) => {
-      // This isn't part of the rows, because earlier releases would reject them.
-      const keeps = steps.flatMap(({ keepsExpiry }, at) => (keepsExpiry ? [at] : []));
-      return {
-        era: eraRow(era),
-        number,
-        data: encodeSteps(steps),
-        more: encodeMore(steps),
-        keeps: keeps.length > 0 ? keeps : undefined,
-      };
-    },
+    question: ({ steps, era, number }) => ({
+      era: eraRow(era),
+      number,
+      ...rowFields(steps, encodeSteps),
+      keeps: positionsOf(steps, 'keepsExpiry'),
+      stored: positionsOf(steps, 'isFromStore'),
+    }),
     readQuestion: (fields) => {
-      const steps = readRows(fields, decodeSteps);
-      const keeps = new Set(fields.parsed('keeps', listOf(MAX_REPLICA_ITEMS, upTo(MAX_REPLICA_ITEMS))));
-      const marked = (step: VoteStep, at: number): VoteStep => (keeps.has(at) ? { ...step, keepsExpiry: true } : step);
+      const { rows: steps } = readRows(fields, decodeSteps);
+      mark(steps, 'keepsExpiry', fields.parsed('keeps', readPositions));
+      mark(steps, 'isFromStore', fields.parsed('stored', readPositions));
       const { era, number } = readListName(fields);
-      return { op: 'vote', era, number, steps: keeps.size > 0 ? steps.map(marked) : steps };
+      return { op: 'vote', era, number, steps };
     },
     reply: ({ results, list, waitMs, cover }) => ({
       cover,
       waits: results?.some(waitOf) ? results.map(waitOf) : undefined,
-      data: results && encodeResults(results),
-      more: results && encodeMore(results),
+      ...(results && rowFields(results, encodeResults, results.map(lossOf).find(Boolean))),
       list: list && voterListFields(list),
       wait: waitMs,
     }),
     readReply: (fields) => ({
       op: 'vote',
       ...present({
-        results: fields.has('data') ? withWaits(readRows(fields, decodeResults), fields) : undefined,
+        results: fields.has('data') ? readResults(fields) : undefined,
         cover: fields.parsed('cover', readCover),
         waitMs: readWait(fields),
         list: fields.parsed('list', readVoterList),
@@ -86,8 +84,9 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
     }),
   },
   change: {
-    question: ({ key, condition, value, untilMs }) => ({
+    question: ({ key, condition, value, untilMs, requestId }) => ({
       key,
+      request: requestId && requestIdText(requestId),
       until: untilMs,
       match: condition.ifMatch,
       other: condition.ifNoneMatch,
@@ -103,7 +102,10 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         ifNoneMatch: fields.parsed('other', readText),
         ...(fields.flag('unheld') && { isData: true }),
       },
-      ...present({ untilMs: fields.parsed('until', upTo(Number.MAX_SAFE_INTEGER)) }),
+      ...present({
+        untilMs: fields.parsed('until', upTo(Number.MAX_SAFE_INTEGER)),
+        requestId: fields.parsed('request', readRequestId),
+      }),
       ...(fields.has('ttl') && {
         value: { bytes: fields.value('data'), ttlSeconds: fields.certain('ttl', readTtl) ?? 0 },
       }),
@@ -112,6 +114,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       kind: outcome.kind,
       entries: 'entry' in outcome ? [entryFields(outcome.entry)] : undefined,
       new: outcome.kind === 'written' ? outcome.isNew : undefined,
+      again: 'entry' in outcome ? outcome.isReplay : undefined,
       why: outcome.kind === 'undecided' ? outcome.why : undefined,
       wait: outcome.kind === 'undecided' ? outcome.blockedMs : undefined,
       present: outcome.kind === 'unmet' && outcome.present ? { ...outcome.present } : undefined,
@@ -222,8 +225,7 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
       blocked: blocked && encodeBlockedKeys(blocked),
       wait: waitMs,
       behind: lacksValues,
-      data: page && encodeRecords(page.records),
-      more: page && encodeMore(page.records),
+      ...(page && rowFields(page.records, encodeRecords, page.lossMs)),
       floor: versionFields(page?.floor),
       next: page?.next,
       last: page?.isLast,
@@ -241,11 +243,14 @@ export const VOTE_CODECS: { readonly [Op in 'vote' | 'change' | 'voters' | 'succ
         ...(fields.flag('behind') && ({ lacksValues: true } as const)),
       } as const;
       if (!fields.has('data')) return reply;
-      const records = readRows(fields, decodeRecords);
+      const { rows: records, lossMs } = readRows(fields, decodeRecords);
       const floor = fields.certain('floor', readBallot) ?? LOWEST;
       const next = fields.count('next', Number.MAX_SAFE_INTEGER);
       const offers = fields.parsed('offers', rowsOf(decodeOffers));
-      return { ...reply, page: { records, ...present({ offers }), floor, next, isLast: fields.flag('last') } };
+      return {
+        ...reply,
+        page: { records, ...present({ offers, lossMs }), floor, next, isLast: fields.flag('last') },
+      };
     },
   },
 };
@@ -277,6 +282,30 @@ function withWaits(results: readonly StepResult[], fields: FieldReader): readonl
   return results.map((result, at) => (result.kind === 'told' && waits[at] ? { ...result, waitMs: waits[at] } : result));
 }
 
+function lossOf(result: StepResult): number | undefined {
+  return result.kind === 'told' ? result.lossMs : undefined;
+}
+
+function readResults(fields: FieldReader): readonly StepResult[] {
+  const { rows, lossMs } = readRows(fields, decodeResults);
+  const results = withWaits(rows, fields);
+  return lossMs ? results.map((result) => (result.kind === 'told' ? { ...result, lossMs } : result)) : results;
+}
+
+/** These flags aren't part of the rows, because earlier releases would reject them. */
+type StepFlag = 'keepsExpiry' | 'isFromStore';
+
+function positionsOf(steps: readonly VoteStep[], flag: StepFlag): readonly number[] | undefined {
+  return steps.some((step) => step[flag]) ? steps.flatMap((step, at) => (step[flag] ? [at] : [])) : undefined;
+}
+
+const readPositions = listOf(MAX_REPLICA_ITEMS, upTo(MAX_REPLICA_ITEMS));
+
+/** Sets a flag on steps that were just decoded. */
+function mark(steps: readonly VoteStep[], flag: StepFlag, positions: readonly number[] = []): void {
+  for (const at of positions) Object.assign(steps[at] ?? {}, { [flag]: true });
+}
+
 function readOutcome(kind: unknown, fields: FieldReader): ChangeOutcome | undefined {
   const plain = PLAIN_OUTCOMES.find((each) => each === kind);
   if (plain !== undefined) return { kind: plain };
@@ -285,8 +314,9 @@ function readOutcome(kind: unknown, fields: FieldReader): ChangeOutcome | undefi
   if (kind === 'unmet') return { kind, present: fields.optional('present', readPresent) };
   const [entry] = fields.certain('entries', listOf(1, readEntry)) ?? [];
   if (entry === undefined) return undefined;
-  if (kind === 'written') return { kind, entry, isNew: fields.flag('new') };
-  return kind === 'deleted' ? { kind, entry } : undefined;
+  const again = fields.flag('again') && ({ isReplay: true } as const);
+  if (kind === 'written') return { kind, entry, isNew: fields.flag('new'), ...again };
+  return kind === 'deleted' ? { kind, entry, ...again } : undefined;
 }
 
 function readPresent(fields: FieldReader): PresentValue {
@@ -303,13 +333,28 @@ function rowsOf<Rows>(decode: (bytes: Uint8Array) => Rows | undefined): (value: 
   return (value) => (value instanceof Uint8Array ? decode(value) : undefined);
 }
 
+function rowFields<Row extends VoteRow>(
+  rows: readonly Row[],
+  encode: (rows: readonly Row[]) => Uint8Array,
+  lossMs?: number,
+): CborFields {
+  return { data: encode(rows), more: encodeMore(rows), receipts: encodeReceipts(rows, lossMs) };
+}
+
 function readRows<Row extends VoteRow>(
   fields: FieldReader,
   decode: (bytes: Uint8Array) => readonly Row[] | undefined,
-): readonly Row[] {
+): { readonly rows: readonly Row[]; readonly lossMs: number | undefined } {
   const rows = fields.certain('data', rowsOf(decode)) ?? [];
-  const complete = rowsOf((bytes) => addMore(rows, bytes));
-  return fields.parsed('more', complete) ?? rows;
+  fields.parsed(
+    'more',
+    rowsOf((bytes) => addMore(rows, bytes)),
+  );
+  const lossMs = fields.parsed(
+    'receipts',
+    rowsOf((bytes) => addReceipts(rows, bytes)),
+  );
+  return { rows, lossMs: lossMs || undefined };
 }
 
 const NO_ERA: Era = { losses: 0, sinceMs: 0, by: '' };

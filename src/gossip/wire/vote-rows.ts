@@ -12,7 +12,15 @@ import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
 import { isKey } from './fields.js';
 import { MAX_LISTED_VOTERS } from './voter-list-codec.js';
 import type { Ballot, BlockedKey, Told } from './votes.js';
-import { type Decided, MAX_FORMER, MIN_FORMER, type RegisterRecord, type StepResult, type VoteStep } from './votes.js';
+import {
+  type Decided,
+  MAX_FORMER,
+  MAX_RECEIPTS_CHARS,
+  MIN_FORMER,
+  type RegisterRecord,
+  type StepResult,
+  type VoteStep,
+} from './votes.js';
 
 /**
  * The encoding of per-key voting data. A message can contain thousands of rows, so they are packed into one byte string
@@ -25,6 +33,7 @@ import { type Decided, MAX_FORMER, MIN_FORMER, type RegisterRecord, type StepRes
  *     record = key, [ballot], [decided]
  *     decided = version, [former version, …], ttl, expires, until, [value]
  *     more = [hold], [former version beyond the eighth, …]
+ *     receipts = time of the last loss, [[text], …]
  *     blocked key = hash, milliseconds
  *     ballot, version = ms, logical, origin
  *
@@ -205,6 +214,34 @@ export function addMore<Row extends VoteRow>(rows: readonly Row[], bytes: Uint8A
   return more?.length === rows.length ? rows : undefined;
 }
 
+/**
+ * Encodes the receipts of each row's decision, which earlier releases ignore. Returns `undefined` if there is nothing to
+ * say. The sender's `lossMs` is part of this field, because a message has room for only 16.
+ */
+export function encodeReceipts(rows: readonly VoteRow[], lossMs = 0): Uint8Array | undefined {
+  const all = rows.map((row) => decidedIn(row)?.receipts);
+  if (lossMs === 0 && all.every((text) => text === undefined)) return undefined;
+  const chars = all.reduce((sum, text = '') => sum + text.length, 0);
+  const out = new CborOutput(2 * (all.length + 1) * HEAD_BYTES + chars * MAX_UNIT_BYTES);
+  out.count(lossMs);
+  out.list(all.length);
+  for (const text of all) writeOptional(out, text, (to, each) => to.text(each));
+  return out.take();
+}
+
+/** Adds receipts to rows that were just decoded, and returns `lossMs`. Returns `undefined` if they don't fit the rows. */
+export function addReceipts(rows: readonly VoteRow[], bytes: Uint8Array): number | undefined {
+  const input = new CborInput(bytes);
+  const lossMs = input.count(MAX_TIMESTAMP_MS);
+  if (input.list(rows.length) !== rows.length) return undefined;
+  for (const row of rows) {
+    const receipts = readOptional(input, (from) => from.text(MAX_RECEIPTS_CHARS * MAX_UNIT_BYTES));
+    const decided = decidedIn(row);
+    if (decided !== undefined) Object.assign(decided, { receipts });
+  }
+  return input.isWhole ? lossMs : undefined;
+}
+
 export function encodeBlockedKeys(keys: readonly BlockedKey[]): Uint8Array {
   const out = new CborOutput((2 * keys.length + 1) * HEAD_BYTES);
   out.list(keys.length);
@@ -300,5 +337,5 @@ function readDecided(input: CborInput): Decided {
   const expiresAtMs = input.count(MAX_EXPIRY_MS);
   const untilMs = input.count(MAX_EXPIRY_MS);
   const bytes = readOptional(input, (from) => from.bytes(MAX_VALUE_BYTES));
-  return { version, former, ttlSeconds, holdSeconds: undefined, expiresAtMs, untilMs, bytes };
+  return { version, former, ttlSeconds, holdSeconds: undefined, expiresAtMs, untilMs, bytes, receipts: undefined };
 }

@@ -26,6 +26,9 @@ export const INHERITED_MARK = '+';
 export const MIN_FORMER = 8;
 export const MAX_FORMER = 32;
 
+/** Limits a key's receipts, so that a vote on a small value can still share a connection. */
+export const MAX_RECEIPTS_CHARS: number = 32 * 1024;
+
 /** A decision for a key: a value or a deletion. Times are in this node's local time. */
 export interface Decided {
   readonly version: Version;
@@ -42,6 +45,8 @@ export interface Decided {
   readonly untilMs: number;
   /** The value. Omitted once it is in the sender's store. */
   readonly bytes?: Uint8Array | undefined;
+  /** The results of the key's recent calls (see `Receipts`). `undefined` if an earlier release has dropped them. */
+  readonly receipts?: string | undefined;
 }
 
 /**
@@ -71,6 +76,8 @@ export interface VoteStep {
   readonly needsOthers?: boolean | undefined;
   /** For an offer, whether the state that it replaces is a live value. */
   readonly replacesValue?: boolean | undefined;
+  /** Marks an offer that builds on a stored entry. If that entry was a decision, the offer lacks its receipts. */
+  readonly isFromStore?: true | undefined;
 }
 
 /**
@@ -93,6 +100,8 @@ export type StepResult =
       readonly isDecided?: boolean | undefined;
       /** Set if the key is blocked this much longer. The voter may then lack a claim, so its answer counts only for data. */
       readonly waitMs?: number | undefined;
+      /** See `RegisterTable.lossMs`. Set only while it matters for a repeated call. */
+      readonly lossMs?: number | undefined;
     }
   | { readonly kind: 'refused'; readonly promised: Ballot }
   | { readonly kind: 'waiting'; readonly waitMs: number }
@@ -122,8 +131,14 @@ export function holdLeftMs(decided: Decided | undefined, nowMs: number): number 
 /** Returns the decision with this value, or without any. A spread would give each result its own hidden class. */
 export function withBytes(decided: Decided, bytes: Uint8Array | undefined): Decided {
   if (decided.bytes === bytes) return decided;
-  const { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs } = decided;
-  return { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes };
+  const { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs, receipts } = decided;
+  return { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes, receipts };
+}
+
+export function withReceipts(decided: Decided, receipts: string | undefined): Decided {
+  if (decided.receipts === receipts) return decided;
+  const { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes } = decided;
+  return { version, former, ttlSeconds, holdSeconds, expiresAtMs, untilMs, bytes, receipts };
 }
 
 const EMPTY = new Uint8Array(0);
@@ -156,6 +171,8 @@ export interface RegisterPage {
   /** The ballots of the offers that a voter of release 0.3 has stored for these keys. */
   readonly offers?: readonly Ballot[] | undefined;
   readonly floor: Ballot;
+  /** See `RegisterTable.lossMs`. */
+  readonly lossMs?: number | undefined;
   readonly next: number;
   readonly isLast: boolean;
 }

@@ -1,5 +1,5 @@
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
-import { type CallOf, type Increment, type JobOutcome, LATE, MAX_CALLS, OVERLOADED } from '../calls.js';
+import { type CallOf, type Increment, type JobOutcome, LATE, MAX_CALLS, OVERLOADED, REFUSALS } from '../calls.js';
 
 /** Never rejects. After `onStuck`, the key's next batch no longer waits for this one. */
 type Run = (call: CallOf<'increment'>, onStuck: () => void) => Promise<JobOutcome>;
@@ -90,6 +90,8 @@ function merged(key: string, batch: readonly Waiting[]): CallOf<'increment'> {
 
 function partOf(outcome: JobOutcome, start: number, end: number): JobOutcome {
   if (outcome.kind !== 'counted') return outcome;
-  const { kind, counts, leftMs, entry } = outcome;
-  return { kind, counts: counts.slice(start, end), leftMs, entry };
+  const { kind, leftMs, entry } = outcome;
+  const counts = outcome.counts.slice(start, end);
+  if (counts.every(({ refusal }) => refusal === REFUSALS.notANumber)) return { kind: 'not-a-number' };
+  return { kind, counts, leftMs, entry };
 }

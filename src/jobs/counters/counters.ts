@@ -2,9 +2,11 @@ import type { Entry } from '../../gossip/basics/entry.js';
 import type { Version } from '../../gossip/basics/version.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import type { Store } from '../../gossip/ports/store.js';
-import type { ConditionalWriter } from '../../gossip/voting/conditional-writer.js';
+import type { ConditionalWriter, Update } from '../../gossip/voting/conditional-writer.js';
+import type { Receipts } from '../../gossip/voting/deciding/receipts.js';
 import { KEEP_TTL, type NewValue } from '../../gossip/wire/conditional-change.js';
 import { textOf } from '../../gossip/wire/fields.js';
+import { isRepeat, type RequestId, readRequestId } from '../../gossip/wire/request-id.js';
 import { type CallOf, type Count, type Increment, type JobOutcome, REFUSALS } from '../calls.js';
 
 /** A longer value is no number, so it isn't decoded. */
@@ -25,28 +27,44 @@ function passesLimit(next: number, { by, limit }: Increment): boolean {
   return by < 0 ? limit <= 0 && next < limit : next > limit;
 }
 
-/** Applies the increments in order. Returns `undefined` if the value isn't a number. */
-function countsOf(present: Entry | undefined, steps: readonly Increment[]): readonly Count[] | undefined {
-  const start = numberIn(present);
-  if (start === undefined) return undefined;
-  let value = start;
-  return steps.map((step) => {
-    const next = value + step.by;
-    if (passesLimit(next, step)) return { value, refusal: REFUSALS.limit };
-    if (!Number.isSafeInteger(next)) return { value, refusal: REFUSALS.range };
-    value = next;
-    return { value, refusal: undefined };
-  });
+/** What a batch makes of one state of its counter. */
+interface Tally {
+  readonly counts: readonly Count[];
+  readonly plan: NewValue | 'keep';
 }
 
-function planOf(present: Entry | undefined, steps: readonly Increment[]): NewValue | 'keep' {
-  const counts = countsOf(present, steps) ?? [];
-  const counted = steps.filter((_, i) => counts[i] !== undefined && counts[i].refusal === undefined);
-  // Adding 0 only looks at a counter, so it neither creates one nor chooses its TTL.
-  const first = counted.find(({ by }) => present !== undefined || by !== 0);
-  if (first === undefined) return 'keep';
-  const bytes = Buffer.from(String(counts.at(-1)?.value));
-  return { bytes, ttlSeconds: present ? KEEP_TTL : first.ttlSeconds, holdSeconds: 0 };
+function countAfter(value: number | undefined, step: Increment): Count {
+  if (value === undefined) return { value: 0, refusal: REFUSALS.notANumber };
+  const next = value + step.by;
+  if (passesLimit(next, step)) return { value, refusal: REFUSALS.limit };
+  return Number.isSafeInteger(next) ? { value: next, refusal: undefined } : { value, refusal: REFUSALS.range };
+}
+
+/** Applies the increments in order, and adds their receipts. One that has a receipt already gets its first result. */
+function tallyOf(
+  present: Entry | undefined,
+  steps: readonly Increment[],
+  ids: readonly (RequestId | undefined)[] = [],
+  receipts?: Receipts,
+): Tally {
+  let value = numberIn(present);
+  let first: Increment | undefined;
+  const counts = steps.map((step, at): Count => {
+    const id = ids[at];
+    const earlier = id && receipts?.countOf(id);
+    if (earlier === 'unsure') return { value: 0, refusal: REFUSALS.unsure };
+    if (earlier !== undefined) return { value: earlier, refusal: undefined };
+    const count = countAfter(value, step);
+    if (count.refusal !== undefined) return count;
+    value = count.value;
+    // Adding 0 only looks at a counter, so it neither creates one nor chooses its TTL.
+    if (present !== undefined || step.by !== 0) first ??= step;
+    if (id) receipts?.addCount(id, value, step.by);
+    return count;
+  });
+  if (first === undefined) return { counts, plan: 'keep' };
+  const bytes = Buffer.from(String(value));
+  return { counts, plan: { bytes, ttlSeconds: present ? KEEP_TTL : first.ttlSeconds, holdSeconds: 0 } };
 }
 
 /** Decides a batch of increments with one conditional write. */
@@ -81,18 +99,32 @@ export class Counters {
   }
 
   async increment({ key, steps, untilMs }: CallOf<'increment'>): Promise<JobOutcome> {
-    const plan = (present: Entry | undefined): NewValue | 'keep' => planOf(present, steps);
-    const likely = plan(this.#ports.store.get(key));
+    const ids = steps.map(({ id }) => readRequestId(id));
+    // Any attempt may win, so each keeps its own counts.
+    const attempts = new Map<Receipts | undefined, readonly Count[]>();
+    const plan: Update['plan'] = (present, _wasUsed, _heldMs, receipts) => {
+      const tally = tallyOf(present, steps, ids, receipts);
+      attempts.set(receipts, tally.counts);
+      return tally.plan;
+    };
+    const likely = tallyOf(this.#ports.store.get(key), steps).plan;
     const ttlSeconds = likely === 'keep' || likely.ttlSeconds === KEEP_TTL ? undefined : likely.ttlSeconds;
-    const update = { plan, ttlSeconds, isUnfenced: true, isSmall: true, isLikelyKept: likely === 'keep', untilMs };
+    const update = {
+      plan,
+      ttlSeconds,
+      isUnfenced: true,
+      isSmall: true,
+      isRepeat: ids.some(isRepeat),
+      isLikelyKept: likely === 'keep',
+      untilMs,
+    };
     const outcome = await this.#writer.update(key, update);
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
-    // Any attempt may have won, so count from the value that the winner replaced.
+
     const [former, entry] = outcome.kind === 'changed' ? [outcome.former, outcome.entry] : [outcome.present];
     if (this.#raced.size >= MAX_RACED) this.#raced.clear();
     if (this.#isOthers(former?.version)) this.#raced.add(key);
-    const counts = countsOf(former, steps);
-    if (counts === undefined) return { kind: 'not-a-number' };
+    const counts = attempts.get(outcome.receipts) ?? [];
     const { expiresAtMs = 0, ttlSeconds: mostSeconds = 0 } = entry ?? former ?? {};
     const leftMs = Math.max(0, Math.min(expiresAtMs - this.#ports.clock.nowMs(), mostSeconds * 1000));
     return { kind: 'counted', counts, leftMs, entry };

@@ -22,7 +22,8 @@ export interface CallRow {
 export const RUNNING = 'running';
 
 export function sizeOfCall(call: JobCall): number {
-  return ROW_BYTES + (call.kind === 'increment' ? call.key.length + STEP_BYTES * call.steps.length : bytesOf(call));
+  if (call.kind !== 'increment') return ROW_BYTES + bytesOf(call);
+  return call.steps.reduce((sum, { id = '' }) => sum + STEP_BYTES + id.length, ROW_BYTES + call.key.length);
 }
 
 function sizeOfOutcome(outcome: JobOutcome): number {

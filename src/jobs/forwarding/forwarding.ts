@@ -20,6 +20,7 @@ import { nameOfTask } from '../queues/task.js';
 import { decodeOutcomes } from './call-batch.js';
 import type { Coordinator } from './coordinator.js';
 import { CoordinatorLink, type LinkParts, REPLY_MS } from './coordinator-link.js';
+import { asRepeat, IncrementIds } from './increment-ids.js';
 
 const PAUSE = { baseMs: 2, capMs: 200 } as const;
 /** The time limit for a `clear`, and for an attempt through the parent. */
@@ -54,7 +55,11 @@ type ForwardingPorts = Pick<Ports, 'rng'> & { readonly clock: ClusterClock };
 
 /** One call on its way through the coordinators. */
 interface Journey {
-  readonly call: JobCall;
+  call: JobCall;
+  /** False for an increment without request ids, which must be sent only once. */
+  isRepeatable: boolean;
+  /** The cluster time before the first attempt. */
+  readonly sinceMs: number;
   readonly onSilence: (() => void) | undefined;
   /** What a coordinator that has fallen silent may still answer. */
   abandoned: Promise<JobOutcome> | undefined;
@@ -65,20 +70,22 @@ interface Journey {
 
 /**
  * Brings a call to the coordinator, or to the parent if this node is attached. If that node declines, the next one is
- * asked. A call on a queue is also repeated after silence or an unknown outcome, but an increment never is. Each attempt
- * has a deadline, which must pass before the call is repeated.
+ * asked. A call is also repeated after silence or an unknown outcome, except for an increment beside an earlier release.
+ * Each attempt has a deadline, which must pass before the call is repeated.
  */
 export class Forwarding {
   readonly #ports: ForwardingPorts;
   readonly #gossip: Gossip;
   readonly #coordinator: Coordinator;
   readonly #parts: LinkParts;
+  readonly #ids: IncrementIds;
   readonly #links = new WeakMap<Member, CoordinatorLink>();
 
   constructor(ports: ForwardingPorts, self: Self, gossip: Gossip, coordinator: Coordinator, timeoutMs: number) {
     this.#ports = ports;
     this.#gossip = gossip;
     this.#coordinator = coordinator;
+    this.#ids = new IncrementIds(self.instance);
     const probe = probeOf(self.instance);
     this.#parts = { clock: ports.clock, client: gossip.replicaClient, timeoutMs, probe, serials: 0 };
   }
@@ -86,20 +93,33 @@ export class Forwarding {
   /**
    * Never rejects.
    *
-   * @param onSilence called if an increment has to wait for a coordinator that has fallen silent
+   * @param onSilence called if an increment that can't be repeated has to wait for a coordinator that has fallen silent
    */
   async send(call: JobCall, onSilence?: () => void): Promise<JobOutcome> {
     const { clock, rng } = this.#ports;
     const deadlineMs = clock.monotonicMs() + this.#parts.timeoutMs;
     // `clear` compares the voters' data first.
     const windowMs = call.kind === 'clear' ? LONG_WINDOW_MS : 0;
-    const journey: Journey = { call, onSilence, abandoned: undefined, windowMs, mayHaveRun: false };
+    const isRepeatable =
+      call.kind !== 'increment' || (this.#gossip.conditional.knowsRepeats && call.steps.every(({ id }) => id));
+    const journey: Journey = {
+      call,
+      isRepeatable,
+      sinceMs: clock.clusterMs(),
+      onSilence,
+      abandoned: undefined,
+      windowMs,
+      mayHaveRun: false,
+    };
     for (let attempt = 0; ; attempt++) {
       const outcome = await this.#attempt(journey);
       const isPast = isTimed(call) && clock.isPast(call.untilMs);
-      if (!mayRepeat(call, outcome) || isPast || clock.monotonicMs() >= deadlineMs)
+      if (!mayRepeat(journey, outcome) || isPast || clock.monotonicMs() >= deadlineMs)
         return this.#verdict(journey, outcome, isPast);
-      journey.mayHaveRun ||= outcome.kind === 'unknown' && call.kind !== 'get';
+      if (outcome.kind === 'unknown') {
+        journey.mayHaveRun = call.kind !== 'get';
+        journey.call = asRepeat(journey.call, journey.sinceMs);
+      }
       await clock.sleep(backoffMs(rng, attempt, PAUSE));
     }
   }
@@ -107,7 +127,16 @@ export class Forwarding {
   #attempt(journey: Journey): Promise<JobOutcome> {
     const { uplink } = this.#gossip;
     if (uplink === undefined) return this.#askVoters(journey);
+    this.#identify(journey);
     return this.#withDeadline(journey, LONG_WINDOW_MS, (call) => this.#askParent(uplink, call));
+  }
+
+  /** Makes an increment repeatable before it leaves this node. */
+  #identify(journey: Journey): void {
+    const { call, isRepeatable } = journey;
+    if (isRepeatable || call.kind !== 'increment' || !this.#gossip.conditional.knowsRepeats) return;
+    journey.call = this.#ids.addTo(call);
+    journey.isRepeatable = true;
   }
 
   /** @param isPast whether the caller's own deadline has passed. An attempt's deadline may end earlier */
@@ -123,7 +152,7 @@ export class Forwarding {
     ask: (call: JobCall) => Promise<JobOutcome>,
   ): Promise<JobOutcome> {
     const [{ call }, { clock }] = [journey, this.#ports];
-    if (!isTimed(call) || call.kind === 'increment') return ask(call);
+    if (!isTimed(call) || !journey.isRepeatable) return ask(call);
     const startMs = clock.monotonicMs();
     const ownMs = clock.clusterMs() + Math.ceil(Math.max(windowMs, journey.windowMs));
     const untilMs = Math.min(ownMs, call.untilMs ?? ownMs);
@@ -142,6 +171,7 @@ export class Forwarding {
 
   async #askParent(uplink: Uplink, call: JobCall): Promise<JobOutcome> {
     const reply = await uplink.job({ op: 'job', call }, featureFor(call));
+    if (reply === 'outdated' && call.kind === 'increment') return UNKNOWN;
     if (typeof reply === 'string') return WITHOUT_REPLY[reply];
     const [outcome] = decodeOutcomes(reply);
     return typeof outcome === 'object' ? this.#kept(outcome) : UNKNOWN;
@@ -156,11 +186,11 @@ export class Forwarding {
       !this.#coordinator.counters.isShared(call, candidates.length) &&
       candidates.find(({ member }) => !member);
     for (const { member, instance } of own ? [own, ...candidates] : candidates) {
-      const asked = member ? this.#ask(member, instance, journey) : this.#coordinator.run(call);
+      const asked = member ? this.#ask(member, instance, journey) : this.#coordinator.run(journey.call);
       const outcome = asked && (await asked);
       if (outcome && !ASK_NEXT.has(outcome.kind)) return outcome;
     }
-    return asLast(await this.#coordinator.run(call));
+    return asLast(await this.#coordinator.run(journey.call));
   }
 
   /** Returns `undefined` if the member is avoided or too old for the call. */
@@ -168,7 +198,8 @@ export class Forwarding {
     const { call, onSilence } = journey;
     const link = this.#linkTo(member, instance);
     if (!supports(member, featureToCoordinate(call)) || !link.check()) return undefined;
-    if (call.kind === 'increment') return link.ask(call, onSilence).then(this.#kept);
+    this.#identify(journey);
+    if (!journey.isRepeatable) return link.ask(call, onSilence).then(this.#kept);
     return this.#withDeadline(journey, link.windowMs, (timed) => this.#askUntilSilent(member, link, timed, journey));
   }
 
@@ -207,8 +238,8 @@ export class Forwarding {
   };
 }
 
-function mayRepeat(call: JobCall, { kind }: JobOutcome): boolean {
-  return kind === 'declined' || kind === 'late' || (kind === 'unknown' && call.kind !== 'increment');
+function mayRepeat({ isRepeatable }: Journey, { kind }: JobOutcome): boolean {
+  return kind === 'declined' || kind === 'late' || (kind === 'unknown' && isRepeatable);
 }
 
 function asLast(outcome: JobOutcome): JobOutcome {

@@ -1,5 +1,6 @@
-import { CLUSTER_TIME_HEADER, DEADLINE_HEADER } from '../../client/http-api.js';
+import { CLUSTER_ID_HEADER, CLUSTER_TIME_HEADER, DEADLINE_HEADER, REPEATS_HEADER } from '../../client/http-api.js';
 import { type ClusterClock, LATEST_MS } from '../../gossip/ports/cluster-clock.js';
+import type { Core } from '../core.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
 
 /** The span of cluster time in which one attempt of a call may take effect. See "Repeated calls" in voting.md. */
@@ -29,6 +30,16 @@ export function isMissed(deadline: Deadline | undefined, clock: ClusterClock): b
   return nowMs < deadline.fromMs || nowMs > deadline.untilMs;
 }
 
-export function timeHeader(clock: ClusterClock): readonly [name: string, value: string] {
-  return [CLUSTER_TIME_HEADER, String(clock.clusterMs())];
+/** Returns the cluster's id, or an empty string if there is none that a header can carry. Another node chose it. */
+export function clusterIdOf({ gossip }: Pick<Core, 'gossip'>): string {
+  const id = gossip.belonging.clusterId;
+  return /^[\w-]+$/.test(id) ? id : '';
+}
+
+/** Returns what a client must know to repeat a call: the cluster's time and id, and whether request ids work. */
+export function timeHeaders(core: Pick<Core, 'clock' | 'gossip'>): readonly string[] {
+  const [headers, id] = [[CLUSTER_TIME_HEADER, String(core.clock.clusterMs())], clusterIdOf(core)];
+  if (id !== '') headers.push(CLUSTER_ID_HEADER, id);
+  if (core.gossip.conditional.knowsRepeats) headers.push(REPEATS_HEADER, 'true');
+  return headers;
 }

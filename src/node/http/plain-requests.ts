@@ -1,8 +1,9 @@
 import { TTL_HEADER } from '../../client/http-api.js';
 import { ownedText } from '../../gossip/basics/text.js';
 import type { Condition } from '../../gossip/wire/conditional-change.js';
+import { type Attempt, parseAttempt, REQUEST_ID_FIELD } from './attempts.js';
 import { conditionOf } from './conditions.js';
-import { DEADLINE_FIELD, type Deadline, parseDeadline } from './deadlines.js';
+import { DEADLINE_FIELD } from './deadlines.js';
 import { isHostField } from './request-target.js';
 
 /**
@@ -19,14 +20,14 @@ export interface PlainRequest {
   readonly token: string | undefined;
 }
 
-export interface PlainFields {
+export interface PlainFields extends Attempt {
   readonly contentLength: number;
   /** The `X-TTL` header, or an empty string if it is absent. */
   readonly ttl: string;
   /** Parsed from `If-Match` and `If-None-Match`. */
   readonly condition: Condition | undefined;
-  readonly deadline: Deadline | undefined;
-  /** True if the request's condition and deadline are valid and all of its headers are in `USUAL`. */
+
+  /** True if the request's condition, deadline and id are valid and all of its headers are in `USUAL`. */
   readonly isUsual: boolean;
 }
 
@@ -48,6 +49,7 @@ const USUAL: ReadonlySet<string> = new Set([
   ...['accept', 'accept-encoding', 'accept-language', 'cache-control', 'connection', 'content-length', 'content-type'],
   ...['authorization', 'host', 'if-match', 'if-none-match', 'pragma', 'sec-fetch-mode', 'user-agent', TTL_FIELD],
   DEADLINE_FIELD,
+  REQUEST_ID_FIELD,
 ]);
 
 /** Headers that change the body's framing or the state of the connection. */
@@ -88,7 +90,8 @@ export class PlainRequests {
     // expired.
     const owned = ownedText(text);
     const fields = readFields(owned);
-    if (fields === undefined) return undefined;
+    // A block with a request id never comes again.
+    if (fields === undefined || fields.requestId !== undefined) return fields;
     if (this.#known.size >= MAX_KNOWN) this.#known.clear();
     this.#known.set(owned, fields);
     return fields;
@@ -108,14 +111,15 @@ function readFields(text: string): PlainFields | undefined {
   if (!isHostField(fields.get('host') ?? '') || !/^(0|[1-9]\d{0,8})$/.test(length)) return undefined;
   if ((fields.get('connection') ?? 'keep-alive').toLowerCase() !== 'keep-alive') return undefined;
   const condition = conditionOf({ 'if-match': fields.get('if-match'), 'if-none-match': fields.get('if-none-match') });
-  const deadline = parseDeadline(fields.get(DEADLINE_FIELD));
-  const isUsual = condition.ok && deadline.ok && [...fields.keys()].every((name) => USUAL.has(name));
+  const attempt = parseAttempt(fields.get(DEADLINE_FIELD), fields.get(REQUEST_ID_FIELD));
+  const isUsual = condition.ok && attempt.ok && [...fields.keys()].every((name) => USUAL.has(name));
   const ttl = fields.get(TTL_FIELD) ?? '';
   return {
     contentLength: Number(length),
     ttl,
     condition: condition.ok ? condition.value : undefined,
-    deadline: deadline.ok ? deadline.value : undefined,
+    deadline: attempt.ok ? attempt.value.deadline : undefined,
+    requestId: attempt.ok ? attempt.value.requestId : undefined,
     isUsual,
   };
 }

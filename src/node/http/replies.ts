@@ -1,6 +1,7 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import { codeOfStatus, type ErrorCode, type RefusalCode, statusOfCode } from '../../client/error-codes.js';
 import {
+  CLUSTER_ID_HEADER,
   CLUSTER_TIME_HEADER,
   CREATED_AT_HEADER,
   CUT_OFF_HEADER,
@@ -10,6 +11,7 @@ import {
   NODE_HEADER,
   ORIGINAL_TTL_HEADER,
   REMAINING_TTL_HEADER,
+  REPEATS_HEADER,
   SIZE_HEADER,
   TTL_HEADER,
 } from '../../client/http-api.js';
@@ -98,6 +100,8 @@ const EXPOSED = [
   NODE_HEADER,
   SIZE_HEADER,
   CLUSTER_TIME_HEADER,
+  CLUSTER_ID_HEADER,
+  REPEATS_HEADER,
   ERROR_HEADER,
 ].join(', ');
 

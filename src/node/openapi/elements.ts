@@ -6,8 +6,10 @@ import {
   FENCE_HEADER,
   ORIGINAL_TTL_HEADER,
   REMAINING_TTL_HEADER,
+  REQUEST_ID_HEADER,
   SIZE_HEADER,
 } from '../../client/http-api.js';
+import { REQUEST_ID_FORM } from '../http/attempts.js';
 import { DEADLINE_FORM } from '../http/deadlines.js';
 import { type Json, refTo } from './json.js';
 import type { SchemaName } from './schemas.js';
@@ -142,4 +144,10 @@ export const DEADLINE: Json = optional(
   'header',
   DEADLINE_HEADER,
   `${DEADLINE_FORM}. Outside this span, the node returns 408. Wait for its end before you repeat an unanswered call.`,
+);
+
+export const REQUEST_ID: Json = optional(
+  'header',
+  REQUEST_ID_HEADER,
+  `Makes a conditional write, a delete or an increment safe to repeat for 10 s. Must be ${REQUEST_ID_FORM}.`,
 );

@@ -2,7 +2,7 @@ import { TTL_HEADER } from '../../client/http-api.js';
 import { MAX_ERROR_BYTES, MAX_TASK_BYTES } from '../../jobs/calls.js';
 import { JOB_CALLS, type JobRoute } from '../routes/calls/job-calls.js';
 import { PARAMETERS, type ParameterName } from '../routes/calls/job-parameters.js';
-import { type ApiOperation, DEADLINE, json, optional, type Paths, text, withHeaders } from './elements.js';
+import { type ApiOperation, DEADLINE, json, optional, type Paths, REQUEST_ID, text, withHeaders } from './elements.js';
 import type { Json } from './json.js';
 
 const LOST = text('The lease has ended, the time limit has passed or the task was cancelled. Nothing was changed.');
@@ -134,6 +134,7 @@ function described({ path, needs, takes, isChange, permission, ttl }: JobRoute, 
       ...takes.map((name) => parameterOf(name, false)),
       ...(ttl ? [optional('header', TTL_HEADER, `Alternative to the \`${ttl.name}\` parameter.`)] : []),
       ...(isChange ? [DEADLINE] : []),
+      ...(path === JOB_CALLS.increment.path ? [REQUEST_ID] : []),
     ],
     responses: {
       400: text('A parameter is missing, unknown or invalid.'),

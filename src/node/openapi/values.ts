@@ -26,6 +26,7 @@ import {
   json,
   optional,
   type Paths,
+  REQUEST_ID,
   stream,
   text,
   withHeaders,
@@ -69,6 +70,8 @@ const CONDITIONS = [
   }),
   DEADLINE,
   optional('query', 'deadline', 'Alternative to the deadline header.'),
+  REQUEST_ID,
+  optional('query', 'request', 'Alternative to the request id header.'),
 ];
 
 const KNOWN = optional(

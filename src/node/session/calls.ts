@@ -12,9 +12,10 @@ import { counters, type Log, type Metrics } from '../../gossip/ports/ports.js';
 import type { Lookup } from '../../gossip/replication/lookups.js';
 import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
 import { type Condition, IF_FIRST_IN_LINE, IF_ABSENT as NOTHING_THERE } from '../../gossip/wire/conditional-change.js';
+import { readRequestId } from '../../gossip/wire/request-id.js';
 import type { Core } from '../core.js';
 import { type ChangeAnswer, ifMatching } from '../http/conditions.js';
-import { parseDeadline } from '../http/deadlines.js';
+import { clusterIdOf, parseDeadline } from '../http/deadlines.js';
 import type { RequestAdmission } from '../http/request-admission.js';
 import { countMalformed } from '../http/request-target.js';
 import type { CallCounts } from '../routes/calls/call-counts.js';
@@ -87,6 +88,7 @@ export class SessionCalls {
     session.canFailOver ||= call.canFailOver;
     if (call.operation === OPERATIONS.TOKEN) return this.#takeToken(session, call.body);
     if (call.operation === OPERATIONS.DEADLINE) return this.#takeDeadline(session, call);
+    if (call.operation === OPERATIONS.REQUEST_ID) return this.#takeRequestId(session, call.body);
     this.#counters.repram_session_calls_total.inc();
     try {
       const declared = CALL_BY_CODE.get(call.operation) ?? JOB_BY_CODE.get(call.operation);
@@ -98,6 +100,7 @@ export class SessionCalls {
     } catch (error) {
       session.answer(call.operation, this.#failed(call, error));
     }
+    session.requestId = undefined;
   }
 
   #dispatch(session: Session, call: DecodedCall, declared: ValueCall): void {
@@ -144,7 +147,15 @@ export class SessionCalls {
     const deadline = parseDeadline(body.toString('latin1'));
     if (!deadline.ok) return session.refuse('invalid deadline: expected FROM-UNTIL');
     session.deadline = deadline.value;
-    session.answer(operation, { id, status: TIME_STATUS });
+    const { core } = this.#parts;
+    const cluster = { id: clusterIdOf(core), knowsRepeats: core.gossip.conditional.knowsRepeats };
+    session.answer(operation, { id, status: TIME_STATUS, cluster });
+  }
+
+  /** An invalid id also ends the session. */
+  #takeRequestId(session: Session, body: Buffer): void {
+    session.requestId = readRequestId(body.toString('latin1'));
+    if (session.requestId === undefined) session.refuse('invalid request id: expected CLIENT[.SERIAL.OLDEST[.SINCE]]');
   }
 
   /** Runs the checks in the same order as for HTTP data requests. */
@@ -210,8 +221,8 @@ export class SessionCalls {
     session.begin();
     const pending = { session, id, operation, key };
     const variant = call.isCache && declared.takesValue ? CACHE_PUT : declared;
-    const { deadline, address } = session;
-    this.#parts.changes.start(variant, key, value, ttl.value, condition, deadline, address, pending, this.#endChange);
+    const { address } = session;
+    this.#parts.changes.start(variant, key, value, ttl.value, condition, session, address, pending, this.#endChange);
   }
 
   readonly #endChange = (answer: ChangeAnswer, written: Entry | undefined, call: PendingChange): void => {
@@ -238,6 +249,7 @@ export class SessionCalls {
         query,
         data,
         deadline: session.deadline,
+        requestId: session.requestId,
         address: session.address,
         onGone,
       });

@@ -86,6 +86,8 @@ export interface CallAnswer {
   readonly body?: Uint8Array | undefined;
   /** For errors, the number of seconds to wait before retrying. */
   readonly retryAfter?: number | undefined;
+  /** Set with `TIME_STATUS`. */
+  readonly cluster?: { readonly id: string; readonly knowsRepeats: boolean };
 }
 
 /** The clock used for the timestamps and remaining TTLs in responses. */
@@ -126,15 +128,15 @@ export function encodeAnswers(answers: readonly CallAnswer[], clock: EncodingClo
   return frame;
 }
 
-function tagOrCode({ status, code, present }: CallAnswer): string {
-  return hasCodeInTag(status) ? (code ?? codeOfStatus(status)) : (present?.tag ?? '');
+function tagOrCode({ status, code, present, cluster }: CallAnswer): string {
+  return hasCodeInTag(status) ? (code ?? codeOfStatus(status)) : (present?.tag ?? cluster?.id ?? '');
 }
 
 /** @param setMs offset of the wall clock from the node's clock */
 function writeFacts(
   frame: Buffer,
   at: number,
-  { status, entry, present, retryAfter = 0 }: CallAnswer,
+  { status, entry, present, cluster, retryAfter = 0 }: CallAnswer,
   nowMs: number,
   setMs: number,
   clock: EncodingClock,
@@ -143,6 +145,7 @@ function writeFacts(
   if (told === undefined) {
     frame.fill(0, at + ANSWER.ttl, at + ANSWER.headBytes);
     frame.writeUInt32LE(retryAfter, at + ANSWER.ttl);
+    if (cluster?.knowsRepeats) frame.writeUInt32LE(1, at + ANSWER.size);
     if (status === TIME_STATUS || status === LATE_STATUS) frame.writeDoubleLE(clock.clusterMs(), at + ANSWER.created);
     return;
   }

@@ -1,3 +1,4 @@
+import type { RequestId } from '../../gossip/wire/request-id.js';
 import type { AccessRefusal } from '../http/admin-access.js';
 import type { TokenHolder } from '../http/client-tokens.js';
 import type { Deadline } from '../http/deadlines.js';
@@ -49,6 +50,8 @@ export class Session {
   token: string | undefined;
   /** The latest deadline that the client sent. */
   deadline: Deadline | undefined;
+  /** The id of the call that is being started, or of the next one. */
+  requestId: RequestId | undefined;
   /** What the token allows. Looked up lazily. */
   rights: Rights | undefined;
   /** Whether the client has said that it has other nodes. Earlier clients wouldn't understand `CUT_OFF_BIT`. */

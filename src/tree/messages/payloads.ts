@@ -288,7 +288,8 @@ function reasonOf(text: string): string {
 function viewFields(view: ViewFrame): PayloadFields {
   const members = view.members.slice(0, MAX_VIEW_MEMBERS).map((member) => candidateFields(member, 'plain'));
   const lost = view.cutOffFrom?.slice(0, MAX_ALTERNATIVES).map((member) => candidateFields(member, 'plain'));
-  return { basis: view.replicas, members, x: lost && { cut_off_from: lost } };
+  const x = { ...(lost && { cut_off_from: lost }), ...(view.lacksRepeats && { no_repeats: true }) };
+  return { basis: view.replicas, members, x: lost || view.lacksRepeats ? x : undefined };
 }
 
 function readView(payload: JsonObject): ViewFrame | undefined {
@@ -296,7 +297,10 @@ function readView(payload: JsonObject): ViewFrame | undefined {
     type: 'view',
     replicas: fields.count('basis', Number.MAX_SAFE_INTEGER),
     members: readEntries(fields.list('members'), MAX_VIEW_MEMBERS, (entry) => readCandidate(entry, 'plain')),
-    ...fields.optional('x', readCutOff),
+    ...fields.optional('x', (x) => ({
+      ...readCutOff(x),
+      ...(x.flag('no_repeats') && ({ lacksRepeats: true } as const)),
+    })),
   }));
 }
 

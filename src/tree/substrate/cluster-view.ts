@@ -159,6 +159,7 @@ export class ClusterView {
       replicas: this.#replicasIn(enclave),
       members: [self, ...members],
       ...(this.#isCutOff(enclave) && { cutOffFrom: chooseUnreached(this.#rng, this.#gossip, enclave) }),
+      ...(!this.#gossip.conditional.knowsRepeats && { lacksRepeats: true }),
     };
   }
 }

@@ -15,6 +15,7 @@ import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/
 import { type Feature, hasFeature, protocolOf } from '../../gossip/wire/protocol.js';
 import { type Remark, remarkIn } from '../../gossip/wire/remarks.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
+import { isRepeat } from '../../gossip/wire/request-id.js';
 import type { QuestionOf, ReplicaAnswer } from '../../gossip/wire/requests.js';
 import type { Candidate, Frame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
@@ -97,6 +98,8 @@ export class Transient implements Uplink, AttachmentListener {
   readonly #counters;
   #parentMaxTtlSeconds = Number.POSITIVE_INFINITY;
   #parentProtocol = 0;
+  /** See `ViewFrame.lacksRepeats`. */
+  #lacksRepeats = false;
   #probing: Promise<void> | undefined;
   #isUsed = false;
   #hasCaughtUp = false;
@@ -149,6 +152,10 @@ export class Transient implements Uplink, AttachmentListener {
   get hasNobodyToAsk(): boolean {
     const parent = this.#attachment.parent?.info;
     return parent !== undefined && !this.#isAskable(parent);
+  }
+
+  get knowsRepeats(): boolean {
+    return hasFeature(this.#parentProtocol, 'receipts') && !this.#lacksRepeats;
   }
 
   get hasCapacity(): boolean {
@@ -325,6 +332,8 @@ export class Transient implements Uplink, AttachmentListener {
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
     }
+    // An earlier release would take the repeat for a new call.
+    if (isRepeat(change.requestId) && !this.knowsRepeats) return { kind: 'unknown' };
     const { id: from, enclave } = this.#self;
     const request = encodeReplicaRequest({ op: 'change', ...change, from, enclave, ...this.#ports.clock.sent() });
     const answer = await this.#ask(parent, request, 2 * this.#timeoutMs);
@@ -357,7 +366,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   /**
    * A silent parent may have been the coordinator, and the new parent only notices that by forwarding a call. That call
-   * must not be an increment, which can't be repeated.
+   * must not be an increment, which can't be repeated beside an earlier release.
    */
   #probeCoordinator(): void {
     const call = this.#options.coordinatorProbe;
@@ -435,7 +444,9 @@ export class Transient implements Uplink, AttachmentListener {
         return this.#acked(parent, frame.message);
       case 'view':
         if (parent.info.isOurs) this.#quorum.viewed(frame);
-        if (parent === this.#attachment.parent) this.#remember();
+        if (parent !== this.#attachment.parent) break;
+        this.#lacksRepeats = frame.lacksRepeats === true;
+        this.#remember();
         break;
       case 'topology_sync':
         this.#quorum.named(frame.message.nodeInfo);

@@ -7,7 +7,7 @@ import { addressChecks, digests, membership } from './membership.js';
 import { shortfalls } from './shortfalls.js';
 import { deadlines, lines, outcomesOfChildren } from './transients.js';
 import { authority, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
-import { blockedData, blockedKeys, holds, idleData, offers } from './votes.js';
+import { blockedData, blockedKeys, holds, idleData, offers, receipts } from './votes.js';
 import { batches, listsInWrites, remarks, replicaRequests, seats } from './writes.js';
 
 /**
@@ -38,6 +38,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   addressChecks: { since: 12, cases: addressChecks },
   shortfalls: { since: 13, cases: shortfalls },
   blockedData: { since: 13, cases: blockedData },
+  receipts: { since: 14, cases: receipts },
 };
 
 test('every feature has a case', () => {

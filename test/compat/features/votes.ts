@@ -134,3 +134,17 @@ export const blockedData: Case[] = [
     used: [3600, 60],
   },
 ];
+
+export const receipts: Case[] = [
+  {
+    name: 'counts a repeated increment once, and says so',
+    async observeIn(cluster, key) {
+      const call = { ...counting({ id: key.padEnd(16, '-') }), key };
+      await cluster.call('n1', call);
+      const { counts } = await cluster.call('n1', call);
+      return [counts[0].value, cluster.nodes.n1.core.gossip.conditional.knowsRepeats];
+    },
+    unused: [2, false],
+    used: [1, true],
+  },
+];

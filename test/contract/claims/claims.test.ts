@@ -96,7 +96,7 @@ describe('conditional writes', () => {
     },
   );
 
-  test('replace is retried only if the expected version is still current', async () => {
+  test('without request ids, a repeated replace has a result only if it succeeds', async () => {
     const { tag } = node.set('k', '1', 10);
     let isFirst = true;
     node.mishap = ({ method }) => {
@@ -105,7 +105,7 @@ describe('conditional writes', () => {
       return 504;
     };
     expect(await repram.replace('k', '2', { etag: tag })).toMatchObject({ key: 'k' });
-    expect(node.calls).toEqual(['PUT k', 'HEAD k', 'PUT k']);
+    expect(node.calls).toEqual(['PUT k', 'PUT k']);
     const now = node.get('k')?.tag ?? '';
     loseFirst('PUT');
     await expect(repram.replace('k', '3', { etag: now })).rejects.toThrow(/^'k' may or may not have been written: /);

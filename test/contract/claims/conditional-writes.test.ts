@@ -84,8 +84,8 @@ describe('a conditional write', () => {
     const since = 'If-Unmodified-Since: Thu, 01 Jan 2026 00:00:00 GMT';
     await change('PUT', [header, ...('ifMatch' in condition ? [since] : [])], '?ttl=2s');
     await change('DELETE', [header]);
-    expect(write.mock.calls).toEqual([['k', Buffer.from('value'), 2, condition, undefined]]);
-    expect(remove.mock.calls).toEqual([['k', condition, undefined]]);
+    expect(write.mock.calls).toEqual([['k', Buffer.from('value'), 2, condition, undefined, undefined]]);
+    expect(remove.mock.calls).toEqual([['k', condition, undefined, undefined]]);
   });
 
   test('is rejected if its condition is malformed; a delete needs no condition', async () => {
@@ -96,7 +96,7 @@ describe('a conditional write', () => {
       expect(answers[0]?.body.toString()).toMatch(/^Invalid If-(None-)?Match .* a quoted ETag/);
     }
     expect(await change('DELETE')).toMatchObject({ status: 200 });
-    expect([write.mock.calls, remove.mock.calls]).toEqual([[], [['k', undefined, undefined]]]);
+    expect([write.mock.calls, remove.mock.calls]).toEqual([[], [['k', undefined, undefined, undefined]]]);
   });
 });
 
@@ -136,12 +136,12 @@ describe('a conditional write in a session', () => {
     await call(DELETE, '"a"');
     await call(DELETE);
     expect(write.mock.calls).toEqual([
-      ['k', Buffer.from('1\n2'), 5, { ifMatch: '"a"' }, undefined],
-      ['k', Buffer.from(''), 3600, { ifNoneMatch: '*' }, undefined],
+      ['k', Buffer.from('1\n2'), 5, { ifMatch: '"a"' }, undefined, undefined],
+      ['k', Buffer.from(''), 3600, { ifNoneMatch: '*' }, undefined, undefined],
     ]);
     expect(remove.mock.calls).toEqual([
-      ['k', { ifMatch: '"a"' }, undefined],
-      ['k', {}, undefined],
+      ['k', { ifMatch: '"a"' }, undefined, undefined],
+      ['k', {}, undefined, undefined],
     ]);
   });
 

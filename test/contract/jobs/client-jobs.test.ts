@@ -7,7 +7,6 @@ import {
   connect,
   createSecret,
   NotEncrypted,
-  OutcomeUnknown,
   type Repram,
   type Task,
   TooLarge,
@@ -169,12 +168,10 @@ test.each(['/add', '/take', '/done', '/retry'])("a crash during %s doesn't reach
   expect([task?.attempts, await task?.done(), await jobs.stats()]).toEqual([2, true, EMPTY]);
 });
 
-test('an increment fails over only if it certainly did not count', async () => {
+test('an increment counts once, however its first node fails', async () => {
   const key = newName();
-  const isUnknown = (repram: Repram) => expect(repram.increment(key)).rejects.toThrow(OutcomeUnknown);
-  await Promise.all([crashAfter, answering(504)].map((fault) => isUnknown(faulty('/increment', fault))));
-  expect((await faulty('/increment', answering(503)).increment(key)).value).toBe(2);
-  expect((await faulty('/increment', answering(404)).increment(key)).value).toBe(3);
+  for (const [at, fault] of [crashAfter, answering(504), answering(503), answering(404)].entries())
+    expect((await faulty('/increment', fault).increment(key)).value).toBe(at + 1);
 });
 
 test('work rejects if the nodes are too old or the token is wrong', async () => {

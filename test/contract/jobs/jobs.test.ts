@@ -71,7 +71,7 @@ test.each([
 
 test.each([
   ['increment', 'Missing key'],
-  ['increment?key=a&limt=5', 'this call takes key, by, limit and initial_ttl'],
+  ['increment?key=a&limt=5', 'this call takes key, by, limit, request and initial_ttl'],
   ['increment?key=a&by=1.5', 'expected a whole number'],
   ['increment?key=a&by=1&by=2', 'only once'],
   ['increment?key=%ff', 'percent-encoded UTF-8'],

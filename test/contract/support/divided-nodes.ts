@@ -1,4 +1,5 @@
 import { vi } from 'vitest';
+import { Belonging } from '../../../src/gossip/belonging/belonging.js';
 import { TreeManager } from '../../../src/tree/tree-manager.js';
 import { startTestNode } from './test-node.js';
 
@@ -12,6 +13,8 @@ export async function startDivided() {
   // Clients only move to a node that is ready. The client retries the write until the node can decide it.
   await Promise.all(nodes.map((node) => node.caughtUp));
   await nodes[1].client.create('first-decision', 'x');
+  // Both sides of a partition name the same cluster. Otherwise clients wouldn't move.
+  const clusterId = vi.spyOn(Belonging.prototype, 'clusterId', 'get').mockReturnValue('divided');
   const isCutOff = vi.spyOn(TreeManager.prototype, 'isCutOff', 'get');
   // A node's `TreeManager` isn't exposed, so see which one a request to the first node consults.
   await (await fetch(`${nodes[0].url}/v1/health`)).text();
@@ -21,6 +24,7 @@ export async function startDivided() {
   });
   const stop = async (): Promise<void> => {
     isCutOff.mockRestore();
+    clusterId.mockRestore();
     await Promise.all(nodes.map((node) => node.stop()));
   };
   return { nodes, state, stop };

@@ -221,6 +221,7 @@ test('each session code and each method belongs to exactly one call', () => {
   const codes = [
     OPERATIONS.TOKEN,
     OPERATIONS.DEADLINE,
+    OPERATIONS.REQUEST_ID,
     ...CALLS.flatMap((call) => call.codes),
     ...Object.values(JOB_CALLS).map(({ code }) => code),
   ];

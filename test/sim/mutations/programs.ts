@@ -1,4 +1,5 @@
 // Deliberate bugs that let a call act after it has returned, or miss what an earlier call did.
+import { Receipts } from '../../../src/gossip/voting/deciding/receipts.js';
 import type { CallOf } from '../../../src/jobs/calls.js';
 import { Coordinator } from '../../../src/jobs/forwarding/coordinator.js';
 import { Queues } from '../../../src/jobs/queues/queues.js';
@@ -9,8 +10,8 @@ import { both, type Mutation, method } from './patch.js';
 const ignoreDeadlines = method(
   ValueChanges,
   'start',
-  (_, start, call, key, value, ttl, condition, _deadline, ...rest) =>
-    start(call, key, value, ttl, condition, undefined, ...rest),
+  (_, start, call, key, value, ttl, condition, { requestId }, ...rest) =>
+    start(call, key, value, ttl, condition, { deadline: undefined, requestId }, ...rest),
 );
 
 /** The survey is private. So a `clear` passes the coordinator as `stats`, which has all its other checks. */
@@ -22,6 +23,12 @@ const skipSurvey = both(
 );
 
 export const PROGRAMS: readonly Mutation[] = [
+  {
+    name: 'a-decision-loses-the-receipts',
+    caughtBy: MODELS.counters,
+    scenario: 'lost-answer',
+    plant: method(Receipts, 'textAt', () => ''),
+  },
   {
     name: 'a-thawed-node-undoes-a-logout',
     caughtBy: MODELS.sessions,

@@ -37,20 +37,19 @@ export const UNEQUAL: readonly Mutation[] = [
     name: 'a-restarted-node-copies-no-notes',
     caughtBy: INVARIANTS.absence,
     scenario: 'unequal',
-    seed: 11,
     plant: method(Applier, 'merge', (_, merge, entry) => (entry.key.startsWith('note/') ? 'stale' : merge(entry))),
   },
   {
     name: 'a-full-node-trusts-its-store',
     caughtBy: INVARIANTS.absence,
     scenario: 'unequal',
+    seed: 5,
     plant: method(Shortfall, 'open', () => undefined),
   },
   {
     name: 'full-voters-testify',
-    caughtBy: MODELS.values,
-    scenario: 'unequal',
-    seed: 7,
+    caughtBy: MODELS.counters,
+    scenario: 'full-voters',
     plant: getter(RightToVote, 'cover', (_, cover) => cover && 'whole'),
   },
 ];

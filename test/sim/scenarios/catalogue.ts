@@ -16,6 +16,7 @@ import { moves } from './moves.js';
 import { oldAndNew, oldDuplicates, oldStorm } from './old-nodes.js';
 import { OPEN_TRAPS, openNetwork, openNetworkDay } from './open-network/open-network.js';
 import { HALVES, isolationOfOne, totalIsolation } from './partitions.js';
+import { fullVoters } from './programs/full-voters.js';
 import { OWN_NODE } from './programs/own-node.js';
 import { programs } from './programs/programs.js';
 import { PROGRAM_TRAPS } from './programs/traps.js';
@@ -65,6 +66,7 @@ const TRAPS: readonly Scenario[] = [
   treeLateCount,
   ...OPEN_TRAPS,
   ...PROGRAM_TRAPS,
+  fullVoters,
   ...OWN_NODE,
 ];
 

@@ -125,6 +125,10 @@ interface ConnectionParts {
   readonly onError: (error: Error) => void;
 }
 
+/** Linux's first retransmission timeouts. */
+const SYN_RETRY_MS = 1000;
+const DATA_RETRY_MS = 200;
+
 /** Like TCP, it keeps messages in order, and still delivers them after the client has closed its end. */
 class Connection {
   readonly #parts: ConnectionParts;
@@ -140,7 +144,7 @@ class Connection {
 
   open(accept: (node: SimNode) => Accepted): void {
     const node = this.#node;
-    if (node === undefined) return this.#fail('ECONNREFUSED');
+    if (node === undefined) return this.#retransmit('ECONNREFUSED', SYN_RETRY_MS);
     node.process.onEnd.add(this.reset);
     this.#toNode(() => {
       this.#accepted = accept(node);
@@ -171,7 +175,17 @@ class Connection {
   }
 
   #toNode(deliver: () => void): void {
-    this.#carry('requests', () => this.#node?.process.input(deliver));
+    this.#carry('requests', () => {
+      if (this.#node?.process.hasEnded) this.#retransmit('ECONNRESET', DATA_RETRY_MS);
+      else this.#node?.process.input(deliver);
+    });
+  }
+
+  /** TCP resends a segment until the machine has power again, and then gets an error. */
+  #retransmit(code: string, afterMs: number): void {
+    const { world, machine } = this.#parts;
+    if (machine.hasPower) this.#fail(code);
+    else if (!this.#isClosed) world.after(afterMs, () => this.#retransmit(code, 2 * afterMs));
   }
 
   #carry(direction: LinkFault['direction'], deliver: () => void): void {

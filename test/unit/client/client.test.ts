@@ -10,7 +10,7 @@ import {
   Refused,
   TooLarge,
 } from '../../../src/client/index.js';
-import { answerWith, asked, hang, unreached, useScriptedFetch } from './scripted-fetch.js';
+import { answerWith, asked, hang, reset, unreached, useScriptedFetch } from './scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -73,7 +73,7 @@ test('retries a call whose connection was closed by a node restart', async () =>
   const repram = connect('a');
   answerWith(() => found('x'));
   await repram.get('k');
-  answerWith(() => (asked.length === 2 ? unreached() : found('y')));
+  answerWith(() => (asked.length === 2 ? reset() : found('y')));
   expect(await repram.get('k')).toBe('y');
 });
 

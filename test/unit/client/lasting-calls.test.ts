@@ -6,6 +6,7 @@ import {
   asked,
   type FetchCall,
   hang,
+  reset,
   type Script,
   unreached,
   useScriptedFetch,
@@ -26,7 +27,7 @@ test('wait fails over to another node when the connection drops', async () => {
   const waiting = connect(['a', 'b']).wait('k');
   answerWith(({ host, path, ms }) => {
     if (path === '/v1/data/k') return notFound();
-    if (host === 'a:8080') return unreached();
+    if (host === 'a:8080') return reset();
     return ms < 20_000 ? later(20_000).then(notFound) : found('"2"', 'late');
   });
   await vi.advanceTimersByTimeAsync(20_000);
@@ -102,7 +103,7 @@ test('keep renews three times per TTL until stopped, and retries sooner after a 
   await vi.advanceTimersByTimeAsync(25_000);
   presence.stop();
   await vi.advanceTimersByTimeAsync(60_000);
-  expect(asked.map(({ ms }) => ms)).toEqual([0, 10_000, 10_000, 12_500, 22_500]);
+  expect(asked.map(({ ms }) => ms)).toEqual([0, 10_000, 12_500, 22_500]);
   expect(count).toBe(4);
 });
 

@@ -26,6 +26,11 @@ export function unreached(): never {
   throw new TypeError('fetch failed', { cause: Object.assign(new Error('connect'), { code: 'ECONNREFUSED' }) });
 }
 
+/** Throws the error that Node.js's `fetch` throws when a connection breaks. */
+export function reset(): never {
+  throw new TypeError('fetch failed', { cause: Object.assign(new Error('read'), { code: 'ECONNRESET' }) });
+}
+
 /** Simulates a node that accepts a request and never answers. */
 export function hang({ signal }: FetchCall): Promise<Response> {
   return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));

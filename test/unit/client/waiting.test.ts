@@ -108,7 +108,13 @@ test('many waits share their pings, and an idle client sends nothing', async () 
   await vi.advanceTimersByTimeAsync(5000);
   abort.abort();
   await vi.advanceTimersByTimeAsync(60_000);
-  expect([asked.filter(({ path }) => path === '/v1/health').length, vi.getTimerCount()]).toEqual([10, 0]);
+  expect([
+    asked
+      .filter(({ path }) => path === '/v1/health')
+      .map(({ host }) => host[0])
+      .join(''),
+    vi.getTimerCount(),
+  ]).toEqual(['abaaaaaaaaa', 0]);
 });
 
 test('each call gives the only node ten seconds', async () => {

@@ -21,6 +21,9 @@ import type { TtlLimit } from './ttl-limit.js';
 /** The results of a request's steps, or `undefined` if this node didn't vote. */
 type Results = readonly StepResult[] | undefined;
 
+/** A reply carries at most this much of receipts, because an oversized reply would be lost as a whole. */
+const MAX_REPLY_RECEIPTS_CHARS = 1024 * 1024;
+
 /** The part of `ListAdopter` that says what this node may vote on. */
 interface Standing {
   readonly mayRead: boolean;
@@ -154,7 +157,7 @@ export class Acceptor {
       return waitMs > 0 ? { ...result, waitMs } : result;
     });
     this.#release(steps);
-    return results;
+    return withinReply(results);
   }
 
   /**
@@ -191,4 +194,14 @@ export class Acceptor {
       else if (kind !== 'prepare') this.#memory.release(register);
     }
   }
+}
+
+/** Withholds the answers that don't fit. Their proposers ask again. */
+function withinReply(results: readonly StepResult[]): readonly StepResult[] {
+  let chars = 0;
+  return results.map((result) => {
+    const own = (result.kind === 'told' && result.decided?.receipts?.length) || 0;
+    chars += own;
+    return own > 0 && chars > MAX_REPLY_RECEIPTS_CHARS ? { kind: 'declined' } : result;
+  });
 }

@@ -28,11 +28,13 @@ import {
   MIN_FORMER,
   NO_CHANGE_SUFFIX,
   type VoteStep,
+  withReceipts,
 } from '../../wire/votes.js';
 import type { Registers } from '../memory/registers.js';
 import { REMEMBERED_MS } from '../memory/retention.js';
 import { adopted, formerOf, isSame, type KeyState, lacksBytes, lineageOf, stateOf } from './key-state.js';
 import type { PollOutcome, Polls } from './polls.js';
+import { Receipts, receiptsOf } from './receipts.js';
 import type { VoterLink } from './voter-links.js';
 
 /** Backoff between attempts, since other proposers may be competing for the key. */
@@ -59,8 +61,13 @@ export interface Proposal {
    * @param present its `bytes` are empty, unless `readsValue` is set or an older node wrote the value
    * @param wasUsed whether the voters know of any version of the key, even a deleted one
    * @param heldMs how long somebody may still hold the key through a value that the voters have lost
+   * @param receipts the results of recent calls. A plan may add to them, and they are decided with its value
    */
-  plan(present: Present, wasUsed?: boolean, heldMs?: number): ProposedValue;
+  plan(present: Present, wasUsed?: boolean, heldMs?: number, receipts?: Receipts): ProposedValue;
+  /** Adds the receipt of a call whose result is the decision itself. */
+  sign?(receipts: Receipts, decided: Decided, former: Present): void;
+  /** Set if an earlier attempt of a call in this proposal may have taken effect, or still might. */
+  readonly isRepeat?: boolean;
   /** Whether `plan` needs the value's bytes, and a creation time that is never too early. */
   readonly readsValue?: true;
   /** Set if the value is so small that voters should always send it. That saves a round if this node's copy is stale. */
@@ -91,8 +98,8 @@ export const CONCLUDE: Proposal = { plan: () => 'keep', isConcluding: true, isDa
 export const RECALL: Proposal = { plan: () => 'keep', isToBeTold: true, isData: true };
 
 /** Whether the proposal needs a vote even if it changes nothing. */
-export function needsVote({ isToBeTold, isConcluding }: Proposal): boolean {
-  return isToBeTold === true || isConcluding === true;
+export function needsVote({ isToBeTold, isConcluding, isRepeat }: Proposal): boolean {
+  return isToBeTold === true || isConcluding === true || isRepeat === true;
 }
 
 export type ProposedValue = NewValue | 'nothing' | 'keep';
@@ -110,14 +117,17 @@ export type ProposedValue = NewValue | 'nothing' | 'keep';
  * - `waiting`: the voters are waiting `waitMs` longer for old claims to expire. Nothing has changed.
  * - `lost`: no voter has the value's bytes, but it may be held for `waitMs` longer. Nothing has changed.
  * - `too-long`: the value would be held for `seconds`, which the voter list doesn't allow. Nothing has changed.
+ *
+ * `receipts` is the object that the deciding attempt passed to `plan`.
  */
 export type ProposalResult =
-  | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present }
+  | { readonly kind: 'changed'; readonly entry: Entry; readonly former: Present; readonly receipts: Receipts }
   | {
       readonly kind: 'kept';
       readonly present: Present;
       readonly version: Version | undefined;
       readonly lineage: readonly Version[];
+      readonly receipts: Receipts;
     }
   | Extract<PollOutcome, { readonly kind: 'waiting' }>
   | { readonly kind: 'lost'; readonly waitMs: number }
@@ -158,6 +168,10 @@ export class Decider {
     this.#polls = polls;
     this.#timeoutMs = timeoutMs;
     this.#onDecided = onDecided;
+  }
+
+  get knowsReceipts(): boolean {
+    return this.#polls.knowsReceipts;
   }
 
   /**
@@ -217,8 +231,10 @@ export class Decider {
     if (seen === undefined) return undefined;
     const { decided, newest } = seen;
     const present = presentOf(this.#ports, key, newest, proposal);
-    if (present === 'no-bytes' || proposal.plan(present, newest !== undefined) !== 'keep') return undefined;
-    return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided) };
+    if (present === 'no-bytes') return undefined;
+    const receipts = new Receipts(decided, this.#ports.clock.clusterMs());
+    if (proposal.plan(present, newest !== undefined, 0, receipts) !== 'keep' || receipts.hasFound) return undefined;
+    return { kind: 'kept', present, version: newest?.version, lineage: lineageOf(decided), receipts };
   }
 
   /**
@@ -246,6 +262,15 @@ type Again = PollOutcome['kind'] | 'at-once';
 interface AcceptRequest {
   readonly decided: Decided;
   readonly former: Present;
+  readonly receipts: Receipts;
+}
+
+/** What an attempt has decided to do with the state that it found. */
+interface Change {
+  readonly newest: Decided | undefined;
+  readonly present: Present;
+  readonly plan: Exclude<ProposedValue, 'keep'>;
+  readonly receipts: Receipts;
 }
 
 /** The state of one proposal across all its attempts. */
@@ -276,6 +301,8 @@ class ProposalState {
   #passesBlocks: boolean;
   /** The longest block among the answers that this attempt relies on. */
   #blockedMs = 0;
+  /** The latest cluster time at which one of those voters may have lost decisions. */
+  #lossMs = 0;
 
   constructor(ports: DeciderPorts, self: Self, polls: Polls, key: string, proposal: Proposal) {
     this.#ports = ports;
@@ -301,8 +328,8 @@ class ProposalState {
 
   /** Offers the change, if this node knows the key's last decision. */
   offer(): Promise<ProposalResult | Again> | undefined {
-    const { registers } = this.#ports;
-    if (!this.#polls.takesOffers) return undefined;
+    const { clock, registers } = this.#ports;
+    if (!this.#polls.takesOffers || needsVote(this.#proposal)) return undefined;
     const { decided: last, held, isDecided } = registers.look(this.#key);
     if (last ? !isDecided : held && isShareable(held.version)) return undefined;
     const newest = last ?? held;
@@ -310,29 +337,26 @@ class ProposalState {
     // After a jump of cluster time, a stored lease may look older than it is. But voters keep a lease's register, and
     // decline an offer that lacks its history.
     if (present === 'no-bytes') return undefined;
-    const plan = this.#proposal.plan(present, newest !== undefined);
+    const receipts = new Receipts(last, clock.clusterMs());
+    const plan = this.#proposal.plan(present, newest !== undefined, 0, receipts);
     if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return undefined;
-    return this.#offer(newest, present, plan);
+    return this.#offer({ newest, present, plan, receipts }, newest !== last || undefined);
   }
 
-  #offer(
-    newest: Decided | undefined,
-    present: Present,
-    plan: Exclude<ProposedValue, 'keep'>,
-  ): Promise<ProposalResult | Again> | undefined {
-    const { clock } = this.#ports;
+  #offer(change: Change, isFromStore: true | undefined): Promise<ProposalResult | Again> | undefined {
+    const [{ clock }, { newest, present, receipts }] = [this.#ports, change];
     const [now, least] = [{ ms: clock.clusterMs(), logical: 0 }, this.#leastAfter(newest)];
     const ballot = clock.version(this.#self.instance, compareReadings(least, now) > 0 ? least : now);
-    const { key, decided, keepsExpiry } = this.#acceptStep(ballot, newest, plan);
+    const { key, decided, keepsExpiry } = this.#acceptStep(ballot, change);
     const replacesValue = present !== undefined;
-    const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue } as const;
+    const step = { kind: 'offer', key, ballot, decided, keepsExpiry, replacesValue, isFromStore } as const;
     // Checked after the ballot is chosen, because the process can freeze between any two lines.
     if (clock.isPast(this.#proposal.untilMs)) return undefined;
     if (isShareable(ballot) || this.#isTooLong(step) || (step.decided.bytes?.byteLength ?? 0) > LARGE_VALUE_BYTES)
       return undefined;
     return this.#polls.offer(step)?.then((outcome) => {
-      if (outcome.kind === 'majority') return this.#win(step, present, outcome.holders);
-      if (outcome.kind !== 'void') this.#asked.push({ decided: step.decided, former: present });
+      if (outcome.kind === 'majority') return this.#win(step, change, outcome.holders);
+      if (outcome.kind !== 'void') this.#asked.push({ decided: step.decided, former: present, receipts });
       return 'at-once';
     });
   }
@@ -349,6 +373,10 @@ class ProposalState {
     // Start over if the list changed, because new voters learn accepted values but not promises.
     if (this.#polls.list !== list) return 'at-once';
     this.#blockedMs = promises.told.reduce((longestMs, { waitMs = 0 }) => Math.max(longestMs, waitMs), 0);
+    this.#lossMs = promises.told.reduce(
+      (latestMs, { lossMs = 0 }) => Math.max(latestMs, lossMs),
+      list?.era.sinceMs ?? 0,
+    );
     const state = stateOf(promises.told);
     const lost = promises.told.length === list?.voters.length ? this.#lostIn(state) : undefined;
     if (lost === undefined) return this.#propose(ballot, state, askedMs);
@@ -401,11 +429,16 @@ class ProposalState {
     }
     const present = presentOf(this.#ports, this.#key, newest, this.#proposal, nowMs);
     if (present === 'no-bytes') return this.#askForValue();
-    const plan = this.#obstacle ? 'keep' : this.#proposal.plan(present, newest !== undefined, this.#blockedMs);
-    if (plan === 'keep' || (plan === 'nothing' && present === undefined)) return this.#keep(ballot, state, present);
-    if (!this.#ports.clock.isPast(this.#proposal.untilMs)) return this.#change(ballot, newest, present, plan);
-    this.#obstacle = { kind: 'late' };
-    return this.#keep(ballot, state, present);
+    const receipts = new Receipts(decided, this.#ports.clock.clusterMs(), this.#lossMs);
+    const plan = this.#obstacle
+      ? 'keep'
+      : this.#proposal.plan(present, newest !== undefined, this.#blockedMs, receipts);
+    if (plan !== 'keep' && (plan !== 'nothing' || present !== undefined)) {
+      if (!this.#ports.clock.isPast(this.#proposal.untilMs))
+        return this.#change(ballot, { newest, present, plan, receipts });
+      this.#obstacle = { kind: 'late' };
+    }
+    return this.#keep(ballot, state, present, receipts);
   }
 
   /**
@@ -462,7 +495,7 @@ class ProposalState {
    * Makes sure that the current state is decided before reporting it, so that a later read can't return something
    * older.
    */
-  async #keep(ballot: Ballot, state: KeyState, present: Present): Promise<ProposalResult | Again> {
+  async #keep(ballot: Ballot, state: KeyState, present: Present, receipts: Receipts): Promise<ProposalResult | Again> {
     const { decided, isAgreed, newest } = state;
     const { isToBeTold, isConcluding } = this.#proposal;
     const isWhole = present === undefined || newest?.bytes !== undefined;
@@ -470,10 +503,17 @@ class ProposalState {
     const hasEnded = hasExpired(decided, this.#ports.clock.nowMs());
     const isOverwritten = newest !== decided;
     const isCertain = isOverwritten || (isAgreed && !hasEnded);
-    const gone = hasEnded && !isOverwritten && !isConcluding ? this.#deletion(ballot, decided) : undefined;
+    const gone =
+      hasEnded && !isOverwritten && !isConcluding ? inheriting(this.#deletion(ballot, decided), decided) : undefined;
     const version = gone?.version ?? newest?.version;
-    const verdict: ProposalResult = this.#obstacle ?? { kind: 'kept', present, version, lineage: lineageOf(decided) };
-    if (isCertain && !this.#mustVote(state)) return verdict;
+    const verdict: ProposalResult = this.#obstacle ?? {
+      kind: 'kept',
+      present,
+      version,
+      lineage: lineageOf(decided),
+      receipts,
+    };
+    if (isCertain && !this.#mustVote(state) && !receipts.hasFound) return verdict;
     if (gone === undefined) return (await this.#confirm(ballot, state)) ?? verdict;
     if (this.#mayEraseClaim(state)) return this.#withoutBlocked();
     // This deletion isn't announced, because watchers would take the expiry for a delete.
@@ -483,7 +523,7 @@ class ProposalState {
 
   /** If no voter has a value to announce, a recall's vote would only leave a register that can't be forgotten. */
   #mustVote({ decided, isAgreed }: KeyState): boolean {
-    if (this.isOpen || this.#proposal.isConcluding) return true;
+    if (this.isOpen || this.#proposal.isConcluding || this.#proposal.isRepeat) return true;
     return this.#proposal.isToBeTold === true && (decided !== undefined || !isAgreed);
   }
 
@@ -499,9 +539,9 @@ class ProposalState {
     const isRecent = decided !== undefined && this.#ports.clock.sinceMs(decided.version.ms) < REMEMBERED_MS / 2;
     const isAtRisk =
       (isPartlyStored && !isRecent && this.#polls.forgetsData) || (this.#mayMissClaim && newest !== decided);
-    if (newest && isAtRisk && !isShareable(newest.version)) return adopted(newest);
+    if (newest && isAtRisk && !isShareable(newest.version)) return inheriting(adopted(newest), decided);
     const isDeleted = decided !== undefined && decided === newest && isDeletion(decided.version);
-    return isDeleted && !needsVote(this.#proposal) ? this.#deletion(ballot, decided) : decided;
+    return isDeleted && !needsVote(this.#proposal) ? inheriting(this.#deletion(ballot, decided), decided) : decided;
   }
 
   /**
@@ -529,28 +569,24 @@ class ProposalState {
     return undefined;
   }
 
-  async #change(
-    ballot: Ballot,
-    newest: Decided | undefined,
-    present: Present,
-    plan: Exclude<ProposedValue, 'keep'>,
-  ): Promise<ProposalResult | Again> {
+  async #change(ballot: Ballot, change: Change): Promise<ProposalResult | Again> {
+    const { newest, present, receipts } = change;
     // Some versions need the value's bytes to form a unique entity tag. Skip them, because voters don't return the
     // bytes.
     const least = this.#leastAfter(newest);
     const isLow = compareReadings(ballot, least) < 0;
     this.#above = isLow ? least : ballot;
     if (isLow || isShareable(ballot)) return 'at-once';
-    const step = this.#acceptStep(ballot, newest, plan);
+    const step = this.#acceptStep(ballot, change);
     const { decided, keepsExpiry } = step;
     if (this.#mayMissClaim && holdLeftMs(decided, this.#ports.clock.nowMs()) > 0) return this.#withoutBlocked();
     if (this.#isTooLong(step)) {
       this.#obstacle = { kind: 'too-long', seconds: decided.holdSeconds ?? decided.ttlSeconds };
       return this.isOpen ? 'at-once' : this.#obstacle;
     }
-    this.#asked.push({ decided, former: present });
+    this.#asked.push({ decided, former: present, receipts });
     const votes = await this.#accept(ballot, decided, keepsExpiry);
-    if (votes.kind === 'majority') return this.#win(step, present, votes.holders);
+    if (votes.kind === 'majority') return this.#win(step, change, votes.holders);
     if (votes.kind === 'full') this.#obstacle = { kind: 'full' };
     return votes.kind;
   }
@@ -561,8 +597,10 @@ class ProposalState {
     return this.#proposal.isUnfenced ? readingAfter(version) : { ms: version.ms + 1, logical: 0 };
   }
 
-  #acceptStep(ballot: Ballot, newest: Decided | undefined, plan: Exclude<ProposedValue, 'keep'>): WonVote['step'] {
-    const decided = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
+  #acceptStep(ballot: Ballot, { newest, present, plan, receipts }: Change): WonVote['step'] {
+    const next = plan === 'nothing' ? this.#deletion(ballot, newest) : this.#value(ballot, newest, plan);
+    this.#proposal.sign?.(receipts, next, present);
+    const decided = withReceipts(next, this.#polls.knowsReceipts ? receipts.textAt(ballot.ms) : undefined);
     const keepsExpiry = (plan !== 'nothing' && plan.ttlSeconds === KEEP_TTL) || undefined;
     return { kind: 'accept', key: this.#key, ballot, decided, keepsExpiry };
   }
@@ -572,9 +610,9 @@ class ProposalState {
     return list !== undefined && !isDeletion(version) && holdSeconds > holdLimitOf(list, this.#key);
   }
 
-  #win(step: WonVote['step'], former: Present, holders: readonly VoterLink[] = []): ProposalResult {
+  #win(step: WonVote['step'], { present, receipts }: Change, holders: readonly VoterLink[] = []): ProposalResult {
     this.won = { step, holders };
-    return changed(this.#key, { decided: step.decided, former });
+    return changed(this.#key, { decided: step.decided, former: present, receipts });
   }
 
   #value({ ms, logical }: Ballot, newest: Decided | undefined, value: NewValue): Decided {
@@ -640,10 +678,15 @@ function expiresBetween(newest: Decided | undefined, askedMs: number, nowMs: num
   return newest !== undefined && isLive(newest, askedMs) && !isLive(newest, nowMs);
 }
 
+/** Copies the last decision's receipts to a state that no call created. */
+function inheriting(state: Decided, last: Decided | undefined): Decided {
+  return withReceipts(state, receiptsOf(last));
+}
+
 function hasExpired(decided: Decided | undefined, nowMs: number): boolean {
   return decided !== undefined && !isDeletion(decided.version) && !isLive(decided, nowMs);
 }
 
-function changed(key: string, { decided, former }: AcceptRequest): ProposalResult {
-  return { kind: 'changed', entry: entryOf(key, decided), former };
+function changed(key: string, { decided, former, receipts }: AcceptRequest): ProposalResult {
+  return { kind: 'changed', entry: entryOf(key, decided), former, receipts };
 }

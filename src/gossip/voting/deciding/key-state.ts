@@ -8,6 +8,7 @@ import {
   type Told,
   TRANSIT_MS,
   VOTE_TIMEOUT_MS,
+  withReceipts,
 } from '../../wire/votes.js';
 
 /** The voters' replies about one key, combined. */
@@ -35,7 +36,9 @@ export function stateOf(told: readonly Told[]): KeyState {
   const same = told.filter((each) => each.decided && isSame(each.decided.version, last?.decided?.version));
   // Voters may compute slightly different expiry times for the same decision. Each is at or after the true expiry, so
   // use the earliest.
-  const decided = same.map((each) => each.decided).reduce(soonest, undefined);
+  const merged = same.map((each) => each.decided).reduce(soonest, undefined);
+  // Two proposers may have adopted the same stored entry with different receipts. The highest ballot counts.
+  const decided = merged && withReceipts(merged, last?.decided?.receipts);
   const stored = told.reduce(newestStored, undefined);
   const isOverwritten = stored !== undefined && isAfter(stored.version, decided?.version);
   const newest = isOverwritten ? { ...stored, former: lineageOf(decided) } : decided;

@@ -275,6 +275,11 @@ export class Polls {
     return this.#peers.voters.allSupport('holds');
   }
 
+  /** A voter of an earlier release drops receipts. */
+  get knowsReceipts(): boolean {
+    return this.#peers.voters.allReplicasSupport('receipts');
+  }
+
   /** Whether data may change on a blocked key. A reader of an earlier release would miss such a change. */
   get passesBlocks(): boolean {
     return this.#peers.voters.allSupport('blockedData');
@@ -335,7 +340,12 @@ export class Polls {
     const { key, ballot, decided, keepsExpiry } = step;
     const { bytes = NO_BYTES } = decided;
     const whole: VoteStep = { kind: 'commit', key, ballot, decided: withBytes(decided, bytes), keepsExpiry };
-    const short: VoteStep = { kind: 'commit', key, ballot, decided: { ...withBytes(decided, undefined), former: [] } };
+    const short: VoteStep = {
+      kind: 'commit',
+      key,
+      ballot,
+      decided: { ...withBytes(decided, undefined), former: [], receipts: undefined },
+    };
     const add = ({ voter }: VoterLink, result: StepResult | undefined): void => {
       if (result?.kind !== 'accepted') onMissed(voter.id);
     };

@@ -212,7 +212,8 @@ export class RemoteLink implements VoterLink {
       taken++;
       if (poll.isOver && poll.step.kind !== 'accept') continue;
       polls.push(poll);
-      bytes += poll.step.decided?.bytes?.byteLength ?? 0;
+      const { decided } = poll.step;
+      bytes += (decided?.bytes?.byteLength ?? 0) + (decided?.receipts?.length ?? 0);
     }
     this.#queue = this.#queue.slice(taken);
     return polls;

@@ -119,6 +119,8 @@ export class DecisionCopier {
     const byKey = supports(member, 'blockedKeys') ? await this.#blocks(member, question) : 'unknown';
     if (byKey === undefined) return undefined;
     const lesson = await this.#records(member, question);
+    // The rival may have gone on deciding since the merge started.
+    if (isMerge) this.markLoss();
     if (lesson === undefined || byKey === 'unknown') return lesson;
     return lesson.scope === byKey.scope ? { ...lesson, blocks: lesson.blocks?.and(byKey.blocks) } : undefined;
   }
@@ -134,7 +136,7 @@ export class DecisionCopier {
       if (page === undefined) return { instance, blocks: undefined, cover: undefined, records };
       // An offer under an earlier list may have been decided. The member settles it within seconds, so ask again.
       if (page.offers?.some(({ ms }) => ms <= this.#peers.voters.listedMs)) return undefined;
-      this.#registers.learn(page.records, page.floor);
+      this.#registers.learn(page.records, page.floor, page.lossMs);
       // Save the expiry times here too. The voters that saved them may all be replaced before the values expire.
       this.#memory.covers(page.records);
       this.#positions.set(instance, page.next);
@@ -172,6 +174,11 @@ export class DecisionCopier {
     // If this process was paused since the answer was sent, its values would expire that much too late.
     const { clusterMs } = outcome.answer;
     return clusterMs !== undefined && this.#ports.clock.sinceMs(clusterMs) > LATE_MS ? undefined : outcome.answer;
+  }
+
+  /** Records that this voter may lack receipts from before now. */
+  markLoss(): void {
+    this.#registers.table.lossMs = this.#ports.clock.clusterMs();
   }
 
   /** Copies the values that the process `instance` has and this node lacks. */

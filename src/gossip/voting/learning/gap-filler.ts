@@ -219,8 +219,14 @@ export class GapFiller {
     if (this.#signal.aborted) return;
     if (this.#wantsValues) this.#judgeValues();
     const hasDecisions = !this.#wantsDecisions || this.#judgeDecisions();
-    if (hasDecisions && (this.#term.cover !== undefined || !this.#isVoter)) this.#update({ isLearning: false });
+    if (hasDecisions && (this.#term.cover !== undefined || !this.#isVoter)) this.#finish();
     this.#parts.onLearned(this.#term);
+  }
+
+  #finish(): void {
+    const witnesses = this.#teachers.filter(({ isSameProcess, scope }) => isSameProcess && scope !== 'votes');
+    if (this.#term.isLearning && witnesses.length < overlapOf(this.#teachers.length)) this.#parts.copier.markLoss();
+    this.#update({ isLearning: false });
   }
 
   #judgeValues(): void {

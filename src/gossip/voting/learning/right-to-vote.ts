@@ -177,7 +177,10 @@ export class RightToVote {
 
   /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
   merge(rival: VoterList): void {
-    if (this.#term !== undefined) this.rivals.merge(rival, this.#running.signal);
+    if (this.#term === undefined) return;
+    // Each key keeps the receipts of only one list.
+    this.#parts.copier.markLoss();
+    this.rivals.merge(rival, this.#running.signal);
   }
 
   /** Called when another voter of the current list lacks values. */

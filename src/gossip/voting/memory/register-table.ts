@@ -13,8 +13,9 @@ import {
   type RegisterRecord,
   type VoteStep,
   withBytes,
+  withReceipts,
 } from '../../wire/votes.js';
-import { Retention } from './retention.js';
+import { REMEMBERED_MS, Retention } from './retention.js';
 
 /** Heap overhead per register and per version, not counting strings. Includes headroom for the garbage collector. */
 const REGISTER_BYTES = 640;
@@ -73,6 +74,8 @@ export class RegisterTable {
   mayForgetData: () => boolean = () => true;
   /** The ballot that is promised for every key without a register. */
   floor: Ballot = LOWEST;
+  /** The latest cluster time at which this voter or one of its teachers may have lost decisions and their receipts. */
+  lossMs = 0;
   readonly #clock: ClusterClock;
   readonly #store: Store;
   readonly #retention: Retention;
@@ -125,6 +128,11 @@ export class RegisterTable {
     return known !== undefined && compareVersions(known, decided?.version ?? LOWEST) > 0;
   }
 
+  /** Returns `lossMs` while a repeated call may be that old. */
+  get recentLossMs(): number | undefined {
+    return this.lossMs > 0 && this.#clock.sinceMs(this.lossMs) < REMEMBERED_MS ? this.lossMs : undefined;
+  }
+
   get size(): number {
     return this.#registers.size;
   }
@@ -165,17 +173,20 @@ export class RegisterTable {
    */
   page(from = 0): RegisterPage {
     const records: RegisterRecord[] = [];
+    const lossMs = this.recentLossMs;
     let [next, bytes, looks] = [from, 0, 0];
     for (const register of this.#changes.values(from + 1)) {
-      if (looks++ === PAGE.records || bytes >= PAGE.bytes) return { records, next, isLast: false, floor: this.floor };
+      if (looks++ === PAGE.records || bytes >= PAGE.bytes)
+        return { records, next, isLast: false, floor: this.floor, lossMs };
       const { key, serial, accepted, decided } = register;
       next = serial;
       // The learner would keep a finished key until its own next sweep.
       if (this.#retire(register)) continue;
       records.push({ key, accepted, decided });
       bytes += key.length + sizeOf(decided) + (decided?.former.length ?? 0) * VERSION_BYTES;
+      bytes += decided?.receipts?.length ?? 0;
     }
-    return { records, next, isLast: true, floor: this.floor };
+    return { records, next, isLast: true, floor: this.floor, lossMs };
   }
 
   stop(): void {
@@ -308,10 +319,19 @@ export class RegisterTable {
       const register: Register | undefined = this.#sweep.next().value;
       if (register === undefined) this.#sweep = undefined;
       else if (this.#retire(register)) this.#remove(register);
+      else this.#dropOldReceipts(register);
     }
     const pauseMs = this.#sweep === undefined ? FORGET_MS : 0;
     this.#forgetting = this.#registers.size > 0 ? this.#clock.setTimer(pauseMs, this.#forget) : undefined;
   };
+
+  /** A claim's register lasts much longer than a call can. */
+  #dropOldReceipts(register: Register): void {
+    const { decided } = register;
+    if (!decided?.receipts || this.#clock.sinceMs(decided.version.ms) < REMEMBERED_MS) return;
+    register.decided = withReceipts(decided, '');
+    this.#count(register);
+  }
 
   /** Counts spare registers towards the storage cap again once there is room, because some last for a long time. */
   #freeSpares(): void {
@@ -339,7 +359,7 @@ export class RegisterTable {
 function bytesOf(key: string, decided: Decided | undefined): number {
   let bytes = REGISTER_BYTES + 2 * key.length;
   if (decided === undefined) return bytes;
-  bytes += VERSION_BYTES + 2 * decided.version.origin.length;
+  bytes += VERSION_BYTES + 2 * decided.version.origin.length + (decided.receipts?.length ?? 0);
   for (const { origin } of decided.former) bytes += VERSION_BYTES + 2 * origin.length;
   return bytes + (sizeOf(decided) > LARGE_VALUE_BYTES ? 0 : sizeOf(decided));
 }

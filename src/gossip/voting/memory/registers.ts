@@ -137,7 +137,8 @@ export class Registers {
   }
 
   /** Merges records from another voter. */
-  learn(records: readonly RegisterRecord[], floor: Ballot): void {
+  learn(records: readonly RegisterRecord[], floor: Ballot, lossMs = 0): void {
+    this.table.lossMs = Math.max(this.table.lossMs, lossMs);
     if (compareVersions(floor, this.table.floor) > 0) this.table.floor = floor;
     for (const record of records) this.#copy(record);
   }
@@ -183,10 +184,10 @@ export class Registers {
   }
 
   /** Whether the proposer would have made the same offer after hearing what this voter knows. */
-  #fits({ key, decided, replacesValue }: VoteStep, register: Register | undefined): boolean {
+  #fits({ key, decided, replacesValue, isFromStore }: VoteStep, register: Register | undefined): boolean {
     if (decided === undefined || !this.table.canStore(key, decided)) return false;
     const own = register?.decided;
-    if (own !== undefined && !continuesHistory(decided, own)) return false;
+    if (own !== undefined && (!continuesHistory(decided, own) || (isFromStore && own.receipts !== ''))) return false;
     const { held } = this.#tell({ key }, register);
     const newest = own === undefined || (held && compareVersions(held.version, own.version) > 0) ? held : own;
     if (newest === undefined) return true;
@@ -232,7 +233,9 @@ export class Registers {
     // Only decided values reach the store, so a matching version proves that this one was decided.
     const isDecided = order === 0;
     const accepted = register && (isDecided ? register.accepted : this.#reportedBallot(register));
-    return withinLimit({ kind: 'told', accepted, decided, held, isDecided: isDecided || undefined });
+    const told = withinLimit({ kind: 'told', accepted, decided, held, isDecided: isDecided || undefined });
+    const lossMs = this.table.recentLossMs;
+    return lossMs === undefined ? told : { ...told, lossMs };
   }
 
   /**

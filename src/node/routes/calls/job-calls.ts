@@ -2,8 +2,10 @@ import { randomUUID } from 'node:crypto';
 import { OPERATIONS } from '../../../client/session-format.js';
 import { MAX_WIRE_TTL_S } from '../../../gossip/basics/limits.js';
 import type { TtlRange } from '../../../gossip/replication/ttl-limits.js';
+import { type RequestId, requestIdText } from '../../../gossip/wire/request-id.js';
 import {
   type CallOf,
+  type Increment,
   isCursor,
   type JobCall,
   type JobOutcome,
@@ -11,6 +13,7 @@ import {
   MAX_TASK_BYTES,
   type OutcomeOf,
   REFUSALS,
+  UNKNOWN,
 } from '../../../jobs/calls.js';
 import { PAGE } from '../../../jobs/queues/queues.js';
 import type { TaskName } from '../../../jobs/queues/task.js';
@@ -45,6 +48,7 @@ export interface JobContext {
   readonly ttlSeconds: number;
   /** The end of the request's deadline. */
   readonly untilMs: number | undefined;
+  readonly requestId: RequestId | undefined;
   run(call: JobCall): Promise<JobOutcome>;
   take(call: CallOf<'take'>, waitMs: number): Promise<Taken>;
   /** Whether this node knows of a waiting task. */
@@ -102,7 +106,7 @@ const QUEUE = `${QUEUE_PREFIX}{queue}`;
 
 const NOT_A_NUMBER = 'Nothing was changed: the value is not a whole number in decimal, or is beyond 2^53';
 const BEYOND_RANGE = `Nothing was changed: a counter must stay within ±${Number.MAX_SAFE_INTEGER}`;
-const UNKNOWN_COUNT = 'Outcome unknown: the call may have counted. If you repeat it, it may count twice';
+const UNKNOWN_COUNT = 'Outcome unknown: the call may have counted. Only a repeat with the same request id is safe';
 const NOT_ASIDE = 'Nothing was changed: no task with this id is set aside';
 const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
 const BAD_CURSOR = refusal('invalid_request', `Invalid cursor: expected ${CURSOR_FORM}`);
@@ -149,13 +153,15 @@ export const JOB_CALLS = {
     code: OPERATIONS.INCREMENT,
     names: 'key',
     needs: ['key'],
-    takes: ['by', 'limit'],
+    takes: ['by', 'limit', 'request'],
     ttl: TTL_RULES.counter,
-    async run({ key, by = 1, limit }, { run, ttlSeconds, untilMs }) {
-      const outcome = await run({ kind: 'increment', key, steps: [{ by, limit, ttlSeconds }], untilMs });
+    async run({ key, by = 1, limit, request }, { run, ttlSeconds, untilMs, requestId }) {
+      const step: Increment = { by, limit, ttlSeconds, id: requestId ? requestIdText(requestId) : request };
+      const outcome = await run({ kind: 'increment', key, steps: [step], untilMs });
       if (outcome.kind === 'not-a-number') return refusal('not_a_number', NOT_A_NUMBER);
       if (outcome.kind !== 'counted' || outcome.counts[0] === undefined) return failure(outcome, UNKNOWN_COUNT);
       const { value, refusal: why } = outcome.counts[0];
+      if (why === REFUSALS.unsure) return failure(UNKNOWN, UNKNOWN_COUNT);
       if (why === REFUSALS.range) return refusal('out_of_range', BEYOND_RANGE);
       const json = {
         value,

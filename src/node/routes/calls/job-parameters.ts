@@ -2,8 +2,10 @@ import { MAX_WAIT_SECONDS, parseDuration } from '../../../client/http-api.js';
 import { MAX_ID_BYTES, MAX_WIRE_TTL_S } from '../../../gossip/basics/limits.js';
 import { listed } from '../../../gossip/basics/text.js';
 import { isClientKey } from '../../../gossip/wire/fields.js';
+import { readRequestId } from '../../../gossip/wire/request-id.js';
 import { isQueueName, isRandomId, isTaskId, MAX_ATTEMPTS } from '../../../jobs/calls.js';
 import { LIFETIME_FORM } from '../../config/value-types.js';
+import { REQUEST_ID_FORM } from '../../http/attempts.js';
 import { percentDecode } from '../../http/request-target.js';
 import { accept, type Parsed, quoted, refuse } from '../../text.js';
 import { ABOUT_EXACT, TTL_RULES, type TtlRule } from './ttls.js';
@@ -55,6 +57,11 @@ export const PARAMETERS = {
   by: integer('What to add. Defaults to 1.'),
   limit: integer('The maximum. If `by` is negative, a limit of 0 or less is the minimum.'),
   initial_ttl: lifetime('The TTL of a new counter. An existing counter keeps its expiry.', TTL_RULES.counter),
+  request: text(
+    'Alternative to the request id header.',
+    REQUEST_ID_FORM,
+    (given) => readRequestId(given) !== undefined,
+  ),
   queue: text('The queue.', '1 to 128 of A-Z a-z 0-9 _ . : - that start with a letter, a digit or _', isQueueName),
   id: text('The task.', `1 to ${MAX_ID_BYTES} bytes of UTF-8 without control characters`, isTaskId),
   request_id: text('Makes it safe to repeat the call. Use a new one for each call.', RANDOM_FORM, isRandomId),

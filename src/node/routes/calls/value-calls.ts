@@ -7,8 +7,10 @@ import {
   KEEP_TTL,
   type NewValue,
 } from '../../../gossip/wire/conditional-change.js';
+import { isRepeat } from '../../../gossip/wire/request-id.js';
 import type { Names } from '../../config/scope.js';
 import type { Core } from '../../core.js';
+import type { Attempt } from '../../http/attempts.js';
 import type { Permission } from '../../http/client-tokens.js';
 import { answerToChange, type ChangeAnswer, OVER_SHARE_TEXT, refusedChange } from '../../http/conditions.js';
 
@@ -64,7 +66,7 @@ export interface ChangeCall extends Call {
   readonly takesTtl: boolean;
   /**
    * Makes the change, with arguments that have passed their checks. It either returns the outcome or passes it to
-   * `onWritten`, which saves plain writes a promise. It takes ownership of `value`.
+   * `onWritten`, which saves plain writes a promise. It takes ownership of `value`, and reads `attempt` at once.
    */
   run(
     core: CallCore,
@@ -73,7 +75,7 @@ export interface ChangeCall extends Call {
     ttl: Ttl,
     condition: Condition | undefined,
     onWritten: OnWritten,
-    untilMs: number | undefined,
+    attempt: Attempt,
     address: string,
   ): Promise<ChangeOutcome | ChangeAnswer> | undefined;
 }
@@ -126,13 +128,15 @@ export const VALUE_CALLS = {
     statuses: [200, 201, 202, 400, 408, 412, 413, 501, 504, 507],
     takesValue: true,
     takesTtl: true,
-    run: ({ gossip, jobs, store }, key, value, ttl, condition, onWritten, untilMs, address) => {
-      if (condition === IF_FIRST_IN_LINE && jobs.turns.mustWait(key, value)) return Promise.resolve(OTHERS_WAIT);
+    run: ({ gossip, jobs, store }, key, value, ttl, condition, onWritten, { deadline, requestId }, address) => {
+      // An earlier attempt may have had its turn, and won.
+      if (condition === IF_FIRST_IN_LINE && !isRepeat(requestId) && jobs.turns.mustWait(key, value))
+        return Promise.resolve(OTHERS_WAIT);
       const refusal = store.hasFairShare ? store.refusalOf(address, key, value.byteLength) : undefined;
       if (refusal !== undefined) return Promise.resolve(NO_ROOM[refusal]);
       if (condition !== undefined || ttl === KEEP_TTL)
-        return gossip.conditional.write(key, value, ttl, condition ?? {}, untilMs);
-      gossip.writer.begin(key, value, ttl, onWritten, untilMs);
+        return gossip.conditional.write(key, value, ttl, condition ?? {}, deadline?.untilMs, requestId);
+      gossip.writer.begin(key, value, ttl, onWritten, deadline?.untilMs);
       return undefined;
     },
   },
@@ -145,8 +149,8 @@ export const VALUE_CALLS = {
     statuses: [200, 400, 404, 408, 412, 501, 504],
     takesValue: false,
     takesTtl: false,
-    run: async ({ gossip, jobs }, key, _value, _ttl, condition, _onWritten, untilMs) => {
-      const outcome = await gossip.conditional.delete(key, condition, untilMs);
+    run: async ({ gossip, jobs }, key, _value, _ttl, condition, _onWritten, { deadline, requestId }) => {
+      const outcome = await gossip.conditional.delete(key, condition, deadline?.untilMs, requestId);
       if (outcome.kind === 'deleted') jobs.turns.released(outcome.entry);
       return outcome;
     },

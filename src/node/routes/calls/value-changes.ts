@@ -1,9 +1,10 @@
 import type { Entry } from '../../../gossip/basics/entry.js';
 import type { WriteOutcome } from '../../../gossip/replication/writes/writer.js';
 import type { ChangeOutcome, Condition } from '../../../gossip/wire/conditional-change.js';
+import type { Attempt } from '../../http/attempts.js';
 import { answerToChange, type ChangeAnswer } from '../../http/conditions.js';
 import type { InFlight } from '../../http/connections.js';
-import { type Deadline, isMissed } from '../../http/deadlines.js';
+import { isMissed } from '../../http/deadlines.js';
 import type { CallCore, ChangeCall, Ttl } from './value-calls.js';
 
 /** The value of a change that takes none. */
@@ -33,7 +34,7 @@ export class ValueChanges {
     value: Uint8Array,
     ttl: Ttl,
     condition: Condition | undefined,
-    deadline: Deadline | undefined,
+    attempt: Attempt,
     address: string,
     caller: Caller,
     onAnswer: (answer: ChangeAnswer, written: Entry | undefined, caller: Caller) => void,
@@ -48,10 +49,10 @@ export class ValueChanges {
       onAnswer(answer, answer.status < 300 ? (stored ?? answer.decided) : undefined, caller);
     };
     this.#writes.begin();
-    if (isMissed(deadline, this.#core.clock)) return end('late');
+    if (isMissed(attempt.deadline, this.#core.clock)) return end('late');
     try {
       void call
-        .run(this.#core, key, value, ttl, condition, end, deadline?.untilMs, address)
+        .run(this.#core, key, value, ttl, condition, end, attempt, address)
         ?.then(end, (error: unknown) => end(failure(error)));
     } catch (error) {
       end(failure(error));

@@ -10,6 +10,7 @@ import {
   ORIGINAL_TTL_HEADER,
   parseDuration,
   REMAINING_TTL_HEADER,
+  REQUEST_ID_PARAMETER,
   SIZE_HEADER,
   TTL_HEADER,
 } from '../../../client/http-api.js';
@@ -21,14 +22,16 @@ import type { ReadOutcome } from '../../../gossip/replication/quorum-reader.js';
 import type { TtlRange } from '../../../gossip/replication/ttl-limits.js';
 import { type Condition, IF_FIRST_IN_LINE, KEEP_TTL } from '../../../gossip/wire/conditional-change.js';
 import { isClientKey } from '../../../gossip/wire/fields.js';
+import { readRequestId } from '../../../gossip/wire/request-id.js';
 import type { Scope } from '../../config/scope.js';
 import { LIFETIME_FORM, parseWholeSeconds } from '../../config/value-types.js';
 import type { Core } from '../../core.js';
 import type { AnswerWriter, UnreadAnswers } from '../../http/answers.js';
+import { parseAttempt, REQUEST_ID_FIELD } from '../../http/attempts.js';
 import type { BodyFault, BodyReader } from '../../http/bodies.js';
 import { type ChangeAnswer, conditionOf, isMatched, refusalOfChange, unmetText } from '../../http/conditions.js';
 import { InFlight, onceClosed, onceHalfClosed } from '../../http/connections.js';
-import { DEADLINE_FIELD, type Deadline, parseDeadline, timeHeader } from '../../http/deadlines.js';
+import { DEADLINE_FIELD, type Deadline, timeHeaders } from '../../http/deadlines.js';
 import type { OnAnswer, PlainHandler } from '../../http/fast-lane.js';
 import { type PlainRequest, TTL_FIELD } from '../../http/plain-requests.js';
 import {
@@ -145,7 +148,7 @@ export class DataRoutes {
     deadline: Deadline | undefined,
   ): HttpReply {
     const headers = [...TEXT];
-    if (deadline !== undefined) headers.push(...timeHeader(this.#core.clock));
+    if (deadline !== undefined) headers.push(...timeHeaders(this.#core));
     if (written !== undefined) headers.push(...this.#headersOf(written, entityTag(written)));
     if (decided !== undefined) headers.push(FENCE_HEADER, String(decided.version.ms));
     if (present !== undefined) headers.push(...this.#headersOf(present, present.tag));
@@ -299,8 +302,9 @@ export class DataRoutes {
     { call, ttl, condition }: ParsedChange,
     query: string,
   ): Promise<void> {
-    const deadline = parseDeadline(req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0]);
-    if (!deadline.ok) return this.#refuse(req, res, deadline.detail ?? 'Invalid deadline');
+    const deadline = req.headers[DEADLINE_FIELD] ?? encodedValuesIn(query, 'deadline')[0];
+    const attempt = parseAttempt(deadline, req.headers[REQUEST_ID_FIELD] ?? requestIdIn(query));
+    if (!attempt.ok) return this.#refuse(req, res, attempt.detail ?? 'Invalid header');
     const address = clientAddress(req, this.#trustProxy);
     let value = NO_VALUE;
     if (call.takesValue) {
@@ -311,10 +315,10 @@ export class DataRoutes {
       value = body.bytes;
     }
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
-      this.changes.start(call, key, value, ttl, condition, deadline.value, address, undefined, (answer, written) => {
+      this.changes.start(call, key, value, ttl, condition, attempt.value, address, undefined, (answer, written) => {
         if (answer.status === 500) return reject(answer.error);
         if (answer.countedAs !== undefined) countAs(res, answer.countedAs);
-        resolve(this.replyTo(answer, written, deadline.value));
+        resolve(this.replyTo(answer, written, attempt.value.deadline));
       });
     });
     // A write may have waited for its quorum until the node found that it is cut off.
@@ -380,6 +384,10 @@ function withOptions(call: ChangeCall, condition: Condition | undefined, query: 
   if (isCreation && query.split('&').includes('in_line=true'))
     return hold.value ? accept(IF_FIRST_IN_LINE) : refuse('in_line and hold=false cannot be used together');
   return accept(hold.value ? condition : { ...condition, isData: true });
+}
+
+function requestIdIn(query: string): string | undefined {
+  return query.includes(REQUEST_ID_PARAMETER) ? encodedValuesIn(query, REQUEST_ID_PARAMETER)[0] : undefined;
 }
 
 function variantOf(call: ChangeCall, query: string): Parsed<ChangeCall> {
@@ -492,11 +500,15 @@ export class PlainRoutes implements PlainHandler {
     const { access, admission, data } = this.#parts;
     const { fields, token } = request;
     const change = parseChange(call, this.#parts.core.ttl, query, fields.ttl, fields.condition);
-    if (!change.ok || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
+    const idText = fields.requestId ? undefined : requestIdIn(query);
+    const requestId = fields.requestId ?? readRequestId(idText);
+    const isValid = idText === undefined || requestId !== undefined;
+    if (!change.ok || !isValid || query.includes('deadline=') || !admission.admitsPlain(socket)) return false;
+    const attempt = { deadline: fields.deadline, requestId };
     const { call: variant, ttl, condition } = change.value;
     const address = networkOf(socket);
     access.follow(socket, token, socket);
-    data.changes.start(variant, key, body, ttl, condition, fields.deadline, address, undefined, (answer, written) => {
+    data.changes.start(variant, key, body, ttl, condition, attempt, address, undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
       this.#parts.counts.count(call, answer.countedAs ?? answer.status);

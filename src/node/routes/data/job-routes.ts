@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { RESERVED_PREFIX } from '../../../gossip/basics/reserved-keys.js';
 import type { Metrics } from '../../../gossip/ports/ports.js';
+
 import { type CallOf, type JobOutcome, LATE, MAX_TASK_BYTES } from '../../../jobs/calls.js';
 import type { TaskName } from '../../../jobs/queues/task.js';
 import type { Waiting } from '../../../jobs/waiting/outcomes.js';
@@ -8,9 +9,10 @@ import type { Taken } from '../../../jobs/waiting/takes.js';
 import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
 import type { Core } from '../../core.js';
+import { type Attempt, parseAttempt, REQUEST_ID_FIELD } from '../../http/attempts.js';
 import type { BodyReader } from '../../http/bodies.js';
 import { onceClosed, onceHalfClosed } from '../../http/connections.js';
-import { DEADLINE_FIELD, type Deadline, isMissed, parseDeadline, timeHeader } from '../../http/deadlines.js';
+import { DEADLINE_FIELD, isMissed, timeHeaders } from '../../http/deadlines.js';
 import { TTL_FIELD } from '../../http/plain-requests.js';
 import { codeHeader, markCutOff, reply, replyMethodNotAllowed, replyText } from '../../http/replies.js';
 import { clientAddress } from '../../http/request-admission.js';
@@ -23,13 +25,13 @@ import { readTtl } from '../calls/ttls.js';
 import { type DataRoutes, replyToBadBody } from './data-routes.js';
 
 /** A call on a counter or a queue, from HTTP or a session. */
-export interface JobRequest {
+export interface JobRequest extends Partial<Attempt> {
   /** The counter's key or the queue's name, unless it is in the query. */
   readonly subject: string | undefined;
   readonly scope: Scope;
   readonly query: string;
   readonly ttlHeader?: string;
-  readonly deadline?: Deadline | undefined;
+
   /** `undefined` if the body was too large to read. */
   readonly data: Uint8Array | undefined;
   /** The client's address. */
@@ -45,7 +47,7 @@ interface TurnRequest {
   readonly waitedMs: number;
 }
 
-type JobCore = Pick<Core, 'clock' | 'jobs' | 'serving' | 'store' | 'tree' | 'ttl'>;
+type JobCore = Pick<Core, 'clock' | 'gossip' | 'jobs' | 'serving' | 'store' | 'tree' | 'ttl'>;
 type JobConfig = Pick<NodeConfig, 'trustProxy'>;
 
 const NO_BODY = 'This call takes no body: pass its parameters in the query string';
@@ -80,10 +82,10 @@ export class JobRoutes {
     if (!methods.includes(req.method ?? '')) return replyMethodNotAllowed(req, res, [...methods, 'OPTIONS'].join(', '));
     const sent = await this.#bodies.read(req, MAX_TASK_BYTES, 'clients');
     if (!sent.ok && sent.reason !== 'too-large') return replyToBadBody(req, res, sent.reason, MAX_TASK_BYTES);
-    const deadline = parseDeadline(req.headers[DEADLINE_FIELD]);
-    if (!deadline.ok) {
+    const attempt = parseAttempt(req.headers[DEADLINE_FIELD], req.headers[REQUEST_ID_FIELD]);
+    if (!attempt.ok) {
       this.#malformed.inc();
-      return replyText(req, res, 400, deadline.detail ?? 'Invalid deadline');
+      return replyText(req, res, 400, attempt.detail ?? 'Invalid header');
     }
     const address = clientAddress(req, this.#config.trustProxy);
     const onGone = (end: () => void): void => {
@@ -95,14 +97,14 @@ export class JobRoutes {
       scope,
       query,
       ttlHeader: String(req.headers[TTL_FIELD] ?? ''),
-      deadline: deadline.value,
+      ...attempt.value,
       data: sent.ok ? sent.bytes : undefined,
       address,
       onGone,
     });
     const headers = retryAfter === undefined ? [] : ['Retry-After', String(retryAfter)];
     if (code !== undefined) headers.push(...codeHeader(code));
-    if (deadline.value !== undefined) headers.push(...timeHeader(this.#core.clock));
+    if (attempt.value.deadline !== undefined) headers.push(...timeHeaders(this.#core));
     markCutOff(res, this.#core.tree.isCutOff);
     if (isJson) reply(req, res, status, Buffer.from(body), ['Content-Type', 'application/json', ...headers]);
     else replyText(req, res, status, body, headers);
@@ -135,6 +137,7 @@ export class JobRoutes {
         ttlSeconds: ttl.value,
         ttlRange: this.#core.ttl,
         untilMs: request.deadline?.untilMs,
+        requestId: request.requestId,
         run: (job) => jobs.run(job, store.hasFairShare ? request.address : undefined),
         take,
         waitForEnd,

@@ -11,7 +11,7 @@ import type { NodeConfig } from '../../config/node-config.js';
 import type { Scope } from '../../config/scope.js';
 import type { Core } from '../../core.js';
 import { MUX_PATH, TOPOLOGY_PATH, TREE_PATH } from '../../envelope/paths.js';
-import { timeHeader } from '../../http/deadlines.js';
+import { timeHeaders } from '../../http/deadlines.js';
 import {
   isRead,
   type RawHeaders,
@@ -101,8 +101,7 @@ export function controlRoutes(
     ],
     [
       HEALTH_PATH,
-      (req, res) =>
-        reply(req, res, 200, Buffer.from(JSON.stringify(health())), [...JSON_TYPE, ...timeHeader(core.clock)]),
+      (req, res) => reply(req, res, 200, Buffer.from(JSON.stringify(health())), [...JSON_TYPE, ...timeHeaders(core)]),
     ],
     [
       STATUS_PATH,

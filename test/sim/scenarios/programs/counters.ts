@@ -17,7 +17,7 @@ export function counter(key: string): Subject {
   return { invariant: MODELS.counters, histories: [history], read, changes: [increment] };
 }
 
-/** The store of express-rate-limit repeats an increment whose outcome is unknown. */
+/** The store of express-rate-limit repeats an increment whose outcome is unknown, which a minority's failure never causes. */
 export function rateLimit(key: string): Subject {
   const history = new History(key);
   const storeOf = ({ code, client }: Program) => {
@@ -28,10 +28,13 @@ export function rateLimit(key: string): Subject {
   const hit: Action = (program) =>
     history.call(program, 'increment', async () => (await storeOf(program).increment(key)).totalHits, {
       ...INCREMENT,
-      repeats: true,
+      repeats: !program.expectsSuccess,
     });
   const reset: Action = (program) =>
-    history.call(program, 'resetKey', () => storeOf(program).resetKey(key), { effect: () => '', repeats: true });
+    history.call(program, 'resetKey', () => storeOf(program).resetKey(key), {
+      effect: () => '',
+      repeats: !program.expectsSuccess,
+    });
   const read: Action = (program) =>
     history.call(program, 'get', async () => (await storeOf(program).get(key))?.totalHits, READ);
   return { invariant: MODELS.counters, histories: [history], read, changes: [hit, hit, hit, reset] };

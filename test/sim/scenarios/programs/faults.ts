@@ -5,7 +5,7 @@ import { recovered } from '../jobs/jobs.js';
 import { between, chance, pick } from '../random.js';
 import type { Program } from './program.js';
 
-interface Stage {
+export interface Stage {
   readonly cluster: SimCluster;
   readonly programs: readonly Program[];
   readonly victim: Seat;
@@ -80,5 +80,33 @@ const cutOff: Fault = async ({ cluster, victim, rng }) => {
   await world.run(between(rng, 300, 2500));
   for (const link of links) world.network.setLink(...link, undefined);
 };
+
+const restart: Fault = async ({ cluster, victim, rng }) => {
+  await recovered(cluster);
+  await cluster.leave(victim);
+  await cluster.world.run(between(rng, 0, 1000));
+  cluster.start(victim);
+};
+
+/** Waits for the end of a fault on the clients' links. */
+function alone(fault: Fault): Fault {
+  return async (stage) => {
+    await fault(stage);
+    await stage.cluster.world.runUntil(() => stage.programs.every(({ links }) => links.faults.size === 0), 3000);
+  };
+}
+
+/**
+ * Each of these affects one node, and is over when it returns. `drop` isn't among them, because it leaves dead connections
+ * to a node that responds.
+ */
+export const SINGLE_FAULTS: readonly Fault[] = [
+  freeze,
+  stallCoordinator,
+  crash,
+  restart,
+  cutOff,
+  ...[deliverLate, reset].map(alone),
+];
 
 export const FAULTS: readonly Fault[] = [freeze, stallCoordinator, deliverLate, delay, drop, reset, crash, cutOff];

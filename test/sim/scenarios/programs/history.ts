@@ -10,6 +10,9 @@ const MAX_REPEATS = 4;
 const BACKOFF_MS = 700;
 const SHOWN_CALLS = 14;
 
+/** The Keyv store doesn't throw. It misses rather than wait for a failover. */
+export const CACHE_MISS = 'the read failed, so the store missed';
+
 /** What a call does in the sequential model. */
 export interface Rule<Result> {
   /** The state after the call. Reads have none. */
@@ -50,6 +53,8 @@ export async function timed<Result>(
   } catch (error) {
     if (!code.errors.isPassing(error)) throw error;
     const ended = end(String(error), true);
+    if (program.expectsSuccess && (error as Error).message !== CACHE_MISS)
+      world.violated("a minority's failure makes no call throw", ended.text);
     await world.clock.sleep(BACKOFF_MS);
     return ended;
   }

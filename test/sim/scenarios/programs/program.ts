@@ -19,6 +19,8 @@ export class Program {
   client: Repram;
   readonly #cluster: SimCluster;
   readonly wall = { offsetMs: 0 };
+  /** While set, new clients know at least three members, and no call may throw. */
+  expectsSuccess = false;
   #values = 0;
 
   constructor(cluster: SimCluster, name: string) {
@@ -55,9 +57,12 @@ export class Program {
   }
 
   #anySeats(): readonly Seat[] {
-    const { seats } = this.#cluster;
+    const seats = this.#cluster.seats.filter((seat) => !this.expectsSuccess || seat.config.inbound !== 'false');
     const first = wholeBetween(this.rng, 0, seats.length - 1);
-    return [...seats.slice(first), ...seats.slice(0, first)].slice(0, pick(this.rng, [1, 2, 3, seats.length]));
+    return [...seats.slice(first), ...seats.slice(0, first)].slice(
+      0,
+      pick(this.rng, [...(this.expectsSuccess ? [] : [1, 2]), 3, seats.length]),
+    );
   }
 
   /** Returns a value that no other call writes. */

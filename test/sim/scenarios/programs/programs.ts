@@ -6,7 +6,7 @@ import { between, chance, pick, wholeBetween } from '../random.js';
 import type { Scenario } from '../scenario.js';
 import { lock } from './claims.js';
 import { counter, rateLimit } from './counters.js';
-import { FAULTS } from './faults.js';
+import { FAULTS, SINGLE_FAULTS, type Stage } from './faults.js';
 import { Program } from './program.js';
 import { session } from './sessions.js';
 import type { Subject } from './subject.js';
@@ -28,6 +28,8 @@ const KINDS: readonly Kind[] = [
 ];
 
 const FAULTS_MS = 8000;
+/** A deadline starts a second in the past. If that is before the first list, a repeat can't rule out an earlier cluster. */
+export const FIRST_LIST_MS = 1100;
 /** Long enough for every late request to arrive. */
 const QUIET_MS = 7000;
 const CALLS_END_MS = 120_000;
@@ -37,6 +39,7 @@ async function startCluster(world: World, rng: Rng): Promise<SimCluster> {
   if (chance(rng, 0.4)) cluster.addTransients(1);
   await cluster.startAll();
   await recovered(cluster);
+  await world.run(FIRST_LIST_MS);
   world.network.setBase({ delay: { kind: 'uniform', minMs: 0.2, maxMs: pick(rng, [2, 10, 30]) ?? 2 } });
   return cluster;
 }
@@ -68,6 +71,27 @@ export async function finish(world: World, work: Promise<unknown>): Promise<void
   await reached(world, 'every call ends', () => isOver, CALLS_END_MS);
 }
 
+/** Lets the programs work during a series of faults, and waits for their last calls. */
+async function useDuring(
+  cluster: SimCluster,
+  programs: readonly Program[],
+  subjects: readonly Subject[],
+  rng: Rng,
+  fault: (stage: Stage) => Promise<void> | undefined,
+): Promise<void> {
+  const { world } = cluster;
+  let isOver = false;
+  // The first program makes two calls at a time.
+  const callers = [...programs.slice(0, 1), ...programs];
+  const work = Promise.all(callers.map((each) => use(each, subjects, () => isOver))).catch(failOn(world));
+  for (const endMs = world.elapsedMs + FAULTS_MS; world.elapsedMs < endMs; ) {
+    await fault({ cluster, programs, victim: pick(rng, cluster.seats) as Seat, rng });
+    await world.run(between(rng, 0, 1000));
+  }
+  isOver = true;
+  await finish(world, work);
+}
+
 async function play(world: World): Promise<void> {
   // The oracle knows only the writes of its own clients. Here, the model checks what programs see instead.
   world.resetObservers();
@@ -79,15 +103,19 @@ async function play(world: World): Promise<void> {
   });
   const [first, ...others] = ['p1', 'p2', 'p3'].map((name) => new Program(cluster, name)) as [Program, ...Program[]];
   const programs = [first, ...others];
-  let isOver = false;
-  // The first program makes two calls at a time.
-  const work = Promise.all([first, ...programs].map((each) => use(each, subjects, () => isOver))).catch(failOn(world));
-  for (const endMs = world.elapsedMs + FAULTS_MS; world.elapsedMs < endMs; ) {
-    await pick(rng, FAULTS)?.({ cluster, programs, victim: pick(rng, cluster.seats) as Seat, rng });
-    await world.run(between(rng, 0, 1000));
+  for (const program of programs) {
+    program.expectsSuccess = true;
+    program.client = program.connect();
   }
-  isOver = true;
-  await finish(world, work);
+  await useDuring(cluster, programs, subjects, rng, async (stage) => {
+    await pick(rng, SINGLE_FAULTS)?.(stage);
+    await recovered(cluster);
+  });
+  for (const program of programs) {
+    program.expectsSuccess = false;
+    program.client = program.connect();
+  }
+  await useDuring(cluster, programs, subjects, rng, (stage) => pick(rng, FAULTS)?.(stage));
   await conclude(cluster, first, subjects);
 }
 

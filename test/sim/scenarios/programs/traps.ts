@@ -5,7 +5,7 @@ import type { Scenario } from '../scenario.js';
 import { lock } from './claims.js';
 import { counter } from './counters.js';
 import { Program } from './program.js';
-import { conclude, finish } from './programs.js';
+import { conclude, FIRST_LIST_MS, finish } from './programs.js';
 import { session } from './sessions.js';
 import { type Action, type Subject, TTL_S } from './subject.js';
 import { queue } from './tasks.js';
@@ -87,6 +87,14 @@ export const PROGRAM_TRAPS: readonly Scenario[] = [
       program.client = program.connect([seat]);
       await run(...changes);
     }
+  }),
+  trap('lost-answer', 'an increment counts, but its answer is lost', counter, async (stage, { changes }) => {
+    const { cluster, coordinator, program, run } = stage;
+    await run(...changes);
+    await stage.world.run(FIRST_LIST_MS);
+    program.expectsSuccess = true;
+    program.links.faults.set(cluster.machine(coordinator), { direction: 'answers', delayMs: () => 4000 });
+    await run(...changes);
   }),
   trap('late-put', 'a request arrives after its repeat and the next write', plainValue, (stage, { put }) => {
     delayRequests(stage, 4000);

@@ -1,4 +1,4 @@
-import { type Ended, History, type Rule } from './history.js';
+import { CACHE_MISS, type Ended, History, type Rule } from './history.js';
 import type { State } from './model.js';
 import type { Program } from './program.js';
 import { type Action, MODELS, type Subject, TTL_S } from './subject.js';
@@ -77,7 +77,7 @@ export function keyvValue(key: string): Subject {
       return pair;
     };
     const value = await new code.KeyvStore(Object.create(client, { getJson: { value: getJson } })).get<string>(key);
-    if (!hasRead && value === undefined) throw new code.errors.NotReachable('the read failed, so the store missed');
+    if (!hasRead && value === undefined) throw new code.errors.NotReachable(CACHE_MISS);
     return value;
   };
   const set: Action = (program) =>

@@ -6,6 +6,7 @@ useScriptedFetch();
 
 const increment = (entry?: Entry) => (entry?.json<number>() ?? 0) + 1;
 const writes = () => asked.filter(({ method }) => method === 'PUT');
+const dataCalls = () => asked.filter(({ path }) => path !== '/v1/health');
 const later = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
 /** A node with one counter. Each write takes 10 ms, gets the status from `statusOf`, and increments the counter. */
@@ -31,14 +32,14 @@ test('update reads from a quorum again after each lost race', async () => {
   expect(await outcomeOf(connect('a').update('k', increment))).toMatchObject({ value: 4, version: '"4"' });
   expect(writes().map(({ headers }) => headers['if-match'])).toEqual(['"1"', '"2"', '"3"']);
   expect(new Set(asked.map(({ path }) => path))).toEqual(
-    new Set(['/v1/data/k?consistency=quorum', '/v1/data/k?ttl=keep']),
+    new Set(['/v1/data/k?consistency=quorum', '/v1/health', '/v1/data/k?ttl=keep']),
   );
 });
 
 test('update does not start over if its write may have been applied', async () => {
-  counterNode(() => 504);
+  counterNode((count) => (count === 1 ? 504 : 412));
   expect(await outcomeOf(connect('a').update('k', increment))).toBeInstanceOf(OutcomeUnknown);
-  expect(writes()).toHaveLength(1);
+  expect(writes().map(({ headers }) => headers['if-match'])).toEqual(['"1"', '"1"']);
 });
 
 test('update says so if the node is an earlier release', async () => {
@@ -52,7 +53,7 @@ test('concurrent updates take turns, and do not time out while the queue moves',
   const repram = connect('a', { timeout: '100ms' });
   const calls = Array.from({ length: 100 }, async () => (await repram.update('k', increment))?.value);
   expect(await outcomeOf(Promise.all(calls))).toEqual(calls.map((_, i) => i + 2));
-  expect(asked).toHaveLength(200);
+  expect(dataCalls()).toHaveLength(200);
 });
 
 test('update throws Busy if it keeps losing', async () => {
@@ -108,7 +109,7 @@ test('waiting updates share a read, unless it predates their call or a write', a
     });
   await outcomeOf(Promise.all([look(), look(), look(), look(), repram.update('k', increment), look(), look()]));
   expect(seen).toEqual([1, 1, 1, 1, 2, 2]);
-  expect(asked.map(({ method }) => method)).toEqual(['GET', 'GET', 'PUT', 'GET']);
+  expect(dataCalls().map(({ method }) => method)).toEqual(['GET', 'GET', 'PUT', 'GET']);
 });
 
 test('new updates are rejected while the line is more than one timeout behind', async () => {

@@ -14,6 +14,8 @@ async function afterDrop(idleMs: number, ofOthers = 0): Promise<Repram> {
     dead-- > 0 ? hang(call) : new Response('x', { status: call.method === 'PUT' ? 201 : 200, headers }),
   );
   const repram = connect('a');
+  await repram.create('k', 'x');
+  asked.length = 0;
   await Promise.all([1, 2, 3, 4, 5].map(() => repram.get('k')));
   await vi.advanceTimersByTimeAsync(idleMs);
   dead = 5 + ofOthers;
@@ -40,7 +42,7 @@ test('a write gets time for its quorum, and is aborted before it is resent', asy
   expect(writes().map(({ ms, signal }) => `${ms} ${signal.aborted}`)).toEqual(['0 true', '6000 false']);
 });
 
-test('a conditional write is never resent', async () => {
+test('a conditional write is never resent to a node without request ids', async () => {
   const call = (await afterDrop(0)).create('k', 'x').catch((error: unknown) => error);
   await vi.advanceTimersByTimeAsync(30_000);
   expect(await call).toBeInstanceOf(OutcomeUnknown);

@@ -65,3 +65,22 @@ test('the deadline of a cache write says that the client can fail over', async (
   await vi.advanceTimersByTimeAsync(60_000);
   expect(ended).toHaveBeenCalled();
 });
+
+test('a burst waits for the session that is opening', async () => {
+  const { client, sent, sockets } = start(false);
+  answerWith(hang);
+  const abort = new AbortController();
+  const calls = Promise.allSettled(Array.from({ length: 500 }, () => client.get('k', { signal: abort.signal })));
+  await vi.advanceTimersByTimeAsync(1);
+  expect([asked.length, sent.length]).toEqual([9, 0]);
+  (sockets[0] as { onopen(): void }).onopen();
+  await vi.advanceTimersByTimeAsync(1);
+  expect([asked.length, sent.length > 0]).toEqual([9, true]);
+  abort.abort();
+  await calls;
+});
+
+test('a burst uses HTTP if the session never opens', async () => {
+  const { client } = start(false);
+  expect(await Promise.all(Array.from({ length: 100 }, () => client.exists('k')))).toEqual(Array(100).fill(false));
+});

@@ -59,7 +59,8 @@ test.each(CALLS)('an aborted %s stays with a healthy node', async (_, call) => {
 
 test('a conditional write that reaches a short timeout moves the client', async () => {
   const client = connect(URLS, { timeout: 0.3 });
-  await nodeAfter(0, client);
+  freeze('');
+  await client.delete('k');
   await vi.advanceTimersByTimeAsync(1);
   freeze('a');
   const outcome = client.create('k', 'x').catch(String);

@@ -24,7 +24,7 @@ function voterWithStore(maxBytes) {
   const decider = new Decider(
     { ...ports, registers },
     { id: 'a', instance: 'a' },
-    { roundTripMs: 0, ask, offer: () => undefined, list: { voters: [{ id: 'a' }], longestSeconds: 3600 } },
+    { roundTripMs: 0, ask, offer: () => undefined, list: { era: {}, voters: [{ id: 'a' }], longestSeconds: 3600 } },
     5000,
     spread,
   );
@@ -103,7 +103,7 @@ test('a proposer prepares again if the voter list changes before the accept phas
   const steps = [];
   const polls = {
     roundTripMs: 0,
-    list: { number: 1, voters: [{ id: 'a' }] },
+    list: { era: {}, number: 1, voters: [{ id: 'a' }] },
     offer: () => undefined,
     async ask({ kind }) {
       steps.push(`${kind} under ${this.list.number}`);

@@ -1,0 +1,98 @@
+"""Remembers what each node has said about itself, and keeps a client to the cluster that it first reached."""
+
+from __future__ import annotations
+
+import json
+import logging
+import urllib.parse
+from math import inf
+from typing import Dict, Iterable, NamedTuple, Set
+
+from ._clock import now
+from ._errors import NotReachable
+from ._request import Answer
+from ._retry_policy import Repeats
+
+# A node of another cluster is asked again after this many seconds, because the clusters may have merged.
+_RECHECK = 1
+
+
+class Identity(NamedTuple):
+    repeats: Repeats = "unknown"
+    cluster: str = ""
+    said_at: float = -inf
+
+
+class Identities:
+    """
+    A URL is ours if it was the first with a cluster id that the client used, or if it has named the same id as a URL
+    that is ours. It stays ours if its id changes, as after a merge or a complete restart. A node without an id is
+    always used.
+
+    Threads share this without a lock, because a fork or a signal handler could leave a lock taken forever.
+    """
+
+    def __init__(self, urls: Iterable[str]):
+        self.of = dict.fromkeys(urls, Identity())
+        self._used: Set[str] = set()
+        # The first URL that became ours, under the key 0. `setdefault` lets only one thread choose it.
+        self._first: Dict[int, str] = {}
+        self._ours: Set[str] = set()
+        self._our_ids: Set[str] = set()
+        self._warned: Set[str] = set()
+
+    def heard(self, url: str, answer: Answer) -> None:
+        """`answer` is a health check or has the cluster time. Only those answers say who the node is."""
+        before = self.of[url].cluster
+        repeats: Repeats = "yes" if answer.headers.get("x-repram-repeats") == "true" else "no"
+        cluster = answer.headers.get("x-repram-cluster-id", "")
+        self.of[url] = Identity(repeats, cluster, now())
+        if cluster != before:
+            self._update()
+
+    def use(self, url: str) -> None:
+        if url not in self._used:
+            self._used.add(url)
+            self._update()
+
+    def _update(self) -> None:
+        named = {url: identity.cluster for url, identity in self.of.items() if identity.cluster}
+        for url in named.keys() & self._used:
+            self._ours.add(self._first.setdefault(0, url))
+        self._our_ids.update([cluster for url, cluster in named.items() if url in self._ours])
+        self._ours.update([url for url, cluster in named.items() if cluster in self._our_ids])
+
+    def needs_check(self, url: str) -> bool:
+        """Whether the node must say who it is before it gets a call."""
+        if url in self._ours or not self._first:
+            return False
+        identity = self.of[url]
+        return identity.repeats == "unknown" or (identity.cluster != "" and identity.said_at < now() - _RECHECK)
+
+    def is_foreign(self, url: str) -> bool:
+        if url in self._ours or not self._first or not self.of[url].cluster:
+            return False
+        # Another thread may be in the middle of an update.
+        self._update()
+        return url not in self._ours
+
+    def compare_peers(self, url: str, topology: bytes) -> None:
+        """Makes the node ours if one of its peers is ours."""
+        try:
+            peers = {(peer["address"].lower(), peer["http_port"]) for peer in json.loads(topology)["peers"]}
+        except (ValueError, LookupError, TypeError, AttributeError):
+            return
+        if any((place.hostname, place.port) in peers for place in map(urllib.parse.urlsplit, self._ours.copy())):
+            self._ours.add(url)
+            self._update()
+
+    def rejection(self, url: str) -> NotReachable:
+        """Returns the error for a foreign node, and warns the first time."""
+        message = (
+            f"{url} belongs to another cluster than {self._first[0]}, so this client doesn't use it; "
+            "give the client the URLs of one cluster"
+        )
+        if url not in self._warned:
+            self._warned.add(url)
+            logging.getLogger("repram").warning("repram: %s", message)
+        return NotReachable(message)

@@ -1,0 +1,251 @@
+"""The one loop that sends a call again. `_retry_policy` makes its decisions."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING, Dict, Iterable, List, Optional, Tuple
+
+from ._clock import now
+from ._deadlines import Deadline
+from ._errors import (
+    Busy,
+    ClientError,
+    Ended,
+    NotReachable,
+    OutcomeUnknown,
+    Outdated,
+    Refused,
+    TimeUp,
+    is_block,
+    is_passing,
+    may_have_happened,
+    with_code,
+)
+from ._failures import unreachable
+from ._io import POLL
+from ._liveness import Unresponsive
+from ._request import Answer, Attempt, Call
+from ._request_ids import RequestId
+from ._retry_policy import AfterFault, BeforeAttempt, Doubt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
+
+if TYPE_CHECKING:
+    from ._nodes import Nodes
+
+# Whatever the timeout, a claim in doubt gets this many seconds for its repeats. Otherwise its key may stay taken.
+_MIN_SETTLING = 5
+
+
+def _fault_of(call: Call, error: ClientError) -> Fault:
+    """'needs-http' and 'closed' don't occur here, because sessions carry only polls, and `Wait` replaces those."""
+    cause = error.__cause__
+    if isinstance(error, Outdated):
+        return "refused" if call.has_fallback or (call.may_drop_body and call.is_in_doubt) else "elsewhere"
+    if not is_passing(error):
+        return "refused"
+    if isinstance(error, Busy):
+        return "blocked" if is_block(error) else "busy"
+    if isinstance(error, Refused):
+        return "late" if error.code == "deadline_passed" else "unknown" if may_have_happened(error) else "elsewhere"
+    if isinstance(cause, Unresponsive):
+        return "silent" if cause.has_other else "all-silent"
+    if isinstance(cause, TimeUp):
+        return "timeout"
+    return "broken" if may_have_happened(error) else "unsent"
+
+
+class Retries:
+    """One call's attempts on the given nodes. `end` is on the call's clock."""
+
+    def __init__(self, nodes: Nodes, call: Call, urls: Iterable[str], end: float):
+        self.end = end
+        self._nodes = nodes
+        self._call = call
+        self._kind = call.kind
+        # The nodes to try, each with its earliest start.
+        self._queue = [(0.0, url) for url in urls]
+        self._has_moved = False
+        # A missed deadline shows how long an attempt takes on this line.
+        self._least_share = 0.0
+        # Why each node failed, and all its faults in order.
+        self.errors: Dict[str, ClientError] = {}
+        self._faults: Dict[str, List[Fault]] = {}
+        self._id: Optional[RequestId] = None
+        self._doubt: Doubt = "without-id" if call.is_in_doubt else "none"
+        # The error and the deadline of the first attempt in doubt.
+        self._doubt_error: Optional[ClientError] = None
+        self._doubt_deadline: Optional[Deadline] = None
+
+    async def run(self) -> Tuple[str, Answer]:
+        """Returns the first answer, and its node. If the call is still in doubt, an earlier attempt may have worked."""
+        try:
+            return await self._try_nodes()
+        except ClientError as error:
+            if isinstance(error, Ended) or not (self._call.is_in_doubt and self._call.doubt_text):
+                raise
+            first = self._doubt_error or error
+            later = "" if str(first) == str(error) else f"; a repeat failed too: {error}"
+            raise OutcomeUnknown(f"{self._call.doubt_text}: {first}{later}") from error
+        finally:
+            if self._id is not None:
+                self._id.close()
+
+    async def _try_nodes(self) -> Tuple[str, Answer]:
+        call, queue = self._call, self._queue
+        while queue and queue[0][0] < self.end:
+            at, url = queue.pop(0)
+            faults = self._faults.get(url, [])
+            # The grace of a cancelled call also covers a missed deadline.
+            if not (call.limits.grace and faults[-1:] == ["late"]):
+                await call.limits.pause(at - call.clock.now())
+            asked = call.clock.now()
+            # The pause can overrun the deadline if this process is busy.
+            if asked >= self.end and self.errors:
+                break
+            call.update_wait()
+            # Split the remaining time so that one slow node can't use all of it.
+            left = self.end - asked
+            share = max(left / (len(queue) + 1), min(left, self._least_share)) + call.waits
+            # A long poll lasts long enough for the nodes that have failed to return.
+            attempt = self._nodes.attempt(url, call, asked + share, self._has_moved and not queue and not call.waits)
+            attempt.needs_new_connection = faults[-1:] == ["broken"]
+            try:
+                if (answer := await self._try(url, attempt, faults)) is not None:
+                    return url, answer
+            except ClientError as error:
+                # Extend the deadline only by the time actually waited. Otherwise a node that keeps refusing
+                # immediately would be retried forever.
+                self.end += min(call.waits, call.clock.now() - asked)
+                if not await self._recover(url, attempt, error):
+                    raise
+        raise self._summary()
+
+    async def _try(self, url: str, attempt: Attempt, faults: List[Fault]) -> Optional[Answer]:
+        """Sends the call at most once. Returns `None` if this node can't be asked."""
+        nodes, call = self._nodes, self._call
+        step = self._first_step(url, attempt, faults, call.may_check)
+        if await nodes.vet(url, attempt, step == "check"):
+            # On a slow line, the check may have used up most of this node's share.
+            attempt.allow(min(self.end - call.clock.now(), 2 * (now() - attempt.began)))
+            step = self._first_step(url, attempt, faults, False)
+        if step == "skip":
+            return None
+        if step == "send-with-id":
+            self._id = self._id or nodes.request_ids.open(call.changes)
+            attempt.request_id = self._id.text(self._doubt_deadline and self._doubt_deadline.from_ms)
+        attempt.sent_at = now()
+        answer = await nodes.send(url, call, attempt)
+        if attempt.deadline is not None:
+            nodes.deadlines.met(now() - attempt.sent_at)
+        if attempt.request_id:
+            call.is_in_doubt = False
+        return answer
+
+    def _first_step(self, url: str, attempt: Attempt, faults: List[Fault], may_check: bool) -> FirstStep:
+        if not can_be_in_doubt(self._kind):
+            return "send"
+        identity, moment = self._nodes.identities.of[url], now()
+        state = BeforeAttempt(
+            self._kind,
+            self._doubt,
+            self._doubt_age(),
+            left=attempt.end - self._call.clock.now(),
+            repeats=identity.repeats,
+            said_age=moment - identity.said_at,
+            quiet=moment - self._nodes.liveness[url].heard_at,
+            may_check=may_check,
+            was_busy="busy" in faults or "blocked" in faults,
+        )
+        return first_step(state)
+
+    def _doubt_age(self) -> float:
+        return inf if self._doubt_deadline is None else now() - self._doubt_deadline.start
+
+    async def _recover(self, url: str, attempt: Attempt, error: ClientError) -> bool:
+        """Plans the next attempts. Returns `False` if `error` ends the call."""
+        nodes, call, queue = self._nodes, self._call, self._queue
+        took = now() - (attempt.sent_at or attempt.began)
+        # A health check never puts a call in doubt.
+        if attempt.sent_at and can_be_in_doubt(self._kind) and may_have_happened(error):
+            self._note_doubt(attempt, error)
+        # `Ended` counts too, because `take` and `keep` set their own limits and then try again.
+        if may_have_happened(error) or isinstance(error, Ended):
+            await self._wait_out(url, attempt)
+        fault, faults = _fault_of(call, error), self._faults.setdefault(url, [])
+        if fault == "late":
+            self._least_share = 2 * took
+            await attempt.pause(min(nodes.deadlines.missed(took), attempt.timeout()))
+        moment = call.clock.now()
+        state = AfterFault(
+            self._kind,
+            self._doubt,
+            self._doubt_age(),
+            left=attempt.timeout(self.end) if fault == "late" else self.end - moment,
+            fault=fault,
+            times=faults.count(fault),
+            was_heard=nodes.liveness[url].heard_at > -inf,
+            has_others=len({url, *self.errors, *(other for _, other in queue)}) > 1,
+            took=took,
+            retry_after=error.retry_after if isinstance(error, Busy) else inf,
+        )
+        step, pause = next_step(state)
+        faults.append(fault)
+        # A node's `Busy` response explains more than a later timeout.
+        if not (isinstance(self.errors.get(url), Busy) and isinstance(error.__cause__, TimeUp)):
+            self.errors[url] = error
+        if step == "again":
+            queue.insert(0, (0, url))
+            return True
+        if step == "fail" and (fault != "all-silent" or call.is_in_doubt):
+            return False
+        call.limits.check()
+        if step == "fail":
+            # The other nodes have failed their health checks all this time.
+            for _, other in queue:
+                self.errors.setdefault(other, unreachable(other, error.__cause__ or error, False))
+            queue.clear()
+        elif step == "later":
+            queue.append((moment + pause, url))
+        # While this node failed, the client may have found one that responds.
+        order, self._has_moved = nodes.urls, True
+        queue.sort(key=lambda place: (place[0], order.index(place[1])))
+        return True
+
+    def _note_doubt(self, attempt: Attempt, error: ClientError) -> None:
+        call = self._call
+        if self._doubt == "none":
+            self._doubt, self._doubt_error, self._doubt_deadline = "with-id", error, attempt.deadline
+            call.path = call.repeat_path or call.path
+            if self._kind == "queue" or call.is_claim:
+                start = max(now(), attempt.deadline.end if attempt.deadline else 0) - call.clock.stalled
+                self.end = max(self.end, start + (_MIN_SETTLING if call.is_claim else self._nodes.timeout))
+        if not attempt.request_id:
+            self._doubt = "without-id"
+        call.is_in_doubt = True
+
+    async def _wait_out(self, url: str, attempt: Attempt) -> None:
+        """Waits until an unanswered request can no longer take effect, unless the caller cancels first."""
+        deadline, stop = attempt.deadline, self._call.limits.stop
+        if deadline is None or self._call.is_guarded:
+            return
+        # Other calls shouldn't meet the same fault while this one waits.
+        if now() + POLL < deadline.end and not stop.is_set():
+            self._nodes.avoid(url)
+        await attempt.pause(deadline.end - now())
+        if now() >= deadline.end or not stop.is_set():
+            self._nodes.deadlines.waited_out(deadline)
+
+    def _summary(self) -> ClientError:
+        """Returns the error for a call that has run out of nodes or time."""
+        errors = list(self.errors.values())
+        # An upgrade is needed only if no other node may take the call later.
+        outdated = [error for error in errors if isinstance(error, Outdated)]
+        if outdated and len(outdated) == len(errors):
+            first = outdated[0]
+            return with_code(Refused("; ".join(map(str, outdated)), first.status, first.words), first.code)
+        # Prefer a node's response to a connection error.
+        said = [error for error in errors if not isinstance(error, (NotReachable, Outdated))]
+        if not said:
+            return NotReachable("; ".join(map(str, errors)))
+        if isinstance(said[0], Busy) and said[0].retry_after < inf:
+            said[0].args = (f"{said[0]}; cannot retry within the {self._nodes.timeout:g} s timeout",)
+        return said[0]

@@ -1,0 +1,175 @@
+"""
+Decides whether, when and where a call is sent again. The JavaScript client has the same two functions. Both are tested
+against test/support/retry-cases.json, which also explains the kinds and the faults. Times are in seconds.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Literal, NamedTuple
+
+Kind = Literal["read", "put", "change", "exclusive", "queue"]
+
+Fault = Literal[
+    "needs-http",
+    "unsent",
+    "late",
+    "busy",
+    "blocked",
+    "elsewhere",
+    "refused",
+    "closed",
+    "broken",
+    "timeout",
+    "silent",
+    "all-silent",
+    "unknown",
+]
+
+# Whether an attempt may have taken effect, and if so, whether all such attempts carried the request id.
+Doubt = Literal["none", "with-id", "without-id"]
+
+# What a node last said about request ids.
+Repeats = Literal["yes", "no", "unknown"]
+
+FirstStep = Literal["send", "send-with-id", "check", "skip"]
+
+# The pause between the repeats of a call in doubt.
+AGAIN = 0.2
+
+# How often to ask again during a block, because it can end early.
+_BLOCK_POLL = 1
+
+# How long nodes remember a result, counted from the start of the first attempt's deadline.
+_RECEIPT = 10
+
+# What a node has said is trusted for this long.
+FRESH = 5
+
+# With less time than this, an attempt could turn a clear refusal into an unknown outcome.
+_SHORT = 0.5
+
+# A change moves on to the next node after missing this many deadlines.
+_MAX_MISSES = 8
+
+
+class BeforeAttempt(NamedTuple):
+    kind: Kind
+    doubt: Doubt
+    doubt_age: float
+    """The age of the first attempt in doubt, counted from the start of its deadline."""
+    left: float
+    repeats: Repeats
+    said_age: float
+    quiet: float
+    """The time since the node's last response of any kind."""
+    may_check: bool
+    was_busy: bool
+    """Whether this node has answered this call with 'busy' or 'blocked'."""
+
+
+class AfterFault(NamedTuple):
+    kind: Kind
+    doubt: Doubt
+    """Includes the attempt that has just failed."""
+    doubt_age: float
+    left: float
+    fault: Fault
+    times: int
+    """How often this call had the same fault on this node before."""
+    was_heard: bool
+    has_others: bool
+    took: float
+    retry_after: float
+
+
+class Step(NamedTuple):
+    """
+    'again' sends to the same node at once. 'later' tries the other nodes, and this node again after the pause. 'next'
+    tries only the other nodes.
+    """
+
+    step: Literal["again", "later", "next", "fail"]
+    pause: float = 0
+
+
+_AGAIN, _NEXT, _FAIL = Step("again"), Step("next"), Step("fail")
+
+
+def can_be_in_doubt(kind: Kind) -> bool:
+    return kind not in ("read", "put")
+
+
+def _has_receipt(doubt: Doubt, age: float) -> bool:
+    """Whether a node can still recognize a repeat of the call."""
+    return doubt == "with-id" and age < _RECEIPT
+
+
+def first_step(state: BeforeAttempt) -> FirstStep:
+    """Decides how to send a call to a node. After 'check', ask for the node's health and call this again."""
+    if not can_be_in_doubt(state.kind):
+        return "send"
+    if state.doubt == "none" and state.was_busy and state.left < _SHORT:
+        return "skip"
+    if state.kind == "queue":
+        return "send"
+    if state.doubt == "none":
+        if state.repeats == "yes":
+            return "send-with-id"
+        # Without an id, a node that has died meanwhile would leave the outcome unknown.
+        return "check" if state.may_check and (state.repeats == "unknown" or state.quiet > FRESH) else "send"
+    if _has_receipt(state.doubt, state.doubt_age):
+        is_fresh = state.repeats != "unknown" and state.said_age <= FRESH
+        if not is_fresh and state.may_check:
+            return "check"
+        if is_fresh and state.repeats == "yes":
+            return "send-with-id"
+    return "send" if state.kind == "exclusive" else "skip"
+
+
+def next_step(state: AfterFault) -> Step:
+    """Decides what follows a failed attempt."""
+    fault, is_in_doubt = state.fault, state.doubt != "none"
+    if fault == "refused":
+        return _FAIL
+    if state.kind == "change" and is_in_doubt and not _has_receipt(state.doubt, state.doubt_age):
+        return _FAIL
+    if fault == "needs-http":
+        return _AGAIN
+    if fault == "late" and state.times + 1 < _MAX_MISSES and state.left > min(state.took, _SHORT):
+        return _AGAIN
+    if fault in ("busy", "blocked"):
+        return _when_busy(state)
+    return _in_doubt(state) if is_in_doubt else _without_doubt(state)
+
+
+def _when_busy(state: AfterFault) -> Step:
+    # A node that names no delay may be stopping or electing a coordinator. That is worth waiting for only in doubt.
+    if state.retry_after == inf:
+        return _NEXT if state.doubt == "none" else Step("later", AGAIN)
+    if state.retry_after >= state.left:
+        return _NEXT
+    return Step("later", _BLOCK_POLL if state.fault == "blocked" else state.retry_after)
+
+
+def _without_doubt(state: AfterFault) -> Step:
+    fault, times = state.fault, state.times
+    if fault == "all-silent":
+        return _FAIL
+    if fault == "closed" and times < 2:
+        return _AGAIN
+    # A connection goes stale when its node restarts, and we only find out by using it.
+    if fault == "broken" and times == 0 and state.was_heard:
+        return _AGAIN
+    # The node may have stalled only briefly, and the others may fail.
+    return Step("later") if fault in ("timeout", "silent") and times == 0 and state.has_others else _NEXT
+
+
+def _in_doubt(state: AfterFault) -> Step:
+    had_no_effect = state.fault in ("unsent", "elsewhere", "late")
+    # A call on a queue waits for a node to come back, because its task would be lost or run twice.
+    if state.kind == "queue" and had_no_effect:
+        return Step("later", AGAIN)
+    if state.kind != "queue" and (had_no_effect or state.fault == "all-silent"):
+        return _NEXT
+    return Step("later", 0 if state.times == 0 else AGAIN)

@@ -1,0 +1,266 @@
+import type { ClientAnswer } from '../entry.js';
+import { Busy, NotReachable, type OutcomeUnknown, unreachable } from '../errors.js';
+import { OPERATIONS } from '../session-format.js';
+import { pause } from '../time.js';
+import { Attempt } from './attempt.js';
+import type { Deadline, Deadlines } from './deadlines.js';
+import {
+  Failure,
+  moreTelling,
+  mostTelling,
+  outcomeUnknown,
+  outweighsDoubt,
+  refusedFailure,
+  unansweredFailure,
+} from './faults.js';
+import type { Link } from './link.js';
+import { kindOf, type NodeRequest, waitMsOf } from './node-request.js';
+import type { OwnCluster } from './own-cluster.js';
+import type { RequestId, RequestIds } from './request-ids.js';
+import {
+  canBeInDoubt,
+  type Doubt,
+  type Fault,
+  type FirstStep,
+  firstStep,
+  type Kind,
+  nextStep,
+  type Step,
+} from './retry-policy.js';
+
+/** What the calls of one client share. See `Nodes`. */
+interface Nodes {
+  readonly timeoutMs: number;
+  readonly urls: readonly string[];
+  readonly deadlines: Deadlines;
+  readonly ids: RequestIds;
+  readonly cluster: OwnCluster;
+  linkTo(url: string): Link;
+  avoid(url: string): void;
+  betterThan(url: string, signal: AbortSignal | undefined): Promise<string | undefined>;
+}
+
+/** A node that a call may try. */
+interface Turn {
+  readonly url: string;
+  /** The earliest start, on the `performance.now()` clock. */
+  atMs: number;
+  /** How often each fault has occurred on this node. */
+  times: Partial<Record<Fault, number>> | undefined;
+  /** Whether the last step was a health check that the node passed. */
+  isChecked: boolean;
+}
+
+/** Runs one call under the retry policy. This is the only loop that sends a request again. */
+export class Call {
+  /** The node that answered. */
+  url = '';
+  /** When the timeout ends, on the `performance.now()` clock. */
+  endMs: number;
+  /** False if the caller has an answer to fall back on, and so doesn't wait for a busy node. */
+  comesBack = true;
+  readonly #nodes: Nodes;
+  readonly #kind: Kind;
+  readonly #queue: Turn[];
+  readonly #hasOthers: boolean;
+  #request: NodeRequest;
+  /** The most telling error of each node that has failed. */
+  #errors: Map<string, Error> | undefined;
+  #id: RequestId | undefined;
+  #doubt: Doubt = 'none';
+  /** The first attempt in doubt. */
+  #first: { readonly deadline: Deadline; readonly error: OutcomeUnknown } | undefined;
+
+  constructor(nodes: Nodes, request: NodeRequest, urls: readonly string[]) {
+    this.#nodes = nodes;
+    this.#request = request;
+    this.#kind = kindOf(request);
+    this.#queue = urls.map((url) => ({ url, atMs: 0, times: undefined, isChecked: false }));
+    this.#hasOthers = urls.length > 1;
+    this.endMs = performance.now() + (request.timeoutMs ?? nodes.timeoutMs);
+  }
+
+  async run(): Promise<ClientAnswer> {
+    const { signal, timeoutMs = this.#nodes.timeoutMs } = this.#request;
+    try {
+      for (let turn = this.#queue.shift(); turn !== undefined && turn.atMs < this.endMs; turn = this.#queue.shift()) {
+        await pause(turn.atMs - performance.now(), signal);
+        // The pause can overrun the timeout if this process is busy.
+        if (this.#errors !== undefined && performance.now() >= this.endMs) break;
+        const attempt = this.#attemptFor(turn);
+        const outcome = await this.#try(turn, attempt);
+        if (outcome instanceof Failure) await this.#failed(turn, attempt, outcome);
+        else if (outcome !== undefined) return this.#answered(turn, attempt, outcome);
+      }
+      throw this.#first?.error ?? mostTelling([...(this.#errors?.values() ?? [])], timeoutMs);
+    } finally {
+      if (this.#id !== undefined) this.#nodes.ids.close(this.#id);
+    }
+  }
+
+  /**
+   * Splits the remaining time so that one slow node can't use all of it. A long poll gets all of it, because the next
+   * poll can try another node. It never stays with a silent node, because the others may recover while it waits.
+   */
+  #attemptFor({ times }: Turn): Attempt {
+    const [request, leftMs, others] = [this.#request, this.endMs - performance.now(), this.#queue.length];
+    // A node that reports a missed deadline is slow but working, and the others are probably no closer.
+    const shares = times?.late === undefined ? others + 1 : Math.min(others + 1, 2);
+    const attempt =
+      request.untilMs === undefined
+        ? new Attempt(request, leftMs / shares, others === 0 && this.#errors !== undefined)
+        : new Attempt(request, leftMs + waitMsOf(request), false);
+    if (times === undefined) return attempt;
+    attempt.mustUseHttp = times['needs-http'] !== undefined || (times.closed ?? 0) > 1;
+    attempt.mayDrop = times.broken === undefined;
+    return attempt;
+  }
+
+  /**
+   * Sends the call, or the health check before it. Returns `undefined` if the node is skipped or has passed its check.
+   * Throws only if the caller or its framework stopped the call.
+   */
+  async #try(turn: Turn, attempt: Attempt): Promise<ClientAnswer | Failure | undefined> {
+    const [link, { isChecked }] = [this.#nodes.linkTo(turn.url), turn];
+    turn.isChecked = false;
+    try {
+      const step = this.#firstStep(turn, link, !isChecked && !link.isInProcess && !this.#request.isRenewal);
+      if (step === 'skip') return undefined;
+      if (step === 'check' || !(isChecked || this.#nodes.cluster.accepts(link))) {
+        const error = await this.#check(link, attempt, step === 'check');
+        if (error !== undefined) return refusedFailure(this.#request, error);
+        return void this.#queue.unshift({ ...turn, isChecked: true });
+      }
+      if (step === 'send-with-id') attempt.requestId = this.#idText();
+      const outcome = await link.send(attempt);
+      return outcome instanceof Error ? refusedFailure(this.#request, outcome) : outcome;
+    } catch (error) {
+      this.#request.signal?.throwIfAborted();
+      return unansweredFailure(turn.url, error);
+    }
+  }
+
+  #firstStep({ times }: Turn, { report, liveness }: Link, mayCheck: boolean): FirstStep {
+    // An earlier release could lease a task to an abandoned take when it thaws.
+    const isFirstTake = this.#request.job?.operation === OPERATIONS.TAKE && liveness.responses === 0;
+    if (isFirstTake && mayCheck && liveness.failover !== undefined) return 'check';
+    if (!canBeInDoubt(this.#kind)) return 'send';
+    return firstStep({
+      kind: this.#kind,
+      doubt: this.#doubt,
+      doubtMs: this.#doubtMs,
+      leftMs: this.endMs - performance.now(),
+      repeats: report.repeats,
+      saidMs: report.ageMs,
+      quietMs: liveness.quietMs,
+      mayCheck,
+      wasBusy: (times?.busy ?? times?.blocked) !== undefined,
+    });
+  }
+
+  get #doubtMs(): number {
+    return this.#first === undefined ? 0 : performance.now() - this.#first.deadline.startMs;
+  }
+
+  /** Returns an error if the node is unhealthy or belongs to another cluster, or if it is cut off and another isn't. */
+  async #check(link: Link, attempt: Attempt, needsHealth: boolean): Promise<Error | undefined> {
+    const [nodes, { signal }] = [this.#nodes, this.#request];
+    const health = needsHealth || nodes.cluster.needsReport(link) ? await link.check(attempt) : undefined;
+    if (health instanceof Error) return health;
+    const refusal = await nodes.cluster.refusalOf(link, signal);
+    if (refusal !== undefined || !needsHealth || !health?.isCutOff) return refusal;
+    const hasBetter = (await nodes.betterThan(link.url, signal)) !== undefined;
+    return hasBetter ? new NotReachable(`${link.url} is cut off from its cluster`) : undefined;
+  }
+
+  #idText(): string {
+    const [{ ids }, { value, job }] = [this.#nodes, this.#request];
+    this.#id ??= ids.open(value?.key ?? job?.subject ?? '');
+    return ids.textOf(this.#id, this.#first?.deadline.fromMs);
+  }
+
+  #answered({ url }: Turn, attempt: Attempt, answer: ClientAnswer): ClientAnswer {
+    const { deadlines } = this.#nodes;
+    this.url = url;
+    this.#extendBy(attempt);
+    if (attempt.deadline !== undefined) {
+      const tookMs = performance.now() - attempt.deadline.sentMs;
+      if (this.#nodes.linkTo(url).isInProcess && this.#request.untilMs === undefined) deadlines.metInProcess(tookMs);
+      else deadlines.met(tookMs);
+    }
+    const isSettled = this.#first === undefined || attempt.requestId !== undefined;
+    return isSettled ? answer : { ...answer, doubt: this.#first?.error };
+  }
+
+  /** A long poll's wait doesn't count toward the timeout. A node that refuses at once gains no time. */
+  #extendBy({ ms, startMs }: Attempt): void {
+    if (this.#request.untilMs !== undefined)
+      this.endMs = Math.min(startMs + ms, this.endMs + performance.now() - startMs);
+  }
+
+  /** Throws if the call is over. An attempt that may still take effect is waited out first. */
+  async #failed(turn: Turn, attempt: Attempt, failure: Failure): Promise<void> {
+    const [nodes, request, { fault, error }] = [this.#nodes, this.#request, failure];
+    // An attempt that failed in its health check has no deadline.
+    const open = failure.mayHaveHappened ? attempt.deadline : undefined;
+    const tookMs = performance.now() - (attempt.deadline?.sentMs ?? attempt.startMs);
+    this.#extendBy(attempt);
+    if (open !== undefined && canBeInDoubt(this.#kind)) this.#noteDoubt(attempt, open, error);
+    if (this.#first !== undefined && outweighsDoubt(request, error)) throw error;
+    const next = this.#nextStep(turn, failure, tookMs);
+    // Other calls shouldn't meet the same fault while this one waits.
+    if (open !== undefined && next.step !== 'again') nodes.avoid(turn.url);
+    if (open !== undefined && !request.isGuarded) await nodes.deadlines.waitOut(open, request.signal);
+    if (fault === 'refused') throw this.#first?.error ?? error;
+    const readyMs = fault === 'late' ? nodes.deadlines.missed(tookMs) : 0;
+    if (next.step === 'fail') this.#dropOthers(error);
+    else this.#requeue(turn, next, readyMs);
+  }
+
+  #noteDoubt({ requestId }: Attempt, deadline: Deadline, cause: Error): void {
+    this.#doubt = requestId === undefined || this.#doubt === 'without-id' ? 'without-id' : 'with-id';
+    if (this.#first !== undefined) return;
+    const request = this.#request;
+    this.#first = { deadline, error: outcomeUnknown(request, cause) };
+    const settleMs = this.#kind === 'queue' ? this.#nodes.timeoutMs : request.settleMs;
+    if (settleMs !== undefined) this.endMs = Math.max(performance.now(), deadline.endMs) + settleMs;
+    this.#request = request.repeat?.() ?? request;
+  }
+
+  #nextStep(turn: Turn, { fault, error }: Failure, tookMs: number): Step {
+    const times = turn.times?.[fault] ?? 0;
+    turn.times = { ...turn.times, [fault]: times + 1 };
+    this.#errors ??= new Map();
+    this.#errors.set(turn.url, moreTelling(this.#errors.get(turn.url), error));
+    return nextStep({
+      kind: this.#kind,
+      doubt: this.#doubt,
+      doubtMs: this.#doubtMs,
+      leftMs: this.endMs - performance.now(),
+      fault,
+      times,
+      wasHeard: this.#nodes.linkTo(turn.url).liveness.responses > 0,
+      hasOthers: this.#hasOthers,
+      tookMs,
+      retryAfterMs: error instanceof Busy ? error.retryAfterMs : Number.POSITIVE_INFINITY,
+    });
+  }
+
+  /** Unless the call is in doubt, the other nodes have failed their health checks all this time. */
+  #dropOthers({ cause }: Error): void {
+    const others = this.#queue.splice(0).filter(({ url }) => !this.#errors?.has(url));
+    if (this.#first !== undefined) return;
+    for (const { url } of others)
+      this.#errors?.set(url, this.#nodes.cluster.knownRefusalOf(this.#nodes.linkTo(url)) ?? unreachable(url, cause));
+  }
+
+  /** @param readyMs how long it takes until a new deadline can start */
+  #requeue(turn: Turn, next: Step, readyMs: number): void {
+    turn.atMs = performance.now() + (next.step === 'later' ? next.pauseMs : readyMs);
+    if (next.step === 'again') return void this.#queue.unshift(turn);
+    if (next.step === 'later' && this.comesBack) this.#queue.push(turn);
+    // While this node failed, the client may have found one that responds.
+    const { urls } = this.#nodes;
+    this.#queue.sort((a, b) => a.atMs - b.atMs || urls.indexOf(a.url) - urls.indexOf(b.url));
+  }
+}

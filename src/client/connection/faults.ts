@@ -1,0 +1,97 @@
+import {
+  Busy,
+  isBlock,
+  isLate,
+  isOutdated,
+  isPassing,
+  mayHaveHappened,
+  NotReachable,
+  needsUpgrade,
+  OutcomeUnknown,
+  stillBusy,
+  unreachable,
+  wasSetAside,
+} from '../errors.js';
+import { TimeUp } from '../time.js';
+import { Unresponsive } from './liveness.js';
+import { isOnQueue, type NodeRequest } from './node-request.js';
+import type { Fault } from './retry-policy.js';
+
+/** The node declined a call in a session, and expects it over HTTP. */
+export class NeedsHttp extends NotReachable {}
+
+export class SessionClosed extends Error {
+  constructor() {
+    super('session closed before the response arrived');
+  }
+}
+
+/** Why an attempt gave no answer. */
+export class Failure {
+  readonly fault: Fault;
+  /** What the caller may get to see. */
+  readonly error: Error;
+  readonly mayHaveHappened: boolean;
+
+  constructor(fault: Fault, error: Error, mayHaveHappened: boolean) {
+    this.fault = fault;
+    this.error = error;
+    this.mayHaveHappened = mayHaveHappened;
+  }
+}
+
+/** For an error that a link returned: the node refused the call, or nothing was sent. */
+export function refusedFailure(call: NodeRequest, error: Error): Failure {
+  return new Failure(faultOfRefusal(call, error), error, mayHaveHappened(error));
+}
+
+function faultOfRefusal({ hasFallback }: NodeRequest, error: Error): Fault {
+  if (error instanceof NeedsHttp) return 'needs-http';
+  if (error instanceof NotReachable) return silenceOf(error.cause) ?? 'unsent';
+  if (error instanceof Busy) return isBlock(error) ? 'blocked' : 'busy';
+  if (isLate(error)) return 'late';
+  if (mayHaveHappened(error) && isPassing(error)) return 'unknown';
+  return isPassing(error) || (needsUpgrade(error) && !hasFallback) ? 'elsewhere' : 'refused';
+}
+
+/** For an error that a link threw: a request got no response. */
+export function unansweredFailure(url: string, cause: unknown): Failure {
+  const [error, wasSent] = [unreachable(url, cause), mayHaveHappened(cause)];
+  const lost = cause instanceof SessionClosed ? 'closed' : 'broken';
+  return new Failure(silenceOf(cause) ?? (wasSent ? lost : 'unsent'), error, wasSent);
+}
+
+function silenceOf(cause: unknown): Fault | undefined {
+  if (cause instanceof Unresponsive) return cause.hasOther ? 'silent' : 'all-silent';
+  return cause instanceof TimeUp ? 'timeout' : undefined;
+}
+
+/** Whether the caller must see this refusal even if an earlier attempt may have taken effect. */
+export function outweighsDoubt({ hasFallback }: NodeRequest, error: Error): boolean {
+  return wasSetAside(error) || (hasFallback === true && isOutdated(error));
+}
+
+export function outcomeUnknown(call: NodeRequest, cause: Error): OutcomeUnknown {
+  return new OutcomeUnknown(`${doubtAbout(call)}: ${cause.message}`, { cause });
+}
+
+function doubtAbout(call: NodeRequest): string {
+  const { method, path, value, job } = call;
+  if (job === undefined) return `'${value?.key}' may or may not have been ${method === 'PUT' ? 'written' : 'deleted'}`;
+  if (!isOnQueue(call)) return `'${job.subject}' may or may not have been incremented`;
+  return `'${path.split('/').at(-1)}' on the queue '${job.subject}' may or may not have been applied`;
+}
+
+/** Picks the more useful of one node's errors. A `Busy` response explains more than a later timeout. */
+export function moreTelling(former: Error | undefined, latter: Error): Error {
+  return former instanceof Busy && latter.cause instanceof TimeUp ? former : latter;
+}
+
+/** Picks the error to throw from those of all nodes, preferring a response to a connection error. */
+export function mostTelling(errors: readonly Error[], timeoutMs: number): Error {
+  // An old node is to blame only if all are old. Otherwise the call may work when another node is back.
+  const isAllOld = errors.every(needsUpgrade);
+  const said = errors.find((error) => isAllOld || !(error instanceof NotReachable || needsUpgrade(error)));
+  if (said instanceof Busy) return stillBusy(said, timeoutMs);
+  return said ?? new NotReachable(errors.map(({ message }) => message).join('; '), { cause: errors[0]?.cause });
+}

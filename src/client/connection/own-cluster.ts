@@ -1,0 +1,105 @@
+import { NotReachable } from '../errors.js';
+import { later, unlessAborted } from '../time.js';
+import type { Link } from './link.js';
+import { canShareWork } from './platform.js';
+
+/** A program that ends sooner never contacts its other nodes. */
+const SURVEY_MS = 1000;
+
+/** A node of another cluster is asked again after this time, because the clusters may have merged. */
+const RECHECK_MS = 1000;
+
+/**
+ * Keeps a client to the cluster that it first reached. Otherwise a wrong URL could give a lock a second holder.
+ *
+ * A URL is ours once it has named the same cluster id as another URL of ours. It stays ours if its id changes, so the
+ * client follows a merge or a complete restart. A node that names no id is always used.
+ */
+export class OwnCluster {
+  readonly #links: readonly Link[];
+  readonly #warn: (message: string) => void;
+  readonly #ours = new Set<Link>();
+  /** The latest look at the peers of each node that has named another id. */
+  readonly #looks = new Map<Link, { readonly atMs: number; readonly isOurs: Promise<boolean> }>();
+  readonly #warned = new Set<Link>();
+  #endSurvey: (() => void) | undefined;
+
+  constructor(links: readonly Link[], warn: (message: string) => void) {
+    this.#links = links;
+    this.#warn = warn;
+  }
+
+  close(): void {
+    this.#endSurvey?.();
+    this.#endSurvey = () => {};
+  }
+
+  /** Whether the node may be used, as far as its last report tells. The first node that is used sets the cluster. */
+  accepts(link: Link): boolean {
+    const [ours, { clusterId, repeats }] = [this.#ours, link.report];
+    if (ours.has(link)) return true;
+    if (clusterId === undefined) return ours.size === 0 || repeats !== 'unknown';
+    const isOurs = ours.size === 0 || [...ours].some(({ report }) => report.clusterId === clusterId);
+    if (isOurs) ours.add(link);
+    return isOurs;
+  }
+
+  /** Whether a node that isn't accepted should get a health check before `refusalOf`. */
+  needsReport({ report }: Link): boolean {
+    return report.ageMs > RECHECK_MS;
+  }
+
+  /** Returns an error if the node belongs to another cluster. */
+  async refusalOf(link: Link, signal: AbortSignal | undefined): Promise<NotReachable | undefined> {
+    if (this.accepts(link)) return undefined;
+    if (await unlessAborted(this.#hasPeerOfOurs(link), signal)) this.#ours.add(link);
+    return this.knownRefusalOf(link);
+  }
+
+  /** Like `refusalOf`, but sends no request. */
+  knownRefusalOf(link: Link): NotReachable | undefined {
+    if (link.report.clusterId === undefined || this.accepts(link)) return undefined;
+    const urls = [...this.#ours].map(({ url }) => url).join(', ');
+    const message = `${link.url} belongs to a different cluster than ${urls}, so this client doesn't use it`;
+    if (!this.#warned.has(link)) this.#warn(`${message}; list only the nodes of one cluster`);
+    this.#warned.add(link);
+    return new NotReachable(message);
+  }
+
+  /** The only node that we knew may have failed before a merge changed the id. */
+  #hasPeerOfOurs(link: Link): Promise<boolean> {
+    const last = this.#looks.get(link);
+    if (last !== undefined && performance.now() - last.atMs <= RECHECK_MS && canShareWork()) return last.isOurs;
+    const isOurs = link.http.peers().then(
+      (peers) => [...this.#ours].some(({ url }) => peers.includes(addressOf(url))),
+      () => false,
+    );
+    this.#looks.set(link, { atMs: performance.now(), isOurs });
+    return isOurs;
+  }
+
+  /** Called after each answer. Learns the ids of the other nodes early, while they still match. */
+  answered(link: Link): void {
+    if (this.#ours.size === 0) this.accepts(link);
+    if (this.#endSurvey !== undefined || this.#links.length === 1 || !canShareWork()) return;
+    const survey = new AbortController();
+    const cancel = later(SURVEY_MS, () => {
+      for (const other of this.#links) void this.#survey(other, link, survey.signal);
+    });
+    this.#endSurvey = () => {
+      cancel();
+      survey.abort();
+    };
+  }
+
+  async #survey(link: Link, first: Link, signal: AbortSignal): Promise<void> {
+    if (link.report.repeats === 'unknown') await link.http.askReport(signal).catch(() => undefined);
+    this.accepts(first);
+    if (this.#ours.size > 0) for (const other of this.#links) this.accepts(other);
+  }
+}
+
+function addressOf(url: string): string {
+  const { hostname, port, protocol } = new URL(url);
+  return `${hostname.replace(/^\[|\]$/g, '')}:${port || (protocol === 'https:' ? 443 : 80)}`;
+}

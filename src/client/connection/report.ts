@@ -1,0 +1,17 @@
+/** What a node last said about itself, in answer to a health check or a deadline. */
+export class Report {
+  /** Whether the node and its cluster know request ids. */
+  repeats: 'yes' | 'no' | 'unknown' = 'unknown';
+  clusterId: string | undefined;
+  #atMs = Number.NEGATIVE_INFINITY;
+
+  get ageMs(): number {
+    return performance.now() - this.#atMs;
+  }
+
+  heard(repeats: boolean, clusterId: string | null): void {
+    this.repeats = repeats ? 'yes' : 'no';
+    this.clusterId = clusterId || undefined;
+    this.#atMs = performance.now();
+  }
+}

@@ -1,0 +1,52 @@
+import { randomHex } from '../secrets.js';
+
+/** The calls of one client on one key that have a serial number and haven't ended. */
+interface OpenCalls {
+  readonly key: string;
+  oldest: number;
+  next: number;
+  /** Calls that ended before an older one. The timeout of that call bounds them. */
+  ended: Set<number> | undefined;
+}
+
+export interface RequestId {
+  readonly serial: number;
+  readonly calls: OpenCalls;
+}
+
+/** Numbers the changes of one client, so that nodes can recognize a repeat. See `REQUEST_ID_HEADER`. */
+export class RequestIds {
+  /** Created lazily, because Workers allow no random numbers while a module loads. */
+  #client: string | undefined;
+  #count = 0;
+  readonly #byKey = new Map<string, OpenCalls>();
+
+  /** Concurrent calls on a key get consecutive numbers, which nodes store compactly. The caller must `close` the id. */
+  open(key: string): RequestId {
+    this.#count++;
+    let calls = this.#byKey.get(key);
+    if (calls === undefined) {
+      calls = { key, oldest: this.#count, next: this.#count, ended: undefined };
+      this.#byKey.set(key, calls);
+    }
+    return { serial: calls.next++, calls };
+  }
+
+  close({ serial, calls }: RequestId): void {
+    if (serial !== calls.oldest) {
+      calls.ended ??= new Set();
+      calls.ended.add(serial);
+      return;
+    }
+    do calls.oldest++;
+    while (calls.ended?.delete(calls.oldest));
+    if (calls.oldest === calls.next) this.#byKey.delete(calls.key);
+  }
+
+  /** @param sinceMs set for a repeat: the start of the deadline of the first attempt in doubt */
+  textOf({ serial, calls }: RequestId, sinceMs: number | undefined): string {
+    this.#client ??= randomHex(8);
+    const text = `${this.#client}.${serial}.${calls.oldest}`;
+    return sinceMs === undefined ? text : `${text}.${sinceMs}`;
+  }
+}

@@ -1,0 +1,156 @@
+// Decides whether, when and where a call is sent again. The Python client has the same two functions, and both are
+// tested against test/support/retry-cases.json, which also explains the kinds and the faults.
+
+export type Kind = 'read' | 'put' | 'change' | 'exclusive' | 'queue';
+
+export type Fault =
+  | 'needs-http'
+  | 'unsent'
+  | 'late'
+  | 'busy'
+  | 'blocked'
+  | 'elsewhere'
+  | 'refused'
+  | 'closed'
+  | 'broken'
+  | 'timeout'
+  | 'silent'
+  | 'all-silent'
+  | 'unknown';
+
+/** Whether an attempt may have taken effect, and if so, whether all such attempts carried the request id. */
+export type Doubt = 'none' | 'with-id' | 'without-id';
+
+/** The pause between the repeats of a call in doubt. */
+export const AGAIN_MS = 200;
+
+/** How often to ask again during a block, because it can end early. */
+export const BLOCK_POLL_MS = 1000;
+
+/** How long nodes remember a result, counted from the start of the first attempt's deadline. */
+export const RECEIPT_MS = 10_000;
+
+/** What a node has said is trusted for this long. */
+const FRESH_MS = 5000;
+
+/** With less time than this, an attempt could turn a clear refusal into an unknown outcome. */
+const SHORT_MS = 500;
+
+/** A change moves on to the next node after missing this many deadlines. */
+const MAX_MISSES = 8;
+
+interface CallState {
+  readonly kind: Kind;
+  readonly doubt: Doubt;
+  /** The age of the first attempt in doubt, counted from the start of its deadline. */
+  readonly doubtMs: number;
+  /** What is left of the call's timeout. */
+  readonly leftMs: number;
+}
+
+export interface BeforeAttempt extends CallState {
+  /** What the node last said about request ids, and how long ago. */
+  readonly repeats: 'yes' | 'no' | 'unknown';
+  readonly saidMs: number;
+  /** The time since the node's last response of any kind. */
+  readonly quietMs: number;
+  /** False for a renewal, for a node in this process, and right after a health check. */
+  readonly mayCheck: boolean;
+  /** Whether this node has answered this call with `busy` or `blocked`. */
+  readonly wasBusy: boolean;
+}
+
+export interface AfterFault extends CallState {
+  readonly fault: Fault;
+  /** How often this call had the same fault on this node before. */
+  readonly times: number;
+  /** Whether the node has ever responded to this client. */
+  readonly wasHeard: boolean;
+  readonly hasOthers: boolean;
+  readonly tookMs: number;
+  /** `Infinity` if the node named no delay. */
+  readonly retryAfterMs: number;
+}
+
+export type FirstStep = 'send' | 'send-with-id' | 'check' | 'skip';
+
+export type Step =
+  /** Send to the same node at once. */
+  | { readonly step: 'again' }
+  /** Try the other nodes, and this one again after the pause. */
+  | { readonly step: 'later'; readonly pauseMs: number }
+  /** Try only the other nodes. */
+  | { readonly step: 'next' }
+  | { readonly step: 'fail' };
+
+const [AGAIN, NEXT, FAIL] = [{ step: 'again' }, { step: 'next' }, { step: 'fail' }] as const;
+
+/** Whether the call ends with `OutcomeUnknown` if an attempt may have taken effect and none gives a result. */
+export function canBeInDoubt(kind: Kind): boolean {
+  return kind !== 'read' && kind !== 'put';
+}
+
+/** Whether a node can still recognize a repeat of the call. */
+function hasReceipt({ doubt, doubtMs }: CallState): boolean {
+  return doubt === 'with-id' && doubtMs < RECEIPT_MS;
+}
+
+/** Decides how to send a call to a node. After `check`, ask for the node's health and call this again. */
+export function firstStep(state: BeforeAttempt): FirstStep {
+  const { kind, doubt, repeats, mayCheck } = state;
+  if (!canBeInDoubt(kind)) return 'send';
+  if (doubt === 'none' && state.wasBusy && state.leftMs < SHORT_MS) return 'skip';
+  if (kind === 'queue') return 'send';
+  if (doubt !== 'none') return firstStepInDoubt(state);
+  if (repeats === 'yes') return 'send-with-id';
+  // Without an id, a node that has died meanwhile would leave the outcome unknown.
+  return mayCheck && (repeats === 'unknown' || state.quietMs > FRESH_MS) ? 'check' : 'send';
+}
+
+function firstStepInDoubt(state: BeforeAttempt): FirstStep {
+  const { kind, repeats, mayCheck } = state;
+  if (hasReceipt(state)) {
+    const isFresh = repeats !== 'unknown' && state.saidMs <= FRESH_MS;
+    if (!isFresh && mayCheck) return 'check';
+    if (isFresh && repeats === 'yes') return 'send-with-id';
+  }
+  return kind === 'exclusive' ? 'send' : 'skip';
+}
+
+/** Decides what follows a failed attempt. `doubt` already includes that attempt. */
+export function nextStep(state: AfterFault): Step {
+  const { kind, fault, doubt, times } = state;
+  if (fault === 'refused' || (kind === 'change' && doubt !== 'none' && !hasReceipt(state))) return FAIL;
+  if (fault === 'needs-http') return AGAIN;
+  if (fault === 'late' && times + 1 < MAX_MISSES && state.leftMs > Math.min(state.tookMs, SHORT_MS)) return AGAIN;
+  if (fault === 'busy' || fault === 'blocked') return stepWhenBusy(state);
+  return doubt === 'none' ? stepWithoutDoubt(state) : stepInDoubt(state);
+}
+
+function stepWhenBusy({ fault, doubt, retryAfterMs, leftMs }: AfterFault): Step {
+  // A node that names no delay may be stopping or electing a coordinator. That is worth waiting for only in doubt.
+  if (!Number.isFinite(retryAfterMs)) return doubt === 'none' ? NEXT : later(AGAIN_MS);
+  if (retryAfterMs >= leftMs) return NEXT;
+  return later(fault === 'blocked' ? BLOCK_POLL_MS : retryAfterMs);
+}
+
+function stepWithoutDoubt({ fault, times, wasHeard, hasOthers }: AfterFault): Step {
+  if (fault === 'all-silent') return FAIL;
+  if (fault === 'closed' && times < 2) return AGAIN;
+  // A connection goes stale when its node restarts, and we only find out by using it.
+  if (fault === 'broken' && times === 0 && wasHeard) return AGAIN;
+  // The node may have stalled only briefly, and the others may fail.
+  return (fault === 'timeout' || fault === 'silent') && times === 0 && hasOthers ? later(0) : NEXT;
+}
+
+function stepInDoubt({ kind, fault, times }: AfterFault): Step {
+  const hadNoEffect = fault === 'unsent' || fault === 'elsewhere' || fault === 'late';
+  // A call on a queue waits for a node to come back, because its task would be lost or run twice.
+  if (kind === 'queue' && hadNoEffect) return later(AGAIN_MS);
+  if (kind !== 'queue' && (hadNoEffect || fault === 'all-silent')) return NEXT;
+  return later(times === 0 ? 0 : AGAIN_MS);
+}
+
+function later(pauseMs: number): Step {
+  return { step: 'later', pauseMs };
+}

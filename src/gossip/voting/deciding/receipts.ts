@@ -1,0 +1,182 @@
+import type { Version } from '../../basics/version.js';
+import type { RequestId } from '../../wire/request-id.js';
+import { type Decided, MAX_RECEIPTS_CHARS } from '../../wire/votes.js';
+import { REMEMBERED_MS } from '../memory/retention.js';
+
+// A decision carries its key's receipts as text, which only proposers read:
+//
+//     receipts = [horizon], then one line for each client, oldest first
+//     line = line feed, client, space, time of its last change, space, JSON of [oldest serial, row, …]
+//
+// Times are cluster times in base 36. Receipts from the horizon or earlier may be missing.
+
+/** Consecutive increments that added the same amount. `value` is the counter after the first. */
+type CountRow = [serial: number, calls: number, value: number, by: number];
+type ChangeRow = [serial: number, origin: string, ms: number, logical: number, ttlSeconds: number, isNew: 0 | 1];
+type Row = CountRow | ChangeRow;
+
+/** What a write or a delete has decided. */
+export interface ChangeReceipt {
+  readonly version: Version;
+  readonly ttlSeconds: number;
+  readonly isNew: boolean;
+}
+
+/** `unsure` means that the call may have taken effect, but has no receipt. */
+type Found<Receipt> = Receipt | 'unsure' | undefined;
+
+interface Client {
+  oldest: number;
+  /** No row has a higher serial. */
+  highest: number;
+  readonly rows: Row[];
+  isChanged: boolean;
+}
+
+/** Returns the receipts that the next decision inherits. An earlier release drops them, so its decision is a horizon. */
+export function receiptsOf(decided: Decided | undefined): string {
+  return decided === undefined ? '' : (decided.receipts ?? decided.version.ms.toString(36));
+}
+
+/** The results of a key's recent calls, as one attempt of a proposal finds and extends them. */
+export class Receipts {
+  /** Whether a call has found its receipt. The state must then be decided before the call is answered. */
+  hasFound = false;
+  readonly #text: string;
+  /** Receipts from this cluster time or earlier may be missing. */
+  readonly #unsureMs: number;
+  #clients: Map<string, Client> | undefined;
+
+  /**
+   * @param last the key's last decision
+   * @param lossMs when the voters last went on without some of their decisions
+   */
+  constructor(last: Decided | undefined, clusterMs: number, lossMs = 0) {
+    this.#text = receiptsOf(last);
+    const expiredMs = Math.max(clusterMs, last?.version.ms ?? 0) - REMEMBERED_MS;
+    this.#unsureMs = Math.max(expiredMs, lossMs, horizonOf(this.#text));
+  }
+
+  /** Returns the counter's value after this increment. */
+  countOf(id: RequestId): Found<number> {
+    const row = this.#rowOf(id);
+    if (typeof row !== 'object') return row;
+    return isCount(row) ? row[2] + (id.serial - row[0]) * row[3] : 'unsure';
+  }
+
+  changeOf(id: RequestId): Found<ChangeReceipt> {
+    const row = this.#rowOf(id);
+    if (typeof row !== 'object') return row;
+    if (isCount(row)) return 'unsure';
+    const [, origin, ms, logical, ttlSeconds, isNew] = row;
+    return { version: { ms, logical, origin }, ttlSeconds, isNew: isNew === 1 };
+  }
+
+  addCount(id: RequestId, value: number, by: number): void {
+    const { rows } = this.#changing(id);
+    const last = rows.at(-1);
+    const continues = last && isCount(last) && endOf(last) === id.serial && last[3] === by;
+    // The product must stay exact.
+    if (continues && Number.isSafeInteger(last[1] * by) && last[2] + last[1] * by === value) last[1]++;
+    else rows.push([id.serial, 1, value, by]);
+  }
+
+  addChange(id: RequestId, { version: { origin, ms, logical }, ttlSeconds, isNew }: ChangeReceipt): void {
+    this.#changing(id).rows.push([id.serial, origin, ms, logical, ttlSeconds, isNew ? 1 : 0]);
+  }
+
+  /** Returns the receipts for the decision at `ms`. If they don't all fit, the oldest are dropped, and the horizon rises. */
+  textAt(ms: number): string {
+    if (this.#text === '' && this.#clients === undefined) return '';
+    const lines = this.#text.split('\n').filter((line, at) => at > 0 && !this.#clients?.get(clientOf(line))?.isChanged);
+    let [horizonMs, dropped] = [horizonOf(this.#text), 0];
+    for (const [name, { oldest, rows, isChanged }] of this.#clients ?? []) {
+      if (!isChanged) continue;
+      const json = JSON.stringify([oldest, ...rows.filter((row) => endOf(row) > oldest)]);
+      // One client must not push out all the others.
+      if (json.length > MAX_RECEIPTS_CHARS / 2) horizonMs = ms;
+      else lines.push(`${name} ${ms.toString(36)} ${json}`);
+    }
+    let chars = lines.reduce((sum, line) => sum + 1 + line.length, HORIZON_CHARS);
+    for (const line of lines) {
+      if (chars <= MAX_RECEIPTS_CHARS && timeOf(line) > ms - REMEMBERED_MS) break;
+      horizonMs = Math.max(horizonMs, timeOf(line));
+      chars -= 1 + line.length;
+      dropped++;
+    }
+    lines.splice(0, dropped, horizonMs > ms - REMEMBERED_MS ? horizonMs.toString(36) : '');
+    return lines.join('\n');
+  }
+
+  #rowOf({ client: name, serial, sinceMs }: RequestId): Found<Row> {
+    const client = this.#clientNamed(name);
+    if (serial < client.oldest) return 'unsure';
+    const row =
+      serial > client.highest ? undefined : client.rows.find((each) => each[0] <= serial && serial < endOf(each));
+    this.hasFound ||= row !== undefined;
+    return row ?? (sinceMs !== undefined && sinceMs <= this.#unsureMs ? 'unsure' : undefined);
+  }
+
+  #changing({ client: name, serial, oldest }: RequestId): Client {
+    const client = this.#clientNamed(name);
+    client.oldest = Math.max(client.oldest, oldest);
+    client.highest = Math.max(client.highest, serial);
+    client.isChanged = true;
+    return client;
+  }
+
+  #clientNamed(name: string): Client {
+    this.#clients ??= new Map();
+    const client = this.#clients.get(name) ?? clientIn(this.#text, name);
+    this.#clients.set(name, client);
+    return client;
+  }
+}
+
+/** The longest time in base 36. */
+const HORIZON_CHARS = 11;
+
+function horizonOf(text: string): number {
+  return text === '' || text.startsWith('\n') ? 0 : Number.parseInt(text, 36) || 0;
+}
+
+function clientOf(line: string): string {
+  return line.slice(0, line.indexOf(' '));
+}
+
+function timeOf(line: string): number {
+  return Number.parseInt(line.slice(line.indexOf(' ') + 1), 36) || 0;
+}
+
+function isCount(row: Row): row is CountRow {
+  return typeof row[1] === 'number';
+}
+
+/** Returns the serial after the row's last one. */
+function endOf(row: Row): number {
+  return row[0] + (isCount(row) ? row[1] : 1);
+}
+
+function clientIn(text: string, name: string): Client {
+  const start = text.indexOf(`\n${name} `);
+  const end = start < 0 ? 0 : text.indexOf('\n', start + 1);
+  const [oldest, ...items] = start < 0 ? [] : listIn(text.slice(text.indexOf('[', start), end < 0 ? undefined : end));
+  const rows = items.filter(isRow);
+  const highest = rows.reduce((most, row) => Math.max(most, endOf(row) - 1), -1);
+  return { oldest: typeof oldest === 'number' ? oldest : 0, highest, rows, isChanged: false };
+}
+
+/** The text comes from another node, so it may be anything. */
+function listIn(json: string): readonly unknown[] {
+  try {
+    const list: unknown = JSON.parse(json);
+    return Array.isArray(list) ? list : [];
+  } catch {
+    return [];
+  }
+}
+
+function isRow(row: unknown): row is Row {
+  if (!Array.isArray(row) || row.length !== (typeof row[1] === 'string' ? 6 : 4)) return false;
+  return row.every((field, at) => Number.isSafeInteger(field) || (at === 1 && typeof field === 'string'));
+}

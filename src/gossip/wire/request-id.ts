@@ -1,0 +1,35 @@
+/** Names a call, so that a repeat gets the first result. See "Request ids" in voting.md. */
+export interface RequestId {
+  readonly client: string;
+  readonly serial: number;
+  /** The client's lowest serial on this key that may still be repeated. */
+  readonly oldest: number;
+  /** Set on a repeat: the earliest cluster time at which an earlier attempt may have taken effect. */
+  readonly sinceMs: number | undefined;
+}
+
+const FORM = /^([\w-]{16,64})(?:\.(\d{1,15})\.(\d{1,15})(?:\.(\d{1,15}))?)?$/;
+
+export const MAX_REQUEST_ID_CHARS: number = 64 + 3 * 16;
+
+/** Parses `CLIENT[.SERIAL.OLDEST[.SINCE]]`. Returns `undefined` for anything else. */
+export function readRequestId(text: unknown): RequestId | undefined {
+  const match = typeof text === 'string' ? FORM.exec(text) : null;
+  if (match === null) return undefined;
+  const [serial, oldest] = [Number(match[2] ?? 0), Number(match[3] ?? 0)];
+  const sinceMs = match[4] === undefined ? undefined : Number(match[4]);
+  return oldest <= serial ? { client: match[1] as string, serial, oldest, sinceMs } : undefined;
+}
+
+export function requestIdText({ client, serial, oldest, sinceMs }: RequestId): string {
+  return sinceMs === undefined ? `${client}.${serial}.${oldest}` : `${client}.${serial}.${oldest}.${sinceMs}`;
+}
+
+/** Like `isRepeat`, but much cheaper than parsing the text. */
+export function isRepeatText(text: string | undefined): boolean {
+  return text !== undefined && text.indexOf('.', text.indexOf('.') + 1) < text.lastIndexOf('.');
+}
+
+export function isRepeat(id: RequestId | undefined): boolean {
+  return id?.sinceMs !== undefined;
+}

@@ -1,0 +1,126 @@
+"""Tests that a client keeps to the cluster that it first reached."""
+
+import asyncio
+import json
+import queue
+import socket
+import unittest
+from contextlib import ExitStack
+from unittest import mock
+
+import repram
+from repram import connect, connect_async
+from support import URLS, Silent, dead_node, patience, relay, result, run_program, served, stand_in
+
+
+class Node:
+    """A stand-in whose cluster can change. It answers a read with its own URL."""
+
+    def __init__(self, stack, cluster):
+        self.cluster, self.status, self.peers, self.calls = cluster, 200, [], []
+        self.url = stack.enter_context(served(stand_in(self.respond, lambda: (200, self.headers(), ""))))
+
+    def headers(self):
+        return {"X-REPRAM-Repeats": "true", **({"X-REPRAM-Cluster-Id": self.cluster} if self.cluster else {})}
+
+    def respond(self, method, path):
+        if path == "/v1/topology":
+            peers = [{"address": "127.0.0.1", "http_port": int(peer.url.split(":")[2])} for peer in self.peers]
+            return 200, {}, json.dumps({"peers": peers})
+        self.calls.append(method)
+        if method == "PUT" and self.status == 200:
+            return 201, {**self.headers(), "X-REPRAM-Time": 1, "X-Original-TTL": 300}, ""
+        return self.status, {}, self.url
+
+
+class StandIns(unittest.TestCase):
+    def setUp(self):
+        self.stack = ExitStack()
+        self.addCleanup(self.stack.close)
+        self.stack.enter_context(patience())
+        self.stack.enter_context(mock.patch("repram._nodes._SURVEY", 600))
+        self.stack.enter_context(mock.patch("repram._identities._RECHECK", 0))
+        self.warning = self.stack.enter_context(mock.patch("logging.Logger.warning"))
+
+    def leaving_first(self, *clusters):
+        """Returns a client that has used the first node, which now refuses calls, and the nodes."""
+        nodes = [Node(self.stack, cluster) for cluster in clusters]
+        client = self.stack.enter_context(connect([node.url for node in nodes]))
+        client.put("a", 1)
+        nodes[0].status = 503
+        return client, *nodes
+
+    def test_skips_a_node_of_another_cluster_and_warns_once(self):
+        client, _, foreign, ours = self.leaving_first("a", "b", "a")
+        self.assertEqual(client.get("a"), ours.url)
+        ours.status = 503
+        self.assertRaises(repram.Busy, client.put, "a", 1)
+        self.assertRaises(repram.ClientError, next, client.watch())
+        self.assertEqual((foreign.calls, self.warning.call_count), ([], 1))
+
+    def test_uses_a_node_that_names_no_cluster(self):
+        client, _, other = self.leaving_first("a", "")
+        self.assertEqual(client.get("a"), other.url)
+
+    def test_follows_a_url_that_names_a_new_cluster(self):
+        client, first, other = self.leaving_first("a", "b")
+        self.assertRaises(repram.Busy, client.get, "a")
+        first.cluster, first.status = "b", 200
+        client.put("a", 1)
+        first.status = 503
+        self.assertEqual(client.get("a"), other.url)
+
+    def test_accepts_a_node_whose_peer_is_ours(self):
+        client, first, other = self.leaving_first("a", "b")
+        other.peers = [first]
+        self.assertEqual(client.get("a"), other.url)
+
+    def test_does_not_repeat_a_first_call_on_another_cluster(self):
+        first, foreign = Node(self.stack, "a"), Node(self.stack, "b")
+        first.status = 504
+        self.assertRaises(repram.OutcomeUnknown, connect([first.url, foreign.url], timeout=3).increment, "a")
+        self.assertEqual(foreign.calls, [])
+
+    def test_learns_the_clusters_in_the_background(self):
+        first, foreign, ours = (Node(self.stack, cluster) for cluster in "aba")
+        client, checked = self.stack.enter_context(connect([first.url, foreign.url, ours.url])), queue.SimpleQueue()
+        nodes = client._calls.nodes
+        nodes.responds = lambda *given, ask=nodes.responds, **named: checked.put(ask(*given, **named))
+        with mock.patch("repram._nodes._SURVEY", 0):
+            client.get("a")
+            for _ in range(3):
+                checked.get(timeout=60)
+        # The cluster restarts without its first node.
+        first.status, ours.cluster = 503, "c"
+        self.assertEqual((client.get("a"), foreign.calls), (ours.url, []))
+
+    def test_a_short_program_exits_at_once(self):
+        program = f"import repram; repram._nodes._SURVEY = 600; print(repram.connect({URLS}).get('nothing'))"
+        self.assertEqual(run_program(program), "None\n")
+
+
+class TwoClusters(unittest.IsolatedAsyncioTestCase):
+    """The last node forms its own cluster."""
+
+    async def test_does_not_take_a_held_lock_from_the_other_cluster(self):
+        node = ("127.0.0.1", int(URLS[0].split(":")[2]))
+
+        class Way(Silent):
+            def handle(self):
+                if is_up:
+                    with socket.create_connection(node) as onward:
+                        relay(self.connection, onward, lambda: is_up or self.connection.shutdown(socket.SHUT_RDWR))
+
+        with connect(URLS[0]) as holder, connect(URLS[-1]) as foreign, served(Way) as url, dead_node() as dead:
+            holder.create("two clusters", 1)
+            foreign.create("first decision", 1)
+            for make in (connect, connect_async):
+                is_up, client = True, make([url, dead, URLS[-1]], timeout=3)
+                self.assertIsNone(await result(client.create("two clusters", 2)))
+                is_up = False
+                with self.assertLogs("repram"), self.assertRaisesRegex(repram.NotReachable, "another cluster"):
+                    await result(client.get("two clusters"))
+                with self.assertRaises(repram.ClientError):
+                    await result(client.create("two clusters", 2))
+                await result(client.close())
+            self.assertIsNone(await asyncio.to_thread(foreign.get, "two clusters"))

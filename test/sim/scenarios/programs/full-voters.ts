@@ -1,0 +1,43 @@
+import { running, SimCluster } from '../cluster.js';
+import { recovered } from '../jobs/jobs.js';
+import type { Scenario } from '../scenario.js';
+import { counter } from './counters.js';
+import { Program } from './program.js';
+import { finish } from './programs.js';
+import { TTL_S } from './subject.js';
+
+const SMALL = { maxStorageBytes: 30_000 };
+/** Long enough for the voters to forget the counter's register. */
+const IDLE_MS = 16_000;
+
+export const fullVoters: Scenario = {
+  name: 'full-voters',
+  summary: 'two large nodes stop, and leave two full voters as a majority',
+  isUnrestricted: true,
+  async play(world) {
+    world.resetObservers();
+    const cluster = new SimCluster(world, { haveDisks: true });
+    const large = cluster.add(3);
+    const small = cluster.add(2, 'default', SMALL);
+    await running(cluster, 0);
+    await recovered(cluster);
+    const [program, { changes, read, histories, invariant }] = [new Program(cluster, 'p1'), counter('key')];
+    program.client = program.connect(large);
+    const fill = async (): Promise<void> => {
+      for (const size of [2000, 100, 1])
+        for (let at = 0; at < 25; at++)
+          await program.client.put(`filler/${size}/${at}`, 'x'.repeat(size), { ttl: TTL_S });
+    };
+    await finish(world, fill());
+    for (const change of changes) await finish(world, change(program));
+    await world.run(IDLE_MS);
+    for (const seat of large.slice(0, 2)) await cluster.leave(seat);
+    await world.run(3000);
+    for (const seat of small) {
+      program.client = program.connect([seat]);
+      await finish(world, read(program));
+    }
+    for (const history of histories) history.check(world, invariant);
+    await world.run(0);
+  },
+};

@@ -1,0 +1,144 @@
+import { expect, test, vi } from 'vitest';
+import { RequestIds } from '../../../../src/client/connection/request-ids.js';
+import { connect, OutcomeUnknown } from '../../../../src/client/index.js';
+import { answerWith, asked, type FetchCall, hang, reset, type Script, useScriptedFetch } from '../scripted-fetch.js';
+
+useScriptedFetch();
+
+const changes = () => asked.filter(({ method }) => method !== 'GET');
+const idOf = ({ path }: FetchCall) => path.split('request=')[1]?.split('.');
+const spanOf = ({ headers }: FetchCall) => headers['X-REPRAM-Deadline'].split('-').map(Number);
+const trace = () => asked.map(({ host, method }) => `${host[0]} ${method}`);
+
+/** Answers any change with a count of 1, if it arrives before its deadline. */
+function node(call: FetchCall, repeats = true): Response {
+  const nowMs = Math.floor(1e12 + performance.now());
+  const headers = {
+    ...{ 'x-repram-time': `${nowMs}`, ...(repeats && { 'x-repram-repeats': 'true' }) },
+    ...{ etag: '"2"', 'x-original-ttl': '3600', 'x-fencing-number': '1' },
+  };
+  if (call.method === 'GET') return new Response('{}', { headers });
+  const [fromMs, untilMs] = spanOf(call);
+  // A real request takes at least a millisecond to arrive.
+  if (nowMs + 1 < fromMs || nowMs > untilMs)
+    return new Response('late', { status: 408, headers: { ...headers, 'x-repram-error': 'deadline_passed' } });
+  return Response.json({ counted: true, value: 1 }, { status: call.method === 'PUT' ? 201 : 200, headers });
+}
+
+/** Node `a` is healthy, but fails every change. */
+function failChanges(fail: Script, others: Script = node): void {
+  answerWith((call) => {
+    if (call.host !== 'a:8080') return others(call);
+    return call.method === 'GET' ? node(call) : fail(call);
+  });
+}
+
+async function outcomeOf(call: Promise<unknown>, ms = 40_000): Promise<unknown> {
+  const outcome = call.catch((error: unknown) => error);
+  await vi.advanceTimersByTimeAsync(ms);
+  return outcome;
+}
+
+test('serials of a key never fall, and the oldest open one moves up as calls end', () => {
+  const ids = new RequestIds();
+  const numbers = (id: Parameters<RequestIds['close']>[0]) => ids.textOf(id, undefined).replace(/^\w{16}\./, '');
+  const [first, other, second, third] = ['k', 'other', 'k', 'k'].map((key) => ids.open(key));
+  expect([first, other, second, third].map(numbers)).toEqual(['1.1', '2.2', '2.1', '3.1']);
+  ids.close(second);
+  expect(numbers(third)).toBe('3.1');
+  ids.close(first);
+  expect(numbers(third)).toBe('3.3');
+  ids.close(third);
+  expect(numbers(ids.open('k'))).toBe('5.5');
+});
+
+test.each<[string, Script]>([
+  ['breaks the connection', reset],
+  ['answers 504', () => new Response('', { status: 504 })],
+  ['never answers', hang],
+])('if a node %s, another gets the same id after the deadline', async (_, fail) => {
+  failChanges(fail);
+  expect(await outcomeOf(connect(['a', 'b']).increment('k'))).toMatchObject({ value: 1 });
+  const [first, repeat] = changes();
+  expect(changes().map(({ host }) => host[0])).toEqual(['a', 'b']);
+  expect(idOf(repeat)).toEqual([...idOf(first), `${spanOf(first)[0]}`]);
+  expect(spanOf(repeat)[0]).toBeGreaterThan(spanOf(first)[1]);
+});
+
+test('concurrent calls share one health check, and a pause needs no other', async () => {
+  answerWith(node);
+  const repram = connect('a');
+  await Promise.all([repram.increment('k'), repram.create('l', 'x'), repram.delete('m')]);
+  await vi.advanceTimersByTimeAsync(60_000);
+  await repram.increment('k');
+  expect(trace().filter((line) => line === 'a GET')).toHaveLength(1);
+  expect(changes().map((call) => idOf(call).length)).toEqual([3, 3, 3, 3]);
+});
+
+test('a call goes on if the call whose health check it shares is aborted', async () => {
+  answerWith((call) => (asked.length === 1 ? hang(call) : node(call)));
+  const [repram, abort] = [connect('a'), new AbortController()];
+  const calls = Promise.allSettled([repram.increment('k', { signal: abort.signal }), repram.increment('k')]);
+  await vi.advanceTimersByTimeAsync(1);
+  abort.abort();
+  expect((await calls).map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
+});
+
+test('an earlier release gets no id, and its unknown outcome stays', async () => {
+  answerWith((call) => (call.method === 'GET' ? node(call, call.host !== 'a:8080') : reset()));
+  expect(await outcomeOf(connect(['a', 'b']).increment('k'))).toBeInstanceOf(OutcomeUnknown);
+  expect(changes().map(idOf)).toEqual([undefined]);
+});
+
+test('an earlier release never gets the repeat of an increment', async () => {
+  failChanges(reset, (call) => node(call, false));
+  expect(await outcomeOf(connect(['a', 'b']).increment('k'))).toBeInstanceOf(OutcomeUnknown);
+  expect(trace()).not.toContain('b POST');
+});
+
+test.each([400, 401, 429, 503, 507])('a %i for the repeat says nothing about the first attempt', async (status) => {
+  failChanges(reset, (call) => (call.method === 'GET' ? node(call) : new Response('', { status })));
+  expect(await outcomeOf(connect(['a', 'b']).create('k', 'x'))).toBeInstanceOf(OutcomeUnknown);
+});
+
+test('repeats end when the nodes forget the first result', async () => {
+  failChanges(() => new Response('', { status: 504 }));
+  expect(await outcomeOf(connect('a').increment('k'), 11_000)).toBeInstanceOf(OutcomeUnknown);
+  expect(changes().length).toBeGreaterThan(2);
+  expect(changes().at(-1)?.ms).toBeLessThan(9000);
+});
+
+test('with an id, a failed condition on the repeat is the result', async () => {
+  failChanges(reset, (call) => (call.method === 'GET' ? node(call) : new Response('', { status: 412 })));
+  expect(await outcomeOf(connect(['a', 'b']).replace('k', 'x', { etag: '"1"' }))).toBeUndefined();
+});
+
+test('the repeat of a claim leaves the line', async () => {
+  failChanges(reset);
+  const repram = connect(['a', 'b']);
+  expect(await outcomeOf(repram.claim('k', { ttl: '1h' }), 2000)).toMatchObject({ fence: 1 });
+  expect(changes().map(({ path }) => path.includes('in_line'))).toEqual([true, false]);
+  await outcomeOf(repram.close());
+});
+
+/** Only the health checks for other nodes find an open connection, which is the worst case for a call. */
+function slowLines(roundTripMs: number, needsHandshakes: boolean): void {
+  const delay = (ms: number, call: FetchCall) =>
+    Promise.race([hang(call), new Promise((resolve) => setTimeout(resolve, ms))]);
+  answerWith(async (call) => {
+    await delay(roundTripMs * (needsHandshakes && call.host === 'a:8080' ? 1.5 : 0.5), call);
+    const response = node(call);
+    await delay(roundTripMs / 2, call);
+    return response;
+  });
+}
+
+test.each([1200, 1800, 2600].flatMap((ms) => [[ms, false] as const, [ms, true] as const]))(
+  'with three URLs and a round trip of %i ms, first changes stay with their node (handshakes: %s)',
+  async (roundTripMs, needsHandshakes) => {
+    slowLines(roundTripMs, needsHandshakes);
+    expect(await outcomeOf(connect(['a', 'b', 'c']).put('k', 'x'))).toMatchObject({ quorum: true });
+    expect(await outcomeOf(connect(['a', 'b', 'c']).increment('k'))).toMatchObject({ value: 1 });
+    expect(new Set(changes().map(({ host }) => host))).toEqual(new Set(['a:8080']));
+  },
+);
