@@ -53,6 +53,11 @@ export function cannotKeepExpiry({ message }: Error): boolean {
   return message.includes('returned 400: Invalid ttl');
 }
 
+/** For an increment with a request id, on a node of 0.5.0 or earlier. */
+export function rejectsRequestId({ message }: Error): boolean {
+  return message.includes('returned 400: Unknown parameter "request"');
+}
+
 /** For an add without a TTL. Releases after 0.3.0 add the delay to the default TTL themselves. */
 export function isDelayBeyondDefault(error: unknown): boolean {
   return String(error).endsWith("must be shorter than the task's TTL of 3600 seconds");

@@ -5,6 +5,7 @@ import json
 import os
 import secrets
 import sys
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -23,6 +24,7 @@ TABLE = json.loads((Path(__file__).parents[1] / "support" / "retry-cases.json").
 NAMES = {"doubtMs": "doubt_age", "saidMs": "said_age"}
 
 WITH_IDS = (200, {"X-REPRAM-Repeats": "true"}, "")
+ID_REJECTED = (400, {}, 'Unknown parameter "request": this call takes key')
 COUNTED = (200, {}, '{"counted": true, "value": 1, "expires_in": 1}')
 
 
@@ -205,6 +207,20 @@ class RequestIds(Case):
             with served(stand_in(lambda *_: asked.append(1) or COUNTED)) as old:
                 self.assertRaises(repram.OutcomeUnknown, connect([new, old]).increment, "a")
         self.assertEqual((answers, asked), ([], []))
+
+    def test_a_node_that_was_rolled_back_gets_the_increment_without_an_id(self):
+        with served(stand_in(lambda _, path: ID_REJECTED if "request=" in path else COUNTED, lambda: WITH_IDS)) as url:
+            self.assertEqual(connect(url).increment("a").value, 1)
+
+    def test_a_repeat_is_never_sent_again_without_its_id(self):
+        answers = [COUNTED, ID_REJECTED, (504, {}, "")]
+        with served(stand_in(lambda *_: answers.pop(), lambda: WITH_IDS)) as url:
+            self.assertRaises(repram.OutcomeUnknown, connect(url).increment, "a")
+
+    def test_a_failed_condition_settles_nothing_if_an_earlier_release_answers_the_repeat(self):
+        answers = [(412, {"X-REPRAM-Time": int(time.time() * 1000)}, ""), (504, {}, "")]
+        with served(stand_in(lambda *_: answers.pop(), lambda: WITH_IDS)) as url:
+            self.assertRaises(repram.OutcomeUnknown, connect(url).create, "a", 1)
 
     def test_a_proxy_may_reject_health_checks(self):
         class Strict(way_to_node()):

@@ -39,6 +39,11 @@ def lacks_exact_ttls(words: str) -> bool:
     return re.search(_EXACT_UNKNOWN, words) is not None
 
 
+def rejects_request_id(status: int, words: str) -> bool:
+    """For an increment with a request id, on a node of 0.5.0 or earlier."""
+    return status == 400 and words.startswith('Unknown parameter "request"')
+
+
 def cannot_keep_expiry(status: int, words: str) -> bool:
     """For a write with `ttl=keep` and `If-Match`, which only earlier releases reject."""
     return status == 400 and words.startswith("Invalid ttl")

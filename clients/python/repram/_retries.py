@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Dict, Iterable, List, Optional, Tuple
 
 from ._clock import now
 from ._deadlines import Deadline
+from ._earlier_nodes import rejects_request_id
 from ._errors import (
     Busy,
     ClientError,
@@ -40,6 +41,8 @@ def _fault_of(call: Call, error: ClientError) -> Fault:
     cause = error.__cause__
     if isinstance(error, Outdated):
         return "refused" if call.has_fallback or (call.may_drop_body and call.is_in_doubt) else "elsewhere"
+    if isinstance(error, Refused) and rejects_request_id(error.status, error.words):
+        return "id-rejected"
     if not is_passing(error):
         return "refused"
     if isinstance(error, Busy):
@@ -136,7 +139,8 @@ class Retries:
         answer = await nodes.send(url, call, attempt)
         if attempt.deadline is not None:
             nodes.deadlines.met(now() - attempt.sent_at)
-        if attempt.request_id:
+        # The answer may show that the URL now leads to an earlier release, which has ignored the id.
+        if attempt.request_id and nodes.identities.of[url].repeats == "yes":
             call.is_in_doubt = False
         return answer
 
@@ -171,6 +175,8 @@ class Retries:
         if may_have_happened(error) or isinstance(error, Ended):
             await self._wait_out(url, attempt)
         fault, faults = _fault_of(call, error), self._faults.setdefault(url, [])
+        if fault == "id-rejected":
+            nodes.identities.heard(url, Answer(400, {}))
         if fault == "late":
             self._least_share = 2 * took
             await attempt.pause(min(nodes.deadlines.missed(took), attempt.timeout()))

@@ -12,6 +12,7 @@ Kind = Literal["read", "put", "change", "exclusive", "queue"]
 
 Fault = Literal[
     "needs-http",
+    "id-rejected",
     "unsent",
     "late",
     "busy",
@@ -134,7 +135,7 @@ def next_step(state: AfterFault) -> Step:
         return _FAIL
     if state.kind == "change" and is_in_doubt and not _has_receipt(state.doubt, state.doubt_age):
         return _FAIL
-    if fault == "needs-http":
+    if fault == "needs-http" or (fault == "id-rejected" and state.times == 0):
         return _AGAIN
     if fault == "late" and state.times + 1 < _MAX_MISSES and state.left > min(state.took, _SHORT):
         return _AGAIN
@@ -166,7 +167,7 @@ def _without_doubt(state: AfterFault) -> Step:
 
 
 def _in_doubt(state: AfterFault) -> Step:
-    had_no_effect = state.fault in ("unsent", "elsewhere", "late")
+    had_no_effect = state.fault in ("unsent", "elsewhere", "id-rejected", "late")
     # A call on a queue waits for a node to come back, because its task would be lost or run twice.
     if state.kind == "queue" and had_no_effect:
         return Step("later", AGAIN)

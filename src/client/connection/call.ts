@@ -188,8 +188,10 @@ export class Call {
       if (this.#nodes.linkTo(url).isInProcess && this.#request.untilMs === undefined) deadlines.metInProcess(tookMs);
       else deadlines.met(tookMs);
     }
-    const isSettled = this.#first === undefined || attempt.requestId !== undefined;
-    return isSettled ? answer : { ...answer, doubt: this.#first?.error };
+    if (this.#first === undefined) return answer;
+    // The answer may show that the URL now leads to an earlier release, which has ignored the id.
+    const isSettled = attempt.requestId !== undefined && this.#nodes.linkTo(url).report.repeats === 'yes';
+    return isSettled ? answer : { ...answer, doubt: this.#first.error };
   }
 
   /** A long poll's wait doesn't count toward the timeout. A node that refuses at once gains no time. */
@@ -230,6 +232,7 @@ export class Call {
   #nextStep(turn: Turn, { fault, error }: Failure, tookMs: number): Step {
     const times = turn.times?.[fault] ?? 0;
     turn.times = { ...turn.times, [fault]: times + 1 };
+    if (fault === 'id-rejected') this.#nodes.linkTo(turn.url).report.heard(false, null);
     this.#errors ??= new Map();
     this.#errors.set(turn.url, moreTelling(this.#errors.get(turn.url), error));
     return nextStep({

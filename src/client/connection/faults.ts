@@ -1,3 +1,4 @@
+import { rejectsRequestId } from '../earlier-nodes.js';
 import {
   Busy,
   isBlock,
@@ -49,6 +50,7 @@ function faultOfRefusal({ hasFallback }: NodeRequest, error: Error): Fault {
   if (error instanceof NeedsHttp) return 'needs-http';
   if (error instanceof NotReachable) return silenceOf(error.cause) ?? 'unsent';
   if (error instanceof Busy) return isBlock(error) ? 'blocked' : 'busy';
+  if (rejectsRequestId(error)) return 'id-rejected';
   if (isLate(error)) return 'late';
   if (mayHaveHappened(error) && isPassing(error)) return 'unknown';
   return isPassing(error) || (needsUpgrade(error) && !hasFallback) ? 'elsewhere' : 'refused';

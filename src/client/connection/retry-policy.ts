@@ -5,6 +5,7 @@ export type Kind = 'read' | 'put' | 'change' | 'exclusive' | 'queue';
 
 export type Fault =
   | 'needs-http'
+  | 'id-rejected'
   | 'unsent'
   | 'late'
   | 'busy'
@@ -121,7 +122,7 @@ function firstStepInDoubt(state: BeforeAttempt): FirstStep {
 export function nextStep(state: AfterFault): Step {
   const { kind, fault, doubt, times } = state;
   if (fault === 'refused' || (kind === 'change' && doubt !== 'none' && !hasReceipt(state))) return FAIL;
-  if (fault === 'needs-http') return AGAIN;
+  if (fault === 'needs-http' || (fault === 'id-rejected' && times === 0)) return AGAIN;
   if (fault === 'late' && times + 1 < MAX_MISSES && state.leftMs > Math.min(state.tookMs, SHORT_MS)) return AGAIN;
   if (fault === 'busy' || fault === 'blocked') return stepWhenBusy(state);
   return doubt === 'none' ? stepWithoutDoubt(state) : stepInDoubt(state);
@@ -144,7 +145,7 @@ function stepWithoutDoubt({ fault, times, wasHeard, hasOthers }: AfterFault): St
 }
 
 function stepInDoubt({ kind, fault, times }: AfterFault): Step {
-  const hadNoEffect = fault === 'unsent' || fault === 'elsewhere' || fault === 'late';
+  const hadNoEffect = fault === 'unsent' || fault === 'elsewhere' || fault === 'id-rejected' || fault === 'late';
   // A call on a queue waits for a node to come back, because its task would be lost or run twice.
   if (kind === 'queue' && hadNoEffect) return later(AGAIN_MS);
   if (kind !== 'queue' && (hadNoEffect || fault === 'all-silent')) return NEXT;

@@ -96,6 +96,28 @@ test('an earlier release never gets the repeat of an increment', async () => {
   expect(trace()).not.toContain('b POST');
 });
 
+const rejectId: Script = (call) =>
+  idOf(call) ? new Response('Unknown parameter "request": this call takes key', { status: 400 }) : node(call, false);
+
+test('a node that was rolled back gets the increment again without an id', async () => {
+  failChanges(rejectId);
+  expect(await outcomeOf(connect('a').increment('k'))).toMatchObject({ value: 1 });
+  expect(changes().map((call) => idOf(call)?.length)).toEqual([3, undefined]);
+});
+
+test('a repeat is never sent again without its id', async () => {
+  failChanges((call) => (changes().length === 1 ? reset() : rejectId(call)));
+  expect(await outcomeOf(connect('a').increment('k'))).toBeInstanceOf(OutcomeUnknown);
+  expect(changes().map((call) => idOf(call)?.length)).toEqual([3, 4]);
+});
+
+test('a failed condition settles nothing if an earlier release answers the repeat', async () => {
+  failChanges((call) =>
+    changes().length === 1 ? reset() : new Response('', { status: 412, headers: node(call, false).headers }),
+  );
+  expect(await outcomeOf(connect('a').create('k', 'x'))).toBeInstanceOf(OutcomeUnknown);
+});
+
 test.each([400, 401, 429, 503, 507])('a %i for the repeat says nothing about the first attempt', async (status) => {
   failChanges(reset, (call) => (call.method === 'GET' ? node(call) : new Response('', { status })));
   expect(await outcomeOf(connect(['a', 'b']).create('k', 'x'))).toBeInstanceOf(OutcomeUnknown);
