@@ -1,5 +1,3 @@
-import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { freePort, NodeProcess } from '../../scripts/lib/node-process.js';
 import { isPythonUsable, NO_PYTHON, pythonSucceeds } from '../../scripts/lib/python.mjs';
@@ -7,15 +5,13 @@ import { ERROR_CODES } from '../../src/client/index.js';
 import { startDivided } from '../contract/support/divided-nodes.js';
 import { startTestNode } from '../contract/support/test-node.js';
 import { Certificates } from '../support/certificates.js';
+import { earlierRelease } from '../support/earlier-release.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { PYTHON_TESTS_MS, pythonTestClasses, runPythonTests } from '../support/python-tests.js';
 
 vi.setConfig({ testTimeout: PYTHON_TESTS_MS });
 
 const TOKEN = 'token-of-the-python-client';
-
-/** This release has no request ids. */
-const RELEASE_0_4 = resolve('build/release-f569d918/dist/node/cli/main.js');
 
 const cluster = new ProcessCluster({ REPRAM_MIN_TTL: '2' });
 const hasPython = isPythonUsable();
@@ -99,11 +95,11 @@ test.concurrent.for(classes('test_clusters.TwoClusters'))('%s passes with a seco
   await runPythonTests(name, [...cluster.nodes, other]).finally(() => other.stop());
 });
 
-test.concurrent.for(classes('test_repeats.EarlierRelease'))('%s passes on release 0.4', async (name, { skip }) => {
-  skip(!existsSync(RELEASE_0_4), 'run .ci/upgrade --build-only first');
+test.concurrent.for(classes('test_repeats.EarlierRelease'))('%s passes on release 0.5.0', async (name, { skip }) => {
+  const command = earlierRelease(skip);
   const node = new NodeProcess('earlier', await freePort(), {});
   try {
-    await node.start({ command: [process.execPath, RELEASE_0_4] });
+    await node.start({ command });
     await runPythonTests(name, [node]);
   } finally {
     await node.kill();
