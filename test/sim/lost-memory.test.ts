@@ -1,4 +1,5 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { ListAdopter } from '../../src/gossip/voting/list/list-adopter.js';
 import { KEEP_TTL } from '../../src/gossip/wire/conditional-change.js';
 import { readinessOf } from '../../src/node/status/readiness.js';
 import { SimDisk } from './world/node.js';
@@ -105,6 +106,32 @@ test('a lease blocks its task until the lease ends, and no other task', async ()
   expect([await take(300), await take(300)]).toEqual(['leased', 'empty']);
   await site.run(31);
   expect(await take(300)).toBe('leased');
+});
+
+test.each([
+  ['a long claim', 10, 'leased'],
+  ['a long lease', 500, 'empty'],
+])('in a new era after %s, later voters wait only for the old lease limit', async (_, leaseSeconds, outcome) => {
+  const { site, crash, add, take, claim } = await cluster(3, { hasDisks: false });
+  expect([await claim('lock'), await add('a'), await take(leaseSeconds)]).toEqual(['written', 'added', 'leased']);
+  for (const lost of [[2, 3], [2], [3]]) {
+    await crash(...lost);
+    await site.run(5);
+  }
+  await site.run(61);
+  expect([await add('b'), await take(10), await claim('other-lock')]).toEqual(['added', outcome, 'undecided']);
+});
+
+test('data can change while blocked voters change their list', async () => {
+  const { site, world, crash, count, claim } = await cluster(3, { hasDisks: false });
+  expect(await claim('lock')).toBe('written');
+  await crash(2, 3);
+  await site.run(5);
+  const electedMs = world.elapsedMs + 200;
+  const mayRead = vi.spyOn(ListAdopter.prototype, 'mayRead', 'get');
+  mayRead.mockImplementation(() => world.elapsedMs > electedMs);
+  onTestFinished(() => mayRead.mockRestore());
+  expect([await count(), await claim('other-lock')]).toEqual([1, 'undecided']);
 });
 
 test("a task that is added again during a block doesn't get a second lease when the block is dropped", async () => {

@@ -102,14 +102,15 @@ export class Acceptor {
 
   readonly #reply = (results: Results): ReplicaReply<'vote'> => {
     const { waitMs, cover = 'lacking' } = this.#standing.rightToVote;
-    if (results === undefined) return waitMs > 0 ? { op: 'vote', waitMs } : { op: 'vote' };
+    // A wait without results would block every key, although this voter may only be changing its list.
+    if (results === undefined) return { op: 'vote' };
     return waitMs > 0 ? { op: 'vote', results, cover, waitMs } : { op: 'vote', results, cover };
   };
 
   /** An earlier release trusts every answer. So it gets none that may lack a value or a claim. */
   readonly #replyToEarlier = (own: Results, proposer?: Member): ReplicaReply<'vote'> => {
     const { waitMs, cover } = this.#standing.rightToVote;
-    if (own === undefined || waitMs > 0) return this.#reply(undefined);
+    if (own === undefined || waitMs > 0) return { op: 'vote', ...(waitMs > 0 && { waitMs }) };
     if (cover === 'lacking' && own.some(({ kind }) => kind === 'told')) return { op: 'vote' };
     const results = own.map(
       (result): StepResult =>

@@ -70,6 +70,7 @@ export interface VoterLink {
 
 /** Casts this node's own votes. */
 export class OwnLink implements VoterLink {
+  waitMs = 0;
   readonly isSilent = false;
   readonly voter: Voter;
   readonly #voters: VotersView;
@@ -81,10 +82,6 @@ export class OwnLink implements VoterLink {
     this.#list = list;
   }
 
-  get waitMs(): number {
-    return this.#voters.waitMs;
-  }
-
   get cover(): Cover | undefined {
     return this.#voters.cover;
   }
@@ -92,8 +89,13 @@ export class OwnLink implements VoterLink {
   /** Doesn't vote if the list has changed since the poll started, like any other voter. */
   ask(poll: Asking): void {
     const result = this.#voters.list === this.#list ? this.#voters.acceptor.vote(poll.step) : undefined;
-    if (result instanceof Promise) void result.then((saved) => poll.add(this, saved));
-    else poll.add(this, result);
+    if (result instanceof Promise) void result.then((saved) => this.#report(poll, saved));
+    else this.#report(poll, result);
+  }
+
+  #report(poll: Asking, result: StepResult | undefined): void {
+    this.waitMs = result === undefined ? 0 : this.#voters.waitMs;
+    poll.add(this, result);
   }
 
   markSilent(): void {
@@ -240,6 +242,7 @@ export class RemoteLink implements VoterLink {
     // Discard a late reply. Its remaining TTLs were correct when it was sent, but this process may have been paused
     // since.
     const isLate = clusterMs !== undefined && this.#clock.sinceMs(clusterMs) > timeoutMs;
+    if (isLate) this.waitMs = 0;
     return results.length === steps.length && !isLate ? results : [];
   }
 }

@@ -2,7 +2,7 @@ import { isLive, type Member } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { GIVE_UP_MS } from '../../replication/repair/anti-entropy.js';
-import { isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
+import { isIn, leaseLimitOf, type Voter, type VoterList } from '../../wire/voter-list.js';
 import type { DecisionCopier } from './decision-copier.js';
 import type { StandingEvent } from './standing.js';
 
@@ -15,8 +15,8 @@ export const TWO_LISTS_WARNING = 'two groups of nodes had separate voter lists; 
 
 /** Learns from the voters of the lists that lost to the current one, one voter after another. */
 export class Rivals {
-  /** Called with the longest TTL of the claims that came from a rival list. */
-  onClaims: ((seconds: number) => void) | undefined;
+  /** Called with the longest TTL of the claims, and of the leases, that came from a rival list. */
+  onClaims: ((seconds: number, leaseSeconds: number) => void) | undefined;
   /** Called if this node had no room for some of a rival's values. */
   onUnheld: (() => void) | undefined;
   readonly #ports: GossipPorts;
@@ -83,7 +83,9 @@ export class Rivals {
     if (list === undefined || lesson?.blocks === undefined) return false;
     const { instance, records, blocks } = lesson;
     this.#report({ kind: 'rival-taught', blocks });
-    if (blocks.endMs > clock.monotonicMs() || records > 0) this.onClaims?.(rival.longestSeconds);
+    // The rival's blocks come from a third list, whose lease limit is unknown.
+    if (blocks.endMs > clock.monotonicMs()) this.onClaims?.(rival.longestSeconds, rival.longestSeconds);
+    else if (records > 0) this.onClaims?.(rival.longestSeconds, leaseLimitOf(rival));
     if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });
     const outcome = await this.#copier.values(member, instance, signal);

@@ -110,7 +110,10 @@ export class ListAdopter implements VotersView, ElectorView {
     const copier = new DecisionCopier(ports, peers, client, registers, memory, repair);
     this.rightToVote = new RightToVote(ports, peers, copier, memory, (voter) => this.isGoneForGood(voter), hashOf);
     this.ttlLimit = new TtlLimit(ports.clock, peers.voters, registers.table, this.rightToVote);
-    this.rightToVote.rivals.onClaims = (seconds) => this.ttlLimit.require(seconds, true);
+    this.rightToVote.rivals.onClaims = (seconds, leaseSeconds) => {
+      this.ttlLimit.require(seconds, false);
+      this.ttlLimit.require(leaseSeconds, true);
+    };
     this.acceptor = new Acceptor(ports.clock, peers, registers, memory, this);
     ports.metrics.gauge(
       'repram_voters',
