@@ -77,19 +77,21 @@ test('a waiter gets its turn when a claim expires', async () => {
 });
 
 describe.each([3, 5])('on %i nodes', (size) => {
-  test('queues and new increments pause for under 250 ms when the coordinator freezes', async () => {
+  test('queues and increments pause for under 250 ms when the coordinator freezes', async () => {
     const { site, world, voters, run, take } = await cluster(size);
     await run(adding('a'));
     await run(counting(), voters[0]);
     await site.run(0.05);
     world.stall(voters[0], 5000);
     const [sinceMs, { jobs }] = [world.elapsedMs, voters[2].core];
-    void jobs.run(counting());
+    const inFlight = jobs.run(counting());
     await site.run(0.001);
-    const counted = jobs.run(counting());
+    const counted = Promise.all([inFlight, jobs.run(counting())]);
     expect(await take(voters[2])).toMatchObject({ id: 'a' });
-    expect(await site.result(counted)).toMatchObject({ counts: [{ value: 2 }] });
+    expect(await site.result(counted)).toMatchObject([{ counts: [{ value: 2 }] }, { counts: [{ value: 3 }] }]);
     expect(world.elapsedMs - sinceMs).toBeLessThan(250);
+    await site.run(6);
+    expect(await run(counting(), voters[0])).toMatchObject({ counts: [{ value: 4 }] });
   });
 
   test('a coordinator that was only slow keeps no task from its workers', async () => {
