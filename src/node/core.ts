@@ -101,6 +101,8 @@ function buildDataPlane(
   const requiresToken = config.joinPolicy === 'token';
   // A program that embeds a node sets `replication` without the flag.
   const isReplicationSet = config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback;
+  const isRepairBandwidthSet =
+    config.isRepairBandwidthSet ?? config.repairBandwidth !== OPTIONS.repairBandwidth.fallback;
   const { claimsFile, localNetwork } = platform;
   const gossip = buildGossip(
     { ...ports, transport, store },
@@ -113,6 +115,7 @@ function buildDataPlane(
       tokens,
       requiresToken,
       isReplicationSet,
+      isRepairBandwidthSet,
       tagOf: entityTag,
       hashOf: keyHash,
       claimsFile,
@@ -136,7 +139,13 @@ function buildDataPlane(
   const tree = buildTree(
     { ...ports, store, age: ageBound, signer: keys },
     self,
-    { ...config, ttl: gossip.ttl, answerTimeoutMs: 2 * timing.timeoutMs, coordinatorProbe: probeOf(self.instance) },
+    {
+      ...config,
+      isRepairBandwidthSet,
+      ttl: gossip.ttl,
+      answerTimeoutMs: 2 * timing.timeoutMs,
+      coordinatorProbe: probeOf(self.instance),
+    },
     gossip,
     parentSeeds,
   );

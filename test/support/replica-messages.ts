@@ -79,6 +79,9 @@ const questions: fc.Arbitrary<ReplicaQuestion> = fc.oneof(
     .tuple(leaves, cursors, rooms)
     .map(([asked, cursor, capacity]) => ({ op: 'pull', leaves: asked, ...cursor, ...capacity }) as const),
   fc.array(keys, { maxLength: 5 }).map((wanted) => ({ op: 'fetch', keys: wanted }) as const),
+  keys.map((key) => ({ op: 'fetch', keys: [key], inRows: true, isBulk: true }) as const),
+  leaves.map((asked) => ({ op: 'pull', leaves: asked, inRows: true, isBulk: true }) as const),
+  leaves.map((asked) => ({ op: 'list', leaves: asked, inRows: true }) as const),
 );
 
 const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
@@ -111,7 +114,12 @@ const replies: fc.Arbitrary<ReplicaReply> = fc.oneof(
   fc
     .tuple(fc.array(heldKeys, { maxLength: 5 }), cursors)
     .map(([items, cursor]) => ({ op: 'list', items, ...cursor }) as const),
+  fc.array(heldKeys, { maxLength: 5 }).map((items) => ({ op: 'list', items, inRows: true }) as const),
+  fc
+    .tuple(fc.constantFrom('fetch', 'pull'), lists)
+    .map(([op, found]) => ({ op, entries: found, inRows: true }) as const),
   lists.map((found) => ({ op: 'fetch', entries: found }) as const),
+  fc.nat().map((pauseMs) => ({ op: 'fetch', entries: [], pauseMs }) as const),
   fc.tuple(lists, cursors).map(([found, cursor]) => ({ op: 'pull', entries: found, ...cursor }) as const),
 );
 

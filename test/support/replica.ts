@@ -7,7 +7,7 @@ import {
   type SessionOptions,
 } from '../../src/gossip/replication/repair/anti-entropy-session.js';
 import type { Arrivals } from '../../src/gossip/replication/repair/arrivals.js';
-import { LocalReplica, WARM_UP_MS } from '../../src/gossip/replication/repair/local-replica.js';
+import { LocalReplica } from '../../src/gossip/replication/repair/local-replica.js';
 import { Shortfall } from '../../src/gossip/replication/repair/shortfall.js';
 import { RepairAnswers } from '../../src/gossip/replication/replica-handler.js';
 import type { QuestionOf, ReplicaOp, ReplicaQuestion, ReplicaReply } from '../../src/gossip/wire/requests.js';
@@ -41,7 +41,6 @@ export class Replica {
     const sink = { merge: this.merge, shortfall, copySeconds: TTL.maxSeconds };
     this.#local = new LocalReplica({ clock: own, metrics, store: this.store }, sink, { repairBandwidth });
     this.#answers = new RepairAnswers(own, this.#local);
-    if (repairBandwidth !== UNLIMITED) clock.advance(WARM_UP_MS);
   }
 
   get arrivals(): Arrivals {

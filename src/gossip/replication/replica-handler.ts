@@ -10,7 +10,15 @@ import type { GossipPorts } from '../ports/gossip-ports.js';
 import { counters, countersBy } from '../ports/ports.js';
 import type { Store } from '../ports/store.js';
 import { sameDigest } from '../wire/key-space.js';
-import type { HeldKey, QuestionOf, ReplicaAnswer, ReplicaOp, ReplicaReply, ReplicaRequest } from '../wire/requests.js';
+import type {
+  Delivery,
+  HeldKey,
+  QuestionOf,
+  ReplicaAnswer,
+  ReplicaOp,
+  ReplicaReply,
+  ReplicaRequest,
+} from '../wire/requests.js';
 import type { Cover } from '../wire/voter-list.js';
 import type { Lookups } from './lookups.js';
 import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES, walkLeaves } from './repair/local-replica.js';
@@ -226,7 +234,8 @@ export class ReplicaHandler {
     const taken = outcomes.filter((outcome) => outcome !== 'full').length;
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     const expired = this.#local.expiredSince(entries);
-    return { op: 'give', taken, stored, ...(expired.length > 0 && { expired }) };
+    const pauseMs = this.#local.took(entries);
+    return { op: 'give', taken, stored, ...(expired.length > 0 && { expired }), ...(pauseMs > 0 && { pauseMs }) };
   }
 
   #replyTo(question: ReplicaRequest): ReplicaReply {
@@ -305,37 +314,48 @@ export class RepairAnswers {
       if (!livesUnder(question, entry, nowMs)) return { ...held, gone: true };
       return keptUntilMs === undefined ? held : { ...held, keptMs: keptUntilMs - nowMs };
     });
-    return { op: 'list', items, ...next };
+    return { op: 'list', items, ...next, ...formatFor(question, items) };
   }
 
   /** Omits unknown keys, and entries that don't fit in the reply. */
-  #fetch({ keys }: QuestionOf<'fetch'>): ReplicaReply<'fetch'> {
+  #fetch(question: QuestionOf<'fetch'>): ReplicaReply<'fetch'> {
     const entries: Entry[] = [];
     let bytes = 0;
-    for (const key of keys) {
+    for (const key of question.keys) {
       const entry = this.#store.entryOrMarker(key);
       if (entry === undefined) continue;
       bytes += wireCost(entry);
       if (entries.length > 0 && bytes > MAX_BATCH_BYTES) break;
       entries.push(entry);
     }
-    this.#local.sent(entries);
-    return { op: 'fetch', entries };
+    const pauseMs = this.#isBulk(question) ? 0 : this.#local.sent(entries);
+    return { op: 'fetch', entries, ...formatFor(question, entries), ...(pauseMs > 0 && { pauseMs }) };
   }
 
   /** If the bandwidth is used up, returns no entries and the same cursor, which tells the sender to wait. */
   #pull(question: QuestionOf<'pull'>): ReplicaReply<'pull'> {
     const { cursor, capacity = MAX_VALUE_BYTES } = question;
-    if (cursor !== undefined && !this.#local.maySend) return { op: 'pull', entries: [], cursor };
+    const isBulk = this.#isBulk(question);
+    if (cursor !== undefined && !isBulk && !this.#local.maySend) return { op: 'pull', entries: [], cursor };
     let longer = false as boolean;
-    const { entries, next } = this.#page(question, wireCost, (entry) => {
+    const { entries, next } = this.#page(question, isBulk ? bulkCost : wireCost, (entry) => {
       const lives = livesUnder(question, entry, this.#clock.nowMs());
       const fits = entry.bytes.byteLength <= capacity;
       longer ||= lives && !fits;
       return lives && fits;
     });
-    this.#local.sent(entries);
-    return { op: 'pull', entries, ...next, ...(longer && ({ longer: true } as const)) };
+    if (!isBulk) this.#local.sent(entries);
+    return {
+      op: 'pull',
+      entries,
+      ...next,
+      ...formatFor(question, entries),
+      ...(longer && ({ longer: true } as const)),
+    };
+  }
+
+  #isBulk({ isBulk }: Delivery): boolean {
+    return isBulk === true && this.#local.allowsBulk;
   }
 
   /**
@@ -363,6 +383,16 @@ export class RepairAnswers {
   }
 }
 
+/** A single entry may be large, and packing it would need one more copy of it. */
+function formatFor({ inRows }: Delivery, items: readonly unknown[]): Pick<Delivery, 'inRows'> {
+  return inRows && items.length > 1 ? { inRows } : {};
+}
+
 function wireCost({ key, bytes }: Entry): number {
   return entryCost(key, bytes.byteLength);
+}
+
+/** Values count a quarter in a bulk reply. Each entry's overhead counts in full, because storing it blocks the node. */
+function bulkCost({ key, bytes }: Entry): number {
+  return entryCost(key, bytes.byteLength / 4);
 }

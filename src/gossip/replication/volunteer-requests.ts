@@ -141,6 +141,7 @@ export class VolunteerRequests {
     if (request.op === 'job') return this.#limitsRoom ? { ...request, source: sender.address } : request;
     if (request.op === 'give') return this.#give(request, sender);
     if (sender.mayVote) return request;
+    if (request.op === 'pull' || request.op === 'fetch') return { ...request, isBulk: undefined };
     if (request.op !== 'voters') return request.op === 'learn' ? undefined : request;
     const { from, enclave, sentMs, clusterMs } = request;
     return { op: 'voters', gone: [], from, enclave, sentMs, clusterMs };

@@ -1,3 +1,4 @@
+import { isName } from '../basics/text.js';
 import { textOf } from './fields.js';
 
 /** Major types of CBOR (RFC 8949 section 3.1). */
@@ -7,6 +8,14 @@ const LIST = 4;
 
 /** Maximum size of a CBOR item header, in bytes. */
 export const HEAD_BYTES = 9;
+
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
+export const MAX_UNIT_BYTES = 3;
+
+/** Returns an upper bound on the encoded size of these texts. */
+export function maxTextBytes(...texts: readonly string[]): number {
+  return texts.reduce((sum, text) => sum + HEAD_BYTES + text.length * MAX_UNIT_BYTES, 0);
+}
 
 /** Up to this length, a loop over the characters is faster than a native call. */
 const SHORT_TEXT = 128;
@@ -114,6 +123,18 @@ export class CborInput {
     return this.#head(LIST, max);
   }
 
+  /** Starts a list that must have exactly this many items. */
+  row(length: number): void {
+    if (this.list(length) !== length) this.fault();
+  }
+
+  /** Reads a list of at most `max` items. */
+  items<Item>(max: number, read: (input: CborInput) => Item): readonly Item[] {
+    const items: Item[] = [];
+    for (let left = this.list(max); left > 0 && !this.#isFaulty; left--) items.push(read(this));
+    return items;
+  }
+
   count(max: number): number {
     return this.#head(COUNT, max);
   }
@@ -133,6 +154,13 @@ export class CborInput {
     if (length > SHORT_TEXT) return this.#wideText(from, to);
     for (let at = from; at < to; at++) if ((this.#buffer[at] ?? 0) >= 0x80) return this.#wideText(from, to);
     return this.#buffer.toString('latin1', from, to);
+  }
+
+  /** Reads the name of a node, enclave or instance. */
+  name(maxBytes: number): string {
+    const text = this.text(maxBytes);
+    if (!isName(text, maxBytes)) this.fault();
+    return text;
   }
 
   /** Marks the input as invalid. Callers use this when an item decodes correctly but fails their own checks. */

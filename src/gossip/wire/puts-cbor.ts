@@ -10,7 +10,7 @@ import {
 } from '../basics/limits.js';
 import { isName } from '../basics/text.js';
 import { formatMessageId, MAX_LOGICAL, type WriteId, writeIdOf } from '../basics/version.js';
-import { CborInput, CborOutput, HEAD_BYTES } from './cbor-stream.js';
+import { CborInput, CborOutput, HEAD_BYTES, MAX_UNIT_BYTES, maxTextBytes } from './cbor-stream.js';
 import type { AckMessage, Part, PutMessage, PutsMessage } from './message.js';
 import type { Witness } from './voter-list.js';
 
@@ -42,24 +42,27 @@ interface Author {
 
 /** Maximum encoded size of a write without its key and value, in bytes. */
 const MAX_PUT_HEADS = 8 * HEAD_BYTES;
-/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
-const MAX_UNIT_BYTES = 3;
 const FIELDS = { message: 6, part: 2, author: 5, put: 8, ack: 2, remarkedAck: 4, witnessedAck: 6, list: 4 } as const;
+
+/** Whether this format can represent the write. */
+export function fitsPutsCbor(put: PutMessage): boolean {
+  return put.sentMs !== undefined && writeIdOf(put) !== undefined;
+}
 
 /** Returns `undefined` if any of the writes can't be represented in this format. */
 export function encodePutsCbor(message: PutsMessage): Uint8Array | undefined {
   const { from, messageId, sentMs, part, puts } = message;
   const authors: Author[] = [];
-  let size = textBytes(from, messageId) + 8 * HEAD_BYTES;
+  let size = maxTextBytes(from, messageId) + 8 * HEAD_BYTES;
   for (const put of puts) {
     const id = writeIdOf(put);
     if (id === undefined || put.sentMs === undefined) return undefined;
     positionOf(put, id, authors);
     size += MAX_PUT_HEADS + put.key.length * MAX_UNIT_BYTES + put.data.byteLength;
   }
-  if (part !== undefined) size += textBytes(part.from, part.until);
+  if (part !== undefined) size += maxTextBytes(part.from, part.until);
   for (const { from: id, enclave, cluster, origin, instance } of authors) {
-    size += HEAD_BYTES + textBytes(id, enclave, cluster, origin, instance);
+    size += HEAD_BYTES + maxTextBytes(id, enclave, cluster, origin, instance);
   }
   const out = new CborOutput(size);
   out.list(FIELDS.message);
@@ -76,10 +79,6 @@ export function encodePutsCbor(message: PutsMessage): Uint8Array | undefined {
   out.list(puts.length);
   for (const put of puts) writePut(out, put, authors);
   return out.take();
-}
-
-function textBytes(...texts: readonly string[]): number {
-  return texts.reduce((sum, text) => sum + HEAD_BYTES + text.length * MAX_UNIT_BYTES, 0);
 }
 
 /**
@@ -133,26 +132,16 @@ export function isPutsCbor(body: Uint8Array): boolean {
 /** Returns `undefined` for any input that `encodePutsCbor` can't produce. Never throws. */
 export function decodePutsCbor(bytes: Uint8Array): PutsMessage | undefined {
   const input = new CborInput(bytes);
-  expect(input, FIELDS.message);
-  const from = name(input, MAX_ID_BYTES);
+  input.row(FIELDS.message);
+  const from = input.name(MAX_ID_BYTES);
   const messageId = input.text(MAX_MESSAGE_ID_BYTES);
   const sentMs = input.count(MAX_TIMESTAMP_MS);
   const part = input.list(FIELDS.part) === 0 ? undefined : readPart(input);
-  const authors = readList(input, readAuthor);
-  const puts = readList(input, () => readPut(input, authors));
+  const authors = input.items(MAX_PUTS, readAuthor);
+  const puts = input.items(MAX_PUTS, () => readPut(input, authors));
   if (!input.isWhole) return undefined;
   const timestampS = Math.floor(sentMs / 1000);
   return { type: 'PUTS', from, timestampS, messageId, puts, sentMs, ...(part && { part }), wantsReply: true };
-}
-
-function expect(input: CborInput, fields: number): void {
-  if (input.list(fields) !== fields) input.fault();
-}
-
-function name(input: CborInput, maxBytes: number): string {
-  const text = input.text(maxBytes);
-  if (!isName(text, maxBytes)) input.fault();
-  return text;
 }
 
 function optionalName(input: CborInput): string {
@@ -161,23 +150,17 @@ function optionalName(input: CborInput): string {
   return text;
 }
 
-function readList<Item>(input: CborInput, read: (input: CborInput) => Item): readonly Item[] {
-  const items: Item[] = [];
-  for (let left = input.list(MAX_PUTS); left > 0 && !input.isFaulty; left--) items.push(read(input));
-  return items;
-}
-
 function readPart(input: CborInput): Part {
-  return { from: name(input, MAX_ID_BYTES), until: name(input, MAX_ID_BYTES) };
+  return { from: input.name(MAX_ID_BYTES), until: input.name(MAX_ID_BYTES) };
 }
 
 function readAuthor(input: CborInput): Author {
-  expect(input, FIELDS.author);
+  input.row(FIELDS.author);
   return {
-    from: name(input, MAX_ID_BYTES),
+    from: input.name(MAX_ID_BYTES),
     enclave: optionalName(input),
     cluster: optionalName(input),
-    origin: name(input, MAX_ID_BYTES),
+    origin: input.name(MAX_ID_BYTES),
     instance: instanceName(input),
   };
 }
@@ -194,7 +177,7 @@ type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 const NOBODY: Author = { from: '', enclave: '', cluster: '', origin: '', instance: '' };
 
 function readPut(input: CborInput, authors: readonly Author[]): PutMessage {
-  expect(input, FIELDS.put);
+  input.row(FIELDS.put);
   const author = authors[input.count(MAX_PUTS)];
   if (author === undefined) input.fault();
   const { from, enclave, cluster, origin, instance } = author ?? NOBODY;
@@ -235,7 +218,7 @@ export function encodeAckCbor(ack: AckMessage, count: number): Uint8Array {
     if (at > begin) ranges.push(begin, at);
     begin = at + 1;
   }
-  const texts = textBytes(from, witness?.instance ?? '', witness?.list?.era.by ?? '');
+  const texts = maxTextBytes(from, witness?.instance ?? '', witness?.list?.era.by ?? '');
   const out = new CborOutput(texts + (ranges.length + overtaken.length + 8) * HEAD_BYTES);
   out.list(witness ? FIELDS.witnessedAck : hasRemarks ? FIELDS.remarkedAck : FIELDS.ack);
   out.text(from);
@@ -261,7 +244,7 @@ function writeWitness(out: CborOutput, { instance, list }: Witness): void {
 }
 
 function readWitness(input: CborInput): Witness {
-  const instance = name(input, MAX_INSTANCE_BYTES);
+  const instance = input.name(MAX_INSTANCE_BYTES);
   const fields = input.list(FIELDS.list);
   if (fields === 0) return { instance, list: undefined };
   if (fields !== FIELDS.list) input.fault();
@@ -278,7 +261,7 @@ export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: 
   const input = new CborInput(bytes);
   const fields = input.list(FIELDS.witnessedAck);
   if (fields !== FIELDS.ack && fields !== FIELDS.remarkedAck && fields !== FIELDS.witnessedAck) input.fault();
-  const from = name(input, MAX_ID_BYTES);
+  const from = input.name(MAX_ID_BYTES);
   const lacking: number[] = [];
   let at = 0;
   for (let left = input.list(2 * MAX_PUTS); left > 0 && !input.isFaulty; left -= 2) {
@@ -297,7 +280,7 @@ export function decodeAckCbor(bytes: Uint8Array, { messageId, from: to, puts }: 
 }
 
 function readRemarks(input: CborInput, count: number, ack: Mutable<AckMessage>): void {
-  const overtaken = readList(input, () => input.count(count));
+  const overtaken = input.items(MAX_PUTS, () => input.count(count));
   const clusterMs = input.count(MAX_TIMESTAMP_MS);
   if (overtaken.length > 0) ack.overtaken = overtaken;
   if (clusterMs > 0) ack.clusterMs = clusterMs;

@@ -15,6 +15,7 @@ import { fitsUtf8 } from '../basics/text.js';
 import { type CborFields, type CborValue, cborFields, decodeCbor, encodeCbor, textFields } from './cbor.js';
 import { FieldReader, isJsonObject, isKey, type JsonObject } from './fields.js';
 import { BRANCHES, DIGEST_BYTES, LEAVES } from './key-space.js';
+import { decodeEntryRows, decodeListedRows, encodeEntryRows, encodeListedRows } from './repair-rows.js';
 import {
   certainVersion,
   entryFields,
@@ -29,8 +30,10 @@ import {
   versionFields,
 } from './replica-fields.js';
 import type {
+  Delivery,
   ExpiredKey,
   HeldKey,
+  Pause,
   QuestionOf,
   ReplicaAnswer,
   ReplicaOp,
@@ -145,12 +148,18 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
       expired: expired?.map(expiredKeyFields),
     }),
     readQuestion: (fields) => ({ op: 'give', entries: readEntries(fields), ...readExpired(fields) }),
-    reply: ({ taken, stored, expired }) => ({ taken, stored, expired: expired?.map(expiredKeyFields) }),
+    reply: ({ taken, stored, expired, pauseMs }) => ({
+      taken,
+      stored,
+      pause: pauseMs,
+      expired: expired?.map(expiredKeyFields),
+    }),
     readReply: (fields) => ({
       op: 'give',
       taken: fields.count('taken', MAX_REPLICA_ITEMS),
       ...present({ stored: fields.parsed('stored', upTo(MAX_REPLICA_ITEMS)) }),
       ...readExpired(fields),
+      ...readPause(fields),
     }),
   },
   digest: {
@@ -174,27 +183,33 @@ const CODECS: { readonly [Op in ReplicaOp]: OpCodec<Op> } = {
     }),
   },
   list: {
-    question: ({ leaves, cursor, ...terms }) => ({ leaves, cursor, ...termsFields(terms) }),
-    readQuestion: (fields) => ({ op: 'list', ...readRange(fields), ...readTerms(fields) }),
-    reply: ({ items, cursor }) => ({ items: items.map(heldKeyFields), cursor }),
+    question: ({ leaves, cursor, ...rest }) => ({ leaves, cursor, ...termsFields(rest), ...deliveryFields(rest) }),
+    readQuestion: (fields) => ({ op: 'list', ...readRange(fields), ...readTerms(fields), ...readDelivery(fields) }),
+    reply: ({ items, cursor, inRows }) =>
+      inRows ? { data: encodeListedRows(items), cursor } : { items: items.map(heldKeyFields), cursor },
     readReply: (fields) => {
-      const items = fields.certain('items', listOf(MAX_REPLICA_ITEMS, readHeldKey)) ?? [];
-      return { op: 'list', items, ...readCursor(fields) };
+      const rows = fields.parsed('data', decodeListedRows);
+      const items = rows ?? fields.certain('items', listOf(MAX_REPLICA_ITEMS, readHeldKey)) ?? [];
+      return { op: 'list', items, ...readCursor(fields), ...(rows && { inRows: true }) };
     },
   },
   fetch: {
-    question: ({ keys }) => ({ keys }),
-    readQuestion: (fields) => ({ op: 'fetch', keys: readKeys(fields) }),
-    reply: ({ entries }) => ({ entries: entries.map(entryFields) }),
-    readReply: (fields) => ({ op: 'fetch', entries: readEntries(fields) }),
+    question: (question) => ({ keys: question.keys, ...deliveryFields(question) }),
+    readQuestion: (fields) => ({ op: 'fetch', keys: readKeys(fields), ...readDelivery(fields) }),
+    reply: (reply) => ({ ...copiesFields(reply), pause: reply.pauseMs }),
+    readReply: (fields) => ({
+      op: 'fetch',
+      ...readCopies(fields),
+      ...readPause(fields),
+    }),
   },
   pull: {
-    question: ({ leaves, cursor, ...terms }) => ({ leaves, cursor, ...termsFields(terms) }),
-    readQuestion: (fields) => ({ op: 'pull', ...readRange(fields), ...readTerms(fields) }),
-    reply: ({ entries, cursor, longer }) => ({ entries: entries.map(entryFields), cursor, longer }),
+    question: ({ leaves, cursor, ...rest }) => ({ leaves, cursor, ...termsFields(rest), ...deliveryFields(rest) }),
+    readQuestion: (fields) => ({ op: 'pull', ...readRange(fields), ...readTerms(fields), ...readDelivery(fields) }),
+    reply: (reply) => ({ ...copiesFields(reply), cursor: reply.cursor, longer: reply.longer }),
     readReply: (fields) => ({
       op: 'pull',
-      entries: readEntries(fields),
+      ...readCopies(fields),
       ...readCursor(fields),
       ...(fields.has('longer') && { longer: true }),
     }),
@@ -335,6 +350,29 @@ function readTerms(fields: FieldReader): Terms {
   const capacity = fields.parsed('room', upTo(MAX_VALUE_BYTES));
   const maxTtl = fields.parsed('ttl', upTo(MAX_WIRE_TTL_S));
   return { ...present({ capacity, maxTtl }), ...(fields.flag('markers') && { markers: true }) };
+}
+
+function deliveryFields({ inRows, isBulk }: Delivery): CborFields {
+  return { rows: inRows, bulk: isBulk };
+}
+
+function readDelivery(fields: FieldReader): Delivery {
+  return { ...(fields.flag('rows') && { inRows: true }), ...(fields.flag('bulk') && { isBulk: true }) };
+}
+
+function readPause(fields: FieldReader): Pause {
+  return present({ pauseMs: fields.parsed('pause', upTo(MAX_TIMESTAMP_MS)) });
+}
+
+type Copies = Omit<ReplicaReply<'fetch'>, 'op'>;
+
+function copiesFields({ entries, inRows }: Copies): CborFields {
+  return inRows ? { data: encodeEntryRows(entries) } : { entries: entries.map(entryFields) };
+}
+
+function readCopies(fields: FieldReader): Copies {
+  const entries = fields.parsed('data', decodeEntryRows);
+  return entries === undefined ? { entries: readEntries(fields) } : { entries, inRows: true };
 }
 
 function readKeys(fields: FieldReader): readonly string[] {

@@ -28,6 +28,22 @@ export interface Terms {
   readonly markers?: true;
 }
 
+/** Asks for a compact reply, or marks one. Earlier releases ignore it. */
+interface Compact {
+  readonly inRows?: true;
+}
+
+/** Asks the sender of a request to wait, because the responder has used up its bandwidth. */
+export interface Pause {
+  readonly pauseMs?: number;
+}
+
+/** How the sender of a request wants its entries. */
+export interface Delivery extends Compact {
+  /** Set while the sender is catching up, so that only an explicit `--repair-bandwidth` applies. */
+  readonly isBulk?: true | undefined;
+}
+
 /** An expired version of a key, with its expiry time. */
 export interface ExpiredKey extends KeyVersion {
   readonly expiresAtMs: number;
@@ -95,9 +111,10 @@ export type ReplicaQuestion =
   | { readonly op: 'give'; readonly entries: readonly Entry[]; readonly expired?: readonly ExpiredKey[] }
   | { readonly op: 'digest'; readonly root: Uint8Array }
   | { readonly op: 'leaves'; readonly branches: readonly number[] }
-  | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'>)
-  | ({ readonly op: 'pull'; readonly leaves: readonly number[]; readonly cursor?: string } & Terms)
-  | { readonly op: 'fetch'; readonly keys: readonly string[] }
+  | ({ readonly op: 'list'; readonly leaves: readonly number[]; readonly cursor?: string } & Omit<Terms, 'capacity'> &
+      Compact)
+  | ({ readonly op: 'pull'; readonly leaves: readonly number[]; readonly cursor?: string } & Terms & Delivery)
+  | ({ readonly op: 'fetch'; readonly keys: readonly string[] } & Delivery)
   | ({ readonly op: 'vote'; readonly steps: readonly VoteStep[] } & ListName)
   | ({ readonly op: 'change' } & ConditionalChange)
   | { readonly op: 'job'; readonly call: JsonObject; readonly ticket?: Ticket }
@@ -177,7 +194,7 @@ interface Replies {
   } & Admission;
   /** `cursor` is set if there are more keys. */
   readonly keys: { readonly keys: readonly string[]; readonly cursor?: string; readonly cover?: Cover } & Admission;
-  readonly give: {
+  readonly give: Pause & {
     /** Number of entries that the responder accepted or already had. The rest didn't fit in its store. */
     readonly taken: number;
     /** Number of entries that the responder was missing. */
@@ -192,10 +209,10 @@ interface Replies {
   readonly digest: { readonly branches?: Uint8Array } & Admission;
   /** The leaf digests of the requested branches, in request order, plus the responder's size and TTL limits. */
   readonly leaves: { readonly leaves: Uint8Array } & Terms;
-  readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string };
-  readonly fetch: { readonly entries: readonly Entry[] };
+  readonly list: { readonly items: readonly HeldKey[]; readonly cursor?: string } & Compact;
+  readonly fetch: { readonly entries: readonly Entry[] } & Pause & Compact;
   /** `longer` is set if values were omitted because they exceed the sender's capacity. */
-  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true };
+  readonly pull: { readonly entries: readonly Entry[]; readonly cursor?: string; readonly longer?: true } & Compact;
   /**
    * One result per step, or the responder's voter list if it differs from the sender's. `waitMs` is set while the voter
    * waits for claims that it couldn't learn to expire.

@@ -63,7 +63,14 @@ class GivenOptions {
   /** The default configuration, if the options are a complete one. */
   readonly #base: Readonly<Record<string, unknown>> | undefined;
 
-  constructor({ config, clusterSecrets, isReplicationSet: _, isAddressSet: __, ...fields }: NodeOptions) {
+  constructor({
+    config,
+    clusterSecrets,
+    isReplicationSet: _,
+    isAddressSet: __,
+    isRepairBandwidthSet: ___,
+    ...fields
+  }: NodeOptions) {
     const marks = [clusterSecrets, fields.gossipPort, fields.syncIntervalMs, fields.repairBandwidth];
     this.#base = marks.includes(undefined) ? undefined : { ...defaultConfig() };
     if (config !== undefined && typeof config !== 'string') this.problems.push('config: expected a file path');
@@ -162,7 +169,11 @@ export function resolveOptions(
   const input = { flags: { config: options.config }, given: values, env: env ?? {}, readFile: readTextFile };
   const result = resolveConfig(input, defaults);
   if (!result.ok) throw cannotStart(result.problems.join('\n'), result.isTemporary);
-  const { isReplicationSet, isAddressSet } = options;
-  const marks = { ...(isReplicationSet && { isReplicationSet }), ...(isAddressSet && { isAddressSet }) };
+  const { isReplicationSet, isAddressSet, isRepairBandwidthSet } = options;
+  const marks = {
+    ...(isReplicationSet && { isReplicationSet }),
+    ...(isAddressSet && { isAddressSet }),
+    ...(isRepairBandwidthSet && { isRepairBandwidthSet }),
+  };
   return resultOf({ ...result.config, ...marks }, result.warnings);
 }

@@ -128,6 +128,8 @@ export interface NodeConfig {
   readonly fairShare: FairShareMode;
   /** Limit on the entry data that repair transfers, in bytes per second in each direction. 0 means unlimited. */
   readonly repairBandwidth: number;
+  /** True if the operator set `repairBandwidth` to its default value. That value then limits a catch-up too. */
+  readonly isRepairBandwidthSet?: true;
   /**
    * Whether this node accepts inbound connections. If not, it attaches to a node that does. With `auto`, a seed tests
    * whether the node is reachable.
@@ -192,7 +194,7 @@ export interface Origin {
  * accepted.
  */
 export type ShownField =
-  | Exclude<keyof NodeConfig, 'clusterSecrets' | 'isReplicationSet' | 'isAddressSet'>
+  | Exclude<keyof NodeConfig, 'clusterSecrets' | 'isReplicationSet' | 'isAddressSet' | 'isRepairBandwidthSet'>
   | 'clusterSecret'
   | 'alsoAcceptSecrets';
 

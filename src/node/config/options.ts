@@ -278,7 +278,7 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     repairBandwidth: {
       name: 'repair-bandwidth',
-      summary: 'Repair traffic limit in MiB/s, each way; 0 is unlimited',
+      summary: 'Repair traffic limit in MiB/s, each way; 0 is unlimited. If set, it also limits a starting node',
       type: mebibytes({ min: 0, max: 1024 * 1024 }),
       fallback: 12 * 1024 * 1024,
     },

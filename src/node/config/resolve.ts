@@ -238,11 +238,14 @@ export function resolveConfig(input: ConfigInput, defaults: Partial<OptionValues
   applyBearerToken('healToken', sources, draft, readFile);
 
   const isReplicationSet = draft.origins.replication.kind !== 'default';
-  const isAddressSet = draft.origins.address.kind !== 'default' && draft.settings.address === OPTIONS.address.fallback;
+  const isSetToDefault = (name: 'address' | 'repairBandwidth'): boolean =>
+    draft.origins[name].kind !== 'default' && draft.settings[name] === OPTIONS[name].fallback;
+  const [isAddressSet, isRepairBandwidthSet] = [isSetToDefault('address'), isSetToDefault('repairBandwidth')];
   const config = {
     ...configOf(draft.settings, secrets.secrets),
     ...(isReplicationSet && { isReplicationSet }),
     ...(isAddressSet && { isAddressSet }),
+    ...(isRepairBandwidthSet && { isRepairBandwidthSet }),
   };
   const origins = { ...without(draft.origins, FILES_OF_OTHERS), ...secrets.origins };
   const problems = [

@@ -27,7 +27,10 @@ export interface SecretSettings {
 }
 
 /** The values of all options, keyed by field name. An unset `rateLimit` becomes 0 in the configuration. */
-export type OptionValues = Omit<NodeConfig, 'clusterSecrets' | 'rateLimit' | 'isReplicationSet' | 'isAddressSet'> &
+export type OptionValues = Omit<
+  NodeConfig,
+  'clusterSecrets' | 'rateLimit' | 'isReplicationSet' | 'isAddressSet' | 'isRepairBandwidthSet'
+> &
   SecretSettings & { readonly rateLimit: number | undefined };
 export type SettingName = keyof OptionValues;
 

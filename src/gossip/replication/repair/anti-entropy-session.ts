@@ -16,16 +16,26 @@ import {
   leafOf,
 } from '../../wire/key-space.js';
 import type {
+  Delivery,
   ExpiredKey,
   HeldKey,
   KeyVersion,
+  Pause,
   QuestionOf,
   ReplicaOp,
   ReplicaReply,
   Terms,
 } from '../../wire/requests.js';
 import { LARGE_VALUE_BYTES } from './arrivals.js';
-import { batches, costOf, entryCost, type LocalReplica, livesUnder, walkLeaves } from './local-replica.js';
+import {
+  batches,
+  costOf,
+  entryCost,
+  type LocalReplica,
+  livesUnder,
+  MAX_PAUSE_MS,
+  walkLeaves,
+} from './local-replica.js';
 
 /**
  * - `equal`: nothing differs, except perhaps recent writes that are still in flight.
@@ -56,6 +66,8 @@ export interface SessionOptions {
    */
   readonly settlingMs?: number;
   readonly only?: OneWay | undefined;
+  /** See `Delivery.isBulk`. */
+  readonly isBulk?: boolean;
   /** While this returns true, no entries are sent, because they may already be queued for the peer as writes. */
   readonly isUploading?: (() => boolean) | undefined;
   /** Set if the peer is this node's parent. Tasks only travel down, so this node drops those that it would send. */
@@ -104,6 +116,7 @@ export class AntiEntropySession {
   readonly #askOther: AskReplica;
   readonly #options: SessionOptions;
   readonly #selection: Selection;
+  readonly #delivery: Delivery;
 
   /** In cluster time. */
   readonly #startedMs: number;
@@ -136,6 +149,7 @@ export class AntiEntropySession {
     this.#askOther = ask;
     this.#options = options;
     this.#selection = new Selection(ports.clock, local, options);
+    this.#delivery = { inRows: true, ...(options.isBulk && { isBulk: true }) };
     this.#startedAtMs = ports.clock.monotonicMs();
     this.#startedMs = ports.clock.clusterMs();
   }
@@ -262,7 +276,7 @@ export class AntiEntropySession {
     do {
       const from = cursor === undefined ? {} : { cursor };
       const { capacity = MAX_PULLED_BYTES, ...others } = this.#local.terms;
-      const terms = { ...others, capacity: Math.min(capacity, MAX_PULLED_BYTES) };
+      const terms = { ...others, ...this.#delivery, capacity: Math.min(capacity, MAX_PULLED_BYTES) };
       const answer = await this.#receiving(this.#ask({ op: 'pull', leaves, ...from, ...terms }, MAX_PULLED_BYTES));
       if (answer === undefined) return false;
       const { entries } = answer;
@@ -286,7 +300,13 @@ export class AntiEntropySession {
     let diff: KeyDiff = { wanted: [], given: [], expired: [] };
     let from: string | undefined;
     do {
-      const answer = await this.#ask({ op: 'list', leaves, ...terms, ...(from !== undefined && { cursor: from }) });
+      const answer = await this.#ask({
+        op: 'list',
+        leaves,
+        inRows: true,
+        ...terms,
+        ...(from !== undefined && { cursor: from }),
+      });
       if (answer === undefined) return false;
       const { items, cursor } = answer;
       if (cursor !== undefined && !leadsOn(leaves, cursor, from)) return false;
@@ -347,10 +367,14 @@ export class AntiEntropySession {
     const expected = batch.reduce((sum, item) => sum + item.bytes, 0);
     const large = batch.filter(({ bytes }) => bytes > LARGE_VALUE_BYTES);
     const ends = large.map(({ key }) => this.#local.arrivals.begin(key));
-    const answer = await this.#receiving(this.#ask({ op: 'fetch', keys: batch.map(keyOf) }, expected));
+    const answer = await this.#receiving(
+      this.#ask({ op: 'fetch', keys: batch.map(keyOf), ...this.#delivery }, expected),
+    );
+    const pause = answer && this.#pauseFor(answer);
     if (answer !== undefined) await this.#receive(answer.entries);
     for (const end of ends) end();
     for (const item of batch) if (this.#unheld > 0 && this.#selection.isNewer(item)) this.#options.onUnheld?.(item);
+    if (pause) await this.#receiving(pause);
     return answer !== undefined;
   }
 
@@ -361,6 +385,12 @@ export class AntiEntropySession {
     if (ended === undefined) return;
     await this.#receiving(ended);
     this.#awaitedMs = this.#clock.monotonicMs();
+  }
+
+  /** A stopping node doesn't pause, because the values that it can't hand over in time may be lost. */
+  #pauseFor({ pauseMs }: Pause): Promise<void> | undefined {
+    const { only, signal } = this.#options;
+    return pauseMs && only !== 'give' ? this.#clock.sleep(Math.min(pauseMs, MAX_PAUSE_MS), signal) : undefined;
   }
 
   async #receiving<T>(transfer: Promise<T>): Promise<T> {
@@ -392,7 +422,7 @@ export class AntiEntropySession {
       const taken = Math.min(answer.taken, entries.length);
       const stored = Math.min(answer.stored ?? taken, taken);
       this.#count(stored, entries.length - taken);
-      await this.#local.gave(entries, stored, this.#options.signal);
+      await Promise.all([this.#local.gave(entries, stored, this.#options.signal), this.#pauseFor(answer)]);
       if (taken === entries.length) continue;
       // The peer is full. Its next reply will report how much capacity it has left.
       this.#refused += entries.length - taken + left;
@@ -402,7 +432,7 @@ export class AntiEntropySession {
   }
 
   async #receive(entries: readonly Entry[]): Promise<void> {
-    const { stored, full } = await this.#local.receive(entries, this.#options.signal);
+    const { stored, full } = await this.#local.receive(entries, this.#options.signal, this.#options.isBulk);
     this.#count(stored, entries.length - stored);
     this.#unheld += full;
   }

@@ -262,7 +262,8 @@ export class AntiEntropy {
     const partner = this.#partners.choose(phase, again);
     if (partner === undefined) return this.compareWithin(phase === 'catching-up' ? LOOK_MS : this.#periodMs());
     const { ask, rush, isUploading, isParent } = partner;
-    const options = { signal, isUploading, isParent, ...(rush && { settlingMs: 0, only: rush.only }) };
+    const isBulk = phase !== 'settled' && this.#local.allowsBulk;
+    const options = { signal, isBulk, isUploading, isParent, ...(rush && { settlingMs: 0, only: rush.only }) };
     const session = new AntiEntropySession(this.#ports, this.#local, ask, options);
     this.#session = session;
     const outcome = await session.run();

@@ -20,11 +20,8 @@ export const MAX_BATCH_BYTES: number = 128 * 1024;
 /** Per-entry overhead in bytes, on top of key and value. It covers both framing and processing. */
 const ENTRY_COST = 128;
 
-/**
- * Time over which a new node ramps up to the full inbound repair rate. Until its code is JIT-compiled, the node needs
- * several times more CPU, and it may share that CPU with a node that is serving writes.
- */
-export const WARM_UP_MS = 5000;
+/** The longest pause that a peer can ask for. */
+export const MAX_PAUSE_MS = 30_000;
 
 /** Stores the entries of other replicas. */
 type Sink = Pick<Applier, 'merge' | 'shortfall' | 'copySeconds'>;
@@ -32,6 +29,8 @@ type Sink = Pick<Applier, 'merge' | 'shortfall' | 'copySeconds'>;
 export interface LocalReplicaOptions {
   /** Repair bandwidth limit in bytes per second, for each direction. 0 means no limit. */
   readonly repairBandwidth: number;
+  /** True if the operator set the limit. It then also applies to a node that is catching up. */
+  readonly isRepairBandwidthSet?: boolean | undefined;
 }
 
 /**
@@ -42,6 +41,8 @@ export class LocalReplica {
   readonly store: Store;
   readonly shortfall: Shortfall;
   readonly arrivals: Arrivals = new Arrivals();
+  /** Whether a catch-up is exempt from the bandwidth limit, on this node or on a peer. */
+  readonly allowsBulk: boolean;
   readonly #clock: Clock;
   readonly #sink: Sink;
   readonly #inbound: Bandwidth;
@@ -52,14 +53,15 @@ export class LocalReplica {
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'store' | 'metrics'>,
     sink: Sink,
-    { repairBandwidth }: LocalReplicaOptions,
+    { repairBandwidth, isRepairBandwidthSet = false }: LocalReplicaOptions,
   ) {
     this.store = ports.store;
     this.#clock = ports.clock;
     this.#sink = sink;
     this.shortfall = sink.shortfall;
-    this.#inbound = new Bandwidth(ports.clock, repairBandwidth, WARM_UP_MS);
+    this.#inbound = new Bandwidth(ports.clock, repairBandwidth);
     this.#outbound = new Bandwidth(ports.clock, repairBandwidth);
+    this.allowsBulk = !isRepairBandwidthSet || repairBandwidth === 0;
     this.#received = flow(ports.metrics, 'received');
     this.#given = flow(ports.metrics, 'given');
   }
@@ -79,20 +81,33 @@ export class LocalReplica {
     return this.#outbound.isOpen;
   }
 
-  /** Counts the entries in a reply against the outbound bandwidth limit. */
-  sent(entries: readonly Entry[]): void {
+  /** Counts the entries in a reply against the outbound bandwidth limit. Returns the time until it allows more. */
+  sent(entries: readonly Entry[]): number {
     this.#outbound.spend(costOf(entries));
+    return this.#outbound.debtMs;
+  }
+
+  /** Like `sent`, for entries that a peer has pushed. The peer has the same default, so only an explicit limit applies. */
+  took(entries: readonly Entry[]): number {
+    if (this.allowsBulk) return 0;
+    // A peer that never pauses must not stop this node's own repair.
+    if (this.#inbound.debtMs < MAX_PAUSE_MS) this.#inbound.spend(costOf(entries));
+    return this.#inbound.debtMs;
   }
 
   /**
    * Merges entries from another replica, then waits until the bandwidth limit allows more or `signal` aborts. Returns
-   * how many entries were stored and how many didn't fit.
+   * how many entries were stored and how many didn't fit. With `isBulk`, it doesn't wait.
    */
-  async receive(entries: readonly Entry[], signal: AbortSignal): Promise<{ readonly stored: number; full: number }> {
+  async receive(
+    entries: readonly Entry[],
+    signal: AbortSignal,
+    isBulk = false,
+  ): Promise<{ readonly stored: number; full: number }> {
     const outcomes = entries.map((entry) => this.#sink.merge(entry));
     const stored = outcomes.filter((outcome) => outcome === 'stored').length;
     count(this.#received, entries, stored);
-    await this.#inbound.take(costOf(entries), signal);
+    if (!isBulk) await this.#inbound.take(costOf(entries), signal);
     return { stored, full: outcomes.filter((outcome) => outcome === 'full').length };
   }
 

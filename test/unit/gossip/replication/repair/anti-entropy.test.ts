@@ -85,7 +85,7 @@ describe('a joining node', () => {
   });
 
   it('reports how many branches are left', async () => {
-    open({ repairBandwidth: 100_000 });
+    open({ repairBandwidth: 100_000, isRepairBandwidthSet: true });
     await join('a');
     for (let i = 0; i < 1000; i++) replica('a').put(`k/${i}`, { text: 'x'.repeat(1000) });
     bench.gossip.repair.start();

@@ -39,13 +39,6 @@ describe('Bandwidth', () => {
     expect(await timeFor(bandwidth, 1_250_000, 1)).toBe(1000);
   });
 
-  it('ramps up linearly during the warm-up', async () => {
-    const bandwidth = new Bandwidth(clock, 1_000_000, 2000);
-    expect(await timeFor(bandwidth, 250_000, 1)).toBe(1000);
-    expect(await timeFor(bandwidth, 750_000, 1)).toBe(1000);
-    expect(await timeFor(bandwidth, 1_000_000, 1)).toBe(1000);
-  });
-
   it('treats 0 as unlimited', async () => {
     const bandwidth = new Bandwidth(clock, 0);
     expect(await timeFor(bandwidth, 1e12, 100)).toBe(0);

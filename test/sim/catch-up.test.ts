@@ -1,0 +1,52 @@
+import { describe, expect, test } from 'vitest';
+import { isReady, Site } from './world/site.js';
+
+/** 38 MiB, which take three seconds at the default limit. */
+const [COUNT, VALUE] = [100, new Uint8Array(400_000)];
+const SET = { isRepairBandwidthSet: true };
+
+function fill({ core: { store, clock } }, bytes = VALUE): void {
+  const [createdMs, version] = [clock.nowMs(), clock.version('n1')];
+  for (let at = 0; at < COUNT; at++)
+    store.put({ key: `k${at}`, bytes, createdMs, ttlSeconds: 600, expiresAtMs: createdMs + 600_000, version });
+}
+
+/** Returns the seconds between the arrival of the first value and the last. */
+async function copySeconds({ world }: Site, { core: { store } }): Promise<number> {
+  await world.runUntil(() => store.held.values > 0, 60_000);
+  const startMs = world.elapsedMs;
+  expect(await world.runUntil(() => store.held.values === COUNT, 60_000)).toBe(true);
+  return (world.elapsedMs - startMs) / 1000;
+}
+
+describe.each(['true', 'false'])('with --inbound %s', (inbound) => {
+  test.each([
+    ['at full speed by default', {}, {}, 0, 1],
+    ['within its own explicit limit', {}, { repairBandwidth: 2 ** 22 }, 9, 11],
+    ['within an explicit limit that equals the default', {}, SET, 2.5, 4],
+    ["within the other node's explicit limit", SET, {}, 2.5, 4],
+  ])('a new node copies %s', async (_, theirs, own, least, most) => {
+    const site = new Site();
+    const [first] = await site.startAll('n', [1], () => ({ config: theirs }));
+    fill(first);
+    const seconds = await copySeconds(site, site.start('n2', 2, { seeds: [1], config: { ...own, inbound } }));
+    expect(seconds).toBeGreaterThan(least);
+    expect(seconds).toBeLessThan(most);
+  });
+
+  test("the other node's explicit limit also holds for large values", async () => {
+    const site = new Site();
+    const [first] = await site.startAll('n', [1], () => ({ config: { repairBandwidth: 2 ** 22 } }));
+    fill(first, new Uint8Array(2 ** 19));
+    expect(await copySeconds(site, site.start('n2', 2, { seeds: [1], config: { inbound } }))).toBeGreaterThan(11);
+  });
+
+  test('later repair keeps to the default limit', async () => {
+    const site = new Site();
+    const [first] = await site.startAll('n', [1], () => ({}));
+    const [second] = await site.startAll('n', [2], () => ({ seeds: [1], config: { inbound } }));
+    expect(isReady(second)).toBe(true);
+    fill(first);
+    expect(await copySeconds(site, second)).toBeGreaterThan(2.5);
+  });
+});
