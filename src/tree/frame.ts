@@ -4,8 +4,10 @@ import type {
   PingMessage,
   PongMessage,
   PutMessage,
+  PutsMessage,
   SyncMessage,
 } from '../gossip/wire/message.js';
+import type { Remark } from '../gossip/wire/remarks.js';
 
 /** Maximum number of alternatives in a goodbye. Older nodes ignore any beyond this. */
 export const MAX_ALTERNATIVES = 5;
@@ -13,6 +15,10 @@ export const MAX_VIEW_MEMBERS = 64;
 
 /** A child stops sending writes while more than this is buffered for its parent, in bytes. */
 export const MAX_QUEUED_UP_BYTES: number = 1024 * 1024;
+
+/** What one child may send per second: frames, and batched writes as counted by `costOf`. */
+export const FRAMES_PER_SECOND = 10_000;
+export const BATCHED_BYTES_PER_SECOND: number = 256 * 1024 * 1024;
 
 /**
  * The goodbye reason that redirects a child to a less loaded substrate, which is the only alternative listed. Children
@@ -54,8 +60,10 @@ export interface FrameExtension {
   readonly isTimeBinding?: true;
   /** In a welcome, the parent's `--max-ttl`. Earlier releases don't send it. */
   readonly maxTtlSeconds?: number;
-  /** In a welcome, the parent's protocol version, if that is 8 or more. */
+  /** The sender's protocol version. A welcome has it from version 8, and a hello from version 15. */
   readonly protocol?: number;
+  /** In a hello, the child's `--replication`. It tells the parent how many ACKs the child waits for. */
+  readonly replication?: number;
 }
 
 /** A potential parent. */
@@ -115,10 +123,37 @@ export function costOf({ key, messageId, data }: PutMessage): number {
   return WRITE_OVERHEAD_BYTES + 2 * (key.length + messageId.length) + data.byteLength;
 }
 
+/** Like `costOf`, for a whole batch. */
+export function costOfAll(puts: readonly PutMessage[]): number {
+  return puts.reduce((sum, put) => sum + costOf(put), 0);
+}
+
 export interface AckFrame {
   readonly type: 'ack';
   readonly message: AckMessage;
 }
+
+/** Many writes, in the format that members use among themselves. Like `acks`, it needs a CBOR link. */
+export interface PutsFrame {
+  readonly type: 'puts';
+  readonly message: PutsMessage;
+}
+
+/** The ACKs of one write. */
+export interface AckedWrite {
+  readonly messageId: string;
+  /** The ids of the members that have stored the write. */
+  readonly holders: readonly string[];
+  readonly remark: Remark | undefined;
+}
+
+/** Confirms the writes of a child's batch. */
+export interface AcksFrame {
+  readonly type: 'acks';
+  readonly writes: readonly AckedWrite[];
+}
+
+export type BatchFrame = PutsFrame | AcksFrame;
 
 export interface PingFrame {
   readonly type: 'ping';
@@ -184,6 +219,7 @@ export type Frame =
   | GoodbyeFrame
   | PutFrame
   | AckFrame
+  | BatchFrame
   | PingFrame
   | PongFrame
   | TopologySyncFrame

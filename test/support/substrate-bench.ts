@@ -47,6 +47,7 @@ export class FakeCluster {
   /** The number of free child slots that each member has announced. */
   readonly rooms = new Map<string, number>();
   readonly proxied: Proxied[] = [];
+  readonly forgotten: string[] = [];
   remark: Remark = { isOvertaken: false, clusterMs: 0 };
   proxyOutcome: ProxyOutcome = 'held';
   answerOf: (request: ReplicaRequest) => ReplicaAnswer | undefined = () => undefined;
@@ -81,7 +82,8 @@ export class FakeCluster {
         this.proxied.push({ put, enclave, onAck });
         return this.proxyOutcome;
       },
-    } satisfies Calls<'proxyWriter', 'write'>,
+      forget: (messageId) => void this.forgotten.push(messageId),
+    } satisfies Calls<'proxyWriter', 'write' | 'forget'>,
     receiver: { remarkOn: () => this.remark } satisfies Calls<'receiver', 'remarkOn'>,
     replica: {
       receiveOfAttached: (request) => {

@@ -65,6 +65,8 @@ export class FakeSubstrate {
   /** How it responds to a hello. */
   onHello: 'welcome' | 'goodbye' | 'silent' | 'close' | 'refuse' | 'malformed' | 'unsigned' = 'welcome';
   isOurs = true;
+  /** The version in the welcome. */
+  protocol: number | undefined;
   enclave = 'default';
   codec: LinkCodec = 'cbor';
   /** The replica count in the view that follows the welcome. If undefined, no view is sent. */
@@ -179,7 +181,7 @@ export class FakeSubstrate {
   /** Builds the welcome frame. An older node doesn't list itself in it. */
   welcome(): WelcomeFrame {
     const listed = this.isOurs ? [this.#own(), ...this.members] : this.members;
-    const extension = { incarnation: 1, instance: this.instance, sentMs: this.#clock.nowMs() };
+    const extension = { incarnation: 1, instance: this.instance, sentMs: this.#clock.nowMs(), protocol: this.protocol };
     const hasMajority = this.knowsMajority && this.cutOffFrom === undefined;
     return {
       type: 'welcome',

@@ -38,3 +38,8 @@ const EMPTY = new Uint8Array(0);
 export function expiredEntry(key: string, { version, expiresAtMs }: ExpiredVersion, ttlSeconds = 1): Entry {
   return { key, bytes: EMPTY, createdMs: expiresAtMs - ttlSeconds * 1000, ttlSeconds, expiresAtMs, version };
 }
+
+/** Copies the bytes unless they have their own buffer. A view would keep its whole message or network chunk alive. */
+export function ownedBytes(bytes: Uint8Array): Uint8Array {
+  return bytes.byteLength === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
+}

@@ -189,11 +189,11 @@ export function fullBucket({ burst }: TokenLimit, nowMs: number): TokenBucket {
   return { tokens: burst, filledMs: nowMs };
 }
 
-/** Refills the bucket for the elapsed time and takes one token. Returns false if the bucket is empty. */
-export function takeToken(bucket: TokenBucket, { perSecond, burst }: TokenLimit, nowMs: number): boolean {
+/** Refills the bucket for the elapsed time and takes `count` tokens. Returns false if it has too few. */
+export function takeToken(bucket: TokenBucket, { perSecond, burst }: TokenLimit, nowMs: number, count = 1): boolean {
   bucket.tokens = Math.min(burst, bucket.tokens + ((nowMs - bucket.filledMs) * perSecond) / 1000);
   bucket.filledMs = nowMs;
-  if (bucket.tokens < 1) return false;
-  bucket.tokens--;
+  if (bucket.tokens < count) return false;
+  bucket.tokens -= count;
   return true;
 }

@@ -2,7 +2,7 @@ import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
 /** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 14;
+export const PROTOCOL = 15;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -54,6 +54,8 @@ const SINCE = {
   blockedData: 13,
   /** Knows request ids, and carries a key's receipts from each decision to the next. */
   receipts: 14,
+  /** Exchanges batches of writes and of ACKs with its parent or its children. */
+  linkBatches: 15,
 } as const;
 
 export type Feature = keyof typeof SINCE;

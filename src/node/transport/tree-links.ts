@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
+import { ownedBytes } from '../../gossip/basics/entry.js';
 import { faultOf } from '../../gossip/basics/error.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import { counters, type Log, type Ports } from '../../gossip/ports/ports.js';
@@ -7,7 +8,7 @@ import { EncodedOnce } from '../../gossip/wire/encoded-once.js';
 import { MAX_FRAME_BYTES } from '../../tree/messages/payloads.js';
 import { CBOR_SUBPROTOCOL, type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../../tree/ports.js';
 import { framesOf } from '../envelope/websocket-frame.js';
-import { setImmediate } from '../runtime/real-time.js';
+import { nextTick, setImmediate } from '../runtime/real-time.js';
 
 /** Timeout for the closing handshake, in milliseconds. After that, the socket is destroyed. */
 const CLOSE_TIMEOUT_MS = 1000;
@@ -21,6 +22,9 @@ export const WS_OPTIONS: Readonly<{ perMessageDeflate: false; maxPayload: number
   maxPayload: MAX_FRAME_BYTES,
   closeTimeout: CLOSE_TIMEOUT_MS,
 };
+
+/** The frames of one tick share a system call, up to this many bytes. */
+const MAX_GATHERED_BYTES = 16 * 1024;
 
 const pieces = new EncodedOnce(framesOf);
 
@@ -76,6 +80,8 @@ class WsLink implements ChildLink {
   #arrivingSinceMs: number | undefined;
   /** Whether the latest chunk completed a message, a ping or a pong. */
   #hasFrameEnded = false;
+  /** While frames are being gathered: the bytes that were queued before them. */
+  #queuedBefore: number | undefined;
 
   /** @param socket the socket underlying `ws` */
   constructor(observer: LinkObserver, ws: WebSocket, socket: Socket, remote: string, options: WsLinkOptions) {
@@ -107,18 +113,34 @@ class WsLink implements ChildLink {
   }
 
   get bytesQueued(): number {
-    return this.#ws.bufferedAmount;
+    return this.#queuedBefore ?? this.#ws.bufferedAmount;
   }
 
   send(data: string | Uint8Array): void {
     if (this.#ws.readyState !== this.#ws.OPEN) return;
+    this.#gather();
     // Sent as bytes, so that `bufferedAmount` counts bytes.
     if (typeof data === 'string') this.#ws.send(Buffer.from(data), { binary: false });
     else this.#ws.send(data);
+    if (this.#ws.bufferedAmount - this.bytesQueued > MAX_GATHERED_BYTES) this.#flush();
   }
+
+  #gather(): void {
+    if (this.#queuedBefore !== undefined) return;
+    this.#queuedBefore = this.#ws.bufferedAmount;
+    this.#socket.cork();
+    nextTick(this.#flush);
+  }
+
+  readonly #flush = (): void => {
+    if (this.#queuedBefore === undefined) return;
+    this.#queuedBefore = undefined;
+    this.#socket.uncork();
+  };
 
   sendAll(messages: readonly (string | Uint8Array)[]): void {
     if (this.#ws.readyState === this.#ws.OPEN) this.#socket.write(pieces.of(messages));
+    this.#flush();
   }
 
   ping(): void {
@@ -131,6 +153,7 @@ class WsLink implements ChildLink {
 
   terminate(): void {
     this.#ignoresMessages = true;
+    this.#flush();
     this.#ws.terminate();
   }
 
@@ -194,14 +217,6 @@ class WsLink implements ChildLink {
 function rawStreamOf(socket: Socket): Pick<Socket, 'bytesRead'> {
   const raw = (socket as { _handle?: { _parent?: Pick<Socket, 'bytesRead'> } })._handle?._parent;
   return typeof raw?.bytesRead === 'number' ? raw : socket;
-}
-
-/**
- * Copies the bytes unless they have their own buffer. A small message is a view that would keep its whole network chunk
- * alive.
- */
-function ownedBytes(data: Buffer): Uint8Array {
-  return data.byteLength === data.buffer.byteLength ? data : new Uint8Array(data);
 }
 
 /** Truncates a reason to fit in a close frame. */

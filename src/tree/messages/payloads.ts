@@ -14,6 +14,7 @@ import {
   type AnswerFrame,
   ASK_KINDS,
   type AskFrame,
+  type BatchFrame,
   type Candidate,
   type DecodedFrame,
   type Frame,
@@ -63,8 +64,11 @@ export function maxValuesOf(type: unknown): number {
   return type === 'welcome' ? MAX_WELCOME_VALUES : MAX_MESSAGE_VALUES;
 }
 
+/** The frames whose payload is a map of fields. */
+type MapFrame = Exclude<Frame, BatchFrame>;
+
 /** Returns the payload of a frame, independent of the codec. */
-export function payloadFields(frame: Frame): PayloadFields {
+export function payloadFields(frame: MapFrame): PayloadFields {
   switch (frame.type) {
     case 'hello':
       return helloFields(frame);
@@ -98,7 +102,7 @@ export function faultOf(fault: FrameFault): FrameResult {
   return { ok: false, fault };
 }
 
-const READERS: { readonly [Type in FrameType]: (payload: JsonObject) => DecodedFrame | undefined } = {
+const READERS: { readonly [Type in MapFrame['type']]: (payload: JsonObject) => DecodedFrame | undefined } = {
   hello: readHello,
   welcome: readWelcome,
   goodbye: readGoodbye,
@@ -116,7 +120,7 @@ const READERS: { readonly [Type in FrameType]: (payload: JsonObject) => DecodedF
   answer: readAnswer,
 };
 
-function isKnown(type: string): type is FrameType {
+function isKnown(type: string): type is MapFrame['type'] {
   return Object.hasOwn(READERS, type);
 }
 
@@ -232,6 +236,7 @@ function extensionFields(extension: FrameExtension | undefined): PayloadFields |
       binding: extension.isTimeBinding,
       max_ttl: extension.maxTtlSeconds,
       protocol: extension.protocol,
+      replication: extension.replication,
     }
   );
 }
@@ -248,6 +253,7 @@ function readExtension(fields: FieldReader): { readonly extension?: FrameExtensi
     ...(x.flag('majority') && { majority: true as const }),
     ...(x.flag('binding') && { isTimeBinding: true as const }),
     ...(x.has('protocol') && { protocol: x.count('protocol', Number.MAX_SAFE_INTEGER) }),
+    ...(x.has('replication') && { replication: x.count('replication', Number.MAX_SAFE_INTEGER) }),
     ...(x.has('max_ttl') && { maxTtlSeconds: x.count('max_ttl', MAX_WIRE_TTL_S) }),
   }));
   return extension === undefined ? {} : { extension };

@@ -1,8 +1,18 @@
+import type { Self } from '../../gossip/peers/self.js';
 import type { Clock, Timer } from '../../gossip/ports/ports.js';
 import type { Silence } from '../../gossip/ports/questions.js';
 import { fullBucket, type TokenBucket, takeToken } from '../../gossip/ports/timers.js';
-import type { Candidate, DecodedFrame, Frame, HelloFrame } from '../frame.js';
+import {
+  BATCHED_BYTES_PER_SECOND,
+  type Candidate,
+  costOfAll,
+  type DecodedFrame,
+  FRAMES_PER_SECOND,
+  type Frame,
+  type HelloFrame,
+} from '../frame.js';
 import { heartbeatOf } from '../heartbeat.js';
+import { usesBatches } from '../messages/batches.js';
 import type { FrameCodec } from '../messages/payloads.js';
 import { type ChildLink, CLOSE, type CloseCode, type LinkCodec } from '../ports.js';
 import {
@@ -13,11 +23,12 @@ import {
   type GoodbyeReason,
 } from './child-state.js';
 
-/** The rate limit for frames from one child, and the burst allowed after an idle period. */
-export const FRAMES_PER_SECOND = 10_000;
-export const FRAME_BURST = 20_000;
+/** After an idle period, a child may send this many seconds' worth at once. */
+const BURST_SECONDS = 2;
+export const FRAME_BURST: number = BURST_SECONDS * FRAMES_PER_SECOND;
 
 const FRAME_LIMIT = { perSecond: FRAMES_PER_SECOND, burst: FRAME_BURST } as const;
+const BATCH_LIMIT = { perSecond: BATCHED_BYTES_PER_SECOND, burst: BURST_SECONDS * BATCHED_BYTES_PER_SECOND } as const;
 
 /** How long a new socket has to send its hello, in milliseconds. */
 export const HELLO_TIMEOUT_MS = 5000;
@@ -82,6 +93,7 @@ export class ChildSocket {
   readonly #codec: FrameCodec;
   readonly #listener: ChildListener;
   readonly #frameBucket: TokenBucket;
+  readonly #batchBucket: TokenBucket;
   #state: ChildState = 'waiting';
   #hello: HelloFrame | undefined;
   #sinceMs: number;
@@ -101,6 +113,7 @@ export class ChildSocket {
     this.#listener = listener;
     this.#sinceMs = clock.monotonicMs();
     this.#frameBucket = fullBucket(FRAME_LIMIT, this.#sinceMs);
+    this.#batchBucket = fullBucket(BATCH_LIMIT, this.#sinceMs);
     this.#heartbeat = heartbeatOf(clock, link, () => this.feed('silent'));
     this.#timer = clock.setTimer(HELLO_TIMEOUT_MS, () => this.feed('no-hello'));
     link.onMessage = (data, arrivingMs = 0) => this.#receive(data, arrivingMs);
@@ -129,6 +142,15 @@ export class ChildSocket {
   /** Identifies the child's process. Older nodes have no instance. */
   get instance(): string | undefined {
     return this.#hello?.extension?.instance;
+  }
+
+  /** The child's `--replication`, or `Infinity` if it hasn't said. */
+  get replication(): number {
+    return this.#hello?.extension?.replication ?? Number.POSITIVE_INFINITY;
+  }
+
+  takesBatchesFrom(self: Self): boolean {
+    return usesBatches(self, this.#link.codec, this.#hello?.extension);
   }
 
   get clientAddress(): string {
@@ -218,6 +240,15 @@ export class ChildSocket {
         return this.#greeted(frame);
       case 'goodbye':
         return this.feed('goodbye');
+      case 'puts': {
+        const fits = takeToken(
+          this.#batchBucket,
+          BATCH_LIMIT,
+          this.#clock.monotonicMs(),
+          costOfAll(frame.message.puts),
+        );
+        return this.feed(fits ? 'work' : 'flooded', { frame });
+      }
       case 'put':
       case 'ask':
         return this.feed('work', { frame });

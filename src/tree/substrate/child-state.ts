@@ -51,7 +51,7 @@ export type AdmissionResult =
  * - `goodbye`: the child is leaving.
  * - `silent`: nothing has arrived for too long.
  * - `overfull`: too much is buffered for the child.
- * - `flooded`: the child sent too many frames.
+ * - `flooded`: the child sent too many frames or writes.
  * - `drain`: this node is shutting down.
  * - `drain-over`: the child's time to leave has run out.
  * - `ended`: the connection has closed.

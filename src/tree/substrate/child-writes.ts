@@ -1,26 +1,23 @@
+import { ownedBytes } from '../../gossip/basics/entry.js';
 import { versionOf } from '../../gossip/basics/version.js';
 import type { Gossip } from '../../gossip/gossip.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import type { Self } from '../../gossip/peers/self.js';
-import {
-  type Clock,
-  type Counter,
-  counters,
-  countersBy,
-  type Metrics,
-  type Ports,
-  type Timer,
-} from '../../gossip/ports/ports.js';
+import { type Clock, type Counter, countersBy, type Metrics } from '../../gossip/ports/ports.js';
+import type { OnAck } from '../../gossip/ports/uplink.js';
 import { Dedup } from '../../gossip/replication/writes/dedup.js';
+import { forwarded } from '../../gossip/replication/writes/outgoing-write.js';
 import { latestInPuts } from '../../gossip/wire/latest-time.js';
-import type { AckMessage, PutMessage } from '../../gossip/wire/message.js';
+import type { PutMessage } from '../../gossip/wire/message.js';
 import { withRemark } from '../../gossip/wire/remarks.js';
-import { costOf, MAX_QUEUED_UP_BYTES, type PutFrame } from '../frame.js';
+import { type AckedWrite, type AckFrame, type AcksFrame, MAX_QUEUED_UP_BYTES } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
-import { childAge, isAliveMember } from './child-admission.js';
+import { BatchAcks } from './batch-acks.js';
+import { childAge } from './child-admission.js';
 import type { ChildSocket } from './child-socket.js';
 import type { Children } from './children.js';
 import type { ClusterView } from './cluster-view.js';
+import { WriteRounds } from './write-rounds.js';
 
 /**
  * - `held`: this node has stored the write, or has a newer version of the key.
@@ -32,6 +29,7 @@ type ChildWriteResult = 'held' | 'passed' | 'dropped' | 'misplaced';
 
 /** Forwards children's writes to the cluster, and the cluster's writes to the children. */
 export class ChildWrites {
+  readonly #clock: Clock;
   readonly #self: Self;
   readonly #age: FrameAge;
   readonly #gossip: Gossip;
@@ -54,6 +52,7 @@ export class ChildWrites {
     view: ClusterView,
     composer: Composer,
   ) {
+    this.#clock = ports.clock;
     this.#self = self;
     this.#age = ports.age;
     this.#gossip = gossip;
@@ -61,13 +60,23 @@ export class ChildWrites {
     this.#view = view;
     this.#composer = composer;
     this.#sent = new Dedup(ports, 'repram_tree_sent_down', 'Ids of writes sent down to attached nodes');
-    this.#rounds = new WriteRounds(ports, gossip, children);
+    this.#rounds = new WriteRounds(ports, self, gossip, children, composer);
     this.#outcomes = outcomeCounters(ports.metrics);
   }
 
   /** Handles a write from a child. */
   receive(child: ChildSocket, put: PutMessage): void {
-    this.#outcomes[this.#proxy(child, put)].inc();
+    const { id } = child;
+    this.#outcomes[
+      this.#proxy(child, put, (ack) => this.#send(id, { type: 'ack', message: { ...ack, to: id } }))
+    ].inc();
+  }
+
+  /** Handles each write of a batch like a single write, but confirms them together. */
+  receiveAll(child: ChildSocket, puts: readonly PutMessage[]): void {
+    const quorum = this.#view.quorumOf(child);
+    const acks = new BatchAcks(this.#clock, puts.length, quorum, (writes) => this.#confirm(child, writes));
+    for (const put of puts) this.#outcomes[this.#proxy(child, put, acks.expect(put.messageId))].inc();
   }
 
   /**
@@ -79,7 +88,8 @@ export class ChildWrites {
     if (this.#children.size === 0 || !this.#sent.add(put.messageId)) return;
     const { enclave = this.#self.enclave } = put;
     const holders = [origin, versionOf(put).version.origin];
-    this.#rounds.add({ frame: { type: 'put', message: withoutReply(put) }, enclave, holders });
+    // On a WebSocket, an ACK is always a separate frame.
+    this.#rounds.add({ frame: { type: 'put', message: put.wantsReply ? forwarded(put) : put }, enclave, holders });
   }
 
   stop(): void {
@@ -90,7 +100,7 @@ export class ChildWrites {
    * Forwards the write with this node as the sender, keeping the child's message id. All nodes must see the same
    * sender. For a message id in an older node's format, the sender is used to derive the value's version.
    */
-  #proxy(child: ChildSocket, put: PutMessage): ChildWriteResult {
+  #proxy(child: ChildSocket, put: PutMessage, onAck: OnAck): ChildWriteResult {
     const { id, enclave } = child;
     if (put.enclave !== undefined && put.enclave !== enclave) return 'misplaced';
     const bytes = MAX_QUEUED_UP_BYTES + put.data.byteLength;
@@ -103,38 +113,42 @@ export class ChildWrites {
       return 'dropped';
     }
     if (!this.#isAllowed(child, put)) return 'dropped';
-    const proxied = { ...put, from: this.#self.id, enclave };
-    const outcome = this.#gossip.proxyWriter.write(proxied, enclave, (ack) => this.#acknowledge(id, ack));
+    const proxied = forwarded(put, this.#self.id, enclave);
+    // The limits on pending writes count only the value, so it must not keep its whole batch in memory.
+    proxied.data = ownedBytes(put.data);
+    const outcome = this.#gossip.proxyWriter.write(proxied, enclave, onAck);
     if (outcome === 'dropped') return outcome;
     this.sendDown(proxied, id);
     if (outcome === 'passed') return outcome;
     // A non-voting volunteer's copy doesn't count.
     if (!this.#gossip.members.isNonVoting)
-      this.#acknowledge(id, withRemark(this.#composer.ack(proxied), this.#gossip.receiver.remarkOn(proxied)));
+      onAck(withRemark(this.#composer.ack(proxied), this.#gossip.receiver.remarkOn(proxied)));
     return 'held';
   }
 
   /** This node forwards the write under its own name, so nobody else can check it. */
-  #isAllowed({ enclave, clientAddress, info }: ChildSocket, put: PutMessage): boolean {
+  #isAllowed({ enclave, clientAddress, id }: ChildSocket, put: PutMessage): boolean {
     const { members, filter, volunteers } = this.#gossip;
     if (members.roots.isOpen && !filter.admitsTime(latestInPuts([put]))) return false;
     if (enclave !== this.#self.enclave) return true;
-    return volunteers.mayForward(put, info.id, true) && volunteers.takesPut(clientAddress, put, info.id);
+    return volunteers.mayForward(put, id, true) && volunteers.takesPut(clientAddress, put, id);
   }
 
-  /** The child may have reconnected since the write. If it is detached, it will resend the write when it reattaches. */
-  #acknowledge(id: string, ack: AckMessage): void {
+  /** The quorum may have grown since the batch arrived, so only the current one says which writes are finished. */
+  #confirm(child: ChildSocket, writes: readonly AckedWrite[]): void {
+    this.#send(child.id, { type: 'acks', writes });
+    const quorum = this.#view.quorumOf(child);
+    for (const { messageId, holders } of writes)
+      if (holders.length >= quorum) this.#gossip.proxyWriter.forget(messageId);
+  }
+
+  /** The child may have left since the write, or reconnected without batches. It resends its writes on every new link. */
+  #send(id: string, frame: AckFrame | AcksFrame): void {
     const child = this.#children.get(id);
-    if (child === undefined) return;
+    if (child === undefined || (frame.type === 'acks' && !child.takesBatchesFrom(this.#self))) return;
     this.#view.updateReplicas(child);
-    child.send({ type: 'ack', message: { ...ack, to: id } });
+    child.send(frame);
   }
-}
-
-/** Clears `wantsReply`, because on a WebSocket the ACK is always a separate frame. */
-function withoutReply(put: PutMessage): PutMessage {
-  const { wantsReply: _, ...message } = put;
-  return message;
 }
 
 function outcomeCounters(metrics: Metrics): Readonly<Record<ChildWriteResult, Counter>> {
@@ -144,116 +158,4 @@ function outcomeCounters(metrics: Metrics): Readonly<Record<ChildWriteResult, Co
     label: 'outcome',
     values: ['held', 'passed', 'dropped', 'misplaced'],
   });
-}
-
-/** Sending runs for `TURN_MS`, then yields to other work for at least `PAUSE_MS`. */
-const TURN_MS = 1;
-const PAUSE_MS = 1;
-
-/**
- * If the queue exceeds either limit, it is sent without yielding. This backpressure stops clients from writing faster
- * than the writes can be sent.
- */
-export const MAX_WAITING_WRITES = 64;
-export const MAX_WAITING_BYTES: number = 16 * 1024 * 1024;
-
-/** A write to send to the children of an enclave. */
-interface WriteDown {
-  readonly frame: PutFrame;
-  readonly enclave: string;
-  /** The nodes that already have the write. */
-  readonly holders: readonly (string | undefined)[];
-}
-
-/**
- * Sends writes to the children in rounds. Each round sends every child one batch with the writes queued since the
- * previous round. A batch costs little more than a single write, so the cost per write falls as the load rises.
- */
-class WriteRounds {
-  readonly #clock: Clock;
-  readonly #gossip: Gossip;
-  readonly #children: Children;
-  readonly #counters;
-  /**
-   * The writes for the next batch. The queue can exceed its limits, but only by the writes that arrive in one turn of
-   * the event loop.
-   */
-  #waiting: WriteDown[] = [];
-  #waitingBytes = 0;
-  #sending: Iterator<void> | undefined;
-  #timer: Timer | undefined;
-
-  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, gossip: Gossip, children: Children) {
-    this.#clock = clock;
-    this.#gossip = gossip;
-    this.#children = children;
-    this.#counters = counters(metrics, {
-      repram_tree_writes_down_total: 'Copies of writes sent to attached nodes.',
-    });
-  }
-
-  add(write: WriteDown): void {
-    this.#waiting.push(write);
-    this.#waitingBytes += costOf(write.frame.message);
-    this.#timer ??= this.#clock.setTimer(PAUSE_MS, this.#takeTurn);
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-    this.#waiting = [];
-    this.#sending = undefined;
-  }
-
-  readonly #takeTurn = (): void => {
-    const isTooMuch = this.#waiting.length > MAX_WAITING_WRITES || this.#waitingBytes > MAX_WAITING_BYTES;
-    const endMs = isTooMuch ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + TURN_MS;
-    this.#sending ??= this.#rounds();
-    let isDone = this.#sending.next().done;
-    while (!isDone && this.#clock.monotonicMs() < endMs) isDone = this.#sending.next().done;
-    if (isDone) this.#sending = undefined;
-    this.#timer = isDone ? undefined : this.#clock.setTimer(PAUSE_MS, this.#takeTurn);
-  };
-
-  /** Runs rounds until the queue is empty, yielding after each child. */
-  *#rounds(): Generator<void, void, undefined> {
-    while (this.#waiting.length > 0) {
-      const round = new FanOutRound(this.#waiting);
-      this.#waiting = [];
-      this.#waitingBytes = 0;
-      for (const child of this.#children.all()) {
-        const frames = isAliveMember(this.#gossip, child.id) ? [] : round.framesFor(child);
-        if (frames.length > 0) child.sendAll(frames);
-        this.#counters.repram_tree_writes_down_total.inc(frames.length);
-        yield;
-      }
-      this.#children.dropSlowest();
-    }
-  }
-}
-
-/**
- * The writes of one round. Children in the same enclave share one array of frames, so it is encoded only once. A child
- * that already has some of the writes gets its own array.
- */
-class FanOutRound {
-  readonly #writes: readonly WriteDown[];
-  readonly #holders: ReadonlySet<string | undefined>;
-  /** Keyed by enclave. Bounded by the number of enclaves that the children belong to. */
-  readonly #shared = new Map<string, readonly PutFrame[]>();
-
-  constructor(writes: readonly WriteDown[]) {
-    this.#writes = writes;
-    this.#holders = new Set(writes.flatMap(({ holders }) => holders));
-  }
-
-  framesFor({ id, enclave }: ChildSocket): readonly PutFrame[] {
-    const shared = this.#shared.get(enclave) ?? this.#framesOf((write) => write.enclave === enclave);
-    this.#shared.set(enclave, shared);
-    if (!this.#holders.has(id)) return shared;
-    return this.#framesOf((write) => write.enclave === enclave && !write.holders.includes(id));
-  }
-
-  #framesOf(isWanted: (write: WriteDown) => boolean): readonly PutFrame[] {
-    return this.#writes.filter(isWanted).map(({ frame }) => frame);
-  }
 }

@@ -1,6 +1,7 @@
 import type { Gossip } from '../../gossip/gossip.js';
 import type { Composer } from '../../gossip/peers/composer.js';
 import { type MemberEvent, type MemberEventKind, memberInfo } from '../../gossip/peers/member.js';
+import { quorumSize } from '../../gossip/peers/quorum.js';
 import { type Self, selfInfo } from '../../gossip/peers/self.js';
 import { type Clock, type Ports, type Rng, shuffled, type Timer } from '../../gossip/ports/ports.js';
 import { Ticker, Turns } from '../../gossip/ports/timers.js';
@@ -81,6 +82,11 @@ export class ClusterView {
    */
   updateReplicas(child: ChildSocket): void {
     if (this.#told.get(child)?.replicas !== this.#replicasIn(child.enclave)) this.sendTo(child);
+  }
+
+  /** How many ACKs the child needs for a write, once it has the current view. */
+  quorumOf({ enclave, replication }: ChildSocket): number {
+    return quorumSize(this.#replicasIn(enclave), replication);
   }
 
   memberChanged({ kind, member }: MemberEvent): void {

@@ -188,6 +188,7 @@ export class Substrate implements ChildListener {
   /** Frames that are not meant for a parent are ignored. */
   received(socket: ChildSocket, frame: DecodedFrame): void {
     if (frame.type === 'put') this.#writes.receive(socket, frame.message);
+    else if (frame.type === 'puts') this.#writes.receiveAll(socket, frame.message.puts);
     else if (frame.type === 'ask') this.#questions.receive(socket, frame);
     else if (frame.type === 'ping') socket.send({ type: 'pong', message: this.#composer.pong(socket.id) });
   }

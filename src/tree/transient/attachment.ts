@@ -12,18 +12,10 @@ import {
 } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Candidates, type Scope } from './candidates.js';
-import {
-  infoOf,
-  isAskable,
-  type LossCause,
-  Parent,
-  type ParentInfo,
-  type ParentListener,
-  type ParentTarget,
-  type UpstreamLink,
-} from './parent.js';
+import { infoOf, isAskable, type LossCause, Parent, type ParentInfo, type ParentListener } from './parent.js';
 import { ParentSearch, type SearchListener } from './parent-search.js';
 import { ParentWatch } from './parent-watch.js';
+import type { ParentTarget, UpstreamLink } from './upstream-link.js';
 
 /** Full-jitter backoff, used after a failed search and after repeatedly losing a parent right after attaching. */
 export const BACKOFF = { baseMs: 250, capMs: 60_000 } as const;
@@ -112,13 +104,13 @@ export class Attachment implements ParentListener, SearchListener {
   #handover: { readonly over: Promise<void>; readonly end: () => void } | undefined;
   #isStopped = false;
 
-  constructor(ports: TreePorts, self: Self, seeds: SeedList, listener: AttachmentListener) {
+  constructor(ports: TreePorts, self: Self, replication: number, seeds: SeedList, listener: AttachmentListener) {
     this.#ports = ports;
     this.#self = self;
     this.#seeds = seeds;
     this.#listener = listener;
     this.#candidates = new Candidates(ports, self, seeds);
-    this.#search = new ParentSearch(ports, self, this.#candidates, this);
+    this.#search = new ParentSearch(ports, self, replication, this.#candidates, this);
     this.#watch = new ParentWatch(ports.clock, (isQuiet) => (isQuiet ? this.#wentQuiet() : this.#respondsAgain()));
   }
 

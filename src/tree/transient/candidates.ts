@@ -3,7 +3,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import { counters, type Ports, type Rng, shuffledByWeight } from '../../gossip/ports/ports.js';
 import { type Candidate, MAX_ALTERNATIVES, MAX_VIEW_MEMBERS } from '../frame.js';
 import type { SeedList } from '../ports.js';
-import type { ParentTarget } from './parent.js';
+import type { ParentTarget } from './upstream-link.js';
 
 /** Maximum number of addresses remembered as leading to this node itself. */
 export const MAX_OWN_ADDRESSES = 1024;

@@ -4,7 +4,7 @@ import { addressOf } from '../../gossip/peers/transitions.js';
 import type { ClusterIdentity } from '../../gossip/wire/message.js';
 import type { WelcomeFrame } from '../frame.js';
 import type { Candidates } from './candidates.js';
-import type { ParentTarget } from './parent.js';
+import type { ParentTarget } from './upstream-link.js';
 
 /** Returns `undefined` if the parent runs an earlier release. */
 export function identityOf({ parentId, topology }: WelcomeFrame): ClusterIdentity | undefined {

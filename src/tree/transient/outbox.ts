@@ -2,14 +2,15 @@ import { quorumSize } from '../../gossip/peers/quorum.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
-import { type Clock, type Counter, counters, type Timer } from '../../gossip/ports/ports.js';
+import { type Counter, counters } from '../../gossip/ports/ports.js';
+import { Deadlines } from '../../gossip/ports/timers.js';
 import type { UplinkWrite } from '../../gossip/ports/uplink.js';
-import { Bandwidth } from '../../gossip/replication/repair/bandwidth.js';
+import { forwarded, sizeOf } from '../../gossip/replication/writes/outgoing-write.js';
 import type { PutMessage } from '../../gossip/wire/message.js';
 import type { Remark } from '../../gossip/wire/remarks.js';
-import { costOf, MAX_QUEUED_UP_BYTES, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
+import { costOf, MAX_WELCOME_MEMBERS, type ViewFrame, type WelcomeFrame } from '../frame.js';
 import type { TreePorts } from '../ports.js';
-import type { Parent, ParentInfo } from './parent.js';
+import type { ParentInfo } from './parent.js';
 
 /** Tracks which substrates count towards a quorum under the current parent. */
 export class QuorumView {
@@ -107,6 +108,8 @@ export class Outbox {
   readonly #writes = new Map<string, OutboxWrite>();
   /** Ids of the writes that at least one substrate has stored, ordered by first ACK. A subset of `#writes`. */
   readonly #held = new Set<string>();
+  /** The writes whose clients are waiting. A subset of `#writes`. */
+  readonly #waiting: Deadlines<OutboxWrite>;
   /** The ids to send to the current parent. Those before index `#sent` have been sent. */
   #queue: string[] = [];
   #sent = 0;
@@ -124,6 +127,7 @@ export class Outbox {
     this.#options = options;
     this.#maxWrites = options.maxOutboxWrites ?? MAX_OUTBOX_WRITES;
     this.#maxBytes = budgetsOf(ports).outbox;
+    this.#waiting = new Deadlines(ports.clock, options.writeTimeoutMs, (write) => this.#answer(write, 'pending'));
     const dropped = (reason: string): Counter =>
       metrics.counter('repram_tree_outbox_dropped_total', 'Writes dropped from the outbox before reaching a quorum.', {
         reason,
@@ -185,20 +189,18 @@ export class Outbox {
     if (!this.hasCapacity) return Promise.resolve('overloaded');
     while (this.#isFull) this.#evict();
     return new Promise((resolve) => {
-      // Without substrates there is no ACK to wait for.
-      const hasNoSubstrates = this.#replicas === 0;
-      const giveUp = (): void => this.#answer(write, 'pending');
-      const timer = hasNoSubstrates ? undefined : this.#clock.setTimer(this.#options.writeTimeoutMs, giveUp);
       const answer = (outcome: UplinkWrite): void => {
-        timer?.cancel();
+        if (deadline !== undefined) this.#waiting.delete(deadline);
         resolve(outcome);
       };
       const addedMs = this.#clock.monotonicMs();
       const write: OutboxWrite = { message, expiresAtMs, addedMs, acked: new Set(), wasSent: false, onRemark, answer };
+      // Without substrates there is no ACK to wait for.
+      const deadline = this.#replicas === 0 ? undefined : this.#waiting.add(write);
       this.#writes.set(message.messageId, write);
       this.#enqueue(message.messageId);
       this.#bytes += costOf(message);
-      if (hasNoSubstrates) this.#answer(write, 'pending');
+      if (deadline === undefined) this.#answer(write, 'pending');
     });
   }
 
@@ -231,24 +233,34 @@ export class Outbox {
     this.#sent = 0;
   }
 
-  /** Returns the next write to send, with its current age. */
-  next(): PutMessage | undefined {
-    while (this.#sent < this.#queue.length) {
-      const id = this.#queue[this.#sent++] ?? '';
+  /** Returns the next writes to send: as many as fit in `maxBytes`, but at least one if any is left. */
+  next(maxBytes = 0): readonly PutMessage[] {
+    const messages: PutMessage[] = [];
+    for (let bytes = 0; this.#sent < this.#queue.length; this.#sent++) {
+      const id = this.#queue[this.#sent] ?? '';
       const write = this.#writes.get(id);
       if (write === undefined) continue;
       if (this.#isExpired(write)) {
         this.#expire(id, write);
         continue;
       }
-      if (write.wasSent) this.#counters.repram_tree_writes_resent_total.inc();
-      write.wasSent = true;
-      const ageMs = Math.round(this.#clock.monotonicMs() - write.addedMs);
-      return { ...write.message, sentMs: this.#clock.clusterMs(), ageMs };
+      bytes += sizeOf(write.message);
+      if (bytes > maxBytes && messages.length > 0) return messages;
+      messages.push(this.#sending(write));
     }
     this.#queue = [];
     this.#sent = 0;
-    return undefined;
+    return messages;
+  }
+
+  /** Returns the write with its current age. */
+  #sending(write: OutboxWrite): PutMessage {
+    if (write.wasSent) this.#counters.repram_tree_writes_resent_total.inc();
+    write.wasSent = true;
+    const message = forwarded(write.message);
+    message.sentMs = this.#clock.clusterMs();
+    message.ageMs = Math.round(this.#clock.monotonicMs() - write.addedMs);
+    return message;
   }
 
   /** Drops expired writes. Scans the whole outbox. */
@@ -328,94 +340,5 @@ export class Outbox {
     const { answer } = write;
     write.answer = undefined;
     answer?.(outcome);
-  }
-}
-
-/** The send rate limit. It must stay below the parent's limit on frames per second. */
-export const WRITES_PER_SECOND = 8000;
-/** The backoff before all writes are resent to the same parent, in milliseconds. */
-const RESEND = { firstMs: 10_000, capMs: 300_000 } as const;
-/** The retry delay if the send buffer is full or the rate limit is reached, in milliseconds. */
-const RETRY_MS = 20;
-
-/** Sends the writes in the outbox to the parent, at a rate that the parent can accept. */
-export class OutboxSender {
-  readonly #clock: Clock;
-  readonly #outbox: Outbox;
-  #rate: Bandwidth;
-  #parent: Parent | undefined;
-  #timer: Timer | undefined;
-  #backoffMs: number = RESEND.firstMs;
-  #resendMs = Number.POSITIVE_INFINITY;
-
-  constructor(clock: Clock, outbox: Outbox) {
-    this.#clock = clock;
-    this.#outbox = outbox;
-    this.#rate = new Bandwidth(clock, WRITES_PER_SECOND);
-  }
-
-  /** Resends all writes to a new parent, or stops sending if there is none. */
-  setParent(parent: Parent | undefined): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    this.#parent = parent;
-    if (parent === undefined) return;
-    this.#rate = new Bandwidth(this.#clock, WRITES_PER_SECOND);
-    this.#backoffMs = RESEND.firstMs;
-    this.#sendAll();
-  }
-
-  /**
-   * Resends all writes if one has been unacknowledged for too long. The parent's store may have been full and have room
-   * again. On a slow line, the write or its ACK may still be under way, so this waits for a round trip first.
-   */
-  resend(): void {
-    const parent = this.#parent;
-    const sinceMs = this.#clock.monotonicMs();
-    const isOverdue = (): boolean =>
-      this.#outbox.oldestUnacknowledgedMs >= RESEND.firstMs + (this.#clock.monotonicMs() - sinceMs);
-    if (parent === undefined || this.#timer !== undefined || sinceMs < this.#resendMs || !isOverdue()) return;
-    this.#resendMs = Number.POSITIVE_INFINITY;
-    parent.roundTrip(() => {
-      if (parent !== this.#parent) return;
-      this.#resendMs = sinceMs;
-      if (!isOverdue()) return;
-      this.#backoffMs = Math.min(2 * this.#backoffMs, RESEND.capMs);
-      this.#sendAll(sinceMs);
-    });
-  }
-
-  /** Sends as many writes as the limits allow, and schedules the rest. */
-  send(): void {
-    const parent = this.#parent;
-    if (parent === undefined || this.#timer !== undefined) return;
-    while (parent.bytesQueued < MAX_QUEUED_UP_BYTES && this.#rate.isOpen) {
-      if (!this.#sendNext(parent)) return;
-    }
-    this.#timer = this.#clock.setTimer(RETRY_MS, () => {
-      this.#timer = undefined;
-      this.send();
-    });
-  }
-
-  /** Sends all remaining writes regardless of the limits. Called just before the link closes. */
-  flush(): void {
-    const parent = this.#parent;
-    if (parent !== undefined) while (this.#sendNext(parent));
-    this.setParent(undefined);
-  }
-
-  #sendAll(untilMs?: number): void {
-    this.#resendMs = this.#clock.monotonicMs() + this.#backoffMs;
-    this.#outbox.rewind(untilMs);
-    this.send();
-  }
-
-  #sendNext(parent: Parent): boolean {
-    const message = this.#outbox.next();
-    if (message === undefined) return false;
-    this.#rate.spend(1);
-    parent.send({ type: 'put', message });
-    return true;
   }
 }

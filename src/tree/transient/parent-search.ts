@@ -12,7 +12,7 @@ import {
 import { CLOSE, type DialOutcome, type TreePorts } from '../ports.js';
 import type { Candidates, Scope } from './candidates.js';
 import { ClusterCheck } from './cluster-check.js';
-import { type ParentTarget, UpstreamLink } from './parent.js';
+import { type ParentTarget, UpstreamLink } from './upstream-link.js';
 
 /**
  * The reasons for rejection that an operator can act on. Some keys must match the goodbye reasons that parents send.
@@ -156,6 +156,7 @@ export interface SearchListener {
 export class ParentSearch {
   readonly #ports: TreePorts;
   readonly #self: Self;
+  readonly #replication: number;
   readonly #candidates: Candidates;
   readonly #listener: SearchListener;
   readonly #objections: Objections;
@@ -171,7 +172,8 @@ export class ParentSearch {
   #nextTimer: Timer | undefined;
   #welcomeTimer: Timer | undefined;
 
-  constructor(ports: TreePorts, self: Self, candidates: Candidates, listener: SearchListener) {
+  constructor(ports: TreePorts, self: Self, replication: number, candidates: Candidates, listener: SearchListener) {
+    this.#replication = replication;
     this.#ports = ports;
     this.#self = self;
     this.#candidates = candidates;
@@ -415,7 +417,7 @@ export class ParentSearch {
   }
 
   #hello(target: ParentTarget): HelloFrame {
-    const { id, enclave, cluster, address, incarnation, instance } = this.#self;
+    const { id, enclave, cluster, address, incarnation, instance, protocol } = this.#self;
     const { clock } = this.#ports;
     return {
       type: 'hello',
@@ -427,6 +429,8 @@ export class ParentSearch {
       extension: {
         incarnation,
         instance,
+        protocol,
+        replication: this.#replication,
         sentMs: clock.clusterMs(),
         clockMs: clock.wallMs(),
         ...(cluster !== undefined && { cluster }),

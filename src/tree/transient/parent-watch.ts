@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../gossip/ports/ports.js';
-import type { UpstreamLink } from './parent.js';
+import type { UpstreamLink } from './upstream-link.js';
 
 const TICK_MS = 250;
 /** A parent on a fast line is quiet after this many ticks without input. The first of them sends a ping. */

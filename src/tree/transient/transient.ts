@@ -11,25 +11,21 @@ import { Ticker, within } from '../../gossip/ports/timers.js';
 import type { Uplink, UplinkJob, UplinkRead, UplinkWrite } from '../../gossip/ports/uplink.js';
 import type { RepairStatus } from '../../gossip/replication/repair/anti-entropy.js';
 import { type ChangeOutcome, type ConditionalChange, KEEP_TTL } from '../../gossip/wire/conditional-change.js';
-import type { AckMessage, ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
+import type { ClusterIdentity, PutMessage } from '../../gossip/wire/message.js';
 import { type Feature, hasFeature, protocolOf } from '../../gossip/wire/protocol.js';
 import { type Remark, remarkIn } from '../../gossip/wire/remarks.js';
 import { decodeReplicaAnswer, encodeReplicaRequest } from '../../gossip/wire/replica-codec.js';
 import { isRepeat } from '../../gossip/wire/request-id.js';
 import type { QuestionOf, ReplicaAnswer } from '../../gossip/wire/requests.js';
-import type { Candidate, Frame, WelcomeFrame } from '../frame.js';
+import type { AckedWrite, Candidate, Frame, WelcomeFrame } from '../frame.js';
 import type { SeedList, TreePorts } from '../ports.js';
 import { Attachment, type AttachmentListener, type DetachCause, type TransientState } from './attachment.js';
 import { identityOf } from './cluster-check.js';
-import { Outbox, type OutboxOptions, OutboxSender, QuorumView } from './outbox.js';
-import {
-  isAskable,
-  type LossCause,
-  type Parent,
-  type ParentAnswer,
-  type ParentInfo,
-  SLOWEST_BYTES_PER_MS,
-} from './parent.js';
+import { Outbox, type OutboxOptions, QuorumView } from './outbox.js';
+import { OutboxSender } from './outbox-sender.js';
+import { isAskable, type LossCause, type Parent, type ParentInfo } from './parent.js';
+import type { ParentAnswer } from './parent-requests.js';
+import { SLOWEST_BYTES_PER_MS } from './upstream-link.js';
 import { UpstreamRepair, type UpstreamRepairOptions } from './upstream-repair.js';
 
 export interface TransientOptions extends OutboxOptions, UpstreamRepairOptions {
@@ -112,7 +108,7 @@ export class Transient implements Uplink, AttachmentListener {
     this.#gossip = gossip;
     this.#quorum = new QuorumView(ports, self);
     this.#outbox = new Outbox(ports, options);
-    this.#sender = new OutboxSender(ports.clock, this.#outbox);
+    this.#sender = new OutboxSender(ports.clock, self, this.#outbox);
     this.#repair = new UpstreamRepair(ports, self, options, gossip);
     this.#reattachments = new Reattachments(ports);
     this.#sweeper = new Ticker(ports.clock, SWEEP_PERIOD_MS, () => {
@@ -120,7 +116,7 @@ export class Transient implements Uplink, AttachmentListener {
       this.#sender.resend();
       this.#sender.send();
     });
-    this.#attachment = new Attachment(ports, self, seeds, this);
+    this.#attachment = new Attachment(ports, self, options.replication, seeds, this);
     this.#counters = counters(ports.metrics, {
       repram_tree_acks_ignored_total: 'ACKs ignored because their sender does not count towards a quorum.',
     });
@@ -255,7 +251,7 @@ export class Transient implements Uplink, AttachmentListener {
   write(message: PutMessage, entry: Entry, onRemark?: (remark: Remark) => void): Promise<UplinkWrite> {
     const written = this.#outbox.add(message, entry.expiresAtMs, onRemark);
     void written.then(this.watchParent());
-    this.#sender.send();
+    this.#sender.added();
     return written;
   }
 
@@ -284,7 +280,7 @@ export class Transient implements Uplink, AttachmentListener {
     const { id: from, enclave } = this.#self;
     const body = encodeReplicaRequest({ ...question, from, enclave, ...this.#ports.clock.sent() });
     const answer = await this.#ask(parent, body, this.#timeoutMs);
-    const isInterrupted = answer.status === 'unreached' && parent !== this.#attachment.parent;
+    const isInterrupted = answer.status !== 'ok' && parent !== this.#attachment.parent;
     return isInterrupted && mayRepeat ? this.#askToRead(question, false) : answer;
   }
 
@@ -440,8 +436,16 @@ export class Transient implements Uplink, AttachmentListener {
       case 'put':
         this.#gossip.receive(frame.message);
         return;
-      case 'ack':
-        return this.#acked(parent, frame.message);
+      case 'puts':
+        for (const put of frame.message.puts) this.#gossip.receive(put);
+        return;
+      case 'ack': {
+        const { messageId, from } = frame.message;
+        return this.#acked(parent, { messageId, holders: [from], remark: remarkIn(frame.message) });
+      }
+      case 'acks':
+        for (const write of frame.writes) this.#acked(parent, write);
+        return;
       case 'view':
         if (parent.info.isOurs) this.#quorum.viewed(frame);
         if (parent !== this.#attachment.parent) break;
@@ -469,12 +473,13 @@ export class Transient implements Uplink, AttachmentListener {
    * A previous parent may still forward ACKs. If it runs repram-node, the ACKs that it forwards from other nodes still
    * count.
    */
-  #acked(parent: Parent, ack: AckMessage): void {
-    const { from, messageId } = ack;
+  #acked(parent: Parent, { messageId, holders, remark }: AckedWrite): void {
     const { info } = parent;
-    const isTrusted = parent === this.#attachment.parent || (info.isOurs && from !== info.id);
-    if (!isTrusted || !this.#quorum.counts(from)) this.#counters.repram_tree_acks_ignored_total.inc();
-    else this.#outbox.acked(messageId, from, remarkIn(ack));
+    for (const from of holders) {
+      const isTrusted = parent === this.#attachment.parent || (info.isOurs && from !== info.id);
+      if (!isTrusted || !this.#quorum.counts(from)) this.#counters.repram_tree_acks_ignored_total.inc();
+      else this.#outbox.acked(messageId, from, remark);
+    }
   }
 
   #isAskable(parent: ParentInfo): boolean {

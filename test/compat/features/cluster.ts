@@ -61,8 +61,8 @@ export class Cluster extends Site {
   }
 
   /** Starts a transient called `child`, which can reach only `parent`. */
-  async attach(parent: string, options: NodeOptions = {}) {
-    const child = this.launch('child', undefined, {
+  async attach(parent: string, options: NodeOptions = {}, protocol?: number) {
+    const child = this.launch('child', protocol, {
       ...options,
       seeds: [this.nodes[parent].address],
       config: { ...options.config, inbound: 'false' },
@@ -127,6 +127,12 @@ export class Cluster extends Site {
         return { ...request, answer: decodeReplicaAnswer(answer, request.op, SENDERS_TIME) };
       })
       .filter((request) => request.op === (op ?? request.op));
+  }
+
+  /** The types of the frames with writes or ACKs that a node has sent. */
+  writeFramesOf(id: string): string[] {
+    const types = this.#frames.filter(({ from }) => from === id).map(({ data }) => String(decode(data).t));
+    return types.filter((type) => /^(put|ack)s?$/.test(type));
   }
 
   /** The replica requests that `child` has sent to its parent, decoded. */

@@ -5,7 +5,7 @@ import { Cluster } from './cluster.js';
 import { jobBatches, jobs, outcomes } from './jobs.js';
 import { addressChecks, digests, membership } from './membership.js';
 import { shortfalls } from './shortfalls.js';
-import { deadlines, lines, outcomesOfChildren } from './transients.js';
+import { deadlines, lines, linkBatches, outcomesOfChildren } from './transients.js';
 import { authority, listsOfVoters, lowerLimits, rootVoters, scopes } from './voter-lists.js';
 import { blockedData, blockedKeys, holds, idleData, offers, receipts } from './votes.js';
 import { batches, listsInWrites, remarks, replicaRequests, seats } from './writes.js';
@@ -39,6 +39,7 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   shortfalls: { since: 13, cases: shortfalls },
   blockedData: { since: 13, cases: blockedData },
   receipts: { since: 14, cases: receipts },
+  linkBatches: { since: 15, cases: linkBatches },
 };
 
 test('every feature has a case', () => {

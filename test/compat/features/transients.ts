@@ -77,3 +77,36 @@ export const deadlines: Case[] = [
     used: { sent: 1, tasks: 0 },
   },
 ];
+
+async function writeBothWays(cluster: Cluster, parent: string) {
+  const writes = ['child', parent].flatMap((id) =>
+    [1, 2].map((at) => cluster.nodes[id].put(id + at, Buffer.of(1), 60)),
+  );
+  const statuses = await cluster.result(Promise.all(writes));
+  await cluster.run(0.05);
+  const copies = [cluster.nodes.child.get(`${parent}2`), cluster.nodes[parent].get('child2')].map(Boolean);
+  return { statuses, copies, up: cluster.writeFramesOf('child'), down: cluster.writeFramesOf(parent).sort() };
+}
+
+const WRITTEN = { statuses: [201, 201, 201, 201], copies: [true, true] };
+const FRAMES = {
+  unused: { ...WRITTEN, up: ['put', 'put'], down: ['ack', 'ack', 'put', 'put'] },
+  used: { ...WRITTEN, up: ['puts'], down: ['acks', 'puts'] },
+};
+
+export const linkBatches: Case[] = [
+  {
+    name: 'exchanges batches with its parent',
+    observe: async (version) => writeBothWays(await childOfPeer(version), 'peer'),
+    ...FRAMES,
+  },
+  {
+    name: 'exchanges batches with its child',
+    async observe(version) {
+      const cluster = await Cluster.of('n1', version);
+      await cluster.attach('n1', {}, version);
+      return writeBothWays(cluster, 'n1');
+    },
+    ...FRAMES,
+  },
+];

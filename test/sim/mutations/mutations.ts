@@ -20,6 +20,7 @@ import { Joiner } from '../../../src/gossip/topology/joiner.js';
 import { ClusterKeys } from '../../../src/node/envelope/authentication.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { parseRootList, RootListVerifier, rootsOf } from '../../../src/omega/root-list.js';
+import { BatchAcks } from '../../../src/tree/substrate/batch-acks.js';
 import { ChildSocket } from '../../../src/tree/substrate/child-socket.js';
 import { Children } from '../../../src/tree/substrate/children.js';
 import { Outbox } from '../../../src/tree/transient/outbox.js';
@@ -398,6 +399,17 @@ const TREE: readonly Mutation[] = [
     caughtBy: INVARIANTS.carried,
     scenario: 'tree-faults',
     plant: method(UpstreamRepair, 'setParent', () => undefined),
+  },
+  {
+    name: 'a-confirmation-invents-a-holder',
+    caughtBy: INVARIANTS.carriedQuorum,
+    scenario: 'tree-losses',
+    plant: method(BatchAcks, 'expect', (_, expect, messageId) => {
+      const onAck = expect(messageId);
+      return (ack) => {
+        for (const from of [ack.from, `${ack.from} again`]) onAck({ ...ack, from });
+      };
+    }),
   },
   {
     name: 'a-new-parent-is-not-sent-what-waits',

@@ -5,7 +5,7 @@ import type { SimLink } from '../world/sim-link.js';
 import type { World } from '../world/world.js';
 import { INVARIANTS, type Invariant, writeText } from './invariant.js';
 import { type Cast, isOurs, PerNode } from './ledger.js';
-import { readFrame } from './wire.js';
+import { type FramedWrite, readFrame } from './wire.js';
 
 /** One process's sockets, grouped by handshake state. */
 interface Sockets {
@@ -220,8 +220,10 @@ export class SentDownOnce implements Invariant {
   }
 
   linkSaid(link: SimLink, data: string | Uint8Array): void {
-    const frame = readFrame(data);
-    if (frame?.type !== 'put') return;
+    for (const frame of readFrame(data)?.writes ?? []) this.#check(link, frame);
+  }
+
+  #check(link: SimLink, frame: FramedWrite): void {
     const parent = this.#tree.hostOf(link);
     const child = link.far && this.#tree.hostOf(link.far);
     if (!isOurs(parent) || child === undefined || isTransient(parent)) return;

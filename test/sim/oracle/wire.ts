@@ -142,16 +142,25 @@ function nodeOf(fields: WireFields | undefined): WireNode | undefined {
 }
 
 type Text = Uint8Array;
-type Put = readonly [author: number, ms: number, logical: number, at: number, age: number, ttl: number, key: Text];
+type Put = readonly [
+  author: number,
+  ms: number,
+  logical: number,
+  at: number,
+  age: number,
+  ttl: number,
+  key: Text,
+  data: Uint8Array,
+];
 type Puts = readonly [Text, Text, number, readonly Text[], readonly (readonly Text[])[], readonly Put[]];
 
 /** Converts a CBOR write batch to the fields of its JSON form. */
 function fieldsOfPuts(body: Uint8Array): WireFields {
   const [from, id, at, part, authors, puts]: Puts = decode(body);
-  const fieldsOfPut = ([author, ms, logical, , , , key]: Puts[5][number]): WireFields => {
+  const fieldsOfPut = ([author, ms, logical, , , , key, data]: Puts[5][number]): WireFields => {
     const [from, enclave, , origin, instance] = (authors[author] ?? NONE).map(String);
     const id = ['hlc', ms, logical, instance, origin].join('.');
-    return { type: 'PUT', from, message_id: id, key: String(key), x: { enclave } };
+    return { type: 'PUT', from, message_id: id, key: String(key), data, x: { enclave } };
   };
   const x = { reply: true, at, part: part.map(String), puts: puts.map(fieldsOfPut) };
   return { type: 'PUTS', from: String(from), message_id: String(id), x };
@@ -186,12 +195,15 @@ function number(fields: WireFields | undefined, name: string): number | undefine
   return typeof value === 'number' ? value : undefined;
 }
 
-/** The fields of a tree frame that the oracle needs. Missing fields are empty or undefined. */
+/** The parts of a tree frame that the oracle needs. */
 interface WireFrame {
   readonly type: string;
-  /** Set on writes, acknowledgements and requests. */
+  readonly writes: readonly FramedWrite[];
+}
+
+/** Missing fields are empty or undefined. */
+export interface FramedWrite {
   readonly messageId: string;
-  /** The value of a write. */
   readonly data: Uint8Array | undefined;
   /** The enclave that a write claims to belong to. */
   readonly enclave: string;
@@ -211,10 +223,14 @@ function frameOf(data: Uint8Array): WireFrame | undefined {
   const frame = mapIn(data);
   const payload = frame?.['p'];
   if (frame === undefined || !(payload instanceof Uint8Array)) return undefined;
-  const fields = mapIn(payload) ?? {};
+  const type = textOf(frame['t']);
+  const batch = type === 'puts' ? (objectIn(parsed(payload), 'x')?.['puts'] as WireFields[] | undefined) : undefined;
+  return { type, writes: (type === 'put' ? [mapIn(payload) ?? {}] : (batch ?? [])).map(framedWriteOf) };
+}
+
+function framedWriteOf(fields: WireFields): FramedWrite {
   const { data: value } = fields;
   return {
-    type: textOf(frame['t']),
     messageId: textOf(fields['message_id']),
     data: value instanceof Uint8Array ? value : undefined,
     enclave: textOf(objectIn(fields, 'x')?.['enclave']),

@@ -117,9 +117,11 @@ export class EnclavesKeepTheirData implements Invariant {
     const frame = readFrame(data);
     const parent = this.#cast.of(link.process);
     const child = link.far && this.#cast.of(link.far.process);
-    if (frame?.type !== 'put' || parent === undefined || child === undefined || isTransient(parent)) return;
-    const enclave = frame.enclave || parent.enclave;
-    if (child.enclave === enclave) return;
+    if (frame === undefined || parent === undefined || child === undefined || isTransient(parent)) return;
+    const enclave = frame.writes
+      .map((write) => write.enclave || parent.enclave)
+      .find((named) => named !== child.enclave);
+    if (enclave === undefined) return;
     const detail = `${parent.id} sent a value from enclave ${enclave} to its child ${child.id} in enclave ${child.enclave}`;
     this.#world.violated(INVARIANTS.enclaves, detail);
   }

@@ -76,19 +76,16 @@ import { MAX_QUEUED_REQUESTS } from '../../../src/node/transport/peer-link.js';
 import { MAX_FIRST_BYTES } from '../../../src/node/transport/tree-sockets.js';
 import { MAX_LINE_BYTES, MAX_NODES } from '../../../src/omega/root-list.js';
 import { MAX_CANDIDATES, MAX_DOCUMENT_BYTES, SOURCE_TIMEOUT_MS } from '../../../src/omega/sources.js';
-import { MAX_VIEW_MEMBERS } from '../../../src/tree/frame.js';
+import { BATCHED_BYTES_PER_SECOND, FRAMES_PER_SECOND, MAX_VIEW_MEMBERS } from '../../../src/tree/frame.js';
+import { MAX_BATCH_FRAME_BYTES } from '../../../src/tree/messages/batches.js';
 import { MAX_FRAME_BYTES } from '../../../src/tree/messages/payloads.js';
-import {
-  FRAME_BURST,
-  FRAMES_PER_SECOND,
-  HELLO_TIMEOUT_MS,
-  MAX_QUEUED_BYTES,
-} from '../../../src/tree/substrate/child-socket.js';
-import { MAX_WAITING_BYTES, MAX_WAITING_WRITES } from '../../../src/tree/substrate/child-writes.js';
+import { FRAME_BURST, HELLO_TIMEOUT_MS, MAX_QUEUED_BYTES } from '../../../src/tree/substrate/child-socket.js';
 import { MAX_QUEUED_BYTES_OF_ALL } from '../../../src/tree/substrate/children.js';
 import { MAX_QUESTIONS_UNDER_WAY, MAX_WAITING_QUESTION_BYTES } from '../../../src/tree/substrate/question-handler.js';
 import { MAX_WAITING_SOCKETS } from '../../../src/tree/substrate/substrate.js';
+import { MAX_WAITING_BYTES, MAX_WAITING_WRITES } from '../../../src/tree/substrate/write-rounds.js';
 import { MAX_OUTBOX_WRITES } from '../../../src/tree/transient/outbox.js';
+import { MAX_UNSENT_QUESTIONS } from '../../../src/tree/transient/parent-requests.js';
 import { MAX_DIALS } from '../../../src/tree/transient/parent-search.js';
 
 const MIB = 1024 * 1024;
@@ -173,9 +170,10 @@ const BETWEEN_NODES: readonly Row[] = [
   ['Frame size', mib(MAX_FRAME_BYTES), kib(MAX_FIRST_BYTES)],
   ['Incomplete frames', budget('frames')],
   ['Frames per attached node', FRAMES_PER_SECOND, FRAME_BURST],
+  ['Batched writes per attached node', mib(BATCHED_BYTES_PER_SECOND), MAX_BATCH_FRAME_BYTES / 1024],
   ['Queue to attached nodes', mib(MAX_QUEUED_BYTES), mib(MAX_QUEUED_BYTES_OF_ALL), budget('children')],
   ['Writes batched for attached nodes', MAX_WAITING_WRITES, mib(MAX_WAITING_BYTES)],
-  ['Pending requests per attached node', MAX_QUESTIONS_UNDER_WAY],
+  ['Pending requests per attached node', MAX_QUESTIONS_UNDER_WAY, MAX_UNSENT_QUESTIONS],
   ['Queued repair requests of all attached nodes', mib(MAX_WAITING_QUESTION_BYTES)],
   ["An attached node's unconfirmed writes", MAX_OUTBOX_WRITES, budget('outbox')],
   ['Parent candidates', MAX_VIEW_MEMBERS, MAX_DIALS],

@@ -24,3 +24,35 @@ export interface OutgoingWrite {
   /** For a large write, the ids of the members that it is on its way to. */
   underWay?: Set<string>;
 }
+
+/**
+ * Maximum size of the writes in one message, unless a single write is larger. Much larger messages need their own
+ * connection.
+ */
+export const MAX_BATCH_BYTES: number = 48 * 1024;
+
+/** Approximate encoded size of a write, in bytes. */
+export function sizeOf({ key, data, from }: PutMessage): number {
+  return 320 + 2 * from.length + key.length + Math.ceil(data.byteLength / 3) * 4;
+}
+
+type PutDraft = { -readonly [Field in keyof PutMessage]: PutMessage[Field] };
+
+/**
+ * Copies a write for its next hop, without `wantsReply`. A spread would be several times slower, because V8 builds a new
+ * hidden class for each object that is spread and then extended.
+ */
+export function forwarded(
+  put: PutMessage,
+  from: string = put.from,
+  enclave: string | undefined = put.enclave,
+): PutDraft {
+  const { timestampS, messageId, key, data, ttlSeconds } = put;
+  const copy: PutDraft = { type: 'PUT', from, timestampS, messageId, key, data, ttlSeconds };
+  if (put.writeId !== undefined) copy.writeId = put.writeId;
+  if (enclave !== undefined) copy.enclave = enclave;
+  if (put.cluster !== undefined) copy.cluster = put.cluster;
+  if (put.sentMs !== undefined) copy.sentMs = put.sentMs;
+  if (put.ageMs !== undefined) copy.ageMs = put.ageMs;
+  return copy;
+}

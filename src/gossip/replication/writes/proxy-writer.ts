@@ -4,13 +4,14 @@ import { countsForQuorum, isGone, type Member } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
-import { counters, type Timer } from '../../ports/ports.js';
+import { counters } from '../../ports/ports.js';
+import { type Deadline, Deadlines } from '../../ports/timers.js';
 import type { OnAck } from '../../ports/uplink.js';
 import type { AckMessage, PutMessage } from '../../wire/message.js';
 import { bothRemarks, remarkIn, withRemark } from '../../wire/remarks.js';
 import { areMostVoters, type Witness } from '../../wire/voter-list.js';
 import type { OlderNodes } from '../older/older-nodes.js';
-import type { AckWaiter, OutgoingWrite } from './outgoing-write.js';
+import { type AckWaiter, forwarded, type OutgoingWrite } from './outgoing-write.js';
 import { PendingWrite, type WriteContext } from './pending-write.js';
 import type { Applier } from './receiver.js';
 import type { Spreader } from './spreader.js';
@@ -47,7 +48,7 @@ interface Proxied {
   write: OutgoingWrite | undefined;
   /** The size of the key and message id. */
   readonly textBytes: number;
-  readonly timer: Timer;
+  readonly deadline: Deadline<string>;
 }
 
 /**
@@ -64,7 +65,8 @@ export class ProxyWriter {
   readonly #spreader: Spreader;
   readonly #older: OlderNodes;
   readonly #context: WriteContext;
-  readonly #timeoutMs: number;
+  /** The keys of `#proxied`. */
+  readonly #deadlines: Deadlines<string>;
   /** Keyed by message id. Bounded by `#maxWrites` and `#maxBytes`; the oldest entry is evicted first. */
   readonly #proxied = new Map<string, Proxied>();
   readonly #maxWrites: number;
@@ -90,7 +92,7 @@ export class ProxyWriter {
     this.#applier = applier;
     this.#spreader = spreader;
     this.#older = older;
-    this.#timeoutMs = timeoutMs;
+    this.#deadlines = new Deadlines(ports.clock, timeoutMs, (messageId) => this.forget(messageId));
     this.#maxWrites = maxWrites;
     this.#maxBytes = budgetsOf(ports).peerQueue;
     this.#counters = counters(ports.metrics, {
@@ -108,13 +110,13 @@ export class ProxyWriter {
    * Applies a write and forwards it. `onAck` is called once for each verified enclave member that acknowledges within
    * the write timeout. It is never called synchronously.
    */
-  write({ wantsReply: _, ...put }: PutMessage, enclave: string, onAck: OnAck): ProxyOutcome {
+  write(put: PutMessage, enclave: string, onAck: OnAck): ProxyOutcome {
     const { self } = this.#peers;
     const { dedup } = this.#applier;
-    const message: PutMessage = { ...put, ...this.#sentNow(put), from: self.id, enclave };
+    const message = this.#asOwn(put, enclave);
     const isOurs = enclave === self.enclave;
-    // A write that arrived from a member may not be in the dedup set, so check the stored version too.
-    const isNew = dedup.add(message.messageId) && !this.#applier.holds(message);
+    // As in `Receiver.take`, a write from a batch is recognized by its version alone.
+    const isNew = (message.writeId !== undefined || dedup.add(message.messageId)) && !this.#applier.holds(message);
     const entry = this.#applier.entryOf(message);
     const outcome = isOurs && isNew ? this.#applier.apply(entry) : undefined;
     if (outcome === 'expired' || outcome === 'full') dedup.remove(message.messageId);
@@ -167,9 +169,13 @@ export class ProxyWriter {
    * Adds the transit time so far to the write's age and resets `sentMs`, so that later hops don't treat the message as
    * late.
    */
-  #sentNow({ sentMs, ageMs = 0 }: PutMessage): Pick<PutMessage, 'sentMs' | 'ageMs'> {
-    const { clock } = this.#ports;
-    return sentMs === undefined ? {} : { sentMs: clock.clusterMs(), ageMs: ageMs + clock.sinceMs(sentMs) };
+  #asOwn(put: PutMessage, enclave: string): PutMessage {
+    const [{ clock }, { sentMs, ageMs = 0 }] = [this.#ports, put];
+    const message = forwarded(put, this.#peers.self.id, enclave);
+    if (sentMs === undefined) return message;
+    message.sentMs = clock.clusterMs();
+    message.ageMs = ageMs + clock.sinceMs(sentMs);
+    return message;
   }
 
   /**
@@ -184,7 +190,7 @@ export class ProxyWriter {
     onAck: OnAck,
   ): OutgoingWrite & { readonly waiter: AckWaiter } {
     const { messageId, timestampS, key, from: to } = message;
-    this.#forget(messageId);
+    this.forget(messageId);
     const isOurs = enclave === this.#peers.self.enclave;
     const pending = isOurs
       ? new PendingWrite(this.#context, undefined, () => this.#settled(messageId), isHeld)
@@ -200,7 +206,6 @@ export class ProxyWriter {
         this.#passOn(messageId);
       },
     };
-    const timer = this.#ports.clock.setTimer(this.#timeoutMs, () => this.#forget(messageId));
     const write = { message, waiter };
     const proxied: Proxied = {
       enclave,
@@ -212,7 +217,7 @@ export class ProxyWriter {
       waiter,
       write: isOurs ? write : undefined,
       textBytes: textBytes(key) + textBytes(messageId),
-      timer,
+      deadline: this.#deadlines.add(messageId),
     };
     this.#makeRoom(bytesOf(proxied));
     this.#proxied.set(messageId, proxied);
@@ -226,7 +231,7 @@ export class ProxyWriter {
       if (oldest === undefined) return;
       const [messageId, { pending }] = oldest;
       if (!pending?.isReached) this.#counters.repram_relayed_writes_displaced_total.inc();
-      this.#forget(messageId);
+      this.forget(messageId);
     }
   }
 
@@ -239,12 +244,13 @@ export class ProxyWriter {
     this.#passOn(messageId);
   }
 
-  #forget(messageId: string): void {
+  /** Stops passing on a write's ACKs. The write still reaches all members. */
+  forget(messageId: string): void {
     const proxied = this.#proxied.get(messageId);
     if (proxied === undefined) return;
     this.#proxied.delete(messageId);
     this.#bytes -= bytesOf(proxied);
-    proxied.timer.cancel();
+    this.#deadlines.delete(proxied.deadline);
     proxied.pending?.settle(false);
     proxied.waiter.onEnd?.();
   }

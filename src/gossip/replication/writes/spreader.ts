@@ -13,7 +13,7 @@ import type { OlderNodes } from '../older/older-nodes.js';
 import type { Quorums } from '../quorums.js';
 import type { Repair } from '../repair/repair.js';
 import { askTimeoutMs } from '../replica-client.js';
-import type { OutgoingWrite } from './outgoing-write.js';
+import { MAX_BATCH_BYTES, type OutgoingWrite, sizeOf } from './outgoing-write.js';
 
 /** How long a member that missed writes is skipped as a relay. */
 const PASSED_OVER_MS = 5000;
@@ -386,11 +386,6 @@ const LATER_MS = 150;
  * them on any node immediately.
  */
 const PROMPT_MESSAGES = 32;
-/**
- * Maximum size of the writes in one message, unless a single write is larger. Much larger messages need their own
- * connection.
- */
-const MAX_BATCH_BYTES: number = 48 * 1024;
 /** How long to wait for a member's ACK before resending a message. */
 const PATIENCE_MS = 500;
 
@@ -613,9 +608,4 @@ class WriteBatcher {
 function ackOf(member: Member, outcome: SendOutcome): AckMessage | undefined {
   const reply = outcome.kind === 'ok' ? outcome.reply : undefined;
   return reply?.type === 'ACK' && reply.from === member.id ? reply : undefined;
-}
-
-/** Approximate encoded size of a write, in bytes. */
-function sizeOf({ key, data, from }: PutMessage): number {
-  return 320 + 2 * from.length + key.length + Math.ceil(data.byteLength / 3) * 4;
 }

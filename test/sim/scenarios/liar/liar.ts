@@ -186,7 +186,7 @@ export class Liar implements SimHost {
     const codec = createFrameCodec(outcome.link.codec, NO_SECRET);
     const child: NodeInfo = lie.one({ ...lie.own, id: 'child' }, lie.subject());
     for (let count = 0; count < FRAMES_PER_LINK; count++) {
-      const type = count === 0 ? 'hello' : lie.one('put', 'ask', anyKind(lie, FRAMES));
+      const type = count === 0 ? 'hello' : lie.one('put', 'puts', 'ask', anyKind(lie, FRAMES));
       const frame = FRAMES[type](lie, child, parent.id);
       this.#note(parent, frame);
       outcome.link.send(codec.encode(frame));

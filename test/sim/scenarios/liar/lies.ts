@@ -1,4 +1,5 @@
 // One lie for each kind of message. The tables are records, so a new kind doesn't compile until it has an entry.
+
 import { BRANCHES, DIGEST_BYTES } from '../../../../src/gossip/wire/key-space.js';
 import {
   type BootstrapRequest,
@@ -7,6 +8,7 @@ import {
   MIGRATION_ASKS,
   type NodeInfo,
 } from '../../../../src/gossip/wire/message.js';
+import { fitsPutsCbor } from '../../../../src/gossip/wire/puts-cbor.js';
 import { encodeReplicaRequest } from '../../../../src/gossip/wire/replica-codec.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply, ReplicaRequest } from '../../../../src/gossip/wire/requests.js';
 import type { VoteStep } from '../../../../src/gossip/wire/votes.js';
@@ -212,6 +214,14 @@ export const FRAMES: Readonly<Record<FrameType, FrameLie>> = {
   }),
   goodbye: (lie) => ({ type: 'goodbye', reason: 'lie', alternatives: [candidateOf(lie.subject())] }),
   put: (lie) => ({ type: 'put', message: lie.put() }),
+  puts: (lie, child, to) => {
+    const batch = MESSAGES.PUTS(lie, lie.one(child, lie.subject()), to);
+    return { type: 'puts', message: { ...batch, puts: batch.puts.filter(fitsPutsCbor) } };
+  },
+  acks: (lie) => ({
+    type: 'acks',
+    writes: [{ messageId: lie.put().messageId, holders: [lie.subject().id], remark: undefined }],
+  }),
   ack: (lie, _, to) => ({ type: 'ack', message: MESSAGES.ACK(lie, lie.subject(), to) }),
   ping: (lie, child, to) => ({ type: 'ping', message: MESSAGES.PING(lie, lie.one(child, lie.subject()), to) }),
   pong: (lie, child, to) => ({ type: 'pong', message: MESSAGES.PONG(lie, lie.one(child, lie.subject()), to) }),

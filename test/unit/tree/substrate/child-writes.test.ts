@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { DEDUP_WINDOW_MS } from '../../../../src/gossip/replication/writes/dedup.js';
 import type { AckMessage } from '../../../../src/gossip/wire/message.js';
-import { MAX_WAITING_BYTES, MAX_WAITING_WRITES } from '../../../../src/tree/substrate/child-writes.js';
+import { MAX_WAITING_BYTES, MAX_WAITING_WRITES } from '../../../../src/tree/substrate/write-rounds.js';
 import type { FakeLink } from '../../../support/fake-link-substrate.js';
 import { infoOf, putOf } from '../../../support/gossip-bench.js';
 import { SubstrateBench } from '../../../support/substrate-bench.js';
@@ -191,8 +191,8 @@ describe('writes to many children', () => {
       bench.sendDown(putOf('member', id));
       return countOf(links);
     });
-    expect(counts).toEqual([1, 2, 3]);
-    bench.clock.advance(7);
+    expect(counts).toEqual([2, 3, 4]);
+    bench.clock.advance(6);
     expect(links.map(writes)).toEqual(Array(10).fill(['m1']));
     bench.clock.advance(10);
     expect(links.map(writes)).toEqual(Array(10).fill(['m1', 'm2', 'm3']));

@@ -1,8 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { FULL_BUDGETS } from '../../../../src/gossip/ports/budgets.js';
 import { ClusterClock } from '../../../../src/gossip/ports/cluster-clock.js';
-import { MAX_WELCOME_MEMBERS } from '../../../../src/tree/frame.js';
-import { MAX_OUTBOX_WRITES, Outbox, WRITES_PER_SECOND } from '../../../../src/tree/transient/outbox.js';
+import { FRAMES_PER_SECOND, MAX_WELCOME_MEMBERS } from '../../../../src/tree/frame.js';
+import { MAX_OUTBOX_WRITES, Outbox } from '../../../../src/tree/transient/outbox.js';
+import { RATE_SHARE } from '../../../../src/tree/transient/parent.js';
 import { putOf } from '../../../support/gossip-bench.js';
 import { ReadableMetrics } from '../../../support/ports.js';
 import { MIB, retainedBytes } from '../../../support/retained.js';
@@ -283,8 +284,8 @@ describe('Outbox', () => {
       expect(sentBefore).toBeGreaterThan(0);
       await bench.clock.run(1000);
       const sent = sentTo(a);
-      expect(sent.length - sentBefore).toBeLessThanOrEqual(WRITES_PER_SECOND * 1.1);
-      expect(sent.length - sentBefore).toBeGreaterThan(WRITES_PER_SECOND * 0.8);
+      expect(sent.length - sentBefore).toBeLessThanOrEqual(RATE_SHARE * FRAMES_PER_SECOND * 1.1);
+      expect(sent.length - sentBefore).toBeGreaterThan(RATE_SHARE * FRAMES_PER_SECOND * 0.8);
       await bench.clock.run(2000);
       expect(sentTo(a)).toEqual(written.map(({ messageId }) => messageId));
     });
@@ -380,5 +381,5 @@ it('limits the bytes of expired writes while there is no parent', () => {
     }
   });
   expect(bytes).toBeLessThan(6 * MIB);
-  expect([outbox.next()?.messageId, outbox.next()]).toEqual(['live', undefined]);
+  expect([outbox.next(), outbox.next()]).toMatchObject([[{ messageId: 'live' }], []]);
 });

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { UNIQUE_IDS } from '../../../../src/gossip/peers/self.js';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { BACKOFF, LEAST_CAP_MS, longestPauseMs } from '../../../../src/tree/transient/attachment.js';
 import {
   DIAL_TIMEOUT_MS,
@@ -43,6 +44,8 @@ describe('ParentSearch', () => {
         inbound: false,
         extension: {
           majority: true,
+          protocol: PROTOCOL,
+          replication: 3,
           incarnation: 1000,
           instance: 'aaaa',
           sentMs: bench.clock.nowMs(),

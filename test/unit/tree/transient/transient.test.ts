@@ -5,7 +5,7 @@ import { decodeReplicaRequest, encodeReplicaAnswer } from '../../../../src/gossi
 import type { ReplicaReply } from '../../../../src/gossip/wire/requests.js';
 import type { AnswerStatus } from '../../../../src/tree/frame.js';
 import { CLOSE } from '../../../../src/tree/ports.js';
-import { MAX_QUESTIONS } from '../../../../src/tree/transient/parent.js';
+import { MAX_QUESTIONS, MAX_UNSENT_QUESTIONS } from '../../../../src/tree/transient/parent-requests.js';
 import { entry } from '../../../support/entries.js';
 import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
 import { settle } from '../../../support/virtual-clock.js';
@@ -131,7 +131,8 @@ describe('Transient quorum reads', () => {
 
   it("stay within the parent's limit on concurrent requests", async () => {
     const outcomes: UplinkRead[] = [];
-    for (let i = 0; i <= MAX_QUESTIONS; i++) void bench.transient.read(`k${i}`).then((read) => outcomes.push(read));
+    for (let i = 0; i <= MAX_QUESTIONS + MAX_UNSENT_QUESTIONS; i++)
+      void bench.transient.read(`k${i}`).then((read) => outcomes.push(read));
     await settle();
     expect(outcomes.filter(({ kind }) => kind === 'overloaded').length).toBeGreaterThan(0);
     expect(a.got('ask')).toHaveLength(MAX_QUESTIONS);

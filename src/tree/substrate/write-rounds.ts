@@ -1,0 +1,147 @@
+import type { Gossip } from '../../gossip/gossip.js';
+import type { Composer } from '../../gossip/peers/composer.js';
+import type { Self } from '../../gossip/peers/self.js';
+import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
+import { costOf, type Frame, type PutFrame } from '../frame.js';
+import { inBatches } from '../messages/batches.js';
+import { isAliveMember } from './child-admission.js';
+import type { ChildSocket } from './child-socket.js';
+import type { Children } from './children.js';
+
+/** Sending runs for `TURN_MS`, then yields to other work for at least `PAUSE_MS`. */
+const TURN_MS = 1;
+const PAUSE_MS = 1;
+
+/**
+ * If the queue exceeds either limit, it is sent without yielding. This backpressure stops clients from writing faster
+ * than the writes can be sent.
+ */
+export const MAX_WAITING_WRITES = 64;
+export const MAX_WAITING_BYTES: number = 16 * 1024 * 1024;
+
+/** A write to send to the children of an enclave. */
+interface WriteDown {
+  readonly frame: PutFrame;
+  readonly enclave: string;
+  /** The nodes that already have the write. */
+  readonly holders: readonly (string | undefined)[];
+}
+
+/**
+ * Sends writes to the children in rounds. Each round sends every child one batch with the writes queued since the
+ * previous round. A batch costs little more than a single write, so the cost per write falls as the load rises. The
+ * first write after a pause is sent at once.
+ */
+export class WriteRounds {
+  readonly #clock: Clock;
+  readonly #self: Self;
+  readonly #composer: Composer;
+  readonly #gossip: Gossip;
+  readonly #children: Children;
+  readonly #counters;
+  /**
+   * The writes for the next batch. The queue can exceed its limits, but only by the writes that arrive in one turn of
+   * the event loop.
+   */
+  #waiting: WriteDown[] = [];
+  #waitingBytes = 0;
+  #sending: Iterator<void> | undefined;
+  #timer: Timer | undefined;
+
+  constructor(
+    { clock, metrics }: Pick<Ports, 'clock' | 'metrics'>,
+    self: Self,
+    gossip: Gossip,
+    children: Children,
+    composer: Composer,
+  ) {
+    this.#self = self;
+    this.#composer = composer;
+    this.#clock = clock;
+    this.#gossip = gossip;
+    this.#children = children;
+    this.#counters = counters(metrics, {
+      repram_tree_writes_down_total: 'Copies of writes sent to attached nodes.',
+    });
+  }
+
+  add(write: WriteDown): void {
+    this.#waiting.push(write);
+    this.#waitingBytes += costOf(write.frame.message);
+    this.#timer ??= this.#clock.setTimer(0, this.#takeTurn);
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#waiting = [];
+    this.#sending = undefined;
+  }
+
+  readonly #takeTurn = (): void => {
+    this.#timer = undefined;
+    if (this.#sending === undefined && this.#waiting.length === 0) return;
+    const isTooMuch = this.#waiting.length > MAX_WAITING_WRITES || this.#waitingBytes > MAX_WAITING_BYTES;
+    const endMs = isTooMuch ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + TURN_MS;
+    this.#sending ??= this.#rounds();
+    let isDone = this.#sending.next().done;
+    while (!isDone && this.#clock.monotonicMs() < endMs) isDone = this.#sending.next().done;
+    if (isDone) this.#sending = undefined;
+    this.#timer = this.#clock.setTimer(PAUSE_MS, this.#takeTurn);
+  };
+
+  /** Runs rounds until the queue is empty, yielding after each child. */
+  *#rounds(): Generator<void, void, undefined> {
+    while (this.#waiting.length > 0) {
+      const round = new FanOutRound(this.#composer, this.#waiting);
+      this.#waiting = [];
+      this.#waitingBytes = 0;
+      for (const child of this.#children.all()) {
+        if (isAliveMember(this.#gossip, child.id)) continue;
+        const { frames, writes } = round.shareOf(child, child.takesBatchesFrom(this.#self));
+        if (writes > 0) child.sendAll(frames);
+        this.#counters.repram_tree_writes_down_total.inc(writes);
+        yield;
+      }
+      this.#children.dropSlowest();
+    }
+  }
+}
+
+/** What one child gets in a round. */
+interface Share {
+  readonly frames: readonly Frame[];
+  readonly writes: number;
+}
+
+/**
+ * The writes of one round. Children with the same enclave and format share one array of frames, so it is encoded only
+ * once. A child that already has some of the writes gets its own array.
+ */
+class FanOutRound {
+  readonly #composer: Composer;
+  readonly #writes: readonly WriteDown[];
+  readonly #holders = new Set<string | undefined>();
+  /** Keyed by enclave. Bounded by the number of enclaves that the children belong to. */
+  readonly #shared = { single: new Map<string, Share>(), batched: new Map<string, Share>() };
+
+  constructor(composer: Composer, writes: readonly WriteDown[]) {
+    this.#composer = composer;
+    this.#writes = writes;
+    for (const { holders } of writes) for (const id of holders) this.#holders.add(id);
+  }
+
+  shareOf({ id, enclave }: ChildSocket, isBatched: boolean): Share {
+    if (this.#holders.has(id))
+      return this.#select((write) => write.enclave === enclave && !write.holders.includes(id), isBatched);
+    const shared = isBatched ? this.#shared.batched : this.#shared.single;
+    const share = shared.get(enclave) ?? this.#select((write) => write.enclave === enclave, isBatched);
+    shared.set(enclave, share);
+    return share;
+  }
+
+  #select(isWanted: (write: WriteDown) => boolean, isBatched: boolean): Share {
+    const singles = this.#writes.filter(isWanted).map(({ frame }) => frame);
+    const puts = singles.map(({ message }) => message);
+    return { frames: isBatched ? inBatches(this.#composer, puts) : singles, writes: puts.length };
+  }
+}

@@ -1,0 +1,117 @@
+import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
+import { type Question, Questions } from '../../gossip/ports/questions.js';
+import type { Bandwidth } from '../../gossip/replication/repair/bandwidth.js';
+import type { AnswerFrame, AskFrame, AskKind } from '../frame.js';
+import type { UpstreamLink } from './upstream-link.js';
+
+/** Maximum number of requests in flight. Matches the parent's limit per child. */
+export const MAX_QUESTIONS = 64;
+/** Maximum number of further requests that wait on this node. The limits on pending changes bound their bytes. */
+export const MAX_UNSENT_QUESTIONS = 1024;
+/** A request that has waited this long is refused, so that the others keep their time. */
+const MAX_WAIT_MS = 1000;
+/** The retry delay if the rate limit is reached, in milliseconds. */
+const RETRY_MS = 5;
+
+export type ParentAnswer = Pick<AnswerFrame, 'status' | 'body'>;
+
+/**
+ * What a request's timeout does. A client waits for a `read`, so it fails at once. A `replica` request doesn't time out
+ * while it or its response may be under way, which takes two round trips to rule out:
+ *
+ * - `confirm-request`: the first proves that the parent has the request. The parent then gets the whole timeout again.
+ * - `confirm-no-response`: the second proves that no response is on its way.
+ */
+interface TimeoutStep {
+  next: 'fail' | 'confirm-request' | 'confirm-no-response';
+}
+
+const NOTHING = new Uint8Array(0);
+const UNREACHED: ParentAnswer = { status: 'unreached', body: NOTHING };
+const OVERLOADED: ParentAnswer = { status: 'overloaded', body: NOTHING };
+
+/** Sends requests to the parent in order, as fast as its limits allow, and matches its responses. */
+export class ParentRequests {
+  readonly #clock: Clock;
+  readonly #link: UpstreamLink;
+  readonly #frameRate: Bandwidth;
+  readonly #questions: Questions<ParentAnswer, TimeoutStep>;
+  /** The open questions that haven't been sent yet, by id, oldest first. */
+  readonly #unsent = new Map<number, { readonly frame: AskFrame; readonly timeoutMs: number }>();
+  readonly #counters;
+  #timer: Timer | undefined;
+  #isOver = false;
+
+  /** @param frameRate shared with all other frames to the parent */
+  constructor({ clock, metrics }: Pick<Ports, 'clock' | 'metrics'>, link: UpstreamLink, frameRate: Bandwidth) {
+    this.#clock = clock;
+    this.#link = link;
+    this.#frameRate = frameRate;
+    this.#questions = new Questions(clock, {
+      maxCount: MAX_QUESTIONS + MAX_UNSENT_QUESTIONS,
+      onTimeout: (overdue) => {
+        for (const question of overdue) this.#timedOut(question);
+        this.#send();
+      },
+    });
+    this.#counters = counters(metrics, {
+      repram_tree_questions_refused_total: 'Requests not sent to the parent because too many were in flight.',
+    });
+  }
+
+  /** Resolves with `unreached` if no response came, and with `overloaded` if the request was never sent. Never rejects. */
+  ask(kind: AskKind, body: Uint8Array, timeoutMs: number): Promise<ParentAnswer> {
+    if (this.#isOver) return Promise.resolve(UNREACHED);
+    if (!this.#questions.hasRoomFor()) return Promise.resolve(this.#refusal());
+    const { id, answer } = this.#questions.open(timeoutMs, { next: kind === 'replica' ? 'confirm-request' : 'fail' });
+    this.#unsent.set(id, { frame: { type: 'ask', id, kind, body }, timeoutMs });
+    this.#send();
+    if (this.#unsent.has(id)) this.#questions.extend(id, Math.min(timeoutMs, MAX_WAIT_MS));
+    return answer;
+  }
+
+  settle(id: number, answer: ParentAnswer): void {
+    if (!this.#unsent.has(id)) this.#questions.settle(id, answer);
+    this.#send();
+  }
+
+  /** Fails all open requests, and all later ones. */
+  end(): void {
+    this.#isOver = true;
+    this.#timer?.cancel();
+    for (const id of this.#unsent.keys()) this.#questions.settle(id, OVERLOADED);
+    this.#unsent.clear();
+    this.#questions.settleAll(UNREACHED);
+  }
+
+  #send(): void {
+    for (const { frame, timeoutMs } of this.#unsent.values()) {
+      if (this.#questions.size - this.#unsent.size >= MAX_QUESTIONS) return;
+      if (!this.#frameRate.isOpen) return this.#sendLater();
+      this.#unsent.delete(frame.id);
+      this.#questions.extend(frame.id, timeoutMs);
+      this.#frameRate.spend(1);
+      this.#link.send(frame);
+    }
+  }
+
+  #sendLater(): void {
+    this.#timer ??= this.#clock.setTimer(RETRY_MS, () => {
+      this.#timer = undefined;
+      this.#send();
+    });
+  }
+
+  #refusal(): ParentAnswer {
+    this.#counters.repram_tree_questions_refused_total.inc();
+    return OVERLOADED;
+  }
+
+  #timedOut({ id, note, timeoutMs }: Question<ParentAnswer, TimeoutStep>): void {
+    if (this.#unsent.delete(id)) return this.#questions.settle(id, this.#refusal());
+    if (note.next === 'fail') return this.#questions.settle(id, UNREACHED);
+    if (note.next === 'confirm-no-response') return this.#link.afterRoundTrip(() => this.settle(id, UNREACHED));
+    note.next = 'confirm-no-response';
+    this.#link.afterRoundTrip(() => this.#questions.extend(id, timeoutMs));
+  }
+}

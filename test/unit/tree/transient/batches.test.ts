@@ -1,0 +1,91 @@
+import { beforeEach, expect, it } from 'vitest';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
+import { putsFrame, stampedPut } from '../../../support/stamped-puts.js';
+import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
+
+let bench: TransientBench;
+let a: FakeSubstrate;
+let b: FakeSubstrate;
+let serials = 0;
+
+beforeEach(async () => {
+  bench = new TransientBench(['a']);
+  a = bench.at('a', { protocol: PROTOCOL, replicas: 3, members: [candidate('b')] });
+  b = bench.at('b', { replicas: 3 });
+  await bench.start();
+});
+
+async function write(count: number, bytes = 1000) {
+  const writes = Array.from({ length: count }, () => {
+    const put = stampedPut('child', serials++, bytes);
+    const written = { messageId: put.messageId, outcome: undefined, remark: undefined };
+    void bench.transient
+      .write(put, { expiresAtMs: Number.POSITIVE_INFINITY }, (remark) => Object.assign(written, { remark }))
+      .then((outcome) => Object.assign(written, { outcome }));
+    return written;
+  });
+  await bench.clock.run(0);
+  return writes;
+}
+
+const sizes = () => a.got('puts').map(({ message }) => message.puts.length);
+
+it('the writes of one turn share a batch, and a single write waits for no timer', async () => {
+  await write(1, 1);
+  await write(5, 1);
+  expect([sizes(), a.got('put')]).toEqual([[1, 5], []]);
+});
+
+it('a confirmation counts only distinct members', async () => {
+  const writes = await write(4);
+  const remark = { isOvertaken: true, clusterMs: 0 };
+  const holders = [['a', 'b'], ['a'], ['a', 'a'], ['a', 'child']];
+  a.say({ type: 'acks', writes: writes.map(({ messageId }, at) => ({ messageId, holders: holders[at], remark })) });
+  await bench.clock.run(5000);
+  expect(writes.map(({ outcome }) => outcome)).toEqual(['quorum', 'pending', 'pending', 'pending']);
+  expect(writes[0].remark).toEqual(remark);
+});
+
+it("the parent's batch is applied", () => {
+  a.say(putsFrame([stampedPut('a', 1), stampedPut('a', 2)]));
+  expect(bench.received.map(({ key }) => key)).toEqual(['k1', 'k2']);
+});
+
+it('batches grow on a fast line', async () => {
+  await write(10);
+  await write(25);
+  expect([sizes()[0], sizes().at(-1)]).toEqual([2, 25]);
+});
+
+it('values over 4 KiB share batches too', async () => {
+  await write(1, 8000);
+  await write(4, 8000);
+  expect(sizes()).toEqual([1, 4]);
+});
+
+it('a large value gets its upload time although the line was fast before', async () => {
+  await write(10);
+  a.link.answersPings = false;
+  await write(1, 30_000);
+  a.link.deliverPong();
+  await bench.clock.run(4000);
+  expect(bench.parentId).toBe('a');
+});
+
+it('batches stay small on a slow line', async () => {
+  a.link.answersPings = false;
+  await write(10);
+  await bench.clock.run(200);
+  a.link.deliverPong();
+  await write(25);
+  expect(Math.max(...sizes())).toBe(2);
+});
+
+it('a parent that freezes during a large batch is left within a second, and an earlier one gets single frames', async () => {
+  await write(10);
+  a.link.answersPings = false;
+  await write(100);
+  a.link.deliverPong();
+  await bench.clock.run(1000);
+  expect([bench.parentId, b.got('put').length, b.got('puts')]).toEqual(['b', 110, []]);
+});
