@@ -19,6 +19,8 @@ import { sizes } from './rivals/sizes.js';
 import { RAW_TARGETS, type TargetConditions, type TargetMeasurement } from './rivals/targets.js';
 import { site } from './site/site.js';
 import { tls } from './tls.js';
+import { CATCH_UP } from './transients/catch-up.js';
+import { LINK } from './transients/link.js';
 import { watchers } from './watchers.js';
 
 export const MEASUREMENTS: readonly Measurement[] = [
@@ -47,6 +49,8 @@ const TARGETS: readonly TargetMeasurement[] = [
   site,
   ...CONTENTION,
   ...FAILOVER,
+  ...LINK,
+  ...CATCH_UP,
   ...RAW_TARGETS,
 ];
 

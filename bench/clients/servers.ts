@@ -45,11 +45,13 @@ interface NodeSetup extends Protections {
   /** Gives each node a data directory in this folder. */
   readonly folder?: string;
   readonly flags?: readonly string[];
+  /** Returns the ports of a node's seeds. By default, the nodes list each other. */
+  readonly seedsOf?: (node: number) => readonly number[];
 }
 
 export async function withOurNodes<T>(
   count: number,
-  { token, tokensFile, tls, folder, flags = [] }: NodeSetup,
+  { token, tokensFile, tls, folder, flags = [], seedsOf }: NodeSetup,
   use: UsePorts<T>,
 ): Promise<T> {
   const ports = await freePorts(count);
@@ -57,12 +59,14 @@ export async function withOurNodes<T>(
     ...(token === undefined ? [] : [`REPRAM_CLIENT_TOKEN=${token}`]),
     ...(tls === undefined ? [] : [`REPRAM_CLUSTER_SECRET=${randomBytes(32).toString('hex')}`]),
   ];
-  const commands = ports.map((port) => [
+  const commands = ports.map((port, at) => [
     ...['env', ...secrets, process.execPath, CLI, '--network', 'private', '--host', LOOPBACK, '--address', LOOPBACK],
     ...['--http-port', String(port), '--log-level', 'warn', ...flags],
+    // The default ids are unique only among the nodes that start together.
+    ...(seedsOf ? ['--node-id', `joiner-${port}`] : []),
     ...(folder === undefined ? [] : ['--data-dir', join(folder, String(port))]),
     ...(tokensFile === undefined ? [] : ['--client-tokens-file', tokensFile]),
-    ...(count > 1 ? ['--peers', ports.map((peer) => `${LOOPBACK}:${peer}`).join()] : []),
+    ...(seedsOf || count > 1 ? ['--peers', (seedsOf?.(at) ?? ports).map((peer) => `${LOOPBACK}:${peer}`).join()] : []),
     ...(tls === undefined ? [] : ['--tls-cert-file', tls.cert, '--tls-key-file', tls.key, '--tls-ca-file', tls.caFile]),
   ]);
   const request = createHttpRequest({ ca: tls && readFileSync(tls.caFile, 'utf8') });

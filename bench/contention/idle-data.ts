@@ -1,4 +1,5 @@
 // What idle counters cost: their memory, and the pauses when voters forget their registers and when a node returns.
+import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { concurrently } from '../../scripts/lib/concurrently.js';
 import { eventually } from '../../scripts/lib/node-process.js';
@@ -19,6 +20,8 @@ const FIGURES: readonly Figure[] = [
   { id: 'bytes', title: 'storage per counter', unit: 'B', better: 'lower', target: '≤ 300' },
   { id: 'sweep', title: 'slowest increment while voters forget them', unit: 'ms', better: 'lower' },
   { id: 'pause', title: 'slowest increment while a node returns', unit: 'ms', better: 'lower', target: '≤ 150' },
+  { id: 'lock', title: '  slowest claim', unit: 'ms', better: 'lower', target: '≤ 150' },
+  { id: 'read', title: '  slowest quorum read', unit: 'ms', better: 'lower', target: '≤ 150' },
   { id: 'ready', title: '  until that node is ready', unit: 'ms', better: 'lower' },
 ];
 
@@ -41,6 +44,9 @@ async function measure(cluster: MixedCluster, count: number): Promise<Sample> {
     const swept = eventually(isSwept, 'the registers to be forgotten', TIMEOUT_MS, POLL_MS);
     const sweep = await slowestDuring(swept, () => client.increment('busy'));
     const bytes = (await own.metric('repram_store_bytes')) / count;
+    const claim = (): Promise<unknown> => client.create(randomUUID(), '', { ttl: 30 });
+    const readBusy = (): Promise<unknown> => client.get('busy', { quorum: true });
+    await Promise.all([claim(), readBusy()]);
     await other.stop();
     const ready = msOf(() => other.restart(cluster.seedsFor(other)).then(() => untilReady(other)));
     let calls = 0;
@@ -49,7 +55,10 @@ async function measure(cluster: MixedCluster, count: number): Promise<Sample> {
       if ((await client.increment(key)).value !== expected) throw new Error(`${key} has lost its count`);
     };
     const settled = ready.then(() => delay(3000));
-    return { bytes, sweep, pause: await slowestDuring(settled, raiseIdle), ready: await ready };
+    const [pause, lock, read] = await Promise.all(
+      [raiseIdle, claim, readBusy].map((call) => slowestDuring(settled, call)),
+    );
+    return { bytes, sweep, pause, lock, read, ready: await ready };
   } finally {
     await client.close();
   }

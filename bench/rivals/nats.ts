@@ -5,10 +5,10 @@ import { freePorts } from '../../scripts/lib/node-process.js';
 import { LINE_END, LOOPBACK, PROBE_TIMEOUT_MS, RawConnection } from '../../scripts/lib/raw-connection.js';
 import { VALUE } from '../load.js';
 import { type BenchOperation, greet, type Protocol, TTL_SECONDS } from './raw-client.js';
-import { SERVERS, type System, withProcesses } from './system.js';
+import { SERVERS, type Servers, type System, withProcesses } from './system.js';
 
 /** A NATS key-value bucket is a stream with one subject per key. */
-const BUCKET = 'bench';
+export const BUCKET = 'bench';
 const STREAM = `KV_${BUCKET}`;
 const SUBJECT = `$KV.${BUCKET}`;
 
@@ -78,27 +78,35 @@ export const nats: System = {
   program: PROGRAM,
   protocol,
   loads: ['put', 'overwrite', 'get', 'create'],
-  withServers: (use) =>
-    withFolder(async (folder) => {
-      const ports = await freePorts(2 * SERVERS);
-      const clientPorts = ports.slice(0, SERVERS);
-      const routes = ports.slice(SERVERS);
-      const commands = clientPorts.map((port, index) => {
-        const file = join(folder, `${port}.conf`);
-        writeFileSync(file, JSON.stringify(configOf(port, routes, index, folder)));
-        return [PROGRAM, '--config', file];
-      });
-      let leader = 0;
-      const isReady = async (): Promise<boolean> => {
-        leader = await leaderOfBucket(clientPorts[0] ?? 0);
-        return leader !== 0;
-      };
-      return withProcesses(commands, isReady, (processes) => use({ processes, port: leader, ports: clientPorts }));
-    }),
+  withServers: (use) => withBucket(use),
 };
+
+/** @param adapt changes the configuration of the server at `index` */
+export function withBucket<T>(
+  use: (servers: Servers) => Promise<T>,
+  adapt: (config: NatsConfig, index: number) => object = (config) => config,
+): Promise<T> {
+  return withFolder(async (folder) => {
+    const ports = await freePorts(2 * SERVERS);
+    const clientPorts = ports.slice(0, SERVERS);
+    const routes = ports.slice(SERVERS);
+    const commands = clientPorts.map((port, index) => {
+      const file = join(folder, `${port}.conf`);
+      writeFileSync(file, JSON.stringify(adapt(configOf(port, routes, index, folder), index)));
+      return [PROGRAM, '--config', file];
+    });
+    let leader = 0;
+    const isReady = async (): Promise<boolean> => {
+      leader = await leaderOfBucket(clientPorts[0] ?? 0);
+      return leader !== 0;
+    };
+    return withProcesses(commands, isReady, (processes) => use({ processes, port: leader, ports: clientPorts }));
+  });
+}
 
 interface NatsConfig {
   readonly cluster: object;
+  readonly jetstream: object;
 }
 
 export function configOf(

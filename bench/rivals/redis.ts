@@ -56,17 +56,39 @@ export function withRedis<T>(count: number, use: (servers: Servers) => Promise<T
   return withFolder(async (folder) => {
     const ports = await freePorts(count);
     const [port = 0] = ports;
-    const commands = ports.map((own) => [
-      ...[PROGRAM, '--port', String(own), '--bind', LOOPBACK, '--dir', folder],
-      ...['--save', '', '--appendonly', 'no', '--repl-diskless-sync-delay', '0'],
-      ...(own === port ? [] : ['--replicaof', LOOPBACK, String(port)]),
-    ]);
+    const commands = ports.map((own) => serverCommand(own, port, folder));
     return withProcesses(
       commands,
       () => hasReplicas(port, count - 1),
       (processes) => use({ processes, port, ports }),
     );
   });
+}
+
+/** Starts replicas of a primary that has none, and waits until they have loaded its data. */
+export function withReplicas<T>(primary: number, count: number, use: () => Promise<T>): Promise<T> {
+  return withFolder(async (folder) => {
+    const ports = await freePorts(count);
+    const commands = ports.map((own) => serverCommand(own, primary, folder));
+    return withProcesses(commands, async () => (await Promise.all(ports.map(isSynced))).every(Boolean), use);
+  });
+}
+
+function serverCommand(port: number, primary: number, folder: string): readonly string[] {
+  return [
+    ...[PROGRAM, '--port', String(port), '--bind', LOOPBACK, '--dir', folder],
+    ...['--save', '', '--appendonly', 'no', '--repl-diskless-sync-delay', '0', '--repl-diskless-load', 'on-empty-db'],
+    ...(port === primary ? [] : ['--replicaof', LOOPBACK, String(primary)]),
+  ];
+}
+
+async function isSynced(port: number): Promise<boolean> {
+  const connection = new RawConnection(port, PROBE_TIMEOUT_MS);
+  try {
+    return await connection.ask(command('INFO', 'replication'), (answer) => answer.includes('master_link_status:up'));
+  } finally {
+    connection.close();
+  }
 }
 
 async function hasReplicas(port: number, replicas: number): Promise<boolean> {
