@@ -1,3 +1,4 @@
+import { REFUSALS } from '../../../../src/jobs/calls.js';
 import type { SimNode } from '../../world/node.js';
 import type { Callers } from './callers.js';
 
@@ -40,8 +41,10 @@ export class Counting {
     const steps = [{ by: 1, limit: this.#limit, ttlSeconds: 3600 }];
     this.#open++;
     const { outcome } = await this.#callers.call({ kind: 'increment', key: this.#key, steps }, node);
-    if (outcome.kind !== 'unknown') this.#open--;
     const [count] = outcome.kind === 'counted' ? outcome.counts : [];
+    // The route answers 504 in both cases.
+    if (outcome.kind === 'unknown' || count?.refusal === REFUSALS.unsure) return false;
+    this.#open--;
     if (count === undefined) return false;
     const { value, refusal } = count;
     if (refusal === undefined) {
