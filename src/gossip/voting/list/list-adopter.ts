@@ -88,6 +88,8 @@ export class ListAdopter implements VotersView, ElectorView {
   #rivals = 0;
   /** The voters of the list that this node gave up last. */
   #rivalVoters: readonly Voter[] = [];
+  /** The voters that have left this node's list for a later era, by instance, oldest first. Bounded by `MAX_VOTERS`. */
+  readonly #laterEras = new Map<string, VoterList['era']>();
 
   constructor(
     ports: GossipPorts,
@@ -290,7 +292,7 @@ export class ListAdopter implements VotersView, ElectorView {
     if (isBegun) this.memory.forget();
     this.rightToVote.follow(list, isOtherEra && !isReplacement);
     if (!isOtherEra) return;
-    if (!isBegun && this.#strengthOf(before, true) === 2 && this.#registers.table.size > 0)
+    if (!isBegun && this.#strengthOf(before, () => true) === 2 && this.#registers.table.size > 0)
       this.#ports.log.warn(TWO_LISTS_WARNING);
     void this.#handOver(before);
   }
@@ -322,12 +324,23 @@ export class ListAdopter implements VotersView, ElectorView {
   /** Processes another node's announcement, or its reply to one. */
   heardFrom(news: Omit<QuestionOf<'voters'>, 'op'> & { readonly instance?: string; readonly isLeaving?: true }): void {
     const { list, gone, waitMs = 0, instance = '', isLeaving, cover } = news;
-    if (list !== undefined) this.heard(list);
+    if (list !== undefined) {
+      this.#noteEra(instance, list);
+      this.heard(list);
+    }
     this.#heardGone(gone);
     if (!isIn(this.list?.voters ?? [], { instance })) return;
     this.#waits.set(instance, this.#ports.clock.monotonicMs() + waitMs);
     if (isLeaving) this.#stopping.add(instance);
     if (cover === 'lacking') this.rightToVote.standBy();
+  }
+
+  #noteEra(instance: string, { era }: VoterList): void {
+    const own = this.list;
+    const hasLeft = own !== undefined && isIn(own.voters, { instance }) && compareEras(era, own.era) > 0;
+    if (this.#laterEras.delete(instance) || hasLeft) this.#laterEras.set(instance, era);
+    const [oldest = ''] = this.#laterEras.keys();
+    if (this.#laterEras.size > MAX_VOTERS) this.#laterEras.delete(oldest);
   }
 
   /** Whether a voter is waiting for old claims to expire. */
@@ -495,17 +508,22 @@ export class ListAdopter implements VotersView, ElectorView {
     // A non-voting volunteer follows the roots, also if they have all forgotten its list and started anew.
     const isContinued = isRelated && !this.#peers.members.isNonVoting;
     if (isContinued || compareEras(list.era, own.era) === 0) return isLater;
-    // Don't count this node towards an earlier list's majority, because it has already given up that list.
-    const [strength, ownStrength] = [this.#strengthOf(list, isLater), this.#strengthOf(own, true)];
+    // A voter that has given up a list for a later one doesn't count towards its majority. That includes this node.
+    const isSelf = (voter: Voter): boolean => this.#peers.voters.nodeOf(voter, list.voters) === 'self';
+    const strength = this.#strengthOf(list, (voter) => this.#mayKeep(voter, list) && (isLater || !isSelf(voter)));
+    const ownStrength = this.#strengthOf(own, (voter) => this.#mayKeep(voter, own));
     if (strength > ownStrength || (strength === ownStrength && strength > 0 && isLater)) return true;
     // This node may simply not have met those voters yet.
     if (isLater) this.doubted();
     return false;
   }
 
+  #mayKeep({ instance }: Voter, { era }: VoterList): boolean {
+    return compareEras(this.#laterEras.get(instance) ?? era, era) <= 0;
+  }
+
   /** Returns 2 if most of a list's voters are running, 1 if they are up again after a restart, and otherwise 0. */
-  #strengthOf({ voters }: VoterList, countsSelf: boolean): number {
-    const counts = (voter: Voter): boolean => countsSelf || this.#peers.voters.nodeOf(voter, voters) !== 'self';
+  #strengthOf({ voters }: VoterList, counts: (voter: Voter) => boolean): number {
     if (holdsForMajority(voters, (voter) => counts(voter) && this.isRunning(voter))) return 2;
     return holdsForMajority(voters, (voter) => counts(voter) && isUp(this.#peers.voters.nodeOf(voter, voters))) ? 1 : 0;
   }
