@@ -1,4 +1,4 @@
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { counters, type Ports } from '../../gossip/ports/ports.js';
 import { Ticker } from '../../gossip/ports/timers.js';
@@ -8,13 +8,13 @@ import { GARBAGE_BYTES, isTight } from './memory-plan.js';
 /** How often memory is checked, in milliseconds. Large values can leave tens of MiB of garbage in this time. */
 export const CHECK_MS = 20;
 
-/** A collection is only worth its pause if buffers have grown by this many bytes. */
+/** A collection is only worth its pause if `usedBytes` has grown by this many bytes. */
 export const GROWTH_BYTES: number = 16 * 1024 * 1024;
 
 export interface ProcessMemory {
   residentBytes(): number;
-  /** Memory outside the V8 heap, including buffers that are no longer used. */
-  bufferBytes(): number;
+  /** Buffers and old objects, including garbage. Young objects don't count, because V8 bounds them. */
+  usedBytes(): number;
   collect(): void;
 }
 
@@ -22,7 +22,10 @@ let gc: (() => void) | undefined;
 
 export const processMemory: ProcessMemory = {
   residentBytes: () => process.memoryUsage.rss(),
-  bufferBytes: () => getHeapStatistics().external_memory,
+  usedBytes: () =>
+    getHeapSpaceStatistics()
+      .filter(({ space_name }) => !space_name.startsWith('new_'))
+      .reduce((sum, space) => sum + space.space_used_size, getHeapStatistics().external_memory),
   collect: () => {
     if (gc === undefined) {
       // The flag only affects contexts that are created while it is set.
@@ -35,15 +38,15 @@ export const processMemory: ProcessMemory = {
 };
 
 /**
- * Runs the garbage collector when a small node nears its memory limit. V8 doesn't apply that limit to buffers, and lets
- * about 100 MiB of unused ones pile up.
+ * Runs the garbage collector when a small node nears its memory limit. V8 lets about 100 MiB of unused buffers pile up.
+ * It doesn't see a ulimit either, and then lets its heap grow to several times the size of the live objects.
  */
 export class Collector {
   readonly #limit: MemoryLimit;
   readonly #memory: ProcessMemory;
   readonly #ticker: Ticker;
   readonly #counters;
-  /** The lowest `bufferBytes` since the last collection. V8 frees buffers in the background, a moment later. */
+  /** The lowest `usedBytes` since the last collection. V8 frees buffers in the background, a moment later. */
   #lowestBytes = Number.POSITIVE_INFINITY;
 
   constructor(ports: Pick<Ports, 'clock' | 'metrics'>, limit: MemoryLimit, memory: ProcessMemory = processMemory) {
@@ -65,12 +68,12 @@ export class Collector {
   }
 
   #check(): void {
-    const bytes = this.#memory.bufferBytes();
+    const bytes = this.#memory.usedBytes();
     this.#lowestBytes = Math.min(this.#lowestBytes, bytes);
     if (bytes - this.#lowestBytes < GROWTH_BYTES) return;
     if (this.#memory.residentBytes() < this.#limit.bytes - GARBAGE_BYTES) return;
     this.#memory.collect();
     this.#counters.repram_memory_collections_total.inc();
-    this.#lowestBytes = this.#memory.bufferBytes();
+    this.#lowestBytes = this.#memory.usedBytes();
   }
 }

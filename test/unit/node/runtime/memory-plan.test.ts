@@ -59,15 +59,15 @@ describe('collector', () => {
   function collections(limitMib: number, residentMib: number, grownBytes: number): number {
     const clock = new VirtualClock();
     const metrics = new ReadableMetrics();
-    let bufferBytes = 100 * MIB;
+    let usedBytes = 100 * MIB;
     const collector = new Collector({ clock, metrics }, limitOf(limitMib), {
       residentBytes: () => residentMib * MIB,
-      bufferBytes: () => bufferBytes,
+      usedBytes: () => usedBytes,
       collect: () => undefined,
     });
     collector.start(0);
     clock.advance(2 * CHECK_MS);
-    bufferBytes += grownBytes;
+    usedBytes += grownBytes;
     clock.advance(10 * CHECK_MS);
     collector.stop();
     expect(clock.pendingTimers).toBe(0);
@@ -82,6 +82,15 @@ describe('collector', () => {
     expect(collections(512, 300, GROWTH_BYTES)).toBe(0);
     expect(collections(512, 450, GROWTH_BYTES - 1)).toBe(0);
     expect(collections(4096, 4090, GROWTH_BYTES)).toBe(0);
+  });
+
+  test('counts old objects as well as buffers', () => {
+    processMemory.collect();
+    const objectBytes = () => processMemory.usedBytes() - process.memoryUsage().external;
+    const before = objectBytes();
+    const numbers = new Array(4 * MIB).fill(0.5);
+    processMemory.collect();
+    expect(objectBytes() - before).toBeGreaterThan(4 * numbers.length);
   });
 
   test('frees unused buffers in this process', async () => {
