@@ -5,8 +5,6 @@ import { FIRST_LONGEST_S, voterOf } from '../../src/gossip/wire/voter-list.js';
 import { SimDisk } from './world/node.js';
 import { Site } from './world/site.js';
 
-// Each `test.fails` shows an open bug. Remove `.fails` with the fix.
-
 let ids = 0;
 const newId = () => String(++ids).padStart(16, '0');
 
@@ -92,7 +90,7 @@ describe('a sole voter and the other nodes have swapped their lists', () => {
     expect([await claim(1, 'other'), await claim(sole, 'other')]).toEqual(['written', 'unmet']);
   });
 
-  test.fails('if most voters are dead, begin works on the surviving voter', async () => {
+  test('if most voters are dead, begin works on the surviving voter', async () => {
     const { site, nodes } = await swapped(3, true, (parts) => {
       for (const at of [2, 3]) parts.site.world.kill(parts.nodes[at]);
       return parts.site.run(40);
@@ -151,11 +149,11 @@ describe('two eras meet', () => {
     expect(await secondTake(2)).toBe('empty');
   });
 
-  test.fails('a task gets no second lease if the first report of the rival was outdated', async () => {
+  test('a task gets no second lease if the first report of the rival was outdated', async () => {
     expect(await secondTake(5)).toBe('empty');
   });
 
-  test.fails("a lock gets no second holder if the rival's voters were unreachable at the first report", async () => {
+  test("a lock gets no second holder if the rival's voters were unreachable at the first report", async () => {
     const { site, nodes, adopters, lose, partition, crashAll, claim } = await split();
     lose(({ op }) => op === 'voters');
     site.heal();
@@ -175,7 +173,7 @@ describe('two eras meet', () => {
   });
 });
 
-test.fails('begin keeps the lease limit', async () => {
+test('begin keeps the lease limit', async () => {
   const { site, nodes, crash, add, take, claim } = await cluster(3);
   expect(await claim(1, 'lock')).toBe('written');
   await crash(2, 3);
@@ -186,7 +184,7 @@ test.fails('begin keeps the lease limit', async () => {
   expect([await add(1), await take(1, 10)]).toEqual(['added', 'leased']);
 });
 
-test.fails('a node that has handed over its list does not grant its lock again', async () => {
+test('a node that has handed over its list does not grant its lock again', async () => {
   const { site, nodes, adopters, claim } = await cluster(3);
   site.cut([1]);
   await site.run(40);

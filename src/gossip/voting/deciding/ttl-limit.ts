@@ -70,6 +70,15 @@ export class TtlLimit {
     return false;
   }
 
+  /**
+   * Asks for a list that allows the claims and leases that were copied from a rival list. The rival's own limits may be
+   * outdated, so this reads the registers. A block may hide a claim or a lease.
+   */
+  coverRival(blockedSeconds: number): void {
+    this.require(blockedSeconds, true);
+    for (const register of this.#registers.current()) this.require(this.#ttlOf(register), isReservedKey(register.key));
+  }
+
   /** Returns the limit that the next list should have. */
   wanted(mayLower: boolean): number {
     const isUnused = mayLower && this.#clock.monotonicMs() - this.#usedMs >= UNUSED_MS;

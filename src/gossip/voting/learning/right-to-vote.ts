@@ -176,11 +176,11 @@ export class RightToVote {
   }
 
   /** Learns from the voters of a list that lost to the current one. This node doesn't vote until it has. */
-  merge(rival: VoterList): void {
+  merge(rival: VoterList, reporter: string | undefined): void {
     if (this.#term === undefined) return;
     // Each key keeps the receipts of only one list.
     this.#parts.copier.markLoss();
-    this.rivals.merge(rival, this.#running.signal);
+    this.rivals.merge(rival, reporter, this.#running.signal);
   }
 
   /** Called when another voter of the current list lacks values. */

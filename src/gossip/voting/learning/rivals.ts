@@ -2,21 +2,21 @@ import { isLive, type Member } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { GIVE_UP_MS } from '../../replication/repair/anti-entropy.js';
-import { isIn, leaseLimitOf, type Voter, type VoterList } from '../../wire/voter-list.js';
+import { isIn, type Voter, type VoterList } from '../../wire/voter-list.js';
 import type { DecisionCopier } from './decision-copier.js';
 import type { StandingEvent } from './standing.js';
 
 /** Delay before asking a rival's voter again. */
 const AGAIN_MS = 100;
-/** Number of rival voters that this node remembers having learned from. */
-const MAX_MERGED = 64;
+/** Number of rival voters that this node remembers. */
+const MAX_MERGES = 64;
 
 export const TWO_LISTS_WARNING = 'two groups of nodes had separate voter lists; both may have granted the same lock';
 
 /** Learns from the voters of the lists that lost to the current one, one voter after another. */
 export class Rivals {
-  /** Called with the longest TTL of the claims, and of the leases, that came from a rival list. */
-  onClaims: ((seconds: number, leaseSeconds: number) => void) | undefined;
+  /** Called when a rival's decisions have been copied, with the longest TTL behind its blocks, or 0 if it has none. */
+  onClaims: ((blockedSeconds: number) => void) | undefined;
   /** Called if this node had no room for some of a rival's values. */
   onUnheld: (() => void) | undefined;
   readonly #ports: GossipPorts;
@@ -24,8 +24,8 @@ export class Rivals {
   readonly #copier: DecisionCopier;
   readonly #hasExited: (voter: Voter) => boolean;
   readonly #report: (event: StandingEvent) => void;
-  /** The rival voters that this node has learned from, oldest first. Bounded by `MAX_MERGED`. */
-  readonly #merged = new Set<string>();
+  /** The rival voters that this node has tried to learn from, oldest first. Bounded by `MAX_MERGES`. */
+  readonly #merges = new Map<string, { hasLearned: boolean; hasReported: boolean }>();
   #merging: Promise<void> = Promise.resolve();
 
   constructor(
@@ -42,37 +42,48 @@ export class Rivals {
     this.#report = report;
   }
 
-  merge(rival: VoterList, signal: AbortSignal): void {
+  /**
+   * Tries each voter at the first report. If that fails, it tries once more when the voter reports the rival itself.
+   *
+   * @param reporter the instance of the node that has given up the rival
+   */
+  merge(rival: VoterList, reporter: string | undefined, signal: AbortSignal): void {
     for (const voter of rival.voters) {
+      if (voter.instance === this.#peers.self.instance) continue;
       const name = `${voter.instance} ${rival.era.by} ${rival.era.losses}`;
-      if (voter.instance === this.#peers.self.instance || this.#merged.has(name)) continue;
-      this.#merged.add(name);
-      const [oldest = name] = this.#merged;
-      if (this.#merged.size > MAX_MERGED) this.#merged.delete(oldest);
+      const known = this.#merges.get(name);
+      if (known && (known.hasLearned || known.hasReported || voter.instance !== reporter)) continue;
+      const merge = known ?? { hasLearned: false, hasReported: false };
+      merge.hasReported = voter.instance === reporter;
+      const [oldest = name] = this.#merges.set(name, merge).keys();
+      if (this.#merges.size > MAX_MERGES) this.#merges.delete(oldest);
       const sinceMs = this.#ports.clock.monotonicMs();
       this.#report({ kind: 'rival-met' });
       this.#merging = this.#merging.then(async () => {
-        await this.#mergeFrom(voter, rival, sinceMs, signal);
+        merge.hasLearned ||= await this.#mergeFrom(voter, rival, sinceMs, signal);
         this.#report({ kind: 'rival-done' });
       });
     }
   }
 
-  /** Gives up if the voter is dead, or if attempts have failed for too long. */
-  async #mergeFrom(voter: Voter, rival: VoterList, sinceMs: number, signal: AbortSignal): Promise<void> {
-    const [{ clock }, { id, instance }] = [this.#ports, voter];
+  /**
+   * Returns false if the voter exits or dies, or if attempts have failed for too long. The reporter has just seen the
+   * voter running. So if this node still lists it as dead after a partition, it waits for the voter to return.
+   */
+  async #mergeFrom(voter: Voter, rival: VoterList, sinceMs: number, signal: AbortSignal): Promise<boolean> {
+    const { clock } = this.#ports;
     let endMs: number | undefined = sinceMs + GIVE_UP_MS;
+    let wasRunning = false;
     do {
-      const member = this.#peers.members.get(id);
-      // A node that started after the voter exited will never meet it.
-      if (member === undefined && this.#hasExited(voter)) return;
-      if (member !== undefined) {
-        if (!isLive(member) || member.extension?.instance !== instance) return;
+      const member = this.#peers.members.get(voter.id);
+      if (member?.extension?.instance === voter.instance && isLive(member)) {
+        wasRunning = true;
         endMs = this.#copier.attempted(member, await this.#copyFrom(member, rival, signal), sinceMs);
-      }
-      if (endMs === undefined) return;
+        if (endMs === undefined) return true;
+      } else if (wasRunning || this.#hasExited(voter)) return false;
       await clock.sleep(AGAIN_MS, signal);
     } while (!signal.aborted && clock.monotonicMs() < endMs);
+    return false;
   }
 
   /** Returns whether this node now has all of a rival voter's decisions, and the values that it has room for. */
@@ -83,9 +94,7 @@ export class Rivals {
     if (list === undefined || lesson?.blocks === undefined) return false;
     const { instance, records, blocks } = lesson;
     this.#report({ kind: 'rival-taught', blocks });
-    // The rival's blocks come from a third list, whose lease limit is unknown.
-    if (blocks.endMs > clock.monotonicMs()) this.onClaims?.(rival.longestSeconds, rival.longestSeconds);
-    else if (records > 0) this.onClaims?.(rival.longestSeconds, leaseLimitOf(rival));
+    this.onClaims?.(blocks.endMs > clock.monotonicMs() ? rival.longestSeconds : 0);
     if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });
     const outcome = await this.#copier.values(member, instance, signal);

@@ -110,7 +110,8 @@ export class FirstList {
     memory.forget();
     const era = { losses: (list?.era.losses ?? 0) + 1, sinceMs: this.#ports.clock.clusterMs(), by: self.instance };
     const longestSeconds = list?.longestSeconds ?? FIRST_LONGEST_S;
-    this.#search.announce({ era, number: 1, voters: this.#picker.first(list?.voters), former: [], longestSeconds });
+    const limits = { longestSeconds, leaseSeconds: voters.allSupport('blockedData') ? list?.leaseSeconds : undefined };
+    this.#search.announce({ era, number: 1, voters: this.#picker.first(list?.voters), former: [], ...limits });
     return true;
   }
 }

@@ -112,10 +112,7 @@ export class ListAdopter implements VotersView, ElectorView {
     const copier = new DecisionCopier(ports, peers, client, registers, memory, repair);
     this.rightToVote = new RightToVote(ports, peers, copier, memory, (voter) => this.isGoneForGood(voter), hashOf);
     this.ttlLimit = new TtlLimit(ports.clock, peers.voters, registers.table, this.rightToVote);
-    this.rightToVote.rivals.onClaims = (seconds, leaseSeconds) => {
-      this.ttlLimit.require(seconds, false);
-      this.ttlLimit.require(leaseSeconds, true);
-    };
+    this.rightToVote.rivals.onClaims = (blockedSeconds) => this.ttlLimit.coverRival(blockedSeconds);
     this.acceptor = new Acceptor(ports.clock, peers, registers, memory, this);
     ports.metrics.gauge(
       'repram_voters',
@@ -381,7 +378,7 @@ export class ListAdopter implements VotersView, ElectorView {
   receiveList(question: QuestionOf<'voters'> & { readonly instance?: string }): ReplicaReply<'voters'> {
     const { list, rival } = question;
     this.heardFrom(question);
-    if (rival !== undefined) this.rightToVote.merge(rival);
+    if (rival !== undefined) this.rightToVote.merge(rival, question.instance);
     const known = this.list;
     const isKnown = known === undefined || (list !== undefined && compareLists(known, list) === 0);
     return {
@@ -499,8 +496,8 @@ export class ListAdopter implements VotersView, ElectorView {
 
   /**
    * Normally the later list wins. But lists that have no node in common may come from two clusters, and one of them may
-   * have no majority here. That list must not take over. No two lists may supersede each other, or this node would
-   * switch between them forever.
+   * have no majority here. That list must not take over, unless most voters have left the other one. No two lists may
+   * supersede each other, or this node would switch between them forever.
    */
   #supersedes(list: VoterList, own: VoterList): boolean {
     const isLater = compareLists(list, own) > 0;
@@ -508,6 +505,7 @@ export class ListAdopter implements VotersView, ElectorView {
     // A non-voting volunteer follows the roots, also if they have all forgotten its list and started anew.
     const isContinued = isRelated && !this.#peers.members.isNonVoting;
     if (isContinued || compareEras(list.era, own.era) === 0) return isLater;
+    if (isLater && holdsForMajority(own.voters, (voter) => !this.#mayKeep(voter, own))) return true;
     // A voter that has given up a list for a later one doesn't count towards its majority. That includes this node.
     const isSelf = (voter: Voter): boolean => this.#peers.voters.nodeOf(voter, list.voters) === 'self';
     const strength = this.#strengthOf(list, (voter) => this.#mayKeep(voter, list) && (isLater || !isSelf(voter)));
