@@ -126,9 +126,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not been in sync with any other replica for several minutes"
           description: >-
-            Reads from this node may miss values. Check the "data" line of /readyz?verbose. If it shows progress, wait
-            or raise --repair-bandwidth. If not, look for unresponsive members, and check whether this node has a lower
-            storage cap than the others.
+            Reads from this node may miss values. Check the "data" line of /readyz?verbose. If it shows progress, wait,
+            or raise --repair-bandwidth if you have set it. Otherwise look for unresponsive members, and check whether
+            this node has a lower storage cap than the others.
 
       - alert: RepramManagersMissing
         expr: count by (job) (repram_group_managers{job="repram"} < repram_group_size{job="repram"})

@@ -1,4 +1,5 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
+import { network, OPEN } from './world/open-site.js';
 import { isReady, Site } from './world/site.js';
 
 /** 38 MiB, which take three seconds at the default limit. */
@@ -41,6 +42,13 @@ describe.each(['true', 'false'])('with --inbound %s', (inbound) => {
     expect(await copySeconds(site, site.start('n2', 2, { seeds: [1], config: { inbound } }))).toBeGreaterThan(11);
   });
 
+  test('a stranger on an open network copies within the default limit', async () => {
+    const site = await network([1, 2, 3], []);
+    fill(site.node(1));
+    await site.run(30);
+    expect(await copySeconds(site, site.start('n4', 4, { config: { ...OPEN, inbound } }))).toBeGreaterThan(2.5);
+  });
+
   test('later repair keeps to the default limit', async () => {
     const site = new Site();
     const [first] = await site.startAll('n', [1], () => ({}));
@@ -49,4 +57,18 @@ describe.each(['true', 'false'])('with --inbound %s', (inbound) => {
     fill(first);
     expect(await copySeconds(site, second)).toBeGreaterThan(2.5);
   });
+});
+
+test('a member that returns as a new process receives each value once', async () => {
+  const site = new Site();
+  const options = { seeds: [1, 2, 3], config: SET };
+  const nodes = await site.startAll('n', [1, 2, 3], () => options);
+  fill(nodes[0]);
+  await site.run(20);
+  site.world.kill(nodes[2]);
+  await site.run(20);
+  const returned = site.start('n3', 3, options);
+  const merges = vi.spyOn(returned.core.gossip.applier, 'merge');
+  await site.run(10);
+  expect([returned.core.store.held.values, merges.mock.calls.length]).toEqual([COUNT, COUNT]);
 });

@@ -21,7 +21,7 @@ import type {
 } from '../wire/requests.js';
 import type { Cover } from '../wire/voter-list.js';
 import type { Lookups } from './lookups.js';
-import { entryCost, type LocalReplica, livesUnder, MAX_BATCH_BYTES, walkLeaves } from './repair/local-replica.js';
+import { entryCost, type LocalReplica, livesUnder, MAX_PAGE_BYTES, walkLeaves } from './repair/local-replica.js';
 import type { Repair } from './repair/repair.js';
 import type { LaterReply, VolunteerRequests } from './volunteer-requests.js';
 import type { Applier } from './writes/receiver.js';
@@ -325,7 +325,7 @@ export class RepairAnswers {
       const entry = this.#store.entryOrMarker(key);
       if (entry === undefined) continue;
       bytes += wireCost(entry);
-      if (entries.length > 0 && bytes > MAX_BATCH_BYTES) break;
+      if (entries.length > 0 && bytes > MAX_PAGE_BYTES) break;
       entries.push(entry);
     }
     const pauseMs = this.#isBulk(question) ? 0 : this.#local.sent(entries);
@@ -373,7 +373,7 @@ export class RepairAnswers {
     let last = '';
     for (const entry of walkLeaves(this.#store.inventory, leaves, cursor)) {
       const entryBytes = isTaken(entry) ? cost(entry) : 0;
-      const isFull = entries.length > 0 && bytes + entryBytes > MAX_BATCH_BYTES;
+      const isFull = entries.length > 0 && bytes + entryBytes > MAX_PAGE_BYTES;
       if (isFull || looks++ === MAX_ENTRIES) return { entries, next: { cursor: last } };
       if (entryBytes > 0) entries.push(entry);
       bytes += entryBytes;

@@ -85,7 +85,8 @@ export class ChildWrites {
    * were asked to leave still get the write, because they have no other source until they find a new parent.
    */
   sendDown(put: PutMessage, origin?: string): void {
-    if (this.#children.size === 0 || !this.#sent.add(put.messageId)) return;
+    const others = this.#children.size - (origin !== undefined && this.#children.get(origin) ? 1 : 0);
+    if (others === 0 || !this.#sent.add(put.messageId)) return;
     const { enclave = this.#self.enclave } = put;
     const holders = [origin, versionOf(put).version.origin];
     // On a WebSocket, an ACK is always a separate frame.

@@ -37,7 +37,7 @@ import {
 } from '../../../src/gossip/replication/older/hinted-handoff.js';
 import { MAX_PENDING_READS } from '../../../src/gossip/replication/quorum-reader.js';
 import { MAX_SESSION_MS } from '../../../src/gossip/replication/repair/anti-entropy-session.js';
-import { MAX_BATCH_BYTES } from '../../../src/gossip/replication/repair/local-replica.js';
+import { MAX_PAGE_BYTES } from '../../../src/gossip/replication/repair/local-replica.js';
 import { DEDUP_WINDOW_MS } from '../../../src/gossip/replication/writes/dedup.js';
 import { MAX_PROXIED_WRITES } from '../../../src/gossip/replication/writes/proxy-writer.js';
 import { MAX_PENDING_WRITES } from '../../../src/gossip/replication/writes/writer.js';
@@ -163,7 +163,7 @@ const BETWEEN_NODES: readonly Row[] = [
     mib(MAX_UNREAD_BYTES),
     seconds(IDLE_TIMEOUT_MS),
   ],
-  ['Repair', minutes(MAX_SESSION_MS), kib(MAX_BATCH_BYTES)],
+  ['Repair', minutes(MAX_SESSION_MS), kib(MAX_PAGE_BYTES)],
   ['Root list', bytes(MAX_LINE_BYTES), MAX_NODES],
   ['Root list source', bytes(MAX_DOCUMENT_BYTES), MAX_CANDIDATES, seconds(SOURCE_TIMEOUT_MS)],
   ["Sockets that haven't sent `hello`", MAX_WAITING_SOCKETS, seconds(HELLO_TIMEOUT_MS)],

@@ -86,6 +86,17 @@ interface KeyDiff {
   readonly expired: ExpiredKey[];
 }
 
+type PullRange = Pick<QuestionOf<'pull'>, 'leaves' | 'cursor'>;
+
+interface PulledPage {
+  readonly entries: readonly Entry[];
+  /** Whether the peer has left out large values. */
+  readonly areLonger: boolean;
+  readonly rest: PullRange | undefined;
+}
+
+/** After a full page, a pull names only this many leaves. Naming all of them would cost a tenth of the copy's CPU time. */
+const LEAVES_AFTER_CURSOR = 256;
 /** Number of branches whose leaves are compared in one request. */
 const BRANCHES_AT_A_TIME = 32;
 /** Maximum number of local keys compared in one batch, and of differences collected before a transfer. */
@@ -272,23 +283,35 @@ export class AntiEntropySession {
   /** Copies whole leaves that are empty on this node. Large values are fetched by key afterwards. */
   async #pull(leaves: readonly number[]): Promise<boolean> {
     let areLonger = false;
-    let cursor: string | undefined;
-    do {
-      const from = cursor === undefined ? {} : { cursor };
-      const { capacity = MAX_PULLED_BYTES, ...others } = this.#local.terms;
-      const terms = { ...others, ...this.#delivery, capacity: Math.min(capacity, MAX_PULLED_BYTES) };
-      const answer = await this.#receiving(this.#ask({ op: 'pull', leaves, ...from, ...terms }, MAX_PULLED_BYTES));
-      if (answer === undefined) return false;
-      const { entries } = answer;
-      const isPutOff = entries.length === 0 && answer.cursor !== undefined && answer.cursor === cursor;
-      if (isPutOff) await this.#clock.sleep(PAUSE_MS, this.#options.signal);
-      else if (answer.cursor !== undefined && !leadsOn(leaves, answer.cursor, cursor)) return false;
+    let next: Promise<PulledPage | undefined> | undefined = this.#pullPage({ leaves });
+    while (next !== undefined) {
+      const page: PulledPage | undefined = await this.#receiving(next);
+      if (page === undefined) return false;
+      const { entries, rest }: PulledPage = page;
+      // Without a bandwidth limit, the peer prepares the next page while this node stores the last one.
+      next = rest && this.#options.isBulk ? this.#pullPage(rest) : undefined;
+      if (next) await this.#clock.sleep(0);
       await this.#receive(entries.filter(({ version }) => this.#selection.isSettled(version)));
       if (!(await this.#tell(this.#local.expiredSince(entries)))) return false;
-      areLonger ||= answer.longer === true;
-      cursor = answer.cursor;
-    } while (cursor !== undefined);
+      areLonger ||= page.areLonger;
+      next ??= rest && this.#pullPage(rest);
+    }
     return !areLonger || this.#exchange(leaves);
+  }
+
+  async #pullPage(range: PullRange): Promise<PulledPage | undefined> {
+    const leaves = range.cursor === undefined ? range.leaves : range.leaves.slice(0, LEAVES_AFTER_CURSOR);
+    const { capacity = MAX_PULLED_BYTES, ...others } = this.#local.terms;
+    const terms = { ...others, ...this.#delivery, capacity: Math.min(capacity, MAX_PULLED_BYTES) };
+    const answer = await this.#ask({ op: 'pull', ...range, leaves, ...terms }, MAX_PULLED_BYTES);
+    if (answer === undefined) return undefined;
+    const { entries, cursor, longer: areLonger = false } = answer;
+    const isPutOff = entries.length === 0 && cursor !== undefined && cursor === range.cursor;
+    if (isPutOff) await this.#clock.sleep(PAUSE_MS, this.#options.signal);
+    else if (cursor !== undefined && !leadsOn(leaves, cursor, range.cursor)) return undefined;
+    const left = range.leaves.slice(cursor === undefined ? leaves.length : leaves.indexOf(leafOf(cursor)));
+    const rest = { leaves: left, ...(cursor !== undefined && { cursor }) };
+    return { entries, areLonger, rest: left.length > 0 ? rest : undefined };
   }
 
   /**
@@ -411,7 +434,10 @@ export class AntiEntropySession {
 
   async #give(newer: readonly string[]): Promise<boolean> {
     const keys = newer.filter((key) => !this.#withhold(key));
-    const held = (key: string): readonly Entry[] => [this.#store.entryOrMarker(key) ?? []].flat();
+    const held = (key: string): readonly Entry[] => {
+      const entry = this.#store.entryOrMarker(key);
+      return entry ? [entry] : [];
+    };
     let left = keys.length;
     for (const batch of batches(keys, (key) => costOf(held(key)))) {
       const entries = batch.flatMap(held);

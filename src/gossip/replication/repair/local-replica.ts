@@ -15,7 +15,7 @@ import type { Shortfall } from './shortfall.js';
  * Maximum size of one repair request or reply, measured by `entryCost`. A larger entry is sent on its own. Encoding,
  * decoding or storing a batch of this size blocks the node for only a few milliseconds.
  */
-export const MAX_BATCH_BYTES: number = 128 * 1024;
+export const MAX_PAGE_BYTES: number = 128 * 1024;
 
 /** Per-entry overhead in bytes, on top of key and value. It covers both framing and processing. */
 const ENTRY_COST = 128;
@@ -159,7 +159,7 @@ export function costOf(entries: readonly Entry[]): number {
 export function* batches<T>(
   items: Iterable<T>,
   cost: (item: T) => number,
-  most: number = MAX_BATCH_BYTES,
+  most: number = MAX_PAGE_BYTES,
 ): Generator<readonly T[], void, undefined> {
   let batch: T[] = [];
   let sum = 0;

@@ -2,6 +2,7 @@ import type { Version } from '../../basics/version.js';
 import type { Belonging } from '../../belonging/belonging.js';
 import {
   incarnationOf,
+  isAnotherProcess,
   isAvailableFor,
   isGone,
   isLive,
@@ -393,8 +394,11 @@ class MemberPartners implements Partners {
   }
 
   /** @param isYoung true if this node recently started or merged. Syncing with a joining member is then not delayed */
-  memberChanged({ kind, member }: MemberEvent, isYoung: boolean): void {
-    if (!isYoung && (kind === 'joined' || kind === 'restarted')) {
+  memberChanged(event: MemberEvent, isYoung: boolean): void {
+    const { kind, member } = event;
+    // A process that has run for longer behind a partition may have taken writes, so it gets a session soon.
+    const hasJustStarted = isAnotherProcess(event) && this.#uptimeMs(member) < YOUNG_MS;
+    if (!isYoung && (kind === 'joined' || kind === 'restarted' || hasJustStarted)) {
       this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
     }
     if (kind !== 'evicted' && !isGone(member)) return;
@@ -418,12 +422,13 @@ class MemberPartners implements Partners {
     return member.state === 'alive' && !member.reachable && member.strikes === 0;
   }
 
-  /**
-   * Returns how long to delay the first sync with a new member. The member's uptime is estimated from its incarnation
-   * number, which is initially its start time.
-   */
+  /** Returns how long to delay the first sync with a new member. */
   #leftAloneMs(member: Member): number {
-    const sinceStartMs = Math.max(0, this.#clock.nowMs() - incarnationOf(member));
-    return Math.max(MET_MS, LEFT_ALONE_MS - sinceStartMs);
+    return Math.max(MET_MS, LEFT_ALONE_MS - this.#uptimeMs(member));
+  }
+
+  /** Estimates a member's uptime from its incarnation number, which is initially its start time. */
+  #uptimeMs(member: Member): number {
+    return Math.max(0, this.#clock.nowMs() - incarnationOf(member));
   }
 }

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Entry } from '../../../../src/gossip/basics/entry.js';
-import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
+import { MAX_PAGE_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
 import { LEAVES, leafOf } from '../../../../src/gossip/wire/key-space.js';
 import type { QuestionOf, ReplicaOp } from '../../../../src/gossip/wire/requests.js';
 import { MAX_UNORDERED } from '../../../../src/node/store/range-index.js';
@@ -211,7 +211,7 @@ describe('RepairAnswers', () => {
 
   describe('the answer to fetch', () => {
     it('omits missing keys and entries that do not fit in the batch', () => {
-      replica.put('a', { text: 'x'.repeat(MAX_BATCH_BYTES) });
+      replica.put('a', { text: 'x'.repeat(MAX_PAGE_BYTES) });
       replica.put('b');
       const keysOf = (keys: readonly string[]) => {
         const reply = replica.answer({ op: 'fetch', keys });

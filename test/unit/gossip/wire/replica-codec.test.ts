@@ -8,7 +8,7 @@ import {
   MAX_REPLICA_VALUES,
   MAX_VALUE_BYTES,
 } from '../../../../src/gossip/basics/limits.js';
-import { MAX_BATCH_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
+import { MAX_PAGE_BYTES } from '../../../../src/gossip/replication/repair/local-replica.js';
 import { decodeCbor, encodeCbor } from '../../../../src/gossip/wire/cbor.js';
 import {
   decodeReplicaAnswer,
@@ -40,9 +40,9 @@ function spoiled(field: string, value: unknown): Uint8Array {
 
 describe('replica codec', () => {
   test('accepts the largest value at the end of a full batch', () => {
-    const full = entry(NOW_MS, { bytes: new Uint8Array(MAX_BATCH_BYTES) });
+    const full = entry(NOW_MS, { bytes: new Uint8Array(MAX_PAGE_BYTES) });
     const largest = entry(NOW_MS, { key: 'k'.repeat(MAX_KEY_BYTES), bytes: new Uint8Array(MAX_VALUE_BYTES).fill(7) });
-    expect(given([full, largest]).map(({ bytes }) => bytes.byteLength)).toEqual([MAX_BATCH_BYTES, MAX_VALUE_BYTES]);
+    expect(given([full, largest]).map(({ bytes }) => bytes.byteLength)).toEqual([MAX_PAGE_BYTES, MAX_VALUE_BYTES]);
   });
 
   test('decodes each value into its own buffer', () => {

@@ -4,7 +4,7 @@ import {
   MAX_PULLED_BYTES,
   MAX_SESSION_MS,
 } from '../../../../../src/gossip/replication/repair/anti-entropy-session.js';
-import { costOf, MAX_BATCH_BYTES } from '../../../../../src/gossip/replication/repair/local-replica.js';
+import { costOf, MAX_PAGE_BYTES } from '../../../../../src/gossip/replication/repair/local-replica.js';
 import type { QuestionOf, ReplicaOp, ReplicaReply } from '../../../../../src/gossip/wire/requests.js';
 import { footprint } from '../../../../../src/node/store/storage-use.js';
 import { keysOfLeafZero } from '../../../../support/crafted-keys.js';
@@ -60,6 +60,12 @@ describe('an anti-entropy session', () => {
     there.put('a');
     expect(await run()).toMatchObject({ outcome: 'equal', moved: 0 });
     expect(there.asked.map(({ op }) => op)).toEqual(['digest']);
+  });
+
+  it.each([false, true])('pulls each value of a large store once (in bulk: %s)', async (isBulk) => {
+    for (let i = 0; i < 12_000; i++) there.put(`k/${i}`);
+    expect(await run({ isBulk })).toMatchObject({ outcome: 'repaired', moved: 12_000 });
+    expect([areEqual(), opsAsked()]).toEqual([true, ['digest', 'leaves', 'pull']]);
   });
 
   it("preserves an entry's metadata", async () => {
@@ -144,8 +150,8 @@ describe('an anti-entropy session', () => {
 describe("a session's transfers", () => {
   it('use limited batches, and send an oversized value on its own', async () => {
     for (let i = 0; i < 60; i++) (i % 2 === 0 ? here : there).put(`k/${i}`, { text: 'x'.repeat(20_000) });
-    there.put('large', { text: 'x'.repeat(2 * MAX_BATCH_BYTES) });
-    here.put('large too', { text: 'x'.repeat(2 * MAX_BATCH_BYTES) });
+    there.put('large', { text: 'x'.repeat(2 * MAX_PAGE_BYTES) });
+    here.put('large too', { text: 'x'.repeat(2 * MAX_PAGE_BYTES) });
     const sizes: number[] = [];
     const ask = async <Op extends ReplicaOp>(question: QuestionOf<Op>): Promise<ReplicaReply<Op>> => {
       const reply = there.answer(question);
@@ -156,8 +162,8 @@ describe("a session's transfers", () => {
     };
     await run({ ask });
     expect(areEqual()).toBe(true);
-    expect(Math.max(...sizes)).toBeLessThanOrEqual(MAX_BATCH_BYTES);
-    expect(Math.max(...sizes)).toBeGreaterThan(MAX_BATCH_BYTES / 2);
+    expect(Math.max(...sizes)).toBeLessThanOrEqual(MAX_PAGE_BYTES);
+    expect(Math.max(...sizes)).toBeGreaterThan(MAX_PAGE_BYTES / 2);
   });
 
   it.each(['inbound', 'outbound'] as const)('stay within the %s bandwidth limit', async (direction) => {
