@@ -1,6 +1,7 @@
 import { join } from 'node:path';
-import { CLI, eventually, freePorts, NodeProcess, type SpawnOptions } from '../lib/node-process.js';
+import { ANSWER_TIMEOUT_MS, CLI, eventually, freePorts, NodeProcess, type SpawnOptions } from '../lib/node-process.js';
 import { longest } from './figures.js';
+import { sendLightly } from './light-client.js';
 
 /** Where a node runs: its address, and the command prefix that enters its network namespace. */
 export interface NodeLocation {
@@ -41,6 +42,7 @@ const PAGE = 10_000;
 /** A repram-node process, with the queries that drills need. */
 export class DrillNode extends NodeProcess {
   readonly place: NodeLocation;
+  readonly #hasOwnFetch: boolean;
   #upMs = Number.NaN;
 
   /** @param fetch override this if the node may use TLS */
@@ -48,6 +50,7 @@ export class DrillNode extends NodeProcess {
     const { host, port, enter } = place;
     super(id, port, environment, { host, command: [...enter, process.execPath, CLI], fetch });
     this.place = place;
+    this.#hasOwnFetch = fetch !== globalThis.fetch;
   }
 
   /** When the node first answered, by `performance.now()`. */
@@ -71,11 +74,19 @@ export class DrillNode extends NodeProcess {
 
   /** Returns the response status, or 0 if there was no response. */
   override put(key: string, value: string | Uint8Array, ttlSeconds = 3600): Promise<number> {
-    return super.put(key, value, ttlSeconds).catch(() => 0);
+    if (this.#hasOwnFetch) return super.put(key, value, ttlSeconds).catch(() => 0);
+    const path = `/v1/data/${encodeURIComponent(key)}?ttl=${ttlSeconds}`;
+    return sendLightly(this.url, path, ANSWER_TIMEOUT_MS, value).then(
+      ({ status }) => status,
+      () => 0,
+    );
   }
 
   async text(key: string): Promise<string | undefined> {
-    return (await this.get(key))?.toString();
+    if (this.#hasOwnFetch) return (await this.get(key))?.toString();
+    const { status, text } = await sendLightly(this.url, `/v1/data/${encodeURIComponent(key)}`, LOOK_TIMEOUT_MS);
+    if (status !== 200 && status !== 404) throw new Error(`GET ${key} on ${this.id}: ${status}`);
+    return status === 200 ? text : undefined;
   }
 
   /** Returns the members that the node lists, by id. */

@@ -13,7 +13,7 @@ export const CLI: string = resolve('dist/node/cli/main.js');
 const START_TIMEOUT_MS = 30_000;
 const STOP_TIMEOUT_MS = 12_000;
 /** The response timeout. It is longer than a node's own quorum timeout for writes. */
-const ANSWER_TIMEOUT_MS = 30_000;
+export const ANSWER_TIMEOUT_MS = 30_000;
 const MIN_POLL_MS = 10;
 const MAX_POLL_MS = 100;
 const MAX_LOG_CHARS = 1024 * 1024;
