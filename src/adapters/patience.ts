@@ -39,7 +39,7 @@ export class Patience {
     return this.#run(call, SILENCE_MS, OutcomeUnknown);
   }
 
-  /** Like `changeOnce`, but retries after an unknown outcome, as beside nodes of 0.5.0. The write may apply twice. */
+  /** Like `changeOnce`, but retries after an unknown outcome, which 0.5.0 nodes need. The write may apply twice. */
   change<T>(call: Call<T>): Promise<T> {
     return this.changeOnce(async (signal) => {
       for (let attempt = 1; ; attempt++) {

@@ -168,7 +168,7 @@ export function later(ms: number, task: () => void): () => void {
 const MAX_TICK_INTERVALS = 2.5;
 
 /**
- * The clock for silence. Calls `task` every `ms` with the time that has passed, without keeping the process alive. A
+ * Measures silence. Calls `task` every `ms` with the time that has passed, without keeping the process alive. A
  * late tick counts for little, so that a process that has stalled reads its input before it blames others.
  */
 export function everyTick(ms: number, task: (passedMs: number) => void): () => void {

@@ -113,7 +113,7 @@ class Routes {
     this.#own = ipv4First(network.addresses().filter(this.#isUsable));
   }
 
-  /** Returns this machine's address on a signed root list. Any other seed address may be one that floats. */
+  /** Returns this machine's address on a signed root list. Other seeds may be floating IPs, so they don't count. */
   among(roots: readonly HostPort[]): ChosenAddress | undefined {
     const address = this.#own.find((ip) => roots.some(({ host, port }) => host === ip && port === this.#port));
     return address === undefined ? undefined : { address, reason: 'the root list names it' };

@@ -63,7 +63,7 @@ export class AutoRemoval {
     this.#ticker.stop();
   }
 
-  /** An attached node can't tell who is missing, so the time starts anew when it becomes a member. */
+  /** An attached node can't tell which members are missing, so the timers restart when it becomes a member. */
   #reset(): void {
     this.#workedMs = this.#parts.clock.monotonicMs();
     this.#aloneMs = this.#workedMs;

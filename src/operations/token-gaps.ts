@@ -1,7 +1,7 @@
 import { listed } from '../gossip/basics/text.js';
 import type { AskedTokens, NodeFacts } from './assessment.js';
 
-/** It is separate from `Assessment`, because every kind of call still works. */
+/** The nodes that lack a token that others require. Not part of `Assessment`, because all calls still work. */
 export interface TokenGaps {
   readonly detail: string;
   /** Ids of the nodes that ask for no client token, although others do. */

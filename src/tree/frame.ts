@@ -56,7 +56,7 @@ export interface FrameExtension {
    * parent confirms that it does.
    */
   readonly majority?: true;
-  /** In a welcome on an open network: the child must take `sentMs` even if its own time is later. */
+  /** In a welcome on an open network: the child must set its cluster time back to `sentMs` if it is ahead. */
   readonly isTimeBinding?: true;
   /** In a welcome, the parent's `--max-ttl`. Earlier releases don't send it. */
   readonly maxTtlSeconds?: number;
@@ -182,7 +182,7 @@ export interface ViewFrame {
    * of the replicas that it can't reach. Earlier releases never send it.
    */
   readonly cutOffFrom?: readonly Candidate[];
-  /** Set while a member's release doesn't know request ids. */
+  /** Set while any member runs a release without request ids. */
   readonly lacksRepeats?: true;
 }
 

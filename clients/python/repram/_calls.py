@@ -222,7 +222,7 @@ class Calls:
         call = Call("PUT", path, limits or self.open, condition, self.encrypted(key, body), changes=key)
         call.is_claim, call.may_check = role == "claim", role != "renewal"
         if in_line:
-            # A rejection by the line would say nothing about an earlier attempt.
+            # If other claims are waiting, the node refuses without a vote. That wouldn't settle an earlier attempt.
             call.path, call.repeat_path = path + ("?" if ttl is None else "&") + "in_line=true", path
         try:
             answer = await self._change(call, "written")

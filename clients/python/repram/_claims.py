@@ -38,7 +38,7 @@ _FAILOVER_WAIT = 5
 _MAX_FAILURES = 3
 _NO_LINE = (400, 403, 404, 405)
 
-# If a claim expires before its response arrives, it is written again for a TTL, but at least for this many seconds.
+# If a claim expires before its response arrives, we keep retrying for one TTL, or this many seconds if that is longer.
 _MIN_REWRITING = 5
 
 # Without a line, all waiters learn at the same moment that a claim is free. To avoid a stampede, each waits a random

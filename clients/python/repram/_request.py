@@ -134,7 +134,7 @@ class Call:
         return "queue" if self.has_deadline else "read"
 
     def aside(self, path: str) -> Call:
-        """Returns a read that prepares this call."""
+        """Returns a GET with this call's limits and clock, such as a health check."""
         return Call("GET", path, self.limits, clock=self.clock)
 
     def is_worth_repeating(self, answer: Answer) -> bool:

@@ -97,7 +97,7 @@ class Retries:
         while queue and queue[0][0] < self.end:
             at, url = queue.pop(0)
             faults = self._faults.get(url, [])
-            # The grace of a cancelled call also covers a missed deadline.
+            # `pause` raises if the call is cancelled. A call with a grace period still retries a missed deadline.
             if not (call.limits.grace and faults[-1:] == ["late"]):
                 await call.limits.pause(at - call.clock.now())
             asked = call.clock.now()

@@ -44,7 +44,7 @@ _BLOCK_POLL = 1
 # How long nodes remember a result, counted from the start of the first attempt's deadline.
 _RECEIPT = 10
 
-# What a node has said is trusted for this long.
+# How long we trust a node's last response, and its report on request ids.
 FRESH = 5
 
 # With less time than this, an attempt could turn a clear refusal into an unknown outcome.

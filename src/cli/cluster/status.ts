@@ -22,7 +22,7 @@ function fieldRows(fields: Readonly<Record<string, unknown>>): StatusRow[] {
   });
 }
 
-/** The word that people read for a node's `role`. Scripts get the value of the field, in JSON and in a pipe. */
+/** The display name of a node's `role`. JSON and piped output keep the raw value. */
 export function roleText(role: string): string {
   if (role === 'substrate') return 'member';
   return role === 'transient' ? 'attached' : role;

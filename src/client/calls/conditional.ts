@@ -59,7 +59,7 @@ function requestOf(call: ChangeCall): NodeRequest {
     isRenewal,
     settleMs,
     isGuarded: ONE_TAG.test(condition),
-    // A refusal because of the line needs no vote, so it wouldn't prove that the first attempt is over.
+    // If other claims are waiting, the node refuses without a vote. That wouldn't settle the first attempt.
     repeat: isInLine ? () => requestOf({ ...call, isInLine: false }) : undefined,
   };
 }

@@ -51,7 +51,7 @@ interface Turn {
   isChecked: boolean;
 }
 
-/** Runs one call under the retry policy. This is the only loop that sends a request again. */
+/** Runs one call under the retry policy. The transports never resend a request. */
 export class Call {
   /** The node that answered. */
   url = '';
@@ -64,11 +64,11 @@ export class Call {
   readonly #queue: Turn[];
   readonly #hasOthers: boolean;
   #request: NodeRequest;
-  /** The most telling error of each node that has failed. */
+  /** The most useful error from each node that has failed. */
   #errors: Map<string, Error> | undefined;
   #id: RequestId | undefined;
   #doubt: Doubt = 'none';
-  /** The first attempt in doubt. */
+  /** The first attempt that failed but may have taken effect. */
   #first: { readonly deadline: Deadline; readonly error: OutcomeUnknown } | undefined;
 
   constructor(nodes: Nodes, request: NodeRequest, urls: readonly string[]) {
@@ -249,7 +249,7 @@ export class Call {
     });
   }
 
-  /** Unless the call is in doubt, the other nodes have failed their health checks all this time. */
+  /** Skips the remaining nodes. If the call isn't in doubt, they failed their health checks, so each gets an error. */
   #dropOthers({ cause }: Error): void {
     const others = this.#queue.splice(0).filter(({ url }) => !this.#errors?.has(url));
     if (this.#first !== undefined) return;

@@ -68,7 +68,7 @@ export class Link {
     return this.#suspecting(this.#transmit(attempt), attempt.call.untilMs !== undefined);
   }
 
-  /** Asks for the node's health within the limits of an attempt, which also updates `report`. Ends like `send`. */
+  /** Asks for the node's health within the limits of an attempt, which also updates `report`. Fails like `send`. */
   async check({ call: { signal }, ms, startMs, stays, mayDrop }: Attempt): Promise<Outcome> {
     for (let shared = this.#check; shared !== undefined; shared = this.#check) {
       const outcome = await within(ms, signal, (limited) => unlessAborted(shared, limited), startMs).catch((error) => {
@@ -136,7 +136,7 @@ export class Link {
   async #transmit(attempt: Attempt): Promise<Outcome> {
     const [{ call }, hadSession] = [attempt, this.#sessions.isOpen];
     const asking = this.#sessions.ask(attempt);
-    // No pause before an HTTP request, so that the next call of a burst counts it.
+    // Don't await before an HTTP request: the next call of a burst must see this request in `http.calls`.
     const answer = asking && (await asking);
     if (answer !== undefined) {
       if (isExpected(call, answer.status)) return answerOf(call, answer);

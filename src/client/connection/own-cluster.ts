@@ -3,7 +3,7 @@ import { later, unlessAborted } from '../time.js';
 import type { Link } from './link.js';
 import { canShareWork } from './platform.js';
 
-/** A program that ends sooner never contacts its other nodes. */
+/** The delay before asking the other nodes for their cluster ids. A program that exits sooner never asks. */
 const SURVEY_MS = 1000;
 
 /** A node of another cluster is asked again after this time, because the clusters may have merged. */
@@ -19,7 +19,7 @@ export class OwnCluster {
   readonly #links: readonly Link[];
   readonly #warn: (message: string) => void;
   readonly #ours = new Set<Link>();
-  /** The latest look at the peers of each node that has named another id. */
+  /** The latest check of the peer list, for each node that reported a different cluster id. */
   readonly #looks = new Map<Link, { readonly atMs: number; readonly isOurs: Promise<boolean> }>();
   readonly #warned = new Set<Link>();
   #endSurvey: (() => void) | undefined;
@@ -66,7 +66,7 @@ export class OwnCluster {
     return new NotReachable(message);
   }
 
-  /** The only node that we knew may have failed before a merge changed the id. */
+  /** Recognizes our cluster by its members, because our only known node may have died before a merge changed the id. */
   #hasPeerOfOurs(link: Link): Promise<boolean> {
     const last = this.#looks.get(link);
     if (last !== undefined && performance.now() - last.atMs <= RECHECK_MS && canShareWork()) return last.isOurs;

@@ -5,7 +5,7 @@ interface OpenCalls {
   readonly key: string;
   oldest: number;
   next: number;
-  /** Calls that ended before an older one. The timeout of that call bounds them. */
+  /** The serials of calls that ended while an older call was open. The older call's timeout bounds this set. */
   ended: Set<number> | undefined;
 }
 

@@ -31,7 +31,7 @@ export const BLOCK_POLL_MS = 1000;
 /** How long nodes remember a result, counted from the start of the first attempt's deadline. */
 export const RECEIPT_MS = 10_000;
 
-/** What a node has said is trusted for this long. */
+/** How long we trust a node's last response, and its report on request ids. */
 const FRESH_MS = 5000;
 
 /** With less time than this, an attempt could turn a clear refusal into an unknown outcome. */

@@ -24,7 +24,7 @@ const PING_ID = 0;
 /** The id of calls that get no answer. */
 const NO_ID = -1;
 
-/** A burst of calls waits this many ticks for a session to open. A proxy may never let it. */
+/** A burst of calls waits this many ticks for a session to open. A proxy may stall the handshake forever. */
 const OPENING_TICKS = 10;
 
 interface SessionOwner {

@@ -25,7 +25,7 @@ const REST_MS: Readonly<Record<SessionEnd, number>> = { unused: 0, lost: 1000, r
 /** Long polls that don't fit into a session open another. Together they stay below a node's limit for one address. */
 const MAX_SESSIONS = 4;
 
-/** The node's other parts. */
+/** The parts of the node's `Link` that sessions use. */
 interface SessionsOwner {
   readonly liveness: Liveness;
   readonly report: Report;

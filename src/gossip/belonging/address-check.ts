@@ -64,7 +64,7 @@ export class AddressCheck {
     });
   }
 
-  /** A root is its address, so it keeps that address for as long as the list names it. */
+  /** A root is identified by its address, so it doesn't move while that address is on the root list. */
   get mayMove(): boolean {
     return this.#addresses !== undefined && !this.#peers.members.roots.includesSelf;
   }

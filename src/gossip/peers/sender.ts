@@ -187,8 +187,8 @@ export class Sender {
   }
 
   /**
-   * A connection to a name stays with the machine that had the name then. That may have been the wrong one.
-   * No live member may be using the connection.
+   * Closes the connection unless a live member uses it. The next request then resolves the host name again, in case the
+   * name pointed to the wrong machine.
    */
   #dialAnew(address: HostPort): void {
     const isUsed = this.#members.live().some((member) => sameHostPort(member.address, address));

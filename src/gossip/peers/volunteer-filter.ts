@@ -19,7 +19,7 @@ import { addressOf } from './transitions.js';
 export type Filtered = Message | 'early' | 'declined' | 'ignored';
 
 /**
- * Takes out of a volunteer's messages and responses whatever only a root may say. The code behind this filter can
+ * Filters a volunteer's messages and responses, removing what only roots may say. The code behind this filter can
  * therefore believe every sender. Outside open networks, everything passes. `VolunteerRequests` does the same for replica
  * requests.
  *

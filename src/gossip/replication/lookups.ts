@@ -27,7 +27,7 @@ const AGAIN_MS = 50;
 /** Maximum number of keys that one page scans, including those without a value. */
 const LOOKS = 8192;
 
-/** The node can't tell. */
+/** This node may lack values, and no other node could answer for it. */
 export interface Unsure {
   readonly kind: 'unsure';
   readonly why: string;

@@ -104,8 +104,8 @@ export class VolunteerRequests {
   }
 
   /**
-   * Whether to trust the TTL of a version that this node lacks. The sender may have cut another node's write short. So a
-   * root takes such a copy only if the other roots have none.
+   * Whether to trust the TTL of a version that this node lacks. The sender may have shortened another node's TTL.
+   * So a root accepts such a copy only if the other roots have none.
    */
   #isWhole(version: Version, isOwn: boolean): boolean {
     return !this.#isGuarded || (!this.isBehind && (isOwn || this.#repair.hasAskedRootsFor(version)));

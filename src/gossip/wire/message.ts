@@ -51,7 +51,7 @@ export interface NodeExtension {
   readonly isNamed?: true;
   /**
    * Sent by a root: the expiry of its newest root list, in Unix seconds. It tells other nodes that a newer list exists,
-   * but never makes the sender a root. Only release 0.5 takes it for that.
+   * but never makes the sender a root. Only release 0.5 treats the sender as a root.
    */
   readonly rootListS?: number;
   /** Set by a root: its `--max-ttl`. */

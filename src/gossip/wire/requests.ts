@@ -189,7 +189,7 @@ interface Replies {
     readonly witness?: Witness;
     /** The responder is a voter of the list in `witness`, and has the values written under earlier lists. */
     readonly canRead?: true;
-    /** Set for such a voter, even if it lacks some of those values. */
+    /** How many of the earlier lists' values this voter has. Unlike `canRead`, it is also set if some are missing. */
     readonly cover?: Cover;
   } & Admission;
   /** `cursor` is set if there are more keys. */

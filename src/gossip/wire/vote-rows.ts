@@ -216,7 +216,7 @@ export function addMore<Row extends VoteRow>(rows: readonly Row[], bytes: Uint8A
 
 /**
  * Encodes the receipts of each row's decision, which earlier releases ignore. Returns `undefined` if there is nothing to
- * say. The sender's `lossMs` is part of this field, because a message has room for only 16.
+ * say. The sender's `lossMs` is part of this field, because a message can have only 16 fields.
  */
 export function encodeReceipts(rows: readonly VoteRow[], lossMs = 0): Uint8Array | undefined {
   const all = rows.map((row) => decidedIn(row)?.receipts);

@@ -189,5 +189,5 @@ export function voteTimeoutMs(roundTripMs: number): number {
   return Math.max(VOTE_TIMEOUT_MS, Math.ceil(4 * roundTripMs));
 }
 
-/** Copies of a value may expire this far apart because of the time in transit. A larger gap means that a copy was cut short. */
+/** Copies of a value may expire this far apart because of the time in transit. A larger gap means a shortened TTL. */
 export const TRANSIT_MS = 1000;

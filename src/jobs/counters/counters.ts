@@ -27,7 +27,7 @@ function passesLimit(next: number, { by, limit }: Increment): boolean {
   return by < 0 ? limit <= 0 && next < limit : next > limit;
 }
 
-/** What a batch makes of one state of its counter. */
+/** The result of applying a batch of increments to one value of the counter. */
 interface Tally {
   readonly counts: readonly Count[];
   readonly plan: NewValue | 'keep';

@@ -70,8 +70,8 @@ interface Journey {
 
 /**
  * Brings a call to the coordinator, or to the parent if this node is attached. If that node declines, the next one is
- * asked. A call is also repeated after silence or an unknown outcome, except for an increment beside an earlier release.
- * Each attempt has a deadline, which must pass before the call is repeated.
+ * asked. A call is also repeated after silence or an unknown outcome, but an increment only if all replicas support
+ * receipts. Each attempt has a deadline, which must pass before the call is repeated.
  */
 export class Forwarding {
   readonly #ports: ForwardingPorts;

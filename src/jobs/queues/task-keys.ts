@@ -29,7 +29,7 @@ export class TaskKeys {
     this.#maxSeconds = maxSeconds;
   }
 
-  /** @param heldMs how long a lost lease may still run. This value replaces it, so it delays the task that long */
+  /** @param heldMs how long a lost lease may still run. A task without a lease is delayed at least that long */
   encode(task: Task, nowMs: number, heldMs = 0): NewValue {
     const isEarly = heldMs > 0 && task.leaseId === '' && task.dueMs < nowMs + heldMs;
     return encodeTask(isEarly ? { ...task, dueMs: nowMs + heldMs } : task, nowMs, this.#maxSeconds);

@@ -122,8 +122,8 @@ export interface NodeConfig {
   /** Storage limit for values, including their overhead. 0 means unlimited. */
   readonly maxStorageBytes: number;
   /**
-   * Whether the addresses that use most are refused first when storage is scarce. With `auto`, only the roots of a
-   * public network do that.
+   * Whether the client addresses that use the most storage are refused first when it is scarce. With `auto`, only the
+   * roots of a public network do that.
    */
   readonly fairShare: FairShareMode;
   /** Limit on the entry data that repair transfers, in bytes per second in each direction. 0 means unlimited. */

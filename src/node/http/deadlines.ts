@@ -30,7 +30,7 @@ export function isMissed(deadline: Deadline | undefined, clock: ClusterClock): b
   return nowMs < deadline.fromMs || nowMs > deadline.untilMs;
 }
 
-/** Returns the cluster's id, or an empty string if there is none that a header can carry. Another node chose it. */
+/** Returns the cluster's id, or an empty string if it is missing or unsafe in a header. A peer may have chosen it. */
 export function clusterIdOf({ gossip }: Pick<Core, 'gossip'>): string {
   const id = gossip.belonging.clusterId;
   return /^[\w-]+$/.test(id) ? id : '';

@@ -169,8 +169,8 @@ export class HttpServer {
   }
 
   /**
-   * Binds the port, calls `attach` with it and the bound address, and routes all requests to the returned handlers. Resolves with the bound
-   * port.
+   * Binds the port, calls `attach` with it and the bound address, and routes all requests to the returned handlers.
+   * Resolves with the bound port.
    */
   listen(
     port: number,

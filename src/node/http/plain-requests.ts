@@ -90,7 +90,7 @@ export class PlainRequests {
     // expired.
     const owned = ownedText(text);
     const fields = readFields(owned);
-    // A block with a request id never comes again.
+    // Headers with a request id differ on every call, so don't cache them.
     if (fields === undefined || fields.requestId !== undefined) return fields;
     if (this.#known.size >= MAX_KNOWN) this.#known.clear();
     this.#known.set(owned, fields);

@@ -315,7 +315,7 @@ export class RequestAdmission {
     return { status: 429, headers, body: Buffer.from('Rate limit exceeded') };
   }
 
-  /** The address that the limits for clients go by. */
+  /** The client's address, as used for rate limits and fair share. */
   addressOf(req: IncomingMessage): string {
     return clientAddress(req, this.#trustProxy);
   }

@@ -168,7 +168,7 @@ export class PeerHandler {
     return roots.isPending ? NO_LIST : this.#replica(body, arrivingMs, origin);
   }
 
-  /** A node that attached because of its address still takes part in address checks. All others may have attached too. */
+  /** A node that attached because it was unreachable still answers address checks, in case no member is left. */
   #answerAsAttached(path: PeerPath, body: Uint8Array, origin: PeerOrigin): LaterReply {
     const { gossip } = this.#core;
     const { reachability, addressCheck } = gossip.belonging;
@@ -293,7 +293,7 @@ export class PeerHandler {
     const known = gossip.members.get(request.nodeId);
     const isKnown =
       known && (known.extension?.instance === request.extension?.instance || sameHostPort(known.address, address));
-    // The admission itself turns away another process that has only a member's id.
+    // `joinAdmission` already rejects another process that uses a member's id at a different address.
     const claimed =
       gossip.members.roots.guards(address) || isKnown
         ? gossip.filter.claimedAddress(request.nodeId, address)

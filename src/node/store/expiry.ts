@@ -100,7 +100,7 @@ export class ExpiredVersions {
     });
   }
 
-  /** Called with the TTL of each write, because other nodes may grant more than this one. */
+  /** Called with the TTL of each write, because other nodes may grant longer TTLs than this node. */
   allowFor(ttlSeconds: number): void {
     this.#memoryMs = Math.max(this.#memoryMs, ttlSeconds * 1000);
   }

@@ -67,7 +67,7 @@ export class KeyChanges {
     });
   }
 
-  /** Records a write that didn't fit in the store. Readers can get its value from this node all the same. */
+  /** Records a write that didn't fit in the store. Clients can still read its value here, through a lookup. */
   refused(entry: Entry): void {
     // A decision that is refused at first may fit on the second attempt.
     const known = this.#store.lastVersion(entry.key);

@@ -65,7 +65,7 @@ class Sweeper {
 const NEW_SHARE = 0.95;
 /** Cache values stop here, which leaves room for sessions and counters. */
 const CACHE_SHARE = 0.8;
-/** Fair share limits each address from here on. */
+/** Above this fraction of the capacity, fair share limits each address. */
 const SCARCE_SHARE = 0.8;
 
 /** Maximum number of expired entries freed before digests are read. About ten milliseconds of work. */
@@ -214,7 +214,7 @@ export class MemoryStore implements Store {
     return this.#hasFairShare?.() ?? false;
   }
 
-  /** When room is scarce, an address may hold only as much as stays free. So the largest users are refused first. */
+  /** When storage is scarce, an address may use no more than the free space left. So the largest users fail first. */
   #isWithinShare(address: string, current: number | undefined, bytes: number, growth: number): boolean {
     if (growth <= this.#use.roomBelow(SCARCE_SHARE)) return true;
     return this.#shares.bytesOf(address, current) + bytes <= this.#use.roomBelow(NEW_SHARE) - growth;

@@ -278,7 +278,8 @@ export class HttpTransport implements Transport {
 
   /**
    * Asks the process at `root` for the hash of the pass that it sends to `own`. The question travels with a PING, which
-   * every release accepts. It uses its own connection, because the others may be waiting for that root's question.
+   * every release accepts. It uses its own connection, because the other connections may be blocked while that process
+   * checks this node's pass.
    */
   async askForPass(root: HostPort, own: HostPort, ping: Message, timeoutMs: number): Promise<PassAnswer | undefined> {
     const signed = this.#sign(encodeMessage(ping));

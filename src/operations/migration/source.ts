@@ -117,7 +117,7 @@ export class MigrationSource {
     clock.setTimer(GRACE_MS, () => void this.#stopOnceSpare());
   }
 
-  /** A shutdown has a deadline, and nobody restarts a replaced node. So it stays while the other voters need its vote. */
+  /** Delays the shutdown while the other voters need this node's vote, because nobody restarts a replaced node. */
   async #stopOnceSpare(): Promise<void> {
     const { gossip, clock, log, memory, stop, abortAfterMs } = this.#parts;
     const endMs = clock.monotonicMs() + abortAfterMs;

@@ -28,10 +28,10 @@ const FIELDS = { acks: 2, write: 4 } as const;
 
 /** A longer batch is malformed. Senders stay far below this, even with the longest names and keys. */
 export const MAX_BATCH_FRAME_BYTES: number = 256 * 1024;
-/** The same for the number of writes. Each counts as over 320 bytes towards `MAX_BATCH_BYTES`. */
+/** A batch with more writes is malformed too. Each write counts as over 320 bytes towards `MAX_BATCH_BYTES`. */
 const MAX_BATCH_WRITES = 256;
 
-/** @param other what the other end has said in its hello or welcome */
+/** @param other the extension from the other end's hello or welcome */
 export function usesBatches(self: Self, codec: LinkCodec, other: FrameExtension | undefined): boolean {
   return codec === 'cbor' && hasFeature(Math.min(self.protocol, other?.protocol ?? 0), 'linkBatches');
 }

@@ -135,7 +135,7 @@ export class ChildWrites {
     return volunteers.mayForward(put, id, true) && volunteers.takesPut(clientAddress, put, id);
   }
 
-  /** The quorum may have grown since the batch arrived, so only the current one says which writes are finished. */
+  /** The quorum may have grown since the batch arrived, so use the current quorum to find the finished writes. */
   #confirm(child: ChildSocket, writes: readonly AckedWrite[]): void {
     this.#send(child.id, { type: 'acks', writes });
     const quorum = this.#view.quorumOf(child);

@@ -8,7 +8,7 @@ import type { UpstreamLink } from './upstream-link.js';
 export const MAX_QUESTIONS = 64;
 /** Maximum number of further requests that wait on this node. The limits on pending changes bound their bytes. */
 export const MAX_UNSENT_QUESTIONS = 1024;
-/** A request that has waited this long is refused, so that the others keep their time. */
+/** A request that is still unsent after this long is refused, which bounds the delay in the queue. */
 const MAX_WAIT_MS = 1000;
 /** The retry delay if the rate limit is reached, in milliseconds. */
 const RETRY_MS = 5;

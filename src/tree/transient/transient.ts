@@ -328,7 +328,7 @@ export class Transient implements Uplink, AttachmentListener {
     if (parent === undefined || !this.#isAskable(parent.info)) {
       return { kind: 'undecided', why: 'this node has no parent that supports conditional writes' };
     }
-    // An earlier release would take the repeat for a new call.
+    // An earlier release would treat the repeat as a new call.
     if (isRepeat(change.requestId) && !this.knowsRepeats) return { kind: 'unknown' };
     const { id: from, enclave } = this.#self;
     const request = encodeReplicaRequest({ op: 'change', ...change, from, enclave, ...this.#ports.clock.sent() });
@@ -362,7 +362,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   /**
    * A silent parent may have been the coordinator, and the new parent only notices that by forwarding a call. That call
-   * must not be an increment, which can't be repeated beside an earlier release.
+   * must not be an increment, which can't be repeated if any member runs an earlier release.
    */
   #probeCoordinator(): void {
     const call = this.#options.coordinatorProbe;

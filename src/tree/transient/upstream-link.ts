@@ -114,7 +114,7 @@ export class UpstreamLink {
     this.#ping();
   }
 
-  /** Also measures the stride anew, so an estimate lasts no longer than one heartbeat. */
+  /** Also resets the stride, so an estimate lasts no longer than one heartbeat. */
   ping(): void {
     this.#strideBytes = STRIDE.leastBytes;
     this.#ping();

@@ -95,7 +95,7 @@ interface PulledPage {
   readonly rest: PullRange | undefined;
 }
 
-/** After a full page, a pull names only this many leaves. Naming all of them would cost a tenth of the copy's CPU time. */
+/** Maximum number of leaves in a pull with a cursor. Sending all would cost a tenth of the copy's CPU time. */
 const LEAVES_AFTER_CURSOR = 256;
 /** Number of branches whose leaves are compared in one request. */
 const BRANCHES_AT_A_TIME = 32;
@@ -288,7 +288,7 @@ export class AntiEntropySession {
       const page: PulledPage | undefined = await this.#receiving(next);
       if (page === undefined) return false;
       const { entries, rest }: PulledPage = page;
-      // Without a bandwidth limit, the peer prepares the next page while this node stores the last one.
+      // In a bulk copy, the peer prepares the next page while this node stores the current page.
       next = rest && this.#options.isBulk ? this.#pullPage(rest) : undefined;
       if (next) await this.#clock.sleep(0);
       await this.#receive(entries.filter(({ version }) => this.#selection.isSettled(version)));

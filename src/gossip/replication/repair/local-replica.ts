@@ -13,7 +13,8 @@ import type { Shortfall } from './shortfall.js';
 
 /**
  * Maximum size of one repair request or reply, measured by `entryCost`. A larger entry is sent on its own. Encoding,
- * decoding or storing a batch of this size blocks the node for only a few milliseconds.
+ * decoding or storing a batch of this size blocks the node for only a few milliseconds. A bulk reply can be four times
+ * as large (see `bulkCost`).
  */
 export const MAX_PAGE_BYTES: number = 128 * 1024;
 

@@ -316,7 +316,7 @@ class MemberPartners implements Partners {
     this.#client = client;
   }
 
-  /** This node has had the chance to copy every earlier write from the running roots of its enclave. */
+  /** The cluster time up to which this node has compared its data with every running root of its enclave. */
   get comparedWithRootsMs(): number {
     const roots = this.#members.enclavePeers().filter((member) => member.isRoot && supports(member, 'replicaRequests'));
     return Math.min(...roots.map(({ id }) => this.#comparedMs.get(id) ?? 0));
@@ -396,7 +396,8 @@ class MemberPartners implements Partners {
   /** @param isYoung true if this node recently started or merged. Syncing with a joining member is then not delayed */
   memberChanged(event: MemberEvent, isYoung: boolean): void {
     const { kind, member } = event;
-    // A process that has run for longer behind a partition may have taken writes, so it gets a session soon.
+    // A member that returns as a new process copies its data by itself. But if that process has run for a while behind
+    // a partition, it may have accepted writes, so its first session isn't delayed.
     const hasJustStarted = isAnotherProcess(event) && this.#uptimeMs(member) < YOUNG_MS;
     if (!isYoung && (kind === 'joined' || kind === 'restarted' || hasJustStarted)) {
       this.#newcomers.set(member.id, this.#clock.monotonicMs() + this.#leftAloneMs(member));
@@ -414,7 +415,7 @@ class MemberPartners implements Partners {
 
   /** Whether this node must still sync with the member. */
   #awaits(member: Member): boolean {
-    // A volunteer may have cut its copies short.
+    // A volunteer may have shortened the TTLs of its copies.
     if (member.isNonVoting) return false;
     if (supports(member, 'replicaRequests')) return !this.#through.has(member.extension.instance);
     // Older nodes can't sync, so they aren't awaited. But wait for a member that hasn't answered yet, because it may

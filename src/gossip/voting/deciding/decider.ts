@@ -397,7 +397,7 @@ class ProposalState {
     return lacksBytes(state, clock.nowMs()) && !registers.withValue(this.#key, decided).bytes ? decided : undefined;
   }
 
-  /** If so, this attempt must neither grant a claim nor erase one by accident. */
+  /** Whether this attempt has counted a blocked voter. It must then neither grant a claim nor erase one by accident. */
   get #mayMissClaim(): boolean {
     return this.#blockedMs > 0;
   }
@@ -409,8 +409,8 @@ class ProposalState {
   }
 
   /**
-   * Whether accepting the key's state again could erase a claim that the blocked voters have missed. That claim is from
-   * an earlier list, so a later write has replaced it anyway.
+   * Whether accepting the key's state again could erase a claim that the blocked voters have missed. A state that was
+   * written under the current list is safe, because it has already replaced any such claim.
    */
   #mayEraseClaim({ newest }: KeyState): boolean {
     return this.#mayMissClaim && !(newest && newest.version.ms > this.#polls.listedMs && !isShareable(newest.version));

@@ -255,7 +255,7 @@ export class Polls {
     const { list, mayUseList } = this.#voters;
     if (list === undefined || !mayUseList) return Promise.resolve({ kind: 'none' });
     const wantsMore = step.withValue ? this.#lacksBytes : undefined;
-    // Beside an earlier release, nothing is decided on a blocked key. So a voter's silence about it means nothing new.
+    // While a member runs an earlier release, nothing is decided on a blocked key. So a blocked voter hides no vote.
     const countsWaiting = isData && step.kind === 'look' && !this.passesBlocks;
     const rules = { needed: majorityOf(list.voters.length), isData, countsWaiting, wantsMore };
     return new Promise((resolve) => this.#poll(step, askingOrder(this.#linksOf(list)), rules, resolve));

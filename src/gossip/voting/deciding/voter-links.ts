@@ -56,7 +56,7 @@ export interface VoterLink {
   readonly isStillSilent?: boolean;
   /** How long the voter must still wait for old claims to expire, as of its last reply. */
   readonly waitMs: number;
-  /** Also as of its last reply. */
+  /** The voter's cover, as of its last reply. */
   readonly cover: Cover | undefined;
   /** A moving average of the time that another voter takes to answer. */
   readonly roundTripMs?: number;

@@ -45,7 +45,7 @@ export function pageOfBlocks(blocks: Blocks, fromHash: number, nowMs: number): O
   return { blocked, waitMs: Math.max(0, Math.ceil(blocks.allMs - nowMs)) };
 }
 
-/** Copies past decisions and values from other members. `RightToVote` decides whom to ask. No method rejects. */
+/** Copies past decisions and values from other members. The caller decides whom to ask. No method rejects. */
 export class DecisionCopier {
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -187,8 +187,8 @@ export class DecisionCopier {
   }
 
   /**
-   * Copies values from whichever members answer, and returns whether they all fitted. Used when no group of voters is
-   * sure to have them all.
+   * Copies values from whichever members answer, and returns false only if some didn't fit. Used when no group of
+   * voters is sure to have them all.
    */
   async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<boolean> {
     let haveAllFitted = true;

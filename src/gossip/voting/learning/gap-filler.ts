@@ -77,7 +77,7 @@ export class GapFiller {
   #fromAll: 'unasked' | 'copying' | 'partial' = 'unasked';
   /** Set if a share of the values isn't enough, because another voter lacks some. */
   #wantsAll = false;
-  /** Set if this voter lacks values that no teacher has. */
+  /** Set if a rival list's values didn't fit. The teachers may not have them. */
   #lacksOthers = false;
   #isRunning = false;
   /** How often this voter has announced that it lacks values, and the monotonic time of the next announcement. */

@@ -15,7 +15,7 @@ export const TWO_LISTS_WARNING = 'two groups of nodes had separate voter lists; 
 
 /** Learns from the voters of the lists that lost to the current one, one voter after another. */
 export class Rivals {
-  /** Called when a rival's decisions have been copied, with the longest TTL behind its blocks, or 0 if it has none. */
+  /** Called after copying a rival's decisions. Its blocked keys may be held for `blockedSeconds`, 0 if it has none. */
   onClaims: ((blockedSeconds: number) => void) | undefined;
   /** Called if this node had no room for some of a rival's values. */
   onUnheld: (() => void) | undefined;
@@ -67,8 +67,8 @@ export class Rivals {
   }
 
   /**
-   * Returns false if the voter exits or dies, or if attempts have failed for too long. The reporter has just seen the
-   * voter running. So if this node still lists it as dead after a partition, it waits for the voter to return.
+   * Returns false if the voter exits or dies, or if attempts have failed for too long. The reporter lists the voter as
+   * alive or suspect. So if this node still lists it as dead after a partition, it waits for the voter to return.
    */
   async #mergeFrom(voter: Voter, rival: VoterList, sinceMs: number, signal: AbortSignal): Promise<boolean> {
     const { clock } = this.#ports;

@@ -97,7 +97,7 @@ export class ListChanger {
     return this.#voters.areThere;
   }
 
-  /** See `SeatStatus`, also for the next three. */
+  /** See `SeatStatus` for this getter and the next three. */
   get isJoining(): boolean {
     return this.#status.isJoining;
   }

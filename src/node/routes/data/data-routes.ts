@@ -267,8 +267,8 @@ export class DataRoutes {
   }
 
   /**
-   * Returns true if the bytes are the local store's own memory. A quorum read or a lookup may return another replica's value
-   * instead.
+   * Returns true if the bytes are the local store's own memory. A quorum read or a lookup may return another
+   * replica's value instead.
    */
   #isStored({ key, bytes }: Entry): boolean {
     return this.#core.store.get(key)?.bytes.buffer === bytes.buffer;

@@ -45,11 +45,11 @@ interface Wait extends ValueWaiter {
   /** The deadline that applies while the node is cut off. */
   readonly cutOffUntilMs: number;
   readonly resolve: (entry: Entry | undefined) => void;
-  /** News that isn't in the store. */
+  /** The value or deletion to respond with, if it isn't in the store. */
   entry?: Entry;
 }
 
-/** Where the values come from that this node lacks. */
+/** The sources of values that this node lacks. */
 interface Elsewhere {
   readonly shortfall: Pick<Shortfall, 'refusals' | 'isOutdated'>;
   readonly lookups: Pick<Lookups, 'isSure' | 'find'>;
