@@ -325,7 +325,7 @@ export class Gossip {
     this.#peers.self.leaving = undefined;
     this.members.forgetAbsent();
     this.start();
-    this.repair.catchUpAgain();
+    this.repair.rejoined();
     this.become({});
   }
 

@@ -1,5 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ReplicaClient } from '../../src/gossip/replication/replica-client.js';
+import { DecisionCopier } from '../../src/gossip/voting/learning/decision-copier.js';
 import { ListAdopter } from '../../src/gossip/voting/list/list-adopter.js';
 import { FIRST_LONGEST_S, voterOf } from '../../src/gossip/wire/voter-list.js';
 import { SimDisk } from './world/node.js';
@@ -195,4 +196,37 @@ test('a node that has handed over its list does not grant its lock again', async
   site.heal();
   await site.world.runUntil(() => adopters[2].list.era.losses > 0 && adopters[2].mayUseList, 60_000);
   expect(await claim(2, 'lock')).toBe('unmet');
+});
+
+test("the winner learns from the one voter that it reaches, and doesn't wait for the dead voters", async () => {
+  const { site, nodes, adopters, claim } = await cluster(5);
+  site.cut([1]);
+  await site.run(40);
+  expect(nodes[1].core.gossip.voters.beginNow()).toBe(true);
+  expect(await claim(5, 'lock')).toBe('written');
+  site.heal();
+  site.cut([1, 5]);
+  const { list } = adopters[5];
+  nodes[1].core.gossip.members.heard('n5');
+  adopters[1].receiveList({ op: 'voters', gone: [], rival: list, instance: nodes[5].self.instance });
+  expect(await site.world.runUntil(() => !adopters[1].isLearning, 20_000)).toBe(true);
+  site.world.kill(nodes[5]);
+  expect(await claim(1, 'lock')).toBe('unmet');
+});
+
+test("a voter that lacks a rival's values stays lacking until every member has answered", async () => {
+  const { site, adopters, start } = await cluster(3);
+  const { values } = DecisionCopier.prototype;
+  const copies = vi.spyOn(DecisionCopier.prototype, 'values').mockImplementation(function (member, ...rest) {
+    return member.id === 'n3' ? Promise.resolve('failed') : values.call(this, member, ...rest);
+  });
+  adopters[1].rightToVote.rivals.onUnheld();
+  await site.run(10);
+  expect(adopters[1].cover).toBe('lacking');
+  start(4);
+  await site.run(10);
+  expect([adopters[1].list.voters.length, adopters[1].cover]).toEqual([4, 'lacking']);
+  copies.mockRestore();
+  await site.run(10);
+  expect(adopters[1].cover).toBe('whole');
 });

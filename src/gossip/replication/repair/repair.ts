@@ -150,6 +150,12 @@ export class Repair {
     this.#antiEntropy.catchUpAgain();
   }
 
+  /** Called when an attached node becomes a member again. Its earlier sessions with the members no longer count. */
+  rejoined(): void {
+    this.#partners.forgetSessions();
+    this.catchUpAgain();
+  }
+
   /** Whether two clusters, or two halves of one, have just merged and may still be exchanging values. */
   get isMerging(): boolean {
     return this.#ports.clock.monotonicMs() - this.#mergedMs < MERGING_MS;
@@ -407,6 +413,10 @@ class MemberPartners implements Partners {
     this.#unheld.delete(member.id);
     this.#copiedMs.delete(member.id);
     this.#comparedMs.delete(member.id);
+  }
+
+  forgetSessions(): void {
+    this.#through.clear();
   }
 
   forgetNewcomers(): void {

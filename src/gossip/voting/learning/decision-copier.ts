@@ -187,29 +187,31 @@ export class DecisionCopier {
   }
 
   /**
-   * Copies values from whichever members answer, and returns false only if some didn't fit. Used when no group of
-   * voters is sure to have them all.
+   * Copies values from whichever members answer, if no group of voters is sure to have them all. Returns `failed` if
+   * a live member that may vote didn't answer.
    */
-  async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<boolean> {
-    let haveAllFitted = true;
-    const peers = this.#peers.members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
+  async valuesFromAll(list: VoterList, signal: AbortSignal): Promise<CopyOutcome> {
+    const { members } = this.#peers;
+    const peers = members.enclavePeers().filter((member) => isAvailableFor(member, 'replicaRequests'));
+    let isPartial = false;
+    let hasFailed = members
+      .votingPeers()
+      .some((member) => supports(member, 'replicaRequests') && !peers.includes(member));
     const copy = async (member: Member): Promise<void> => {
       // Once the member knows the list, it acknowledges no more writes under an earlier one.
       const outcome = await this.#client.ask(member, { op: 'voters', list, gone: [] }, VOTE_TIMEOUT_MS);
-      if (outcome.kind === 'ok' && (await this.values(member, outcome.answer.instance, signal)) === 'partial')
-        haveAllFitted = false;
+      const copied = outcome.kind === 'ok' ? await this.values(member, outcome.answer.instance, signal) : 'failed';
+      isPartial ||= copied === 'partial';
+      hasFailed ||= copied === 'failed' && !member.isNonVoting;
     };
     const voting = peers.filter(({ isNonVoting }) => !isNonVoting);
     await Promise.all(sample(this.#ports.rng, voting, FULL_FAN_OUT).map(copy));
     // The volunteers come last, because they may have cut their copies short. A slow one can't stop a root.
     const volunteers = peers.filter(({ isNonVoting }) => isNonVoting);
-    if (volunteers.length === 0) return haveAllFitted;
-    await within(
-      this.#ports.clock,
-      Promise.all(sample(this.#ports.rng, volunteers, FULL_FAN_OUT).map(copy)),
-      GIVE_UP_MS,
-    );
-    return haveAllFitted;
+    const copies = sample(this.#ports.rng, volunteers, FULL_FAN_OUT).map(copy);
+    if (copies.length > 0) await within(this.#ports.clock, Promise.all(copies), GIVE_UP_MS);
+    if (isPartial) return 'partial';
+    return hasFailed ? 'failed' : 'copied';
   }
 
   #forgetOldFailures(): void {

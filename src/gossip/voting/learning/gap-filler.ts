@@ -59,6 +59,8 @@ export interface GapFillerParts {
  * - Its values may be lost. The new voter then copies what all running nodes have.
  */
 export class GapFiller {
+  /** Set if a rival list's values didn't fit. The teachers may not have them, so it carries over to the next list. */
+  lacksOthers = false;
   readonly #parts: GapFillerParts;
   readonly #signal: AbortSignal;
   readonly #teachers: readonly Asked[];
@@ -77,8 +79,6 @@ export class GapFiller {
   #fromAll: 'unasked' | 'copying' | 'partial' = 'unasked';
   /** Set if a share of the values isn't enough, because another voter lacks some. */
   #wantsAll = false;
-  /** Set if a rival list's values didn't fit. The teachers may not have them. */
-  #lacksOthers = false;
   #isRunning = false;
   /** How often this voter has announced that it lacks values, and the monotonic time of the next announcement. */
   #telling = { count: 0, dueMs: Number.NEGATIVE_INFINITY };
@@ -131,7 +131,7 @@ export class GapFiller {
 
   /** Called if the values of a rival list didn't fit. No teacher has them, so this voter must copy from all members. */
   lackValues(): void {
-    this.#lacksOthers = true;
+    this.lacksOthers = true;
     this.#update({ cover: this.#term.cover && 'lacking', keptCover: this.#term.keptCover && 'lacking' });
     this.#judge();
     void this.run();
@@ -234,7 +234,7 @@ export class GapFiller {
     const { cover } = this.#term;
     if (copier.hasRoom) this.#forgetPartialCopies();
     const verdict = judgeValues(this.#teachers, (teacher) => this.#reachOf(teacher), cover !== undefined);
-    if (verdict.kind === 'whole' && !this.#lacksOthers) return this.#update({ cover: 'whole', awaited: [] });
+    if (verdict.kind === 'whole' && !this.lacksOthers) return this.#update({ cover: 'whole', awaited: [] });
     if (this.#fromAll !== 'unasked' || !copier.mayCopyValues) return this.#update({ awaited: [] });
     this.#update({ awaited: verdict.kind === 'await' ? verdict.ids : [] });
     if (verdict.kind === 'lacking') this.#update({ cover: 'lacking' });
@@ -250,11 +250,16 @@ export class GapFiller {
 
   async #askAll(isLoss: boolean): Promise<void> {
     this.#fromAll = 'copying';
-    const haveAllFitted = await this.#parts.copier.valuesFromAll(this.#term.list, this.#signal);
+    const outcome = await this.#parts.copier.valuesFromAll(this.#term.list, this.#signal);
     if (this.#signal.aborted) return;
-    this.#fromAll = haveAllFitted ? 'unasked' : 'partial';
-    this.#update({ cover: haveAllFitted ? 'whole' : 'lacking' });
-    if (isLoss) this.#parts.onLoss();
+    // This voter knows that it lacks values, and the member that didn't answer may have them.
+    const mustRetry = outcome === 'failed' && (this.#term.cover ?? this.#term.keptCover) === 'lacking';
+    const isWhole = outcome !== 'partial' && !mustRetry;
+    this.lacksOthers &&= !isWhole;
+    this.#update({ cover: isWhole ? 'whole' : 'lacking' });
+    if (mustRetry) await this.#parts.clock.sleep(PACE.afterwards.mostMs, this.#signal);
+    else if (isLoss) this.#parts.onLoss();
+    this.#fromAll = outcome === 'partial' ? 'partial' : 'unasked';
     this.#judge();
   }
 

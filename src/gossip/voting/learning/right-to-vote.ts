@@ -230,6 +230,7 @@ export class RightToVote {
     if (term === undefined || this.#running.signal.aborted) return;
     const stop = new AbortController();
     const filler = new GapFiller(this.#parts, term, this.#knownBefore(term.list), stop.signal);
+    filler.lacksOthers = this.#learning?.filler.lacksOthers ?? false;
     this.#learning = { filler, stop };
     void filler.run();
   }

@@ -13,7 +13,14 @@ const MAX_MERGES = 64;
 
 export const TWO_LISTS_WARNING = 'two groups of nodes had separate voter lists; both may have granted the same lock';
 
-/** Learns from the voters of the lists that lost to the current one, one voter after another. */
+/** The progress with one voter of a rival list. */
+interface Merge {
+  hasLearned: boolean;
+  /** Whether the voter has reported the rival itself. */
+  hasReported: boolean;
+}
+
+/** Learns from the voters of the lists that lost to the current one. */
 export class Rivals {
   /** Called after copying a rival's decisions. Its blocked keys may be held for `blockedSeconds`, 0 if it has none. */
   onClaims: ((blockedSeconds: number) => void) | undefined;
@@ -25,8 +32,9 @@ export class Rivals {
   readonly #hasExited: (voter: Voter) => boolean;
   readonly #report: (event: StandingEvent) => void;
   /** The rival voters that this node has tried to learn from, oldest first. Bounded by `MAX_MERGES`. */
-  readonly #merges = new Map<string, { hasLearned: boolean; hasReported: boolean }>();
-  #merging: Promise<void> = Promise.resolve();
+  readonly #merges = new Map<string, Merge>();
+  /** Copies run one at a time, or each value would arrive from every voter. */
+  #copying: Promise<void> = Promise.resolve();
 
   constructor(
     ports: GossipPorts,
@@ -57,33 +65,33 @@ export class Rivals {
       merge.hasReported = voter.instance === reporter;
       const [oldest = name] = this.#merges.set(name, merge).keys();
       if (this.#merges.size > MAX_MERGES) this.#merges.delete(oldest);
-      const sinceMs = this.#ports.clock.monotonicMs();
       this.#report({ kind: 'rival-met' });
-      this.#merging = this.#merging.then(async () => {
-        merge.hasLearned ||= await this.#mergeFrom(voter, rival, sinceMs, signal);
-        this.#report({ kind: 'rival-done' });
-      });
+      void this.#mergeFrom(voter, rival, merge, signal).then(() => this.#report({ kind: 'rival-done' }));
     }
   }
 
   /**
-   * Returns false if the voter exits or dies, or if attempts have failed for too long. The reporter lists the voter as
-   * alive or suspect. So if this node still lists it as dead after a partition, it waits for the voter to return.
+   * Gives up if the voter has exited or is dead, or if attempts have failed for too long. But a voter that has just sent
+   * the report is running, even if this node still lists it as dead after a partition.
    */
-  async #mergeFrom(voter: Voter, rival: VoterList, sinceMs: number, signal: AbortSignal): Promise<boolean> {
+  async #mergeFrom(voter: Voter, rival: VoterList, merge: Merge, signal: AbortSignal): Promise<void> {
     const { clock } = this.#ports;
+    const sinceMs = clock.monotonicMs();
     let endMs: number | undefined = sinceMs + GIVE_UP_MS;
-    let wasRunning = false;
+    let mayReturn = merge.hasReported;
     do {
       const member = this.#peers.members.get(voter.id);
       if (member?.extension?.instance === voter.instance && isLive(member)) {
-        wasRunning = true;
-        endMs = this.#copier.attempted(member, await this.#copyFrom(member, rival, signal), sinceMs);
-        if (endMs === undefined) return true;
-      } else if (wasRunning || this.#hasExited(voter)) return false;
+        mayReturn = false;
+        this.#copying = this.#copying.then(async () => {
+          merge.hasLearned ||= await this.#copyFrom(member, rival, signal);
+        });
+        await this.#copying;
+        endMs = this.#copier.attempted(member, merge.hasLearned, sinceMs);
+        if (endMs === undefined) return;
+      } else if ((member !== undefined && !mayReturn) || this.#hasExited(voter)) return;
       await clock.sleep(AGAIN_MS, signal);
     } while (!signal.aborted && clock.monotonicMs() < endMs);
-    return false;
   }
 
   /** Returns whether this node now has all of a rival voter's decisions, and the values that it has room for. */
@@ -94,7 +102,9 @@ export class Rivals {
     if (list === undefined || lesson?.blocks === undefined) return false;
     const { instance, records, blocks } = lesson;
     this.#report({ kind: 'rival-taught', blocks });
-    this.onClaims?.(blocks.endMs > clock.monotonicMs() ? rival.longestSeconds : 0);
+    const leftMs = blocks.endMs - clock.monotonicMs();
+    // The report may be older than the list that allowed these claims.
+    this.onClaims?.(leftMs > 0 ? Math.max(rival.longestSeconds, Math.floor(leftMs / 1000)) : 0);
     if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });
     const outcome = await this.#copier.values(member, instance, signal);

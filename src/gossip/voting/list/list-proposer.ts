@@ -133,8 +133,10 @@ export class ListProposer {
     const { succession } = this.#voters;
     const voters = (change.voters ?? before.voters).map((voter) => this.#peers.voters.marked(voter));
     const { longestSeconds = before.longestSeconds, leaseSeconds: lease = leaseLimitOf(before) } = change;
+    // The voters may refuse to lower the limit for claims.
+    const isLower = lease < Math.max(longestSeconds, before.longestSeconds);
     // An earlier release would grant longer leases.
-    const leaseSeconds = lease < longestSeconds && this.#peers.voters.allSupport('blockedData') ? lease : undefined;
+    const leaseSeconds = isLower && this.#peers.voters.allSupport('blockedData') ? lease : undefined;
     const next = { ...before, ...change, leaseSeconds, voters, number: before.number + 1, former: before.voters };
     const writtenOff = this.#picker.writtenOff(before);
     // A sole voter needs nobody's vote, so it wouldn't notice that its saved list is outdated. Ask the members first.

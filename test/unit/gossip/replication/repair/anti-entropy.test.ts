@@ -117,6 +117,16 @@ describe('a joining node', () => {
     expect([catchUp().kind, bench.store.keys({}).keys]).toEqual(['over', ['only/a', 'only/b', 'only/c']]);
   });
 
+  it('syncs with the same members again after it was attached', async () => {
+    await join('a');
+    await settle();
+    replica('a').put('missed');
+    bench.gossip.repair.rejoined();
+    expect(catchUp().kind).toBe('comparing');
+    await bench.clock.run(1000);
+    expect([catchUp().kind, bench.store.keys({}).keys]).toEqual(['over', ['missed']]);
+  });
+
   it('stops waiting for an unresponsive member if it has synced with another', async () => {
     await join('a', 'b');
     deaf.add('a.test');
