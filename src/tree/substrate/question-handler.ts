@@ -3,6 +3,7 @@ import type { Self } from '../../gossip/peers/self.js';
 import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
 import { counters, countersBy } from '../../gossip/ports/ports.js';
 import { Turns } from '../../gossip/ports/timers.js';
+import type { ReadOutcome } from '../../gossip/replication/quorum-reader.js';
 import type { ConditionalChange } from '../../gossip/wire/conditional-change.js';
 import { decodeReplicaRequest, encodeReplicaAnswer } from '../../gossip/wire/replica-codec.js';
 import type { ReplicaReply, ReplicaRequest } from '../../gossip/wire/requests.js';
@@ -17,6 +18,14 @@ export const MAX_QUESTIONS_UNDER_WAY = 64;
 
 /** Maximum bytes of all children's requests that wait for their turn. Further requests are answered at once. */
 export const MAX_WAITING_QUESTION_BYTES: number = 4 * 1024 * 1024;
+
+/** A read waits while more than this is buffered for the child. Otherwise a few large values would get it dropped. */
+const BUSY_BYTES = 2 * 1024 * 1024;
+/** Values up to this size never wait. All of a child's requests together add at most 1 MiB of them. */
+const SMALL_VALUE_BYTES = 16 * 1024;
+/** A read that still waits after this long gets `overloaded`, before the child's default timeout. */
+const MAX_READ_DELAY_MS = 4000;
+const DRAIN_CHECK_MS = 10;
 
 interface QuestionAnswer {
   readonly status: AnswerStatus;
@@ -37,6 +46,8 @@ export class QuestionHandler {
   readonly #gossip: Gossip;
   readonly #children: Children;
   readonly #turns: Turns;
+  /** Each child's last delayed read. They run in order, and count as requests in flight. */
+  readonly #delayedReads = new WeakMap<ChildSocket, Promise<void>>();
   readonly #answered;
   readonly #counters;
   #waitingBytes = 0;
@@ -120,17 +131,42 @@ export class QuestionHandler {
   }
 
   async #read(child: ChildSocket, id: number, key: string): Promise<void> {
+    const untilMs = this.#clock.monotonicMs() + MAX_READ_DELAY_MS;
     child.questionsUnderWay++;
-    const outcome = await this.#gossip.reader.read(key);
-    child.questionsUnderWay--;
-    if (outcome.kind === 'unreached' || outcome.kind === 'overloaded') {
-      return this.#reply(child, id, { status: outcome.kind, body: EMPTY });
+    if (!(await this.#tryRead(child, id, key))) {
+      const earlier = this.#delayedReads.get(child) ?? Promise.resolve();
+      const answered = earlier.then(() => this.#readWhenDrained(child, id, key, untilMs));
+      this.#delayedReads.set(child, answered);
+      await answered;
     }
+    child.questionsUnderWay--;
+  }
+
+  /** Reads the key again, so that no value has to stay in memory during the wait. */
+  async #readWhenDrained(child: ChildSocket, id: number, key: string, untilMs: number): Promise<void> {
+    while (child.state !== 'closed' && this.#clock.monotonicMs() < untilMs) {
+      if (child.bytesQueued <= BUSY_BYTES && (await this.#tryRead(child, id, key))) return;
+      await this.#clock.sleep(DRAIN_CHECK_MS);
+    }
+    this.#reply(child, id, { status: 'overloaded', body: EMPTY });
+  }
+
+  /** Returns false, without responding, if the value has to wait for the child's send buffer. */
+  async #tryRead(child: ChildSocket, id: number, key: string): Promise<boolean> {
+    const outcome = await this.#gossip.reader.read(key);
+    const isLarge = outcome.kind === 'found' && outcome.entry.bytes.byteLength > SMALL_VALUE_BYTES;
+    if (isLarge && child.bytesQueued > BUSY_BYTES) return false;
+    this.#reply(child, id, this.#readAnswer(outcome));
+    return true;
+  }
+
+  #readAnswer(outcome: ReadOutcome): QuestionAnswer {
+    if (outcome.kind === 'unreached' || outcome.kind === 'overloaded') return { status: outcome.kind, body: EMPTY };
     const reply: ReplicaReply<'read'> =
       outcome.kind === 'found'
         ? { op: 'read', entry: outcome.entry }
         : { op: 'read', ...(outcome.version && { version: outcome.version }) };
-    this.#reply(child, id, { status: 'ok', body: this.#encoded<'read'>(reply) });
+    return { status: 'ok', body: this.#encoded<'read'>(reply) };
   }
 
   async #keys(child: ChildSocket, id: number, { prefix, cursor, limit }: ReplicaRequest<'keys'>): Promise<void> {

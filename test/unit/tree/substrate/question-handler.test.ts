@@ -128,6 +128,25 @@ describe('a quorum read', () => {
     },
   );
 
+  it('of a large value waits for the send buffer, for at most 4 s', async () => {
+    bench.cluster.readOf = async (key) => ({
+      kind: 'found',
+      entry: entry(bench.clock.nowMs(), { key, bytes: new Uint8Array(key === 'small' ? 5 : 20_000) }),
+    });
+    const link = bench.greet('child');
+    link.bytesQueued = 10 * MIB;
+    ask(link, 'read', READ, 1);
+    await bench.clock.run(3000);
+    ask(link, 'read', READ, 2);
+    ask(link, 'read', READ, 3);
+    ask(link, 'read', { ...READ, key: 'small' }, 4);
+    await bench.clock.run(1100);
+    expect(answers(link).join(' ')).toBe('4,ok 1,overloaded');
+    link.bytesQueued = 0;
+    await bench.clock.run(20);
+    expect(answers(link).join(' ')).toBe('4,ok 1,overloaded 2,ok 3,ok');
+  });
+
   it('is refused if its body is not a read request', async () => {
     const link = bench.greet('child');
     ask(link, 'read', DIGEST);
