@@ -75,12 +75,17 @@ export class ParentRequests {
     this.#send();
   }
 
-  /** Fails all open requests, and all later ones. */
-  end(): void {
+  /** Fails the unsent requests, and all later ones. Requests in flight can still get their responses. */
+  stopSending(): void {
     this.#isOver = true;
     this.#timer?.cancel();
     for (const id of this.#unsent.keys()) this.#questions.settle(id, OVERLOADED);
     this.#unsent.clear();
+  }
+
+  /** Fails all open requests, and all later ones. */
+  end(): void {
+    this.stopSending();
     this.#questions.settleAll(UNREACHED);
   }
 

@@ -145,6 +145,7 @@ export class Parent {
     if (this.#isLeft) return;
     this.#isLeft = true;
     this.#heartbeat.stop();
+    this.#requests.stopSending();
     this.#link.send({ type: 'goodbye', reason: 'leaving', alternatives: [] });
     this.#link.close(CLOSE.normal, '');
   }

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { encodeReplicaAnswer } from '../../../../src/gossip/wire/replica-codec.js';
 import { FRAMES_PER_SECOND } from '../../../../src/tree/frame.js';
 import { MAX_QUESTIONS } from '../../../../src/tree/transient/parent-requests.js';
-import { type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
+import { candidate, type FakeSubstrate, TransientBench } from '../../../support/transient-bench.js';
 import { settle } from '../../../support/virtual-clock.js';
 
 describe("requests beyond the parent's limits", () => {
@@ -59,6 +59,21 @@ describe("requests beyond the parent's limits", () => {
     await bench.clock.run(20_000);
     expect(await outcomes).toEqual([...Array(sent).fill('unreached'), ...Array(100 - sent).fill('overloaded')]);
     expect(asked()).toHaveLength(sent);
+  });
+
+  it('are known to have changed nothing if the previous parent answers after a move', async () => {
+    const increment = () => bench.transient.job({ op: 'job', call: { kind: 'increment' } });
+    const outcomes = Promise.all(Array.from({ length: 100 }, increment));
+    const sent = asked();
+    bench.at('b');
+    a.alternatives = [candidate('b')];
+    a.link.lingers = true;
+    a.goodbye();
+    await settle();
+    expect(bench.parentId).toBe('b');
+    for (const { id } of sent) a.say({ type: 'answer', id, status: 'refused', body: new Uint8Array() });
+    a.link.end();
+    expect(await outcomes).toEqual([...sent.map(() => 'unsupported'), ...Array(100 - sent.length).fill('overloaded')]);
   });
 
   it('are known to have changed nothing if the link ends', async () => {
