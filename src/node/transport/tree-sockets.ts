@@ -44,7 +44,6 @@ export class WsAcceptor extends WebSocketEndpoint {
   readonly #links: WsLinks;
   readonly #tree: LinkAcceptor;
   readonly #limit: UpgradeLimit;
-  protected override readonly started: Promise<void> | undefined;
 
   constructor({ metrics }: Pick<Ports, 'metrics'>, links: WsLinks, limit: UpgradeLimit, tree: LinkAcceptor) {
     super(TREE_PATH, SERVER_OPTIONS, limit, {
@@ -54,7 +53,10 @@ export class WsAcceptor extends WebSocketEndpoint {
     this.#links = links;
     this.#tree = tree;
     this.#limit = limit;
-    this.started = tree.started;
+  }
+
+  protected override get started(): Promise<void> | undefined {
+    return this.#tree.started;
   }
 
   protected get mayAccept(): boolean {

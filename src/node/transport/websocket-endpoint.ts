@@ -55,7 +55,9 @@ export abstract class WebSocketEndpoint {
   protected abstract get mayAccept(): boolean;
 
   /** Handshakes wait for this promise. */
-  protected readonly started: Promise<void> | undefined;
+  protected get started(): Promise<void> | undefined {
+    return undefined;
+  }
 
   /** Extra header lines for the handshake response. */
   protected readonly headerLines: readonly string[] = [];
