@@ -278,7 +278,8 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     repairBandwidth: {
       name: 'repair-bandwidth',
-      summary: 'Repair traffic limit in MiB/s, each way; 0 is unlimited. If set, it also limits a starting node',
+      summary:
+        "Repair traffic limit in MiB/s, each way; 0 is unlimited. The default doesn't limit the initial catch-up",
       type: mebibytes({ min: 0, max: 1024 * 1024 }),
       fallback: 12 * 1024 * 1024,
     },

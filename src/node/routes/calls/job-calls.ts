@@ -106,7 +106,8 @@ const QUEUE = `${QUEUE_PREFIX}{queue}`;
 
 const NOT_A_NUMBER = 'Nothing was changed: the value is not a whole number in decimal, or is beyond 2^53';
 const BEYOND_RANGE = `Nothing was changed: a counter must stay within ±${Number.MAX_SAFE_INTEGER}`;
-const UNKNOWN_COUNT = 'Outcome unknown: the call may have counted. Only a repeat with the same request id is safe';
+const UNKNOWN_COUNT =
+  'Outcome unknown: the call may have counted. A repeat is safe only with the same request id, within 10 s, if the cluster supports request ids';
 const NOT_ASIDE = 'Nothing was changed: no task with this id is set aside';
 const TOO_LARGE = `Task too large: the limit is ${MAX_TASK_BYTES} bytes. Store the data under a key, and queue that key`;
 const BAD_CURSOR = refusal('invalid_request', `Invalid cursor: expected ${CURSOR_FORM}`);
