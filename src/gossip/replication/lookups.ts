@@ -1,7 +1,7 @@
 import type { Entry } from '../basics/entry.js';
 import { majorityOf } from '../basics/majority.js';
 import { compareKeys } from '../basics/text.js';
-import { compareVersions, isDeletion } from '../basics/version.js';
+import { compareVersions, isDeletion, type Version } from '../basics/version.js';
 import type { Belonging } from '../belonging/belonging.js';
 import { type Member, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
@@ -48,7 +48,7 @@ export interface LookupParts {
   readonly belonging: Pick<Belonging, 'isSettled'>;
   readonly voters: { readonly awaitsMajority: boolean; readonly cover: Cover | undefined };
   readonly quorums: Pick<Quorums, 'readsAskVoters'>;
-  uplink(): Uplink | undefined;
+  uplink(): (Uplink & { readonly isBehindParent?: boolean }) | undefined;
 }
 
 /**
@@ -82,7 +82,7 @@ export class Lookups {
   get isSure(): boolean {
     const { repair, voters } = this.#parts;
     const uplink = this.#parts.uplink();
-    if (uplink !== undefined) return !repair.shortfall.isOpen || uplink.hasNobodyToAsk;
+    if (uplink !== undefined) return (!repair.shortfall.isOpen && !uplink.isBehindParent) || uplink.hasNobodyToAsk;
     return !repair.shortfall.isOpen && repair.hasCaughtUp && !voters.awaitsMajority;
   }
 
@@ -93,17 +93,20 @@ export class Lookups {
 
   /** Returns the key's value from the store, or from another node if this one can't trust its store. Never rejects. */
   async find(key: string): Promise<Lookup> {
+    const outcome = await this.findCurrent(key);
+    // An outdated value is better than none.
+    const entry = outcome.kind === 'unsure' ? this.#ports.store.get(key) : undefined;
+    return entry ? lookupOf(entry) : outcome;
+  }
+
+  /** Like `find`, but doesn't fall back to an outdated value, which a waiting client would mistake for a change. */
+  findCurrent(key: string): Promise<Lookup> {
     const { store } = this.#ports;
     const own = (): Lookup | undefined => {
       const entry = store.get(key);
       return this.trusts(key, entry) ? lookupOf(entry) : undefined;
     };
-    const outcome = await this.#run(own, (uplink) =>
-      uplink ? this.#findThrough(uplink, key) : this.#findAmongMembers(key),
-    );
-    // An outdated value is better than none.
-    const entry = outcome.kind === 'unsure' ? store.get(key) : undefined;
-    return entry ? lookupOf(entry) : outcome;
+    return this.#run(own, (uplink) => (uplink ? this.#findThrough(uplink, key) : this.#findAmongMembers(key)));
   }
 
   /** Returns one page of the enclave's keys. Never rejects. */
@@ -156,7 +159,8 @@ export class Lookups {
     const outcome = await uplink.read(key);
     if (outcome.kind === 'overloaded') return OVERLOADED;
     if (outcome.kind === 'unreached') return undefined;
-    return this.#newerOf(key, outcome.kind === 'found' ? outcome.entry : undefined);
+    if (outcome.kind === 'absent') return this.#newerOf(key, outcome.version, undefined);
+    return this.#newerOf(key, outcome.entry.version, outcome.entry);
   }
 
   async #findAmongMembers(key: string): Promise<Lookup | undefined> {
@@ -168,14 +172,14 @@ export class Lookups {
         [newest, found] = [version, entry?.key === key ? entry : undefined];
       return found !== undefined && !isDeletion(found.version);
     });
-    return isComplete ? this.#newerOf(key, found) : undefined;
+    return isComplete ? this.#newerOf(key, newest, found) : undefined;
   }
 
-  /** A write may have arrived while this node was asking. */
-  #newerOf(key: string, found: Entry | undefined): Lookup {
+  /** A write may have arrived while this node was asking. A `version` without an entry has expired or was deleted. */
+  #newerOf(key: string, version: Version | undefined, found: Entry | undefined): Lookup {
     const { store, clock } = this.#ports;
     const known = store.lastVersion(key);
-    const isNewer = found !== undefined && (known === undefined || compareVersions(found.version, known) > 0);
+    const isNewer = version !== undefined && (known === undefined || compareVersions(version, known) > 0);
     const entry = isNewer ? found : store.get(key);
     return entry && !isDeletion(entry.version) && clock.nowMs() < entry.expiresAtMs ? { kind: 'found', entry } : ABSENT;
   }

@@ -275,7 +275,7 @@ export class SessionCalls {
     const answer = async (lacked: Entry | undefined): Promise<CallAnswer> =>
       lacked
         ? readAnswer(call, declared, valueIn(lacked))
-        : answerToRead(call, declared, await gossip.lookups.find(key));
+        : answerToRead(call, declared, await gossip.lookups.findCurrent(key));
     this.#hold(session, call, declared, key, (ms, onGone) =>
       waits.hold({ key, address, isNews, canFailOver }, ms, onGone).then(answer),
     );

@@ -44,8 +44,8 @@ export function hasNews(known: string | undefined, entry: Entry | undefined): bo
 }
 
 /** Readers see a deleted key as absent. */
-export function valueIn(entry: Entry): Entry | undefined {
-  return isDeletion(entry.version) ? undefined : entry;
+export function valueIn(entry: Entry | undefined): Entry | undefined {
+  return entry && isDeletion(entry.version) ? undefined : entry;
 }
 
 /** The remaining TTL in whole seconds. */

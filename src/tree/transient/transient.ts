@@ -150,6 +150,14 @@ export class Transient implements Uplink, AttachmentListener {
     return parent !== undefined && !this.#isAskable(parent);
   }
 
+  /**
+   * Whether to ask the parent about missing keys, because this node may have missed writes before it attached. False if
+   * that would only fail reads: a cut-off parent has no quorum, and an earlier release can't list keys.
+   */
+  get isBehindParent(): boolean {
+    return this.#repair.isBehind && !this.isCutOff && hasFeature(this.#parentProtocol, 'shortfalls');
+  }
+
   get knowsRepeats(): boolean {
     return hasFeature(this.#parentProtocol, 'receipts') && !this.#lacksRepeats;
   }

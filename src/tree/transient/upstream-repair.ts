@@ -55,6 +55,11 @@ export class UpstreamRepair {
     return this.#antiEntropy.catchUp.kind === 'over';
   }
 
+  /** True from each attachment until this node has copied what the parent had at that time. */
+  get isBehind(): boolean {
+    return this.#partner.isAhead;
+  }
+
   get status(): RepairStatus {
     return this.#antiEntropy.status;
   }
@@ -111,6 +116,7 @@ class ParentPartner implements Partners {
   #parent: Partner | undefined;
   #attachedMs = Number.NEGATIVE_INFINITY;
   #hasCompared = false;
+  #isAhead = false;
 
   constructor(clock: Clock, stalls: Stalls, shortfall: Shortfall) {
     this.#shortfall = shortfall;
@@ -122,7 +128,12 @@ class ParentPartner implements Partners {
     return this.#parent !== undefined;
   }
 
+  get isAhead(): boolean {
+    return this.#isAhead;
+  }
+
   set(parent: Partner | undefined): void {
+    this.#isAhead = parent !== undefined;
     this.#parent = parent;
     this.#attachedMs = this.#clock.monotonicMs();
   }
@@ -146,6 +157,7 @@ class ParentPartner implements Partners {
     if (outcome === 'failed') return;
     if (partnerMayLack) this.#shortfall.open();
     else this.#shortfall.hasAllUpTo(copiedUpToMs);
+    if (copiedUpToMs >= this.#attachedMs) this.#isAhead = false;
     this.#hasCompared = true;
     this.#stalls.succeeded(ANY_PARENT);
   }

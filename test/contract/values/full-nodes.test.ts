@@ -124,3 +124,17 @@ describe.each(['member', 'transient'])('a full %s', (name) => {
     expect((await get(full[name], key)).body.toString()).toBe(large('g'));
   });
 });
+
+test('a full transient without a parent does not report its outdated copy as a change', async () => {
+  const parent = await nodes.substrate('lone');
+  const child = await nodes.child('orphan', [parent], SMALL);
+  const after = ({ headers }: Awaited<ReturnType<typeof ask>>, wait: string) =>
+    ask(child.port, 'GET', `/v1/data/k?wait=${wait}`, { headers: [`If-None-Match: ${headers['etag']}`] });
+  await put(child, 'k', 'stored');
+  const stored = await get(child, 'k');
+  await put(parent, 'k', large('k'));
+  const refused = await after(stored, '5m');
+  await parent.stop();
+  expect((await after(refused, '1s')).status).toBe(503);
+  expect((await get(child, 'k')).body.toString()).toBe('stored');
+});

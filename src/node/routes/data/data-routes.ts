@@ -241,7 +241,7 @@ export class DataRoutes {
     seconds: number,
     target: RequestTarget,
   ): Promise<void> {
-    const { store, serving, tree } = this.#core;
+    const { gossip, serving, tree } = this.#core;
     const failover = flagIn(target.query, 'failover');
     if (!failover.ok) return this.#refuse(req, res, failover.detail ?? 'Invalid failover');
     let lacked: Entry | undefined;
@@ -258,12 +258,12 @@ export class DataRoutes {
       markCutOff(res, tree.isCutOff);
     }
     if (lacked !== undefined) return this.#answer(req, res, valueIn(lacked), false);
-    if (!isNews(req, store.get(key))) {
+    if (!isNews(req, valueIn(this.waits.currentEntry(key)))) {
       if (serving.successor !== undefined) return redirect(req, res, serving.successor, target);
       const departure = departureOf(serving);
       if (departure !== undefined) return replyUnavailable(req, res, departure, serving.isDraining ? CLOSE : []);
     }
-    return this.#read(req, res, key);
+    return this.#answerWith(req, res, await gossip.lookups.findCurrent(key));
   }
 
   /**

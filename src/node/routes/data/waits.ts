@@ -52,7 +52,7 @@ interface Wait extends ValueWaiter {
 /** The sources of values that this node lacks. */
 interface Elsewhere {
   readonly shortfall: Pick<Shortfall, 'refusals' | 'isOutdated'>;
-  readonly lookups: Pick<Lookups, 'isSure' | 'find'>;
+  readonly lookups: Pick<Lookups, 'isSure' | 'findCurrent'>;
 }
 
 /**
@@ -142,7 +142,7 @@ export class Waits {
       onGone(() => this.#end(wait));
       const { lookups } = this.#elsewhere;
       if (lookups.isSure || isReservedKey(wait.key)) return;
-      void lookups.find(wait.key).then((found) => 'entry' in found && this.#offer(found.entry));
+      void lookups.findCurrent(wait.key).then((found) => 'entry' in found && this.#offer(found.entry));
     });
   }
 

@@ -111,6 +111,11 @@ test.each<[string, Setup, boolean]>([
   ['a member that is catching up', { isFull: false, hasCaughtUp: false }, false],
   ['a member that has never had a majority', { isFull: false, awaitsMajority: true }, false],
   ['an attached node with room', { isFull: false, hasCaughtUp: false, parent: {} }, true],
+  [
+    'a node that has just reattached',
+    { isFull: false, parent: { isBehindParent: true, hasNobodyToAsk: false } },
+    false,
+  ],
   ['a full attached node', { parent: { hasNobodyToAsk: false } }, false],
   ['a full node below an older parent', { parent: { hasNobodyToAsk: true } }, true],
 ])('whether %s is sure', (_, setup, isSure) => {
@@ -148,11 +153,14 @@ describe('find', () => {
     ['but not a newer one', { stored: [deletion(1)], peers: [sure(V2)] }, 'v2', 'a'],
     ["a member's deletion hides an older value", { peers: [full({ entry: deletion(2) }), last(sure(V1))] }, 'absent', 'ab'],
     ['so does an expired version', { peers: [full({ version: value(2).version }), last(sure(V1))] }, 'absent', 'ab'],
+    ['an expired version hides an outdated copy', { stored: [value(1)], isOutdated: true, peers: [sure({ version: value(2).version })] }, 'absent', 'a'],
     ['an expired value is absent', { peers: [sure({ entry: { ...value(1), expiresAtMs: VIRTUAL_START_MS } })] }, 'absent', 'a'],
     ["another key's value is ignored", { peers: [sure({ entry: value(1, 'other') })] }, 'absent', 'a'],
 
     ['the parent has the value', parent({ kind: 'found', ...V1 }), 'v1', ''],
     ['the parent has none', parent({ kind: 'absent' }), 'absent', ''],
+    ['the parent says that an outdated copy is gone', { ...parent({ kind: 'absent', version: value(2).version }), stored: [value(1)], isOutdated: true }, 'absent', ''],
+    ['the parent knows only an older version', { ...parent({ kind: 'absent', version: value(1).version }), stored: [value(2)], isOutdated: true }, 'v2', ''],
     ['the parent reaches no quorum', parent({ kind: 'unreached' }), 'unsure', ''],
     ['the parent is overloaded', parent({ kind: 'overloaded' }), 'unsure', ''],
   ])('%s', async (_, setup, outcome, asked) => {

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { GIVE_UP_MS, HURRY_MS } from '../../../../src/gossip/replication/repair/anti-entropy.js';
+import { PROTOCOL } from '../../../../src/gossip/wire/protocol.js';
 import { encodeReplicaAnswer } from '../../../../src/gossip/wire/replica-codec.js';
 import type { ReplicaQuestion, ReplicaReply } from '../../../../src/gossip/wire/requests.js';
 import { CATCHING_UP_MS } from '../../../../src/tree/transient/upstream-repair.js';
@@ -30,6 +31,44 @@ describe('UpstreamRepair', () => {
     expect(bench.clock.monotonicMs()).toBe(0);
     expect(bench.replica.text('theirs7')).toBe('value');
     expect(held.text('mine')).toBe('value');
+  });
+
+  describe('after a change of parent', () => {
+    async function moveTo(protocol: number): Promise<FakeSubstrate> {
+      const b = bench.at('b', { protocol });
+      a.alternatives = [candidate('b')];
+      await bench.start();
+      await bench.clock.run(1000);
+      held.put('missed');
+      a.goodbye();
+      await settle();
+      expect(bench.parentId).toBe('b');
+      return b;
+    }
+
+    it('asks about missing keys until it has caught up', async () => {
+      const b = await moveTo(PROTOCOL);
+      expect(bench.transient.isBehindParent).toBe(true);
+      b.replica = held;
+      await bench.clock.run(30_000);
+      expect([bench.parentId, bench.replica.text('missed'), bench.transient.isBehindParent]).toEqual([
+        'b',
+        'value',
+        false,
+      ]);
+    });
+
+    it('stops asking if it goes offline', async () => {
+      const b = await moveTo(PROTOCOL);
+      a.reach = b.reach = 'refused';
+      b.link.end();
+      expect(bench.transient.isBehindParent).toBe(false);
+    });
+
+    it('does not ask an earlier release, which cannot list keys', async () => {
+      await moveTo(12);
+      expect(bench.transient.isBehindParent).toBe(false);
+    });
   });
 
   it('counts as caught up after 30 s without a parent', async () => {
