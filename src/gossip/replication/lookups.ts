@@ -48,7 +48,7 @@ export interface LookupParts {
   readonly belonging: Pick<Belonging, 'isSettled'>;
   readonly voters: { readonly awaitsMajority: boolean; readonly cover: Cover | undefined };
   readonly quorums: Pick<Quorums, 'readsAskVoters'>;
-  uplink(): (Uplink & { readonly isBehindParent?: boolean }) | undefined;
+  uplink(): Uplink | undefined;
 }
 
 /**
