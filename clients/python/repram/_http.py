@@ -57,11 +57,7 @@ class Connection:
 
     async def request(self, call: Call, attempt: Attempt, deadline: Optional[Deadline] = None) -> Answer:
         """Returns the response as soon as its headers arrive."""
-        path = call.path
-        if deadline is not None and attempt.request_id:
-            # A proxy may drop a header without a trace, and a repeat would then apply twice.
-            path += f"{'&' if '?' in path else '?'}request={attempt.request_id}"
-        head = f"{call.method} {self.start}{path} HTTP/1.1\r\n{self.lines}"
+        head = f"{call.method} {self.start}{call.path_with(attempt.request_id)} HTTP/1.1\r\n{self.lines}"
         for name, value in call.headers.items():
             head += f"{name}: {value}\r\n"
         if deadline is not None:

@@ -329,7 +329,7 @@ class Nodes:
                 self._unanswered(attempt, error)
                 raise
             is_moved = moves < _MAX_MOVES and response.status in _MOVED
-            place = _place_after(target, call, response) if is_moved else None
+            place = _place_after(target, call.path_with(attempt.request_id), response) if is_moved else None
             if place is None:
                 self._heard(url, call, response)
                 return connection, response
@@ -365,7 +365,7 @@ def _survey(reference: Callable[[], Optional[Nodes]]) -> None:
                 in_background(partial(nodes.responds, url, Limits(), needs_new_connection=False))
 
 
-def _place_after(url: str, call: Call, response: Answer) -> Optional[str]:
+def _place_after(url: str, path: str, response: Answer) -> Optional[str]:
     """
     Returns the base URL of the redirect target, if it is the same path on another node. Sending the token there leaks
     nothing, because the server that chose the target has already seen the token.
@@ -373,9 +373,9 @@ def _place_after(url: str, call: Call, response: Answer) -> Optional[str]:
     place = response.headers.get("location", "")
     # Never downgrade from HTTPS to HTTP.
     scheme = "https://" if url.startswith("https:") else ("http://", "https://")
-    if not place.endswith(call.path) or not place.startswith(scheme):
+    if not place.endswith(path) or not place.startswith(scheme):
         return None
     try:
-        return base_url(place[: -len(call.path)])
+        return base_url(place[: -len(path)])
     except BadUsage:
         return None

@@ -121,6 +121,12 @@ class Call:
             self.waits = max(0, self.held_until - now())
             self.path = self.path_for(self.waits)
 
+    def path_with(self, request_id: Optional[str]) -> str:
+        """Returns the path to send. The id isn't a header, because a proxy may drop those without a trace."""
+        if not (request_id and self.has_deadline):
+            return self.path
+        return f"{self.path}{'&' if '?' in self.path else '?'}request={request_id}"
+
     @property
     def has_deadline(self) -> bool:
         return self.method in ("PUT", "DELETE") or (self.method == "POST" and self.feature != "")
