@@ -150,8 +150,8 @@ async function take(claimant: Claimant, isInLine: boolean): Promise<Turn<Acquire
     if (written !== undefined && lease.age() < written.ttl * 1000) return { taken: { claimant, written, lease } };
     // The value may be ours after all: the answer came too late to trust, or a node without request ids rejected a repeat.
     const there = await repram.readHolder(key);
-    // If we tried to replace our own value and the key is free, that value has simply expired.
-    const hasExpired = own !== undefined && there === undefined && performance.now() < endMs;
+    // If the key held our own value and is now free, that value has simply expired.
+    const hasExpired = (own ?? written) !== undefined && there === undefined && performance.now() < endMs;
     own = ownOf(claimant, there);
     if (own === undefined && !hasExpired) return heldBy(there);
   }

@@ -164,3 +164,16 @@ test.each([1200, 1800, 2600].flatMap((ms) => [[ms, false] as const, [ms, true] a
     expect(new Set(changes().map(({ host }) => host))).toEqual(new Set(['a:8080']));
   },
 );
+
+test('a claim that has expired during the failover is written again', async () => {
+  failChanges(hang, (call) => {
+    if (call.method === 'GET' && call.path !== '/v1/health') return new Response(null, { status: 404 });
+    const response = node(call);
+    response.headers.set('x-original-ttl', '1');
+    return response;
+  });
+  const repram = connect(['a', 'b']);
+  const claim = await outcomeOf(repram.claim('k', { ttl: '1s' }), 2000);
+  await outcomeOf(repram.close());
+  expect(claim).toMatchObject({ fence: 1 });
+});
