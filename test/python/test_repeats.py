@@ -201,6 +201,12 @@ class RequestIds(Case):
         with served(stand_in(lambda *_: (504, {}, ""), lambda: WITH_IDS)) as url:
             self.assertRaises(repram.OutcomeUnknown, connect(url, timeout=600).increment, "a")
 
+    def test_a_call_in_doubt_returns_to_a_node_that_failed_before(self):
+        answers = [COUNTED, (503, {}, "")]
+        with served(stand_in(lambda *_: answers.pop(), lambda: WITH_IDS)) as first:
+            with served(stand_in(lambda *_: (504, {}, ""), lambda: WITH_IDS)) as second:
+                self.assertEqual(connect([first, second]).increment("a").value, 1)
+
     def test_an_earlier_release_gets_no_repeat(self):
         answers, asked = [(400, {}, ""), (504, {}, "")], []
         with served(stand_in(lambda *_: answers.pop(), lambda: WITH_IDS)) as new:

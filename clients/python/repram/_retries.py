@@ -154,7 +154,8 @@ class Retries:
             self._doubt_age(),
             left=attempt.end - self._call.clock.now(),
             repeats=identity.repeats,
-            said_age=moment - identity.said_at,
+            # A node that was down may come back as an earlier release.
+            said_age=inf if may_check and "unsent" in faults else moment - identity.said_at,
             quiet=moment - self._nodes.liveness[url].heard_at,
             may_check=may_check,
             was_busy="busy" in faults or "blocked" in faults,
@@ -170,7 +171,7 @@ class Retries:
         took = now() - (attempt.sent_at or attempt.began)
         # A health check never puts a call in doubt.
         if attempt.sent_at and can_be_in_doubt(self._kind) and may_have_happened(error):
-            self._note_doubt(attempt, error)
+            self._note_doubt(url, attempt, error)
         # `Ended` counts too, because `take` and `keep` set their own limits and then try again.
         if may_have_happened(error) or isinstance(error, Ended):
             await self._wait_out(url, attempt)
@@ -216,11 +217,14 @@ class Retries:
         queue.sort(key=lambda place: (place[0], order.index(place[1])))
         return True
 
-    def _note_doubt(self, attempt: Attempt, error: ClientError) -> None:
+    def _note_doubt(self, url: str, attempt: Attempt, error: ClientError) -> None:
         call = self._call
         if self._doubt == "none":
             self._doubt, self._doubt_error, self._doubt_deadline = "with-id", error, attempt.deadline
             call.path = call.repeat_path or call.path
+            # A node that failed earlier may be back, and may now be the only one that can give the result.
+            kept = {url, *(other for _, other in self._queue)}
+            self._queue.extend((call.clock.now(), other) for other in self.errors if other not in kept)
             if self._kind == "queue" or call.is_claim:
                 start = max(now(), attempt.deadline.end if attempt.deadline else 0) - call.clock.stalled
                 self.end = max(self.end, start + (_MIN_SETTLING if call.is_claim else self._nodes.timeout))

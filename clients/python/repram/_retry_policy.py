@@ -167,6 +167,9 @@ def _without_doubt(state: AfterFault) -> Step:
 
 
 def _in_doubt(state: AfterFault) -> Step:
+    # The node may be restarting, and the other voters still have the result.
+    if state.fault == "unsent" and _has_receipt(state.doubt, state.doubt_age):
+        return Step("later", AGAIN)
     had_no_effect = state.fault in ("unsent", "elsewhere", "id-rejected", "late")
     # A call on a queue waits for a node to come back, because its task would be lost or run twice.
     if state.kind == "queue" and had_no_effect:

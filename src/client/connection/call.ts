@@ -51,6 +51,10 @@ interface Turn {
   isChecked: boolean;
 }
 
+function turnOf(url: string, atMs: number): Turn {
+  return { url, atMs, times: undefined, isChecked: false };
+}
+
 /** Runs one call under the retry policy. The transports never resend a request. */
 export class Call {
   /** The node that answered. */
@@ -62,7 +66,7 @@ export class Call {
   readonly #nodes: Nodes;
   readonly #kind: Kind;
   readonly #queue: Turn[];
-  readonly #hasOthers: boolean;
+  readonly #urls: readonly string[];
   #request: NodeRequest;
   /** The most useful error from each node that has failed. */
   #errors: Map<string, Error> | undefined;
@@ -75,8 +79,8 @@ export class Call {
     this.#nodes = nodes;
     this.#request = request;
     this.#kind = kindOf(request);
-    this.#queue = urls.map((url) => ({ url, atMs: 0, times: undefined, isChecked: false }));
-    this.#hasOthers = urls.length > 1;
+    this.#queue = urls.map((url) => turnOf(url, 0));
+    this.#urls = urls;
     this.endMs = performance.now() + (request.timeoutMs ?? nodes.timeoutMs);
   }
 
@@ -151,7 +155,8 @@ export class Call {
       doubtMs: this.#doubtMs,
       leftMs: this.endMs - performance.now(),
       repeats: report.repeats,
-      saidMs: report.ageMs,
+      // A node that was down may come back as an earlier release.
+      saidMs: mayCheck && times?.unsent !== undefined ? Number.POSITIVE_INFINITY : report.ageMs,
       quietMs: liveness.quietMs,
       mayCheck,
       wasBusy: (times?.busy ?? times?.blocked) !== undefined,
@@ -207,7 +212,7 @@ export class Call {
     const open = failure.mayHaveHappened ? attempt.deadline : undefined;
     const tookMs = performance.now() - (attempt.deadline?.sentMs ?? attempt.startMs);
     this.#extendBy(attempt);
-    if (open !== undefined && canBeInDoubt(this.#kind)) this.#noteDoubt(attempt, open, error);
+    if (open !== undefined && canBeInDoubt(this.#kind)) this.#noteDoubt(turn, attempt, open, error);
     if (this.#first !== undefined && outweighsDoubt(request, error)) throw error;
     const next = this.#nextStep(turn, failure, tookMs);
     // Other calls shouldn't meet the same fault while this one waits.
@@ -219,7 +224,7 @@ export class Call {
     else this.#requeue(turn, next, readyMs);
   }
 
-  #noteDoubt({ requestId }: Attempt, deadline: Deadline, cause: Error): void {
+  #noteDoubt(turn: Turn, { requestId }: Attempt, deadline: Deadline, cause: Error): void {
     this.#doubt = requestId === undefined || this.#doubt === 'without-id' ? 'without-id' : 'with-id';
     if (this.#first !== undefined) return;
     const request = this.#request;
@@ -227,6 +232,9 @@ export class Call {
     const settleMs = this.#kind === 'queue' ? this.#nodes.timeoutMs : request.settleMs;
     if (settleMs !== undefined) this.endMs = Math.max(performance.now(), deadline.endMs) + settleMs;
     this.#request = request.repeat?.() ?? request;
+    // A node that failed earlier may be back, and may now be the only one that can give the result.
+    const kept = [turn, ...this.#queue].map(({ url }) => url);
+    for (const url of this.#urls) if (!kept.includes(url)) this.#queue.push(turnOf(url, performance.now()));
   }
 
   #nextStep(turn: Turn, { fault, error }: Failure, tookMs: number): Step {
@@ -243,7 +251,7 @@ export class Call {
       fault,
       times,
       wasHeard: this.#nodes.linkTo(turn.url).liveness.responses > 0,
-      hasOthers: this.#hasOthers,
+      hasOthers: this.#urls.length > 1,
       tookMs,
       retryAfterMs: error instanceof Busy ? error.retryAfterMs : Number.POSITIVE_INFINITY,
     });

@@ -144,7 +144,10 @@ function stepWithoutDoubt({ fault, times, wasHeard, hasOthers }: AfterFault): St
   return (fault === 'timeout' || fault === 'silent') && times === 0 && hasOthers ? later(0) : NEXT;
 }
 
-function stepInDoubt({ kind, fault, times }: AfterFault): Step {
+function stepInDoubt(state: AfterFault): Step {
+  const { kind, fault, times } = state;
+  // The node may be restarting, and the other voters still have the result.
+  if (fault === 'unsent' && hasReceipt(state)) return later(AGAIN_MS);
   const hadNoEffect = fault === 'unsent' || fault === 'elsewhere' || fault === 'id-rejected' || fault === 'late';
   // A call on a queue waits for a node to come back, because its task would be lost or run twice.
   if (kind === 'queue' && hadNoEffect) return later(AGAIN_MS);

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { RequestIds } from '../../../../src/client/connection/request-ids.js';
 import { connect, OutcomeUnknown } from '../../../../src/client/index.js';
-import { answerWith, asked, type FetchCall, hang, reset, type Script, useScriptedFetch } from '../scripted-fetch.js';
+import { answerWith, asked, type FetchCall, hang, reset, type Script, unreached, useScriptedFetch } from '../scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -176,4 +176,31 @@ test('a claim that has expired during the failover is written again', async () =
   const claim = await outcomeOf(repram.claim('k', { ttl: '1s' }), 2000);
   await outcomeOf(repram.close());
   expect(claim).toMatchObject({ fence: 1 });
+});
+
+test('a call in doubt returns to a node that failed before the doubt', async () => {
+  answerWith((call) => {
+    if (call.host === 'a:8080') return changes().length === 0 ? unreached() : node(call);
+    return call.method === 'GET' ? node(call) : reset();
+  });
+  expect(await outcomeOf(connect(['a', 'b']).increment('k'))).toMatchObject({ value: 1 });
+});
+
+/** The only node dies during the first change, and is down for 3 s. */
+function restartAs(restarted: Script): void {
+  answerWith((call) => {
+    if (asked.length <= 2) return call.method === 'GET' ? node(call) : reset();
+    return call.ms < 3000 ? unreached() : restarted(call);
+  });
+}
+
+test('a call in doubt outlasts a restart of its only node', async () => {
+  restartAs(node);
+  expect(await outcomeOf(connect('a').increment('k'))).toMatchObject({ value: 1 });
+});
+
+test('a node that restarts as an earlier release gets no repeat', async () => {
+  restartAs((call) => node(call, false));
+  expect(await outcomeOf(connect('a').delete('k'))).toBeInstanceOf(OutcomeUnknown);
+  expect(changes().filter(({ ms }) => ms >= 3000)).toEqual([]);
 });
