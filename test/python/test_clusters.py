@@ -10,6 +10,8 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
+from repram._identities import Identities
+from repram._request import Answer
 from support import URLS, Silent, dead_node, patience, relay, result, run_program, served, stand_in
 
 
@@ -74,6 +76,17 @@ class StandIns(unittest.TestCase):
         client, first, other = self.leaving_first("a", "b")
         other.peers = [first]
         self.assertEqual(client.get("a"), other.url)
+
+    def test_recognizes_a_dead_peer_on_a_default_port(self):
+        for first, port in (("http://a", 80), ("https://a", 443)):
+            identities = Identities([first, "http://b"])
+            for url in identities.of:
+                identities.heard(url, Answer(200, {"x-repram-cluster-id": url}))
+            identities.use(first)
+            self.assertTrue(identities.is_foreign("http://b"))
+            topology = {"peers": [], "dead": [{"address": "a", "http_port": port}]}
+            identities.compare_peers("http://b", json.dumps(topology).encode())
+            self.assertFalse(identities.is_foreign("http://b"))
 
     def test_does_not_repeat_a_first_call_on_another_cluster(self):
         first, foreign = Node(self.stack, "a"), Node(self.stack, "b")

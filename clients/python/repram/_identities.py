@@ -77,12 +77,14 @@ class Identities:
         return url not in self._ours
 
     def compare_peers(self, url: str, topology: bytes) -> None:
-        """Makes the node ours if one of its peers is ours."""
+        """Makes the node ours if one of its peers, dead or alive, is ours."""
         try:
-            peers = {(peer["address"].lower(), peer["http_port"]) for peer in json.loads(topology)["peers"]}
+            lists = json.loads(topology)
+            peers = {(peer["address"].lower(), peer["http_port"]) for peer in lists["peers"] + lists.get("dead", [])}
         except (ValueError, LookupError, TypeError, AttributeError):
             return
-        if any((place.hostname, place.port) in peers for place in map(urllib.parse.urlsplit, self._ours.copy())):
+        places = map(urllib.parse.urlsplit, self._ours.copy())
+        if any((place.hostname, place.port or (443 if place.scheme == "https" else 80)) in peers for place in places):
             self._ours.add(url)
             self._update()
 

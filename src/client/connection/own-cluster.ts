@@ -19,6 +19,8 @@ export class OwnCluster {
   readonly #links: readonly Link[];
   readonly #warn: (message: string) => void;
   readonly #ours = new Set<Link>();
+  /** The ids that our URLs have named. Only a merge or a complete restart adds one. */
+  readonly #ourIds = new Set<string>();
   /** The latest check of the peer list, for each node that reported a different cluster id. */
   readonly #looks = new Map<Link, { readonly atMs: number; readonly isOurs: Promise<boolean> }>();
   readonly #warned = new Set<Link>();
@@ -37,9 +39,11 @@ export class OwnCluster {
   /** Whether the node may be used, as far as its last report tells. The first node that is used sets the cluster. */
   accepts(link: Link): boolean {
     const [ours, { clusterId, repeats }] = [this.#ours, link.report];
+    for (const { report } of ours) if (report.clusterId !== undefined) this.#ourIds.add(report.clusterId);
     if (ours.has(link)) return true;
     if (clusterId === undefined) return ours.size === 0 || repeats !== 'unknown';
-    const isOurs = ours.size === 0 || [...ours].some(({ report }) => report.clusterId === clusterId);
+    if (ours.size === 0) this.#ourIds.add(clusterId);
+    const isOurs = this.#ourIds.has(clusterId);
     if (isOurs) ours.add(link);
     return isOurs;
   }

@@ -87,3 +87,12 @@ test('a node with another id is used if our node is its peer', async () => {
   states.a = unreached;
   expect(await repram.get('k')).toBe('b');
 });
+
+test.each([undefined, 'two'])('a client remembers its cluster after its node names the id %s', async (id) => {
+  const states: States = { a: 'one', b: 'one' };
+  const { repram } = await start(states);
+  states.a = id;
+  await repram.put('k', 'x');
+  states.a = unreached;
+  expect(await repram.get('k')).toBe('b');
+});
