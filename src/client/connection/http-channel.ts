@@ -31,7 +31,7 @@ import {
   withQuery,
 } from './node-request.js';
 import { hasCors } from './platform.js';
-import type { Report } from './report.js';
+import { hidesHealth, type Report } from './report.js';
 import { type Limit, streamEvents } from './stream.js';
 
 /** Maximum number of requests to one node at once. As many long polls may be open beside them. Each needs a socket. */
@@ -156,6 +156,8 @@ export class HttpChannel {
     // Releases without deadlines report nothing, even in their health.
     if (clusterMs !== undefined || (path === HEALTH_PATH && reply.status === 200))
       this.#report.heard(reply.headers.has(REPEATS_HEADER), reply.headers.get(CLUSTER_ID_HEADER));
+    else if (path === HEALTH_PATH && this.#report.repeats === 'unknown' && hidesHealth(reply.status, isFromNode(reply)))
+      this.#report.heard(false, null);
     return true;
   }
 

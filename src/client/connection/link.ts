@@ -1,5 +1,5 @@
 import type { ClientAnswer } from '../entry.js';
-import { isInterruption, mayHaveHappened, sessionRefusal, unreachable } from '../errors.js';
+import { isInterruption, mayHaveHappened, Refused, sessionRefusal, unreachable } from '../errors.js';
 import { HEALTH_PATH } from '../http-api.js';
 import { Slots } from '../slots.js';
 import { noAnswerWithin, TimeUp, unlessAborted, within } from '../time.js';
@@ -9,7 +9,7 @@ import { HttpChannel, type HttpParts, MAX_REQUESTS } from './http-channel.js';
 import { CHECK_MS, type Failover, Liveness, Unresponsive } from './liveness.js';
 import { isExpected, risksDoubt } from './node-request.js';
 import { canShareWork } from './platform.js';
-import { Report } from './report.js';
+import { hidesHealth, Report } from './report.js';
 import { answerOf } from './session-calls.js';
 import type { SessionAnswer } from './session-frames.js';
 import { needsHttp, type SessionParts, Sessions } from './sessions.js';
@@ -68,8 +68,16 @@ export class Link {
     return this.#suspecting(this.#transmit(attempt), attempt.call.untilMs !== undefined);
   }
 
-  /** Asks for the node's health within the limits of an attempt, which also updates `report`. Fails like `send`. */
-  async check({ call: { signal }, ms, startMs, stays, mayDrop }: Attempt): Promise<Outcome> {
+  /**
+   * Asks for the node's health within the limits of an attempt, which also updates `report`. Fails like `send`.
+   * Returns `undefined` if a proxy rejects health checks.
+   */
+  async check(attempt: Attempt): Promise<Outcome | undefined> {
+    const health = await this.#askHealth(attempt);
+    return health instanceof Refused && hidesHealth(health.status, health.isFromNode) ? undefined : health;
+  }
+
+  async #askHealth({ call: { signal }, ms, startMs, stays, mayDrop }: Attempt): Promise<Outcome> {
     for (let shared = this.#check; shared !== undefined; shared = this.#check) {
       const outcome = await within(ms, signal, (limited) => unlessAborted(shared, limited), startMs).catch((error) => {
         // If the check only ran out of its own caller's time, this call needs another.

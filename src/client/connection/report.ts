@@ -15,3 +15,8 @@ export class Report {
     this.#atMs = performance.now();
   }
 }
+
+/** Whether a response to a health check comes from a proxy that rejects the route. It may still pass other calls. */
+export function hidesHealth(status: number, isFromNode: boolean): boolean {
+  return !isFromNode && status >= 400 && status < 500 && status !== 429;
+}

@@ -96,3 +96,15 @@ test.each([undefined, 'two'])('a client remembers its cluster after its node nam
   states.a = unreached;
   expect(await repram.get('k')).toBe('b');
 });
+
+test.each([403, 404])('a node is used if its proxy answers health checks with %i', async (status) => {
+  const [scripted, rejected] = [fetch, vi.fn(async () => new Response('', { status }))];
+  vi.stubGlobal('fetch', (url: string, init: RequestInit) =>
+    url === 'http://b:8080/v1/health' ? rejected() : scripted(url, init),
+  );
+  const states: States = { a: 'one', b: 'one' };
+  const { repram } = await start(states);
+  states.a = unreached;
+  expect([await repram.get('k'), await repram.get('k')]).toEqual(['b', 'b']);
+  expect(rejected).toHaveBeenCalledOnce();
+});
