@@ -107,6 +107,13 @@ class StandIns(unittest.TestCase):
         first.status, ours.cluster = 503, "c"
         self.assertEqual((client.get("a"), foreign.calls), (ours.url, []))
 
+    def test_keeps_the_answer_of_a_cut_off_node_if_the_better_node_is_busy(self):
+        answers = [(200, {}, "second"), (429, {"Retry-After": 1}, "")]
+        with served(stand_in(lambda *_: (200, {"X-REPRAM-Cut-Off": "true"}, "first"))) as cut_off:
+            with served(stand_in(lambda *_: answers.pop())) as busy, connect([cut_off, busy]) as client:
+                client._calls.nodes.better_than = mock.AsyncMock(return_value=busy)
+                self.assertEqual((client.get("a"), len(answers)), ("first", 1))
+
     def test_a_short_program_exits_at_once(self):
         program = f"import repram; repram._nodes._SURVEY = 600; print(repram.connect({URLS}).get('nothing'))"
         self.assertEqual(run_program(program), "None\n")

@@ -216,7 +216,7 @@ class Nodes:
             return answer
         try:
             if call.is_worth_repeating(answer) and call.clock.now() < end:
-                _, answer = await Retries(self, call, [better], end).run()
+                _, answer = await Retries(self, call, [better], end, comes_back=False).run()
             self._prefer(better)
         except ClientError:
             self.was_no_better()

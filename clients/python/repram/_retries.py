@@ -57,10 +57,14 @@ def _fault_of(call: Call, error: ClientError) -> Fault:
 
 
 class Retries:
-    """One call's attempts on the given nodes. `end` is on the call's clock."""
+    """
+    One call's attempts on the given nodes. `end` is on the call's clock. `comes_back` is false if the caller has an
+    answer to fall back on, and so doesn't wait for a busy node.
+    """
 
-    def __init__(self, nodes: Nodes, call: Call, urls: Iterable[str], end: float):
+    def __init__(self, nodes: Nodes, call: Call, urls: Iterable[str], end: float, comes_back: bool = True):
         self.end = end
+        self._comes_back = comes_back
         self._nodes = nodes
         self._call = call
         self._kind = call.kind
@@ -210,7 +214,7 @@ class Retries:
             for _, other in queue:
                 self.errors.setdefault(other, unreachable(other, error.__cause__ or error, False))
             queue.clear()
-        elif step == "later":
+        elif step == "later" and self._comes_back:
             queue.append((moment + pause, url))
         # While this node failed, the client may have found one that responds.
         order, self._has_moved = nodes.urls, True
