@@ -180,7 +180,7 @@ export class Call {
 
   #idText(): string {
     const [{ ids }, { value, job }] = [this.#nodes, this.#request];
-    this.#id ??= ids.open(value?.key ?? job?.subject ?? '');
+    this.#id ??= ids.open(value?.key ?? job?.subject ?? '', this.endMs);
     return ids.textOf(this.#id, this.#first?.deadline.fromMs);
   }
 

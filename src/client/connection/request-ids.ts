@@ -1,4 +1,5 @@
 import { randomHex } from '../secrets.js';
+import { RECEIPT_MS } from './retry-policy.js';
 
 /** The calls of one client on one key that have a serial number and haven't ended. */
 interface OpenCalls {
@@ -20,19 +21,40 @@ export class RequestIds {
   #client: string | undefined;
   #count = 0;
   readonly #byKey = new Map<string, OpenCalls>();
+  /** Each open id, and when its call times out. */
+  readonly #open = new Map<RequestId, number>();
+  #sweptMs = 0;
 
-  /** Concurrent calls on a key get consecutive numbers, which nodes store compactly. The caller must `close` the id. */
-  open(key: string): RequestId {
+  /**
+   * Concurrent calls on a key get consecutive numbers, which nodes store compactly. The caller must `close` the id.
+   *
+   * @param endMs when the call times out, on the `performance.now()` clock
+   */
+  open(key: string, endMs: number): RequestId {
+    this.#closeAbandoned();
     this.#count++;
     let calls = this.#byKey.get(key);
     if (calls === undefined) {
       calls = { key, oldest: this.#count, next: this.#count, ended: undefined };
       this.#byKey.set(key, calls);
     }
-    return { serial: calls.next++, calls };
+    const id = { serial: calls.next++, calls };
+    this.#open.set(id, endMs);
+    return id;
   }
 
-  close({ serial, calls }: RequestId): void {
+  /** On Workers, a call stops without notice when its request ends. */
+  #closeAbandoned(): void {
+    const nowMs = performance.now();
+    if (nowMs - this.#sweptMs < RECEIPT_MS) return;
+    this.#sweptMs = nowMs;
+    // A claim in doubt outlives its timeout, but uses its id only while the receipt lasts.
+    for (const [id, endMs] of this.#open) if (nowMs > endMs + RECEIPT_MS) this.close(id);
+  }
+
+  close(id: RequestId): void {
+    if (!this.#open.delete(id)) return;
+    const { serial, calls } = id;
     if (serial !== calls.oldest) {
       calls.ended ??= new Set();
       calls.ended.add(serial);

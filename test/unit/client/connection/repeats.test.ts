@@ -42,14 +42,21 @@ async function outcomeOf(call: Promise<unknown>, ms = 40_000): Promise<unknown> 
 test('serials of a key never fall, and the oldest open one moves up as calls end', () => {
   const ids = new RequestIds();
   const numbers = (id: Parameters<RequestIds['close']>[0]) => ids.textOf(id, undefined).replace(/^\w{16}\./, '');
-  const [first, other, second, third] = ['k', 'other', 'k', 'k'].map((key) => ids.open(key));
+  const [first, other, second, third] = ['k', 'other', 'k', 'k'].map((key) => ids.open(key, 1000));
   expect([first, other, second, third].map(numbers)).toEqual(['1.1', '2.2', '2.1', '3.1']);
   ids.close(second);
   expect(numbers(third)).toBe('3.1');
   ids.close(first);
   expect(numbers(third)).toBe('3.3');
   ids.close(third);
-  expect(numbers(ids.open('k'))).toBe('5.5');
+  expect(numbers(ids.open('k', 1000))).toBe('5.5');
+});
+
+test('the id of an abandoned call expires, but that of a slow call stays', () => {
+  const ids = new RequestIds();
+  for (const timeoutMs of [1000, 15_000]) ids.open('k', performance.now() + timeoutMs);
+  vi.advanceTimersByTime(20_000);
+  expect(ids.textOf(ids.open('k', performance.now()), undefined)).toMatch(/\.3\.2$/);
 });
 
 test.each<[string, Script]>([
