@@ -122,6 +122,10 @@ export class Session {
     return this.#isOpen;
   }
 
+  get hasAnswered(): boolean {
+    return this.#hasAnswered;
+  }
+
   /** Whether the session is about to open. Ticks measure that, because a burst of calls can stall the process. */
   get opensSoon(): boolean {
     return !this.#isOpen && this.#ticks < OPENING_TICKS;

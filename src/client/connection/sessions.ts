@@ -20,7 +20,10 @@ const BUSY_MS = 1000;
 const BURST_CALLS = 8;
 
 /** Backoff before reopening a session, depending on how the previous one closed. */
-const REST_MS: Readonly<Record<SessionEnd, number>> = { unused: 0, lost: 1000, refused: 30_000, silent: 300_000 };
+const REST_MS: Readonly<Record<SessionEnd, number>> = { unused: 0, lost: 1000, refused: 30_000, silent: 5000 };
+
+/** One silent session may only have been slow in a burst. If more follow, a proxy drops messages, so the rest grows. */
+const SILENT_BACKOFF = { factor: 4, maxMs: 300_000 } as const;
 
 /** Long polls that don't fit into a session open another. Together they stay below a node's limit for one address. */
 const MAX_SESSIONS = 4;
@@ -55,6 +58,7 @@ export class Sessions {
   #sinceMs = 0;
   #calls = 0;
   #restsUntilMs = 0;
+  #silentRestMs = REST_MS.silent;
   #hasOpened = false;
   /** Whether the node supports waits for values over sessions. Assumed true until it rejects one. */
   #holds = true;
@@ -176,10 +180,19 @@ export class Sessions {
 
   #ended(session: Session | undefined, end: SessionEnd): void {
     this.#sessions = this.#sessions.filter((other) => other !== session);
+    if (session?.hasAnswered) this.#silentRestMs = REST_MS.silent;
+    if (end === 'silent') return this.#restAfterSilence();
     // If sessions worked before, the node is probably restarting, so use the short backoff.
     const restMs = REST_MS[end === 'refused' && this.#hasOpened ? 'lost' : end];
     // Fake timers may set the clock back, which would turn the current time into a backoff.
     this.#restsUntilMs = restMs === 0 ? 0 : performance.now() + restMs;
+  }
+
+  #restAfterSilence(): void {
+    // Sessions that fall silent together count once.
+    if (performance.now() < this.#restsUntilMs) return;
+    this.#restsUntilMs = performance.now() + this.#silentRestMs;
+    this.#silentRestMs = Math.min(this.#silentRestMs * SILENT_BACKOFF.factor, SILENT_BACKOFF.maxMs);
   }
 }
 

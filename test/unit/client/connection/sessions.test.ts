@@ -84,3 +84,14 @@ test('a burst uses HTTP if the session never opens', async () => {
   const { client } = start(false);
   expect(await Promise.all(Array.from({ length: 100 }, () => client.exists('k')))).toEqual(Array(100).fill(false));
 });
+
+test('a silent session is soon tried again, and then less often', async () => {
+  const { client, sockets } = start();
+  const counts: number[] = [];
+  for (let burst = 0; burst < 5; burst++) {
+    const calls = Array.from({ length: 20 }, () => client.exists('k'));
+    await Promise.all([...calls, vi.advanceTimersByTimeAsync(10_000)]);
+    counts.push(sockets.length);
+  }
+  expect(counts).toEqual([1, 2, 2, 2, 3]);
+});
