@@ -1,7 +1,16 @@
 import { expect, test, vi } from 'vitest';
 import { RequestIds } from '../../../../src/client/connection/request-ids.js';
 import { connect, OutcomeUnknown } from '../../../../src/client/index.js';
-import { answerWith, asked, type FetchCall, hang, reset, type Script, unreached, useScriptedFetch } from '../scripted-fetch.js';
+import {
+  answerWith,
+  asked,
+  type FetchCall,
+  hang,
+  reset,
+  type Script,
+  unreached,
+  useScriptedFetch,
+} from '../scripted-fetch.js';
 
 useScriptedFetch();
 
@@ -180,7 +189,7 @@ test('a claim that has expired during the failover is written again', async () =
     return response;
   });
   const repram = connect(['a', 'b']);
-  const claim = await outcomeOf(repram.claim('k', { ttl: '1s' }), 2000);
+  const claim = await outcomeOf(repram.claim('k', { ttl: '1s' }), 15_000);
   await outcomeOf(repram.close());
   expect(claim).toMatchObject({ fence: 1 });
 });

@@ -1,4 +1,6 @@
+import { setTimeout as realDelay } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { TICK_MS } from '../../../../src/client/connection/liveness.js';
 import { connect } from '../../../../src/client/index.js';
 import { CALL, MODES, OPERATIONS } from '../../../../src/client/session-format.js';
 import { answerWith, asked, hang, useScriptedFetch } from '../scripted-fetch.js';
@@ -90,6 +92,9 @@ test('a silent session is soon tried again, and then less often', async () => {
   const counts: number[] = [];
   for (let burst = 0; burst < 5; burst++) {
     const calls = Array.from({ length: 20 }, () => client.exists('k'));
+    // Sessions tick in real time. Timers fire in order, so this one follows the first tick.
+    await vi.advanceTimersByTimeAsync(1);
+    await realDelay(TICK_MS);
     await Promise.all([...calls, vi.advanceTimersByTimeAsync(10_000)]);
     counts.push(sockets.length);
   }
