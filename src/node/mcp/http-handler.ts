@@ -25,7 +25,7 @@ interface OpenCall {
   readonly id: unknown;
   /** The client's token, and its session id or else its address. */
   readonly caller: string;
-  abandon(): void;
+  cancel(): void;
 }
 
 /** What depends on the caller's token. */
@@ -57,6 +57,7 @@ export function createMcpHttp(
         stopping,
         onRejected,
         abandoned: authInfo?.extra?.['abandoned'] as AbortSignal | undefined,
+        cancelled: authInfo?.extra?.['cancelled'] as AbortSignal | undefined,
         session: authInfo?.extra?.['session'] as string | undefined,
       }),
     {
@@ -70,34 +71,38 @@ export function createMcpHttp(
   const nodeHandler = toNodeHandler(handler);
   /** The tool calls by response. Bounded by the node's connection limit. */
   const calls = new Map<Promise<void>, OpenCall>();
+  // The SDK has a separate server for each request, so it can't find the call that a notification cancels.
+  const cancelCall = (id: unknown, caller: string): void => {
+    const matches = [...calls.values()].filter((call) => call.id === id && call.caller === caller);
+    // Several matches belong to different clients without a session id.
+    if (matches.length === 1) matches[0]?.cancel();
+  };
   return {
     answer: (req, res, message, token) => {
       const { id, method, params }: Message = Object(message);
       const session = req.headers[SESSION_ID] || undefined;
       const caller = JSON.stringify([token, session ?? req.socket.remoteAddress]);
       if (method === 'initialize') res.setHeader(SESSION_ID, randomUUID());
-      // The SDK has a separate server for each request, so it can't find the call that this one cancels.
-      if (method === 'notifications/cancelled') {
-        const matches = [...calls.values()].filter((call) => call.id === params?.requestId && call.caller === caller);
-        // Several matches belong to different clients without a session id.
-        if (matches.length === 1) matches[0]?.abandon();
-      }
+      if (method === 'notifications/cancelled') cancelCall(params?.requestId, caller);
       const abandoned = new AbortController();
       const abandon = (): void => abandoned.abort(new Error(ABANDONED));
       // A client that exits only half-closes the connection, which the SDK doesn't notice.
       onceHalfClosed(res, abandon);
+      const cancelled = new AbortController();
+      // Without a session id, the cancellation may come from another client, so the caller still needs a response.
+      const cancel = session === undefined ? abandon : (): void => cancelled.abort();
       // `auth` is the only data of a request that the SDK passes on to the server.
       const auth = {
         token: token ?? '',
         clientId: 'client',
         scopes: [],
-        extra: { abandoned: abandoned.signal, session },
+        extra: { abandoned: abandoned.signal, cancelled: cancelled.signal, session },
       };
       // The SDK wants both types spelled out, although it answers every call with an event stream.
       if (acceptsEventStream(req.headers.accept)) req.headers.accept = 'application/json, text/event-stream';
       const request = Object.assign(req, { auth }) as Parameters<typeof nodeHandler>[0];
       const answered = nodeHandler(request, res, withoutEmptyFields(message));
-      if (method === 'tools/call') calls.set(answered, { id, caller, abandon });
+      if (method === 'tools/call') calls.set(answered, { id, caller, cancel });
       return answered.finally(() => calls.delete(answered));
     },
     close: async () => {

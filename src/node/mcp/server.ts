@@ -57,6 +57,8 @@ export interface NotesAccess {
   readonly stopping?: AbortSignal;
   /** See `ToolContext`. Only for a server that handles a single request. */
   readonly abandoned?: AbortSignal | undefined;
+  /** Ends the tool call without a response, as MCP asks. Only for a server that handles a single request. */
+  readonly cancelled?: AbortSignal | undefined;
   /** See `ToolContext`. */
   readonly session?: string | undefined;
 }
@@ -64,7 +66,7 @@ export interface NotesAccess {
 /** Creates an MCP server with all tools. The caller connects it to a transport. */
 export function createMcpServer(access: NotesAccess): Server {
   const { notes, complete, isEncrypted = false, refusalOf, onRejected, stopping, abandoned } = access;
-  const { scope, askScope, session } = access;
+  const { scope, askScope, session, cancelled } = access;
   const limits = scope ? ` Your token may use ${describeScope(scope)}.` : '';
   const keyPrefix = async (): Promise<string> => ((await askScope?.()) ?? scope)?.keys[0] ?? '';
   const server = new Server(
@@ -81,6 +83,7 @@ export function createMcpServer(access: NotesAccess): Server {
     tools: Object.entries(TOOLS).map(([name, tool]) => infoOf(name, tool, isEncrypted, limits)),
   }));
   server.setRequestHandler('tools/call', async ({ params }, { mcpReq }) => {
+    closeOnAbort(server, cancelled);
     const tool = Object.hasOwn(TOOLS, params.name) ? TOOLS[params.name] : undefined;
     if (tool === undefined) {
       onRejected?.(400);
@@ -93,7 +96,7 @@ export function createMcpServer(access: NotesAccess): Server {
     const progressToken = mcpReq._meta?.progressToken;
     const startMs = performance.now();
     const tell = async (): Promise<void> => {
-      if (progressToken === undefined) return;
+      if (progressToken === undefined || mcpReq.signal.aborted) return;
       const progress = Math.round((performance.now() - startMs) / 1000);
       await mcpReq.notify({ method: 'notifications/progress', params: { progressToken, progress } });
     };
@@ -121,6 +124,13 @@ export function createMcpServer(access: NotesAccess): Server {
     }
   });
   return server;
+}
+
+/** Closing the server aborts its tool call, and ends the response stream. */
+function closeOnAbort(server: Server, signal: AbortSignal | undefined): void {
+  const close = (): void => void server.close();
+  if (signal?.aborted) close();
+  else signal?.addEventListener('abort', close);
 }
 
 function infoOf(

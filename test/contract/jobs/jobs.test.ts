@@ -131,8 +131,8 @@ test('a session can cancel its waiting take', async () => {
 describe("an agent's take over HTTP", () => {
   const waits = (count) => expect.poll(() => metric(running.first.port, 'repram_waits')).toBe(count);
 
-  function send(message) {
-    const headers = { 'content-type': 'application/json' };
+  function send(message, moreHeaders = {}) {
+    const headers = { 'content-type': 'application/json', ...moreHeaders };
     const sent = httpRequest(`${running.first.url}/mcp`, { method: 'POST', headers, agent: false });
     return sent.on('error', () => undefined).end(JSON.stringify({ jsonrpc: '2.0', ...message }));
   }
@@ -153,6 +153,19 @@ describe("an agent's take over HTTP", () => {
     expect(await answer).toContain('took no task');
     await request('first', 'POST', `queues/${queue}/add`, 'mine');
     expect((await request('first', 'POST', `queues/${queue}/take`)).task).toMatchObject({ attempts: 1 });
+  });
+
+  test.each([
+    ['repram_take_task', { queue: 'unanswered' }],
+    ['repram_wait', { key: 'unanswered' }],
+  ])('%s ends without a response if its session cancels it', async (name, args) => {
+    const session = { 'mcp-session-id': name };
+    const params = { name, arguments: { ...args, timeout_seconds: 300 } };
+    const answer = answerTo(send({ id: 1, method: 'tools/call', params }, session));
+    await waits(1);
+    await answerTo(send({ method: 'notifications/cancelled', params: { requestId: 1 } }, session));
+    expect(await answer).not.toContain('data:');
+    await waits(0);
   });
 
   test('keeps waiting if another call is cancelled', async () => {
