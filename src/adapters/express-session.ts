@@ -32,6 +32,7 @@ interface Snapshot {
   /** `undefined` while a save is pending, or after it failed. */
   readonly content: string | undefined;
   readonly lifetimeMs: number | undefined;
+  readonly expiresAtMs: number | undefined;
   /** Saves a refresh from reading the session again. */
   readonly stored: Stored | undefined;
 }
@@ -39,6 +40,30 @@ interface Snapshot {
 /** express-session recomputes `originalMaxAge` from the clock, so it drifts. */
 const MAX_DRIFT_MS = 500;
 const SLOW_REQUEST_MS = 1000;
+
+function expiresAtMsOf({ cookie }: SessionData): number | undefined {
+  return cookie?.expires ? new Date(cookie.expires).getTime() : undefined;
+}
+
+/** A request's cookie is an instance of express-session's `Cookie`. `get` and `all` return plain data instead. */
+function hasRequestCookie({ cookie }: SessionData): boolean {
+  return '_expires' in Object(cookie);
+}
+
+/**
+ * The time left until a `cookie.expires` that the program has set in plain data. Other dates may be outdated while the
+ * session is still in use, as after a long request. Setting a request's `cookie.expires` changes its lifetime instead.
+ */
+function explicitTtlMsOf(session: SessionData, before: Snapshot | undefined): number | undefined {
+  const atMs = expiresAtMsOf(session);
+  if (atMs === undefined || Number.isNaN(atMs) || atMs === before?.expiresAtMs || hasRequestCookie(session))
+    return undefined;
+  return atMs - Date.now();
+}
+
+function hasEnded(ttlMs: number | undefined): boolean {
+  return ttlMs !== undefined && ttlMs <= 0;
+}
 
 function lifetimeMsOf({ cookie }: SessionData): number | undefined {
   // `cookie.expires = false` makes both fields `false`.
@@ -52,12 +77,19 @@ function isSameLifetime(a: number | undefined, b: number | undefined): boolean {
 
 function snapshotOf(id: string, session: SessionData, stored?: Stored): Snapshot {
   const cookie = { ...session.cookie, expires: null, _expires: null, originalMaxAge: null };
-  return { id, content: JSON.stringify({ ...session, cookie }), lifetimeMs: lifetimeMsOf(session), stored };
+  const content = JSON.stringify({ ...session, cookie });
+  return { id, content, lifetimeMs: lifetimeMsOf(session), expiresAtMs: expiresAtMsOf(session), stored };
 }
 
 function extendedJson(session: SessionData, lifetimeMs: number | undefined): string {
   const expires = lifetimeMs === undefined ? null : new Date(Date.now() + lifetimeMs);
   return JSON.stringify({ ...session, cookie: { ...session.cookie, originalMaxAge: lifetimeMs ?? null, expires } });
+}
+
+/** `req.session.save` passes the old `cookie.expires`. If we stored that date, a copy of the session would end early. */
+function savedJson(session: SessionData): string {
+  if (!hasRequestCookie(session) || !session.cookie.expires) return JSON.stringify(session);
+  return extendedJson({ ...session, cookie: JSON.parse(JSON.stringify(session.cookie)) }, lifetimeMsOf(session));
 }
 
 function storedOf({ version, ttl, expiresIn }: Entry | Decided, json: string): Stored {
@@ -169,10 +201,12 @@ export class RepramStore extends Store {
 
   async #save(id: string, session: SessionData): Promise<void> {
     const [before, now] = [this.#snapshot(id, session), snapshotOf(id, session)];
+    const explicitTtlMs = explicitTtlMsOf(session, before);
     // With `resave: true`, express-session refreshes a session by saving it.
-    if (before?.content === now.content) return this.#refresh(id, session);
-    if (now.lifetimeMs !== undefined && now.lifetimeMs <= 0) return this.#delete(id);
-    const [key, json, ttl] = [this.#prefix + id, JSON.stringify(session), this.#ttlFor(now.lifetimeMs)];
+    if (before?.content === now.content && explicitTtlMs === undefined) return this.#refresh(id, session);
+    const ttlMs = explicitTtlMs ?? now.lifetimeMs;
+    if (hasEnded(ttlMs)) return this.#delete(id);
+    const [key, json, ttl] = [this.#prefix + id, savedJson(session), this.#ttlFor(ttlMs)];
     if (before) this.#snapshots.set(session, { ...before, content: undefined });
     const options = { ttl, hold: false };
     const created = before
@@ -187,7 +221,7 @@ export class RepramStore extends Store {
   /** Extends the stored session. It keeps its data, and also its lifetime unless this request changed that. */
   async #refresh(id: string, session: SessionData): Promise<void> {
     const [key, before, askedMs] = [this.#prefix + id, this.#snapshot(id, session), lifetimeMsOf(session)];
-    if (askedMs !== undefined && askedMs <= 0) return this.#delete(id);
+    if (hasEnded(askedMs) || hasEnded(explicitTtlMsOf(session, before))) return this.#delete(id);
     const keepsLifetime = before !== undefined && isSameLifetime(before.lifetimeMs, askedMs);
     const setsCookie = askedMs !== undefined && (await maySetCookie(session));
     let known = keepsLifetime ? before.stored : undefined;

@@ -9,7 +9,7 @@ import {
   type Written,
 } from '../client/index.js';
 import { type Patience, patienceOf } from './patience.js';
-import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, deleteKeys, keyFor } from './shared.js';
+import { checkArguments, DEFAULT_TTL, deleteAll, deleteKey, deleteKeys, HASH_PREFIX, keyFor } from './shared.js';
 
 export interface RepramStoreOptions {
   /** Defaults to `keyv/`. */
@@ -103,8 +103,14 @@ export class RepramStore {
 
   async clear(): Promise<void> {
     if (this.namespace) return deleteAll(this.#client, this.#scope);
-    const names: string[] = [];
-    for await (const [key] of this.iterator()) names.push(keyFor(this.#scope, key));
+    const scope = this.#scope;
+    const hashed = scope + HASH_PREFIX;
+    const all = await this.#client.keys(scope);
+    const names = all.filter((name) => !name.startsWith(hashed) && !name.includes(SEPARATOR, scope.length));
+    // A hash hides the namespace, so we need the original key, which is stored with the value.
+    for await (const entry of this.#client.list(hashed, { values: true })) {
+      if (!entry.json<[string, unknown]>()[0].includes(SEPARATOR)) names.push(entry.key);
+    }
     await deleteKeys(this.#client, names);
   }
 

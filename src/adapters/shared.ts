@@ -18,10 +18,12 @@ export function checkArguments(client: Repram, options: { readonly prefix?: unkn
     throw new BadUsage("option 'prefix' must be a non-empty string");
 }
 
+export const HASH_PREFIX = 'sha256:';
+
 /** URLs and tokens can be too long for a key. A name that looks like a hash is hashed too, so that none collide. */
 export function keyFor(prefix: string, name: string): string {
   const key = prefix + name;
-  const hashed = `${prefix}sha256:`;
+  const hashed = prefix + HASH_PREFIX;
   if (Buffer.byteLength(key) <= MAX_KEY_BYTES && !key.startsWith(hashed)) return key;
   return hashed + createHash('sha256').update(key).digest('hex');
 }

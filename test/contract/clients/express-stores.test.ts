@@ -200,3 +200,34 @@ test('while the nodes are unavailable, the cache misses and the other stores tim
     vi.advanceTimersByTimeAsync(7000),
   ]);
 });
+
+const expiringIn = (ms: number): SessionData => ({
+  cookie: { originalMaxAge: 3_600_000, expires: new Date(Date.now() + ms) },
+});
+
+test.each([
+  ['set', -1000, undefined],
+  ['touch', -1000, undefined],
+  ['set', 600_000, 600],
+] as const)('%s follows a `cookie.expires` in %i ms', async (method, ms, ttl) => {
+  const [repram, id] = [client(0), method + ms];
+  const store = new SessionStore(repram);
+  for (const isCopy of [false, true]) {
+    await promisify(store.set.bind(store))(id, expiringIn(3_600_000));
+    const data = isCopy ? {} : await promisify(store.get.bind(store))(id);
+    await promisify(store[method].bind(store))(id, Object.assign(data ?? {}, expiringIn(ms)));
+    expect((await repram.getInfo(`session/${id}`, { quorum: true }))?.ttl).toBe(ttl);
+  }
+});
+
+test('an outdated `cookie.expires` does not end a session that is in use', async () => {
+  const repram = client(0);
+  const store = new SessionStore(repram);
+  const [get, set] = [promisify(store.get.bind(store)), promisify(store.set.bind(store))];
+  await repram.create('session/used', JSON.stringify(expiringIn(-1000)), { ttl: 600 });
+  await set('used', Object.assign((await get('used')) as SessionData, { program: 1 }));
+  const loaded = await promisify(store.load.bind(store))('used');
+  await set('used', Object.assign(loaded as SessionData, { request: 1 }));
+  await set('used', structuredClone((await get('used')) as SessionData));
+  expect(await get('used')).toMatchObject({ program: 1, request: 1 });
+});

@@ -67,3 +67,19 @@ test.each([
   expect(await repram.keys('keyv/')).toEqual([]);
   expect(await repram.create('session', value)).toBeDefined();
 });
+
+test('without a namespace, clear() downloads no values of ordinary keys', async () => {
+  let bytes = 0;
+  await using repram = connect(node.url, {
+    async fetch(url, init) {
+      const response = await fetch(url, init);
+      bytes += (await response.clone().arrayBuffer()).byteLength;
+      return response;
+    },
+  });
+  const cache = new RepramStore(repram, { prefix: 'large::' });
+  await cache.set('page', 'x'.repeat(50_000));
+  await cache.clear();
+  expect(bytes).toBeLessThan(50_000);
+  expect(await client.keys('large::')).toEqual([]);
+});
