@@ -43,6 +43,12 @@ class Outcomes(Case):
             group = builtins.ExceptionGroup("all", [KeyError(n) for n in range(5)])
             self.assertRegex(self.stored(group), "; 1 of 5: KeyError: 0; .*; 3 of 5: KeyError: 2$")
 
+    def test_an_error_keeps_only_the_message_or_the_name_and_code_of_a_dict(self):
+        for fields, text in [({"message": "a"}, "a"), ({"name": "Http", "code": 7}, "Http (code 7)")]:
+            id = self.jobs.add("").id
+            self.jobs.take(wait=20).set_aside({**fields, "token": "secret"})
+            self.assertEqual(self.jobs.wait(id).error, text)
+
     def test_work_reports_whatever_its_function_does(self):
         stop, errors = threading.Event(), []
         functions = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import traceback
 from itertools import islice
-from typing import Iterator
+from typing import Iterator, Mapping
 
 # The most errors that one text names, and the most members of one exception group.
 _MAX_ERRORS = 16
@@ -17,6 +17,20 @@ def with_causes(error: BaseException, max_bytes: int) -> str:
     room = max_bytes - sum(len(link) for link, _ in parts)
     share = _fair_share([len(cut(message, room).encode()) for _, message in parts], room)
     return "".join(link + cut(message, share) for link, message in parts)
+
+
+def message_of(error: object) -> str:
+    """Describes a value that isn't an exception. Fields other than message, name and code may contain secrets."""
+    if isinstance(error, (str, bytes, int, float)):
+        return str(error)
+    name, code, message = (
+        error.get(field) if isinstance(error, Mapping) else getattr(error, field, None)
+        for field in ("name", "code", "message")
+    )
+    if isinstance(message, str) and message:
+        return message
+    label = name if isinstance(name, str) and name else "an object without a message"
+    return f"{label} (code {code})" if isinstance(code, (str, int)) else label
 
 
 def cut(text: str, max_bytes: int) -> str:

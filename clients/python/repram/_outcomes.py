@@ -6,7 +6,7 @@ from typing import Any, Literal, Mapping, Optional, Union
 
 from ._arguments import body_of
 from ._cipher import OVERHEAD_BYTES
-from ._error_text import cut, with_causes
+from ._error_text import cut, message_of, with_causes
 from ._errors import BadUsage, NotReadable, SecretNeeded, TooLarge
 from ._queue_calls import MAX_TASK_BYTES, QueueCalls
 from ._results import json_of, text_of
@@ -48,7 +48,7 @@ def result_body(queue: QueueCalls, id: str, result: object) -> bytes:
 
 def error_body(queue: QueueCalls, id: str, error: Failure) -> bytes:
     room = _room(queue, _MAX_ERROR_BYTES)
-    text = with_causes(error, room) if isinstance(error, BaseException) else cut(str(error or ""), room)
+    text = with_causes(error, room) if isinstance(error, BaseException) else cut(message_of(error or ""), room)
     return _encrypted(queue, id, "error", text.encode())
 
 

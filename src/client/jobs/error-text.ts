@@ -10,12 +10,17 @@ interface Part {
   readonly message: string;
 }
 
-/** Describes anything that a function can throw. It never throws itself. */
+/**
+ * Describes anything that a function can throw. It never throws itself. An object shows only its message, or else its
+ * name and code. Its other fields and its `toString` may contain secrets, such as a request's headers.
+ */
 export function messageOf(error: unknown): string {
   try {
-    const { message } = Object(error) as { readonly message?: unknown };
+    if (Object(error) !== error) return String(error);
+    const { name, code, message } = error as Readonly<Record<string, unknown>>;
     if (typeof message === 'string' && message !== '') return message;
-    return String(error) === '[object Object]' ? String(JSON.stringify(error)) : String(error);
+    const label = typeof name === 'string' && name !== '' ? name : 'an object without a message';
+    return typeof code === 'string' || typeof code === 'number' ? `${label} (code ${code})` : label;
   } catch {
     return "an error that can't be shown as text";
   }

@@ -9,7 +9,11 @@ const cycle = new Error('a');
 cycle.cause = wrap('b', cycle);
 
 test.each([
-  ['a chain', wrap('a', wrap('b', { code: 7 })), 'a; caused by: b; caused by: {"code":7}'],
+  ['a chain', wrap('a', wrap('b', { code: 7 })), 'a; caused by: b; caused by: an object without a message (code 7)'],
+  ['only the name and code', wrap('a', { name: 'Http', code: 'E1', token: 'secret' }), 'a; caused by: Http (code E1)'],
+  ['only the message', { message: 'a', token: 'secret' }, 'a'],
+  ['no nested fields', { message: ['secret'], name: ['secret'], code: ['secret'] }, 'an object without a message'],
+  ['no URL', wrap('a', new URL('https://u:secret@example.org')), 'a; caused by: an object without a message'],
   ['a cycle', cycle, 'a; caused by: b'],
   ['a repeated message', wrap('a', wrap('a', 'b')), 'a; caused by: b'],
   ['a null cause', wrap('a', null), 'a'],
