@@ -14,7 +14,7 @@ export type Shell = (typeof SHELLS)[number];
  * ship.
  */
 const SCRIPTS: Readonly<Record<Shell, string>> = {
-  bash: `# bash completion for repram-node: source <(repram-node completion bash)
+  bash: `# bash completion for repram-node: eval "$(repram-node completion bash)"
 _repram_node() {
   local found current="$2"
   COMPREPLY=()

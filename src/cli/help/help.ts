@@ -262,7 +262,7 @@ The first example creates a CA, and the second uses it to add a node. Keep tls/c
 because it can sign new certificates. Every certificate is also valid for localhost, for local commands.`,
   completion: `
 Examples:
-  source <(repram-node completion bash)
+  eval "$(repram-node completion bash)"
   source <(repram-node completion zsh)
   repram-node completion fish | source
 

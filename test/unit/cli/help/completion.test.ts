@@ -74,3 +74,7 @@ test('the man page covers commands and options, and has no accidental roff reque
   const requests = stdout.split('\n').filter((line) => /^[.']/.test(line));
   expect(requests.filter((line) => !/^\.(TH|SH|SS|TP|PP|B|br|nf|fi)\b/.test(line))).toEqual([]);
 });
+
+test.each(['bash', '--help'])("completion %s suggests eval, because bash 3.2 can't source a pipe", async (word) => {
+  expect((await run({}, 'completion', word)).stdout).toContain('eval "$(repram-node completion bash)"');
+});
