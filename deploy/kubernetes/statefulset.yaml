@@ -32,6 +32,9 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+          # Without this, draining one of three machines puts two pods on one machine, where they stay.
+          # Remove it if you have fewer than three machines.
+          minDomains: 3
           nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: { app.kubernetes.io/name: repram }

@@ -78,6 +78,16 @@ describe('Kubernetes manifests', () => {
     expect(pod?.securityContext?.fsGroup).toBe(pod?.securityContext?.runAsGroup);
   });
 
+  it('keep three pods on separate machines, even while a machine is drained', () => {
+    const constraint = pod?.topologySpreadConstraints?.find((one) => one.topologyKey === 'kubernetes.io/hostname');
+    expect(constraint).toMatchObject({
+      maxSkew: 1,
+      minDomains: 3,
+      whenUnsatisfiable: 'DoNotSchedule',
+      labelSelector: spec?.selector,
+    });
+  });
+
   it('spread pods over zones without requiring any, and pass the zone to the node', () => {
     const label = 'topology.kubernetes.io/zone';
     const constraint = pod?.topologySpreadConstraints?.find(({ topologyKey }) => topologyKey === label);
