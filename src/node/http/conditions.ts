@@ -18,8 +18,8 @@ export interface ChangeAnswer {
   readonly present?: PresentValue | undefined;
   /** For a 503, in seconds. The default is 1. */
   readonly retryAfter?: number;
-  /** Replaces `status` in the metrics. */
-  readonly countedAs?: number | undefined;
+  /** The outcome in the metrics, if `status` doesn't determine it. */
+  readonly outcome?: 'cache_full' | undefined;
   /** The cause of a 500. */
   readonly error?: unknown;
 }

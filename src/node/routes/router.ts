@@ -40,7 +40,7 @@ import { InvitationRoutes } from './admin/invitation-routes.js';
 import { MigrationRoutes } from './admin/migration-routes.js';
 import { RolloutRoutes } from './admin/rollout-routes.js';
 import { RootRelay } from './admin/root-relay.js';
-import { CallCounts, countedStatusOf } from './calls/call-counts.js';
+import { CallCounts } from './calls/call-counts.js';
 import { ClientAccess } from './calls/client-access.js';
 import { JOB_BY_PATH } from './calls/job-calls.js';
 import {
@@ -255,7 +255,7 @@ export class Router {
     if (req.method === 'OPTIONS' && (target !== undefined || req.url === '*')) return this.#options(req, res, target);
     if (target === undefined) return this.#refuse(req, res, 'Bad request target');
     const meant = meantBy(req, target);
-    const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, countedStatusOf(res));
+    const count = (): void => this.#counts.countRequest(req.method ?? '', meant.path, res);
     this.#dispatch(req, res, meant).then(count, (error: unknown) => {
       logFailure(this.#log, req, error);
       replyText(req, res, 500, 'Internal error');

@@ -374,11 +374,11 @@ function changeIn({ body, isInLine, isData }: DecodedCall, { takesValue }: Chang
 
 function changeAnswer(
   id: number,
-  { status, code, text, decided, present, countedAs, retryAfter = 1 }: ChangeAnswer,
+  { status, code, text, decided, present, outcome, retryAfter = 1 }: ChangeAnswer,
   entry: Entry | undefined,
 ): CallAnswer {
   if (status >= 300)
-    return { ...refuse({ id }, status, text, status === 503 ? retryAfter : 0), code, present, countedAs };
+    return { ...refuse({ id }, status, text, status === 503 ? retryAfter : 0), code, present, outcome };
   return decided === undefined
     ? { id, status, entry }
     : { id, status, entry, body: Buffer.from(String(decided.version.ms)) };

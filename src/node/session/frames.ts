@@ -74,8 +74,8 @@ function keyIn(message: Buffer, start: number, end: number): string | undefined 
 export interface CallAnswer {
   readonly id: number;
   readonly status: number;
-  /** Replaces `status` in the metrics. */
-  readonly countedAs?: number | undefined;
+  /** The outcome in the metrics, if `status` doesn't determine it. */
+  readonly outcome?: 'cache_full' | undefined;
   /** Without it, a refusal gets the default code of its status. */
   readonly code?: RefusalCode | undefined;
   /** The value that was read or written. */

@@ -6,7 +6,7 @@ import { clientAddress, type RequestAdmission } from '../http/request-admission.
 import { awakeMs, setImmediate } from '../runtime/real-time.js';
 import { type Opened, WebSocketEndpoint } from '../transport/websocket-endpoint.js';
 import { type CallParts, SessionCalls } from './calls.js';
-import type { DecodedCall, EncodingClock } from './frames.js';
+import type { CallAnswer, DecodedCall, EncodingClock } from './frames.js';
 import { MAX_UNREAD_BYTES, Session, type SessionOwner } from './session.js';
 import { type SessionLine, SocketLine } from './session-line.js';
 
@@ -102,8 +102,8 @@ export class SessionServer extends WebSocketEndpoint implements SessionOwner {
     if (this.#answered.length === 1) setImmediate(this.#flush);
   }
 
-  count(operation: number, status: number): void {
-    this.#parts.counts.countSessionCall(operation, status);
+  count(operation: number, { status, outcome }: CallAnswer): void {
+    this.#parts.counts.countSessionCall(operation, status, outcome);
   }
 
   refused(): void {

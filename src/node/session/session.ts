@@ -33,7 +33,7 @@ export interface SessionOwner {
   /** Schedules the session to be flushed at the end of this event loop turn. */
   answered(session: Session): void;
   /** Counts a call by its outcome. */
-  count(operation: number, status: number): void;
+  count(operation: number, answer: CallAnswer): void;
   /** Counts a protocol violation. */
   refused(): void;
 }
@@ -102,7 +102,7 @@ export class Session {
   }
 
   answer(operation: number, answer: CallAnswer): void {
-    this.#owner.count(operation, answer.countedAs ?? answer.status);
+    this.#owner.count(operation, answer);
     if (this.#answers.length === 0) this.#owner.answered(this);
     this.#answers.push(answer);
     this.#answerBytes += answer.body?.byteLength ?? 0;

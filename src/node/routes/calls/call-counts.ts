@@ -4,7 +4,7 @@ import type { Counter, Metrics } from '../../../gossip/ports/ports.js';
 import type { PrometheusMetrics } from '../../runtime/metrics.js';
 import { JOB_CALLS, type JobRoute, jobAt } from './job-calls.js';
 import { KEYS_PATH, MCP_PATH, QUEUES_PATH, READ_PATH, WATCH_PATH } from './paths.js';
-import { CACHE_REFUSAL, CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from './value-calls.js';
+import { CALL_BY_METHOD, VALUE_CALLS, type ValueCall } from './value-calls.js';
 
 const METRIC = 'repram_calls_total';
 const HELP = 'Client calls to this node, by call and outcome.';
@@ -12,15 +12,11 @@ const HELP = 'Client calls to this node, by call and outcome.';
 /** Stands for the status of a request whose client left before the response. */
 const NO_RESPONSE = 0;
 
-const replacedStatuses = new WeakMap<ServerResponse, number>();
+const explicitOutcomes = new WeakMap<ServerResponse, Outcome>();
 
-/** Replaces a response's status in the metrics. */
-export function countAs(res: ServerResponse, status: number): void {
-  replacedStatuses.set(res, status);
-}
-
-export function countedStatusOf(res: ServerResponse): number {
-  return res.headersSent ? (replacedStatuses.get(res) ?? res.statusCode) : NO_RESPONSE;
+/** Counts a response under this outcome, whatever its status is. */
+export function countAs(res: ServerResponse, outcome: Outcome): void {
+  explicitOutcomes.set(res, outcome);
 }
 
 const OUTCOMES = {
@@ -33,7 +29,7 @@ const OUTCOMES = {
   limited: [429],
   late: [408],
   abandoned: [NO_RESPONSE],
-  cache_full: [CACHE_REFUSAL],
+  cache_full: [],
   full: [507],
   unavailable: [501, 503],
   unknown: [504],
@@ -83,18 +79,20 @@ export class CallCounts {
     }
   }
 
-  count(call: CountedCall | undefined, status: number): void {
-    add(this.#byCall.get(call), status);
+  count(call: CountedCall | undefined, status: number, outcome?: Outcome): void {
+    add(this.#byCall.get(call), status, outcome);
   }
 
-  countSessionCall(code: number, status: number): void {
-    add(this.#byCode[code], status);
+  countSessionCall(code: number, status: number, outcome?: Outcome): void {
+    add(this.#byCode[code], status, outcome);
   }
 
   /** Ignores requests that aren't client calls. */
-  countRequest(method: string, path: string, status: number): void {
-    if (path.startsWith(DATA_PREFIX)) this.count(CALL_BY_METHOD.get(method), status);
-    else if (path !== MCP_PATH) this.count(CALL_BY_PATH.get(path) ?? jobAt(path).call, status);
+  countRequest(method: string, path: string, res: ServerResponse): void {
+    const status = res.headersSent ? res.statusCode : NO_RESPONSE;
+    const outcome = res.headersSent ? explicitOutcomes.get(res) : undefined;
+    if (path.startsWith(DATA_PREFIX)) this.count(CALL_BY_METHOD.get(method), status, outcome);
+    else if (path !== MCP_PATH) this.count(CALL_BY_PATH.get(path) ?? jobAt(path).call, status, outcome);
     else if (method === 'POST' && status >= 300) this.countMcpRejection(status);
   }
 
@@ -104,8 +102,8 @@ export class CallCounts {
   }
 }
 
-function add(series: readonly Counter[] | undefined, status: number): void {
-  series?.[OUTCOME_AT[status] ?? 0]?.inc();
+function add(series: readonly Counter[] | undefined, status: number, outcome?: Outcome): void {
+  series?.[outcome === undefined ? (OUTCOME_AT[status] ?? 0) : OUTCOME_NAMES.indexOf(outcome)]?.inc();
 }
 
 type Group = 'reads' | 'writes' | 'counters' | 'queues';
@@ -122,7 +120,7 @@ export function callTotals(metrics: PrometheusMetrics): Record<Group | 'failed' 
     for (const outcome of OUTCOME_NAMES) {
       const count = metrics.valueOf(METRIC, { call: name, outcome });
       totals[groupOf(call)] += count;
-      if (OUTCOMES[outcome][0] >= 500) totals.failed += count;
+      if (OUTCOMES[outcome].some((status) => status >= 500)) totals.failed += count;
       if (outcome === 'full') totals.full += count;
     }
   }

@@ -23,11 +23,10 @@ const OTHERS_WAIT: ChangeAnswer = refusedChange('condition_failed', 'Preconditio
 
 const NO_ROOM = { full: answerToChange('full'), share: refusedChange('storage_full', OVER_SHARE_TEXT) } as const;
 
-/** Replaces 507 in the metrics, because a full cache is normal and must not raise an alert. */
-export const CACHE_REFUSAL = 1;
+/** Clients get the usual code. The metrics differ, because a full cache is normal and must not raise an alert. */
 const CACHE_FULL: ChangeAnswer = {
   ...refusedChange('storage_full', 'Node storage capacity for cache values exceeded'),
-  countedAs: CACHE_REFUSAL,
+  outcome: 'cache_full',
 };
 
 interface Call {

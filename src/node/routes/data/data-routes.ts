@@ -317,7 +317,7 @@ export class DataRoutes {
     const { status, body, headers } = await new Promise<HttpReply>((resolve, reject) => {
       this.changes.start(call, key, value, ttl, condition, attempt.value, address, undefined, (answer, written) => {
         if (answer.status === 500) return reject(answer.error);
-        if (answer.countedAs !== undefined) countAs(res, answer.countedAs);
+        if (answer.outcome !== undefined) countAs(res, answer.outcome);
         resolve(this.replyTo(answer, written, attempt.value.deadline));
       });
     });
@@ -511,7 +511,7 @@ export class PlainRoutes implements PlainHandler {
     data.changes.start(variant, key, body, ttl, condition, attempt, address, undefined, (answer, written) => {
       access.unfollow(socket);
       if (answer.status === 500) return onAnswer(this.failed(request, answer.error));
-      this.#parts.counts.count(call, answer.countedAs ?? answer.status);
+      this.#parts.counts.count(call, answer.status, answer.outcome);
       onAnswer(this.#marked(data.replyTo(answer, written, fields.deadline)));
     });
     return true;
