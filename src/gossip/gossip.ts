@@ -58,8 +58,6 @@ import type {
 export interface GossipOptions extends MembershipOptions, WriterOptions, ReplicationOptions, LocalReplicaOptions {
   readonly syncIntervalMs: number;
   readonly ttl: TtlRange;
-  /** Defaults to `MAX_PROXIED_WRITES`. */
-  readonly maxProxiedWrites?: number;
   readonly tagOf: VotingOptions['tagOf'];
   readonly hashOf: VotingOptions['hashOf'];
   /** The file that records when this node's votes expire, so that the expiry survives a restart. */
@@ -241,15 +239,7 @@ export class Gossip {
       belonging,
       this.conditional,
     );
-    this.proxyWriter = new ProxyWriter(
-      ports,
-      context,
-      applier,
-      this.#spreader,
-      this.older,
-      timeoutMs,
-      options.maxProxiedWrites,
-    );
+    this.proxyWriter = new ProxyWriter(ports, context, applier, this.#spreader, this.older, timeoutMs);
 
     this.addressWatch = new AddressWatch(ports, peers, {
       belonging,

@@ -99,8 +99,6 @@ function buildDataPlane(
   const ttl = { minSeconds: config.minTtlSeconds, maxSeconds: config.maxTtlSeconds };
   const timing = tuned(PROFILES[config.profile], config.pingIntervalMs, config.pingTimeoutMs);
   const requiresToken = config.joinPolicy === 'token';
-  // A program that embeds a node sets `replication` without the flag.
-  const isReplicationSet = config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback;
   const isRepairBandwidthSet =
     config.isRepairBandwidthSet ?? config.repairBandwidth !== OPTIONS.repairBandwidth.fallback;
   const { claimsFile, localNetwork } = platform;
@@ -114,7 +112,7 @@ function buildDataPlane(
       localHealth,
       tokens,
       requiresToken,
-      isReplicationSet,
+      isReplicationSet: isReplicationSet(config),
       isRepairBandwidthSet,
       tagOf: entityTag,
       hashOf: keyHash,
@@ -203,4 +201,9 @@ function answerOf(dataPlane: DataPlane): NodeAnswer {
 /** Returns the slot in a manager group that the node is configured to fill, if any. */
 function slotOf({ group, groupSize: size, logicalId: slot, healStart: start }: NodeConfig): ConfiguredSlot | undefined {
   return group === undefined || size === undefined ? undefined : { group, size, slot: slot ?? SPARE, start };
+}
+
+/** A program that embeds a node sets `replication` without the flag. */
+export function isReplicationSet(config: Pick<NodeConfig, 'replication' | 'isReplicationSet'>): boolean {
+  return config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback;
 }

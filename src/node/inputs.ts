@@ -18,7 +18,6 @@ import { createSelf } from './identity.js';
 import { systemFiles } from './omega-io/files.js';
 import { createLog } from './runtime/log.js';
 import { PrometheusMetrics } from './runtime/metrics.js';
-import { Reloads } from './runtime/reloads.js';
 import { systemClock, systemRng } from './runtime/system-clock.js';
 import { JoinTokenSource, type TokenPlace, tokenPlaceOf } from './seeds/join-token-source.js';
 import { NodeTls } from './tls/node-tls.js';
@@ -76,9 +75,5 @@ export async function checkStart(config: NodeConfig): Promise<void> {
   if (joinToken === undefined) return;
   const keys = new ClusterKeys(ports, config.clusterSecrets, config.alsoAcceptUnsigned);
   const holder = { tokens: new JoinTokens({ ...ports, log }, self, keys), joiner: { token: undefined } };
-  new JoinTokenSource({ log, reloads: new Reloads(systemClock) }, joinToken.place).start(
-    holder,
-    joinToken.read,
-    joinToken.isOnlyWay,
-  );
+  new JoinTokenSource({ log }, joinToken.place).start(holder, joinToken.read, joinToken.isOnlyWay);
 }

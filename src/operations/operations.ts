@@ -253,13 +253,6 @@ export class ClusterOperations implements Operations {
     return running.length;
   }
 
-  /** A tombstone alone doesn't tell, because it stays after the node has rejoined as a new process. */
-  #isRemoved(id: string): boolean {
-    const { members } = this.#parts.gossip;
-    const member = members.get(id);
-    return member === undefined ? members.tombstones.get(id) !== undefined : member.state === 'removed';
-  }
-
   #memberChanged(event: MemberEvent): void {
     const { kind, member } = event;
     const isAnother = (kind === 'restarted' || kind === 'returned') && isAnotherProcess(event);
@@ -287,11 +280,11 @@ export class ClusterOperations implements Operations {
     if (operation.kind === PAUSE || this.#runner.repeatEnd(operation)) return;
     const { log, gossip } = this.#parts;
     // A migration's target resumes the migration after a restart, unless the target was removed.
-    const mayReturn = operation.by !== this.#parts.self.id && !this.#isRemoved(operation.by);
+    const mayReturn = operation.by !== this.#parts.self.id && !gossip.members.isRemoved(operation.by);
     if (operation.kind === MIGRATION && mayReturn) return;
     log.info('taking over an operation', { task: operation.id, from: operation.by });
     if (operation.kind === 'remove') {
-      const force = this.#isRemoved(operation.target);
+      const force = gossip.members.isRemoved(operation.target);
       const isAutomatic = operation.id === removalIdOf(operation.target, { isAutomatic: true });
       const { kind } = this.#beginRemoval(operation.target, { force, ...(isAutomatic && { isAutomatic }) });
       if (kind === 'accepted') return;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { judged, judgedByInvariant, STILL_FAILS } from './cli/expectation.js';
+import { judged, judgedByInvariant, UNEXPECTED_PASS } from './cli/expectation.js';
 import { lostOutcome } from './cli/outcome.js';
 import { CATALOGUE } from './scenarios/catalogue.js';
 import { ciRuns } from './scenarios/ci-runs.js';
@@ -14,7 +14,7 @@ function outcome(scenario: string, seed: number, invariant?: string) {
 
 test.each([
   ['a listed seed that violates its invariant is excused', outcome('mixed', 4, 'listed'), undefined],
-  ['a listed seed that passes fails', outcome('mixed', 4), STILL_FAILS],
+  ['a listed seed that passes fails', outcome('mixed', 4), UNEXPECTED_PASS],
   ['a listed seed that violates another invariant fails', outcome('mixed', 4, 'other'), 'other'],
   ['another seed is not excused', outcome('mixed', 5, 'listed'), 'listed'],
   ['another scenario is not excused', outcome('rough', 4, 'listed'), 'listed'],

@@ -162,6 +162,7 @@ export class Session {
     return !this.#isStale;
   }
 
+  /** Tests override this to keep a session open. Stopping the ticks would also stop the connection checks. */
   get isIdle(): boolean {
     return this.#isOpen && this.#unusedMs > IDLE_MS;
   }

@@ -23,7 +23,7 @@ import {
 import { OtherClusters } from './other-clusters.js';
 import { type RootList, Roots } from './roots.js';
 import { isForeign, type Self } from './self.js';
-import { Tombstones } from './tombstones.js';
+import { bars, Tombstones } from './tombstones.js';
 import {
   accused,
   addressOf,
@@ -124,6 +124,18 @@ export class MemberTable {
 
   get(id: string): Member | undefined {
     return this.#members.get(id);
+  }
+
+  /**
+   * A member's state overrides its tombstone, which stays after the node has rejoined as a new process.
+   *
+   * @param process if given, a tombstone counts only if it bars this process
+   */
+  isRemoved(id: string, process?: Pick<Voter, 'instance' | 'incarnation'>): boolean {
+    const member = this.#members.get(id);
+    if (member !== undefined) return member.state === 'removed';
+    const tombstone = this.tombstones.get(id);
+    return tombstone !== undefined && bars(tombstone, process);
   }
 
   /** Returns all members, including dead and departed ones. */
@@ -465,7 +477,7 @@ export class MemberTable {
       return false;
     }
     const member: MutableMember = newMember(info, evidence, this.#clock.monotonicMs(), ++this.#arrivals);
-    member.protocol = Math.min(member.protocol, this.#self.protocol);
+    this.#capProtocol(member);
     this.#members.set(member.id, member);
     this.#classify(member);
     this.#invalidate();
@@ -521,7 +533,7 @@ export class MemberTable {
     const wasGone = isGone(member);
     const wasVoter = countsForQuorum(member);
     Object.assign(member, fields);
-    member.protocol = Math.min(member.protocol, this.#self.protocol);
+    this.#capProtocol(member);
     if (entersState) member.sinceMs = this.#clock.monotonicMs();
     if (entersState) this.#overdue.delete(member.id);
     if (wasGone && !isGone(member)) member.memberSinceMs = member.sinceMs;
@@ -536,6 +548,11 @@ export class MemberTable {
     if (arrives(kind, previous, member)) member.arrival = ++this.#arrivals;
     this.#emit({ kind, member, previous });
     return kind;
+  }
+
+  /** Two nodes use only the features that both have. */
+  #capProtocol(member: MutableMember): void {
+    member.protocol = Math.min(member.protocol, this.#self.protocol);
   }
 
   /** Marks a new or changed member as a root or a volunteer. Roots and old releases affect who else may vote. */

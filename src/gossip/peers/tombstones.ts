@@ -169,18 +169,18 @@ export function tombstoneFor(member: Member, removedAtMs: number, by: string): T
     // time and only grows by one per refutation.
     incarnation: Math.max(incarnationOf(member), removedAtMs),
     ...(supports(member, 'membership') && { instance: member.extension.instance }),
-    removedAtMs,
-    expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS,
-    leftMs: REMOVAL_MEMORY_MS,
-    by,
+    ...removalFields(removedAtMs, by),
   };
 }
 
 /** Creates a tombstone that outranks an automatic one. */
 export function finalTombstone({ isAutomatic: _, ...former }: Tombstone, removedAtMs: number, by: string): Tombstone {
   const incarnation = Math.max(former.incarnation + 1, removedAtMs);
-  const leftMs = REMOVAL_MEMORY_MS;
-  return { ...former, incarnation, removedAtMs, expiresAtMs: removedAtMs + leftMs, leftMs, by };
+  return { ...former, incarnation, ...removalFields(removedAtMs, by) };
+}
+
+function removalFields(removedAtMs: number, by: string) {
+  return { removedAtMs, expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS, leftMs: REMOVAL_MEMORY_MS, by };
 }
 
 /**

@@ -7,7 +7,6 @@ import { electorsOf, isIn, isNamed, type Voter, type VoterList, type Witness } f
 import { countsForQuorum, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
-import { bars } from './tombstones.js';
 
 /** A node that counts towards a majority: this node, a member, or `undefined` if the member table doesn't have it. */
 export type Counted = 'self' | Member | undefined;
@@ -153,11 +152,8 @@ export class VoterTable {
   /** Whether the voter was removed, or the healer has replaced it. It then doesn't count, even without a majority. */
   isWrittenOff(voter: Pick<Voter, 'id' | 'instance' | 'incarnation'>): boolean {
     const { id } = voter;
-    const [member, tombstone] = [this.#members.get(id), this.#members.tombstones.get(id)];
-    if (id === this.#self.id || isUp(member)) return false;
-    // A tombstone stays after the node has rejoined as a new process.
-    const isRemoved = member ? member.state === 'removed' : tombstone !== undefined && bars(tombstone, voter);
-    return isRemoved || this.replaced.includes(id);
+    if (id === this.#self.id || isUp(this.#members.get(id))) return false;
+    return this.#members.isRemoved(id, voter) || this.replaced.includes(id);
   }
 
   /**

@@ -2,7 +2,7 @@ import type { Entry } from '../basics/entry.js';
 import { MAX_VALUE_BYTES } from '../basics/limits.js';
 import { isReservedKey } from '../basics/reserved-keys.js';
 import { compareVersions } from '../basics/version.js';
-import { isGone, type Member, mayBeProcessOf } from '../peers/member.js';
+import { isGone, mayBeProcessOf } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
 import { isForeign } from '../peers/self.js';
 import type { ClusterClock } from '../ports/cluster-clock.js';
@@ -138,7 +138,7 @@ export class ReplicaHandler {
     const isElsewhere = request.enclave !== enclave || (asker !== undefined && asker.enclave !== enclave);
     const isRefused = isElsewhere || isForeign(self, request);
     const isMember = asker !== undefined && !isGone(asker) && mayBeProcessOf(asker, request.instance);
-    if (isRefused || !(isMember || this.#isParting(request, asker))) {
+    if (isRefused || !(isMember || this.#isParting(request))) {
       this.#counters.repram_replica_questions_refused_total.inc();
       return { kind: isRefused ? 'foreign' : 'stranger' };
     }
@@ -162,10 +162,8 @@ export class ReplicaHandler {
    * Whether this is a handover request from a removed node. A node removed before this one joined is known only by its
    * tombstone.
    */
-  #isParting({ from, op }: ReplicaRequest, asker: Member | undefined): boolean {
-    const { tombstones } = this.#peers.members;
-    const isRemoved = asker === undefined ? tombstones.get(from) !== undefined : asker.state === 'removed';
-    return isRemoved && OF_REMOVED.has(op);
+  #isParting({ from, op }: ReplicaRequest): boolean {
+    return this.#peers.members.isRemoved(from) && OF_REMOVED.has(op);
   }
 
   /** Answers an attached node, which may send requests although it isn't a member. Never throws. */

@@ -11,7 +11,10 @@ const LOCK_ID = /^([\w-]{16,64})(?:\.(\d{13}))?$/;
 
 const UUID = /^[\da-f]{8}(-?[\da-f]{4}){3}-?[\da-f]{12}$/i;
 
-/** Models copy these UUIDs from documentation. */
+/**
+ * Models copy these UUIDs from documentation. No list can be complete: two agents without a session that choose the same
+ * unlisted UUID count as one. We still trust other UUIDs, because programs written for 0.4 repeat calls with their own.
+ */
 const EXAMPLE_UUID = /^(123e4567|550e8400|f47ac10b|3fa85f64|6ba7b810|a1b2c3d4|12345678|(.)\2{7})/i;
 
 /** The length of an issued id without its checksum. */

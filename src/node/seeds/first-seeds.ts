@@ -11,7 +11,6 @@ import { LOOKUP_MS } from '../local-network.js';
 import { createHttpGet } from '../omega-io/list-sources.js';
 import { type KnownSeeds, knownSeeds } from '../own-address.js';
 import { PrometheusMetrics } from '../runtime/metrics.js';
-import { Reloads } from '../runtime/reloads.js';
 import { systemClock, systemRng } from '../runtime/system-clock.js';
 import { ForwardProxy } from '../transport/forward-proxy.js';
 import type { Environment } from '../transport/proxy-variables.js';
@@ -34,8 +33,7 @@ export async function firstSeeds(
 ): Promise<KnownSeeds> {
   const ports = { clock: new ClusterClock(systemClock), rng: systemRng, metrics: new PrometheusMetrics(), log: NO_LOG };
   const self = createSelf(config, config.httpPort, ports);
-  const invitation =
-    joinToken && new JoinTokenSource({ log: NO_LOG, reloads: new Reloads(systemClock) }, joinToken.place);
+  const invitation = joinToken && new JoinTokenSource({ log: NO_LOG }, joinToken.place);
   if (joinToken !== undefined) {
     const tokens = new JoinTokens(
       ports,

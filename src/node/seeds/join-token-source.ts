@@ -56,13 +56,14 @@ export function tokenPlaceOf(
  */
 export class JoinTokenSource extends RefreshedSeeds {
   readonly #log: Log;
-  readonly #reloads: Reloads;
+  readonly #reloads: Reloads | undefined;
   readonly #place: TokenPlace;
   #holder: Holder | undefined;
   #seeds: readonly HostPort[] = [];
   #isOnlyWay = false;
 
-  constructor({ log, reloads }: { readonly log: Log; readonly reloads: Reloads }, place: TokenPlace) {
+  /** A caller that never refreshes the token needs no `reloads`. */
+  constructor({ log, reloads }: { readonly log: Log; readonly reloads?: Reloads }, place: TokenPlace) {
     super();
     this.#log = log;
     this.#reloads = reloads;
@@ -93,7 +94,7 @@ export class JoinTokenSource extends RefreshedSeeds {
     const before = holder.joiner.token;
     const problem = this.#take(holder, read);
     if (problem !== undefined) return this.#reject(problem.text);
-    this.#reloads.succeeded('join_token');
+    this.#reloads?.succeeded('join_token');
     if (holder.joiner.token !== before) this.changed();
   }
 
@@ -114,7 +115,7 @@ export class JoinTokenSource extends RefreshedSeeds {
   }
 
   #reject(text: string): void {
-    if (this.#reloads.failed('join_token', text, () => this.refreshNow()))
+    if (this.#reloads?.failed('join_token', text, () => this.refreshNow()))
       this.#log.warn(`ignoring ${this.#place.name}: ${text}`);
   }
 }

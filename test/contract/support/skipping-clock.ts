@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../../src/gossip/ports/ports.js';
 import { systemClock } from '../../../src/node/runtime/system-clock.js';
+import { sleepOn } from '../../support/virtual-clock.js';
 
 /** The real clock, except that a test can skip time instead of waiting. A node sees that as a pause of its process. */
 export class SkippingClock implements Clock {
@@ -36,16 +37,7 @@ export class SkippingClock implements Clock {
   }
 
   sleep(ms: number, signal?: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      if (signal?.aborted) return resolve();
-      const wake = (): void => {
-        timer.cancel();
-        signal?.removeEventListener('abort', wake);
-        resolve();
-      };
-      const timer = this.setTimer(ms, wake);
-      signal?.addEventListener('abort', wake);
-    });
+    return sleepOn(this, ms, signal);
   }
 
   skip(ms: number): void {

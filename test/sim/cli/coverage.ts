@@ -6,9 +6,14 @@ import { CORPUS } from '../scenarios/ci-runs.js';
 import { CLAIMS } from '../scenarios/claims.js';
 import { jobs } from '../scenarios/jobs/jobs.js';
 import { runScenario, type Scenario } from '../scenarios/scenario.js';
-import { knownFailureOf, STILL_FAILS } from './expectation.js';
+import { judged } from './expectation.js';
+import { replayCommand } from './outcome.js';
 
 const HELP = `npm run sim:coverage [-- options]
+
+Shows which branches of voting, replication, counters and queues the simulation reaches. Takes several minutes, and
+downloads c8. Open coverage/index.html for the result. V8 counts no branches inside code that never ran, so look at the
+missed lines too.
 
   --seeds N         Run seeds 1 to N of anything, claims-* and jobs (default: 12)
   --quick           Omit seed 1 of the other scenarios, and the regression seeds
@@ -35,12 +40,11 @@ async function main(args: readonly string[]): Promise<number> {
     for (const { name } of [anything, ...CLAIMS, jobs]) runs.push({ scenario: name, seed });
   let failed = 0;
   for (const { scenario, seed } of runs) {
-    const { violation } = await runScenario(CATALOGUE.get(scenario) as Scenario, seed);
-    if (violation?.invariant === knownFailureOf({ scenario, seed })?.invariant) continue;
+    const report = await runScenario(CATALOGUE.get(scenario) as Scenario, seed);
+    const { failure } = judged({ ...report, failure: report.violation, realMs: 0 });
+    if (failure === undefined) continue;
     failed++;
-    process.stdout.write(
-      `${violation?.invariant ?? STILL_FAILS}: npm run sim -- --scenario ${scenario} --seed ${seed}\n`,
-    );
+    process.stdout.write(`${failure.invariant}: ${replayCommand(report)}\n`);
   }
   process.stdout.write(`${runs.length - failed} of ${runs.length} runs passed\n`);
   return failed === 0 ? 0 : 1;

@@ -1,7 +1,7 @@
 import { KNOWN_FAILURES, type KnownFailure } from '../scenarios/known-failures.js';
 import type { Job, RunResult } from './outcome.js';
 
-export const STILL_FAILS = 'a known failure still fails';
+export const UNEXPECTED_PASS = 'a known failure passed unexpectedly';
 
 export function knownFailureOf({ scenario, seed }: Job, known = KNOWN_FAILURES): KnownFailure | undefined {
   return known.find((each) => each.scenario === scenario && each.seeds.includes(seed));
@@ -13,7 +13,7 @@ export function judged(outcome: RunResult, known = KNOWN_FAILURES): RunResult {
   if (listed === undefined) return outcome;
   if (outcome.failure === undefined) {
     const detail = 'this seed passes now, so remove it from test/sim/scenarios/known-failures.ts';
-    return { ...outcome, failure: { invariant: STILL_FAILS, atMs: undefined, detail } };
+    return { ...outcome, failure: { invariant: UNEXPECTED_PASS, atMs: undefined, detail } };
   }
   return outcome.failure.invariant === listed.invariant ? excused(outcome, listed.fault) : outcome;
 }

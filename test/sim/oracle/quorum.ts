@@ -1,5 +1,5 @@
 import type { Tombstone } from '../../../src/gossip/wire/message.js';
-import { OPTIONS } from '../../../src/node/config/options.js';
+import { isReplicationSet } from '../../../src/node/core.js';
 import type { WriteOperation } from '../world/host.js';
 import type { HostAnswer, Machine } from '../world/links.js';
 import type { Post, PostResult, RequestInTransit } from '../world/network.js';
@@ -157,8 +157,7 @@ export class QuorumIsHeld implements Invariant {
 /** Unless `--replication` is set, the only voter doesn't wait for dead replicas (docs/operations.md). */
 function isSoleVoter({ config, core }: SimNode): boolean {
   const { list, isMixed } = core.gossip.voterTable;
-  const isSet = config.isReplicationSet ?? config.replication !== OPTIONS.replication.fallback;
-  return list?.voters.length === 1 && !isSet && !isMixed;
+  return list?.voters.length === 1 && !isReplicationSet(config) && !isMixed;
 }
 
 /** A majority of the replicas, counting at most `replication` of them. */

@@ -67,9 +67,8 @@ export class ProxyWriter {
   readonly #context: WriteContext;
   /** The keys of `#proxied`. */
   readonly #deadlines: Deadlines<string>;
-  /** Keyed by message id. Bounded by `#maxWrites` and `#maxBytes`; the oldest entry is evicted first. */
+  /** Keyed by message id. Bounded by `MAX_PROXIED_WRITES` and `#maxBytes`; the oldest entry is evicted first. */
   readonly #proxied = new Map<string, Proxied>();
-  readonly #maxWrites: number;
   /** The budget of a peer's queue. Waiting writes share their values with that queue, and more wouldn't fit in it. */
   readonly #maxBytes: number;
   /** The size of the keys, message ids and values in `#proxied`. */
@@ -83,7 +82,6 @@ export class ProxyWriter {
     spreader: Spreader,
     older: OlderNodes,
     timeoutMs: number,
-    maxWrites: number = MAX_PROXIED_WRITES,
   ) {
     const { peers } = context;
     this.#context = context;
@@ -93,7 +91,6 @@ export class ProxyWriter {
     this.#spreader = spreader;
     this.#older = older;
     this.#deadlines = new Deadlines(ports.clock, timeoutMs, (messageId) => this.forget(messageId));
-    this.#maxWrites = maxWrites;
     this.#maxBytes = budgetsOf(ports).peerQueue;
     this.#counters = counters(ports.metrics, {
       repram_relayed_writes_total: 'Writes forwarded for attached nodes.',
@@ -226,7 +223,7 @@ export class ProxyWriter {
   }
 
   #makeRoom(bytes: number): void {
-    while (this.#proxied.size >= this.#maxWrites || this.#bytes + bytes > this.#maxBytes) {
+    while (this.#proxied.size >= MAX_PROXIED_WRITES || this.#bytes + bytes > this.#maxBytes) {
       const [oldest] = this.#proxied;
       if (oldest === undefined) return;
       const [messageId, { pending }] = oldest;

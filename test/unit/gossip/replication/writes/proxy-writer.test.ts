@@ -182,15 +182,12 @@ describe.each([PROTOCOL, 1])('ProxyWriter with peers of protocol %i', (protocol)
     expect(sentWrites()).toEqual([]);
   });
 
-  it('evicts the oldest pending write when there are too many, and counts it', async () => {
-    // Filling the default limit is slow, so only one protocol does that.
-    const maxProxiedWrites = protocol === PROTOCOL ? MAX_PROXIED_WRITES : 100;
-    if (protocol !== PROTOCOL) await open(protocol, { maxProxiedWrites });
+  it('evicts the oldest pending write when there are too many, and counts it', () => {
     bench.gossip.members.leave('a');
     bench.gossip.members.leave('b');
-    for (let i = 0; i <= maxProxiedWrites; i++) write(putOf('child', `m${i}`), 'other');
+    for (let i = 0; i <= MAX_PROXIED_WRITES; i++) write(putOf('child', `m${i}`), 'other');
     expect(bench.metrics.value('repram_relayed_writes_displaced_total')).toBe(1);
-    expect(bench.metrics.value('repram_relayed_writes_total')).toBe(maxProxiedWrites + 1);
+    expect(bench.metrics.value('repram_relayed_writes_total')).toBe(MAX_PROXIED_WRITES + 1);
   });
 
   it('limits the bytes of the values that wait for a quorum', async () => {
