@@ -303,7 +303,7 @@ Drills, with their options and defaults
       Targets: one cluster within 15 s of healing; all keys converge 10 s later; the newer write wins each conflict.
   slow-line
       Send a 2 MB value over a line of 256 kbit/s with 300 ms of delay each way: as catch-up, as a write sent down
-      and as an upload, for an attached node and for a member. Needs python3.
+      and as an upload, for an attached node and for a member. Needs python3 and /dev/net/tun.
       Targets: at most 1.3 times its size in traffic; not ready before it has arrived; no stall reported.
   mtu
       Drop packets above 1300 bytes on the path to an attached node and to a member, then fix the path. Needs python3.
@@ -324,6 +324,9 @@ Drills, with their options and defaults
       --former adds an upgrade and a downgrade; PATH is the dist/node/cli/main.js of an earlier release.
       Targets: no value is lost; a correct change reaches all nodes; a wrong change stops at the first node,
       which reports why.
+      A node that isn't ready within a minute is rolled back. A wrong change that isolates no node is "harmless".
+      "failed" counts the writes that ready nodes didn't answer with 201; more than a second's worth fails the row.
+      "stopped at" is round.node. The one-name rows need the address 127.0.0.2, and halves-removed needs namespaces.
   reattach-term, reattach-kill [--runs ${DEFAULTS['reattach-kill'].runs}] [--rate ${DEFAULTS['reattach-kill'].rate}]
   reattach-silent, reattach-cut-off, reattach-all [--runs ${DEFAULTS['reattach-all'].runs}] [--rate ${DEFAULTS['reattach-all'].rate}]
       A transient loses its parent, one of three substrates. The transient receives --rate writes per second, and
@@ -396,6 +399,7 @@ Drills, with their options and defaults
       Single nodes are killed, restarted, paused or cut off, and groups of nodes restart during partitions. With
       --seconds 180 or more, the run starts with one node away for 105 s. With 300 or more, restarted nodes then
       stay cut off for 75 s. --seed N repeats the faults and the clients' choices, but not their timing.
+      Without Python 3.9 or later, all clients use JavaScript. No fault takes a majority, so nothing may be lost.
       Targets: the history checker finds no wrong answer; once /v1/cluster/next says yes, conditional writes
       survive the loss of another node.
   jobs [--nodes ${DEFAULTS.jobs.nodes}] [--seconds ${DEFAULTS.jobs.seconds}] [--seed ${DEFAULTS.jobs.seed}]
@@ -412,16 +416,18 @@ Drills, with their options and defaults
       waits the minute until old claims have expired. --open makes the nodes the roots of an open network, adds two
       volunteers and locks of over a minute, and skips the full stops. It needs release 0.5.0 or later.
       Targets: no value that returned 201 is lost, except in a full stop; no lock is granted twice; every node
-      grants locks within 10 s of each step.
+      grants locks within 10 s of each step; the cluster keeps its id; the history checker finds no wrong answer.
+      From 0.3.0, rolling rounds also keep all tasks, leases and counters. With --open, the roots change first in both
+      directions, so that each release's volunteers meet the other release's roots.
 
-DrillOptions
+Options
   --env REPRAM_X=value    Set a variable on every node; can be repeated. Otherwise nodes use their defaults, except
                           for the rate limit and the log level
   --json FILE             Also write every sample as JSON (schema ${REPORT_SCHEMA})
   -h, --help              Show this help
 
-drop, halves, reattach-silent, reattach-cut-off, omega-tick and omega-eviction put each node in its own network
-namespace. So do tasks, history, jobs and one row of changes, if possible.
+drop, halves, reattach-silent, reattach-cut-off, slow-line, mtu, omega-tick and omega-eviction put each node in its own
+network namespace. So do tasks, history, jobs and one row of changes, if possible.
 This needs Linux, unshare and nsenter (package util-linux), ip (iproute2),
 nft (nftables), and either root or permission to create user namespaces. The namespaces disappear when the drill exits,
 for any reason. Nothing is left on the machine, and its own network is not touched.

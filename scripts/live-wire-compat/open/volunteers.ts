@@ -1,3 +1,5 @@
+// The harness joins three real roots as a volunteer, and lies in each kind of control message. The roots must keep their
+// voters, cluster id, time and values. A 400 fails a check, because a malformed message proves nothing.
 import { eventually } from '../../lib/node-process.js';
 import { type CheckFunction, type CheckVerdict, expect, expectEqual, group, passed, quiet } from '../check.js';
 import { ChildRecorder } from '../recorders/child-recorder.js';

@@ -1,5 +1,5 @@
 import { explain, UsageError } from '../../../scripts/lib/usage.js';
-import { CATALOGUE } from '../scenarios/catalogue.js';
+import { listScenarios } from './list.js';
 import { DEFAULTS, parseOptions } from './options.js';
 import { playLimited, playOne } from './play.js';
 import { endWithParent } from './pool.js';
@@ -12,7 +12,7 @@ Usage: npm run sim -- [options]                     Show one run, or summarize m
        npm run sim:soak -- [--hours H]              Run all scenarios with random seeds until Ctrl-C
        npm run sim:ci -- [--full]                   Run the fixed seeds of CI; --full runs the further seeds of .ci/full
 
-  --list                  List the scenarios
+  --list                  List the scenarios. With --scenario, describe its faults, checks and exceptions
   --scenario S            Scenario to run (default: ${DEFAULTS.scenario})
 
 One run
@@ -74,14 +74,8 @@ async function play(args: readonly string[]): Promise<boolean> {
     return judge(() => (one.limitMs === undefined ? playOne(one) : playLimited(one, one.limitMs, args)));
   }
   if (options.command === 'many') return judge(() => playMany(options.many));
-  process.stdout.write(options.command === 'help' ? HELP : listScenarios());
+  process.stdout.write(options.command === 'help' ? HELP : listScenarios(options.scenario));
   return true;
-}
-
-function listScenarios(): string {
-  const scenarios = [...CATALOGUE.values()];
-  const width = Math.max(...scenarios.map(({ name }) => name.length));
-  return scenarios.map(({ name, summary }) => `${name.padEnd(width)}  ${summary}\n`).join('');
 }
 
 async function main([first = '', ...others]: readonly string[]): Promise<boolean> {

@@ -51,7 +51,8 @@ export interface ManyRuns {
 }
 
 export type SimCommand =
-  | { readonly command: 'help' | 'list' }
+  | { readonly command: 'help' }
+  | { readonly command: 'list'; readonly scenario: string | undefined }
   | { readonly command: 'one'; readonly one: OneRun }
   | { readonly command: 'many'; readonly many: ManyRuns };
 
@@ -59,8 +60,8 @@ export type SimCommand =
 export function parseOptions(args: readonly string[]): SimCommand {
   const values = parseFlags(args, FLAGS);
   if (values.help) return { command: 'help' };
-  if (values.list) return { command: 'list' };
   const scenario = parseScenario(values.scenario ?? DEFAULTS.scenario);
+  if (values.list) return { command: 'list', scenario: values.scenario };
   if (values.runs === undefined) {
     refuse(values, OF_MANY, 'requires --runs');
     if (values.json && values.digest) throw new UsageError('--json cannot be combined with --digest');
