@@ -1,9 +1,10 @@
 import { formatSeed, type Seed } from '../gossip/basics/address.js';
 import type { Belonging } from '../gossip/belonging/belonging.js';
 import type { MemberTable } from '../gossip/peers/member-table.js';
-import { counters, type Ports, shuffled } from '../gossip/ports/ports.js';
-import { backoffMs, Ticker, within } from '../gossip/ports/timers.js';
+import type { Ports } from '../gossip/ports/ports.js';
+import { backoffMs, within } from '../gossip/ports/timers.js';
 import { type Joiner, NEXT_SEED_MS } from '../gossip/topology/joiner.js';
+import { IsolationRecovery, type RecoveryListener } from './isolation-recovery.js';
 import type { Seeds } from './seeds.js';
 
 export interface SeedSearchOptions {
@@ -20,17 +21,6 @@ interface GossipView {
   readonly belonging: Pick<Belonging, 'look' | 'isSettled' | 'hasSeeds' | 'places' | 'book'>;
 }
 
-/** How a recovery cycle ended: the node found peers again, or it was stopped. */
-export type RecoveryOutcome = 'recovered' | 'stopped';
-
-/** The start or end of a recovery cycle. */
-export type RecoveryEvent =
-  | { readonly kind: 'started' }
-  | { readonly kind: 'ended'; readonly outcome: RecoveryOutcome };
-
-/** Called synchronously, in order of subscription. */
-export type RecoveryListener = (event: RecoveryEvent) => void;
-
 /** Maximum initial delay between rounds, in milliseconds. It doubles from there. */
 export const SHORT_PAUSE_MS = 500;
 /** Maximum delay between rounds for an isolated node, in milliseconds. */
@@ -44,36 +34,20 @@ export const LONGEST_PAUSE_MS = 1000;
 /** The delay between rounds if every seed is a live member, in milliseconds. Losing a member cuts it short. */
 const LONGEST_PAUSE_MET_MS = 10_000;
 
-/** A period during which the node has no live peers. */
-interface Cycle {
-  readonly sinceMs: number;
-  readonly over: Promise<void>;
-  readonly end: () => void;
-  /** Whether all seeds have failed. */
-  hasFailed?: true;
-}
-
 /**
  * Keeps sending join requests to every seed that isn't a live member, for as long as the node runs. This reunites
  * groups that would otherwise never meet: nodes that start together join whichever seed is up first, and seeds that are
  * replaced together know only each other. It also tries the addresses of members that stopped recently, because a node
  * that restarts there with wrong or missing seeds would start its own cluster.
  *
- * A node with no live peers enters a recovery cycle. It refreshes its seed sources and retries all seeds at short
- * intervals, without waiting for unresponsive ones. A connection attempt made during an outage succeeds only seconds
- * after the outage ends, whereas a new one succeeds immediately.
+ * While the node has no live peers, the same loop runs the rounds of `IsolationRecovery` instead.
  */
 export class SeedSearch {
   readonly #ports: Ports;
   readonly #options: SeedSearchOptions;
   readonly #gossip: GossipView;
-  readonly #seeds: Seeds;
-  readonly #ticker: Ticker | undefined;
-  readonly #counters;
-  /** Stays small: each component subscribes once, before the node starts. */
-  readonly #listeners: RecoveryListener[] = [];
+  readonly #recovery: IsolationRecovery;
   #state: 'new' | 'running' | 'stopped' = 'new';
-  #cycle: Cycle | undefined;
   /** Rounds that are still waiting for a seed. Bounded, because every request times out. */
   readonly #rounds = new Set<AbortController>();
   /** Seeds with a request in flight outside a recovery cycle. Bounded by the number of seeds. */
@@ -83,17 +57,13 @@ export class SeedSearch {
   /** How many times the search has waited since it was last interrupted. Determines the backoff. */
   #pauses = 0;
 
-  /** @param onInterval called once per recovery interval while the search runs */
-  constructor(ports: Ports, options: SeedSearchOptions, gossip: GossipView, seeds: Seeds, onInterval?: () => void) {
-    this.#ticker = onInterval && new Ticker(ports.clock, options.intervalMs, onInterval);
+  /** @param onTick called once per recovery interval while the search runs */
+  constructor(ports: Ports, options: SeedSearchOptions, gossip: GossipView, seeds: Seeds, onTick?: () => void) {
     this.#ports = ports;
     this.#options = options;
     this.#gossip = gossip;
-    this.#seeds = seeds;
-    this.#counters = counters(ports.metrics, {
-      repram_recovery_cycles_total: 'Recovery cycles started because the node had no live peers.',
-      repram_recoveries_total: 'Recovery cycles in which the node found peers.',
-    });
+    this.#recovery = new IsolationRecovery(ports, { intervalMs: options.intervalMs, onTick }, gossip, seeds);
+    this.#recovery.subscribe(() => this.#interrupt());
     seeds.subscribe(() => {
       gossip.belonging.book.endRests();
       this.#interrupt();
@@ -102,22 +72,22 @@ export class SeedSearch {
       if (kind !== 'evicted' && kind !== 'left' && kind !== 'removed') return;
       this.#wake.abort();
       // Deferred, so that listeners see the lost member before the recovery cycle.
-      queueMicrotask(() => void this.checkIsolation());
+      queueMicrotask(() => void this.#recovery.check());
     });
   }
 
   subscribe(listener: RecoveryListener): void {
-    this.#listeners.push(listener);
+    this.#recovery.subscribe(listener);
   }
 
   /** Starts the search. Resolves once the node has peers, or if it has no seeds. Does nothing after `stop`. */
   start(): Promise<void> {
     if (this.#state === 'new') {
       this.#state = 'running';
-      this.#ticker?.start();
+      this.#recovery.start();
       void this.#run();
     }
-    return this.checkIsolation();
+    return this.#recovery.check();
   }
 
   /** Starts the search again after `stop`. */
@@ -128,77 +98,18 @@ export class SeedSearch {
 
   stop(): void {
     this.#state = 'stopped';
-    this.#ticker?.stop();
-    this.#endCycle('stopped');
+    this.#recovery.stop();
     this.#interrupt();
-  }
-
-  /** Starts or ends a recovery cycle as needed. Resolves once the node has peers, or if it has no seeds. */
-  checkIsolation(): Promise<void> {
-    const isAlone = this.#gossip.members.live().length === 0;
-    if (!isAlone) this.#endCycle('recovered');
-    else if (this.#state === 'running' && this.#gossip.belonging.hasSeeds) this.#beginCycle();
-    return this.#cycle?.over ?? Promise.resolve();
   }
 
   async #run(): Promise<void> {
     while (this.#state === 'running') {
-      void this.checkIsolation();
+      void this.#recovery.check();
       const unmet = this.#unmet;
       const pause = this.#pause(unmet.length === 0);
-      await (this.#cycle === undefined ? this.#askEach(unmet) : this.#askAll(this.#cycle));
+      await (this.#recovery.isIsolated ? this.#recovery.runRound() : this.#askEach(unmet));
       await pause;
     }
-  }
-
-  #beginCycle(): void {
-    if (this.#cycle !== undefined) return;
-    let end = (): void => undefined;
-    const over = new Promise<void>((resolve) => {
-      end = resolve;
-    });
-    this.#cycle = { sinceMs: this.#ports.clock.monotonicMs(), over, end };
-    this.#counters.repram_recovery_cycles_total.inc();
-    this.#interrupt();
-    this.#emit({ kind: 'started' });
-  }
-
-  #endCycle(outcome: RecoveryOutcome): void {
-    const cycle = this.#cycle;
-    if (cycle === undefined) return;
-    this.#cycle = undefined;
-    if (outcome === 'recovered') this.#counters.repram_recoveries_total.inc();
-    this.#interrupt();
-    this.#emit({ kind: 'ended', outcome });
-    cycle.end();
-  }
-
-  /**
-   * Runs one round for an isolated node. The seeds are shuffled, so that nodes that start together don't all hit the
-   * same seed first. Resolves when a seed admits the node or every seed has had its turn.
-   */
-  #askAll(cycle: Cycle): Promise<void> {
-    this.#seeds.refreshNow();
-    const seeds = shuffled(this.#ports.rng, this.#gossip.belonging.places);
-    const round = this.#beginRound();
-    const { signal } = round;
-    return new Promise((resolve) => {
-      void this.#gossip.joiner.join(seeds, { signal, onAsked: resolve }).then(() => {
-        this.#rounds.delete(round);
-        if (!signal.aborted) this.#afterRound(cycle, seeds);
-        resolve();
-      });
-    });
-  }
-
-  #afterRound(cycle: Cycle, seeds: readonly Seed[]): void {
-    void this.checkIsolation();
-    if (this.#cycle !== cycle || !this.#seeds.areComplete) return;
-    if (!cycle.hasFailed && seeds.length > 0) {
-      this.#ports.log.info('not admitted by any seed yet; serving alone and retrying');
-    }
-    cycle.hasFailed = true;
-    this.#gossip.belonging.look();
   }
 
   /**
@@ -209,7 +120,8 @@ export class SeedSearch {
   async #askEach(unmet: readonly Seed[]): Promise<void> {
     const idle = unmet.filter((seed) => !this.#asking.has(formatSeed(seed)));
     if (idle.length === 0) return this.#gossip.belonging.look();
-    const round = this.#beginRound();
+    const round = new AbortController();
+    this.#rounds.add(round);
     const { signal } = round;
     const asked = Promise.all(idle.map((seed) => this.#askOne(seed, signal))).then(() => {
       this.#rounds.delete(round);
@@ -238,13 +150,12 @@ export class SeedSearch {
    */
   #pause(isMet: boolean): Promise<void> {
     const { clock, rng } = this.#ports;
-    const longestMs = this.#cycle === undefined ? LONGEST_PAUSE_MS : LONGEST_PAUSE_ALONE_MS;
-    const isNewlyAlone =
-      this.#cycle !== undefined && clock.monotonicMs() - this.#cycle.sinceMs < this.#options.intervalMs;
-    const isShort = isNewlyAlone || (this.#cycle === undefined && !this.#gossip.belonging.isSettled);
+    const { isIsolated, isNewlyIsolated } = this.#recovery;
+    const longestMs = isIsolated ? LONGEST_PAUSE_ALONE_MS : LONGEST_PAUSE_MS;
+    const isShort = isIsolated ? isNewlyIsolated : !this.#gossip.belonging.isSettled;
     const capMs = Math.min(longestMs, this.#options.intervalMs);
     this.#wake = new AbortController();
-    if (isMet && !isShort && this.#cycle === undefined) {
+    if (isMet && !isShort && !isIsolated) {
       return clock.sleep(Math.min(LONGEST_PAUSE_MET_MS, this.#options.intervalMs), this.#wake.signal);
     }
     return clock.sleep(
@@ -253,20 +164,11 @@ export class SeedSearch {
     );
   }
 
-  #beginRound(): AbortController {
-    const round = new AbortController();
-    this.#rounds.add(round);
-    return round;
-  }
-
   /** Aborts pending requests and starts the next round immediately. */
   #interrupt(): void {
     for (const round of this.#rounds) round.abort();
+    this.#recovery.abortRounds();
     this.#pauses = 0;
     this.#wake.abort();
-  }
-
-  #emit(event: RecoveryEvent): void {
-    for (const listener of this.#listeners) listener(event);
   }
 }

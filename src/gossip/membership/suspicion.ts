@@ -13,13 +13,13 @@ import {
 import type { UpdateSender } from './update-sender.js';
 
 /**
- * Total weight of evidence needed to evict a suspect. The evidence is this node's failed probes and other members'
- * reports.
+ * Three-strike eviction: a suspect is evicted only after three strikes. Each probe of this node that fails is a strike,
+ * and so is each other member's report that it suspects the same node.
  */
-const EVICTING_WEIGHT = 3;
+const STRIKES_TO_EVICT = 3;
 
-/** Weight of another member's report that the suspect is dead. That member has had three failed probes of its own. */
-const WEIGHT_OF_A_DEATH = 2;
+/** A report that the suspect is dead counts double, because its sender has already counted three strikes. */
+const STRIKES_PER_DEAD_REPORT = 2;
 
 /**
  * A member is evicted after this many failed probes in a row, even if it still sends messages. This takes a minute,
@@ -88,8 +88,8 @@ export interface Circumstances {
 }
 
 /**
- * Collects the evidence against suspects and decides when it is enough to evict. Eviction needs three failed probes, at
- * least one of them by this node. A report from a member that has marked the suspect dead counts as two.
+ * Three-strike eviction. Collects the strikes against each suspect, and decides when to evict it. At least one of the
+ * three strikes must be a failed probe by this node.
  *
  * A refused connection is certain evidence, so the eviction is immediate. After timeouts, the suspicion timeout must
  * expire too. It starts long and shrinks with each confirmation (Lifeguard's LHA-Suspicion). It runs from the last sign
@@ -202,9 +202,9 @@ export class Suspicions {
     if (suspicion === undefined || own.strikes === 0) return false;
     if (own.strikes >= UNREACHABLE_STRIKES * circumstances.stretch) return true;
     const deaths = this.#claims(id);
-    if (own.refusals > 0 && own.refusals + WEIGHT_OF_A_DEATH * deaths >= EVICTING_WEIGHT) return true;
-    const words = suspicion.confirmations.size + (WEIGHT_OF_A_DEATH - 1) * deaths;
-    if (own.strikes + words < EVICTING_WEIGHT) return false;
+    if (own.refusals > 0 && own.refusals + STRIKES_PER_DEAD_REPORT * deaths >= STRIKES_TO_EVICT) return true;
+    const reportedStrikes = suspicion.confirmations.size + (STRIKES_PER_DEAD_REPORT - 1) * deaths;
+    if (own.strikes + reportedStrikes < STRIKES_TO_EVICT) return false;
     if (deaths === 0 && !this.#wasUncontradicted(suspicion, circumstances)) return false;
     return this.#clock.monotonicMs() >= this.deadlineMs(id, own, circumstances);
   }

@@ -15,8 +15,8 @@ import { readMessage, readReply, type WireMessage } from './wire.js';
  * An eviction needs evidence worth this many points. A refused probe is worth 1, and another node's report of the death
  * is worth 2.
  */
-const EVICTING_WEIGHT = 3;
-const WEIGHT_OF_A_DEATH = 2;
+const STRIKES_TO_EVICT = 3;
+const STRIKES_PER_DEAD_REPORT = 2;
 
 /** Minimum number of periods without a sign of life before an unresponsive member may be evicted. */
 const SILENT_PERIODS = 9;
@@ -137,7 +137,7 @@ export class EvictionTakesEvidence implements Invariant {
     const { pingIntervalMs } = node.config;
     const refusedMs = failures.filter(({ isCertain }) => isCertain).map((failure) => failure.atMs);
     const refusals = countedApart(refusedMs, pingIntervalMs / 2);
-    const isRefused = refusals > 0 && refusals + WEIGHT_OF_A_DEATH * deaths.size >= EVICTING_WEIGHT;
+    const isRefused = refusals > 0 && refusals + STRIKES_PER_DEAD_REPORT * deaths.size >= STRIKES_TO_EVICT;
     const silentMs = atMs - heardMs;
     const isSilent = failures.length > 0 && silentMs + ROUNDING_MS >= SILENT_PERIODS * pingIntervalMs;
     if (isRefused || isSilent || failures.length >= UNREACHABLE_STRIKES) return;

@@ -108,7 +108,7 @@ const pauses = () => joins.slice(1).map(({ atMs }, i) => ({ atMs, ms: atMs - (jo
 describe('SeedSearch on an isolated node', () => {
   it('runs one cycle per isolation, shared by all callers', async () => {
     const ended = search.start();
-    expect(search.checkIsolation()).toBe(ended);
+    expect(search.start()).toBe(ended);
     await clock.run(600_000);
     expect(cycles()).toEqual([1, 0]);
     isAlone = false;
@@ -172,7 +172,7 @@ describe('SeedSearch on an isolated node', () => {
       const told: string[] = [];
       search.subscribe((event) => void told.push(event.kind === 'ended' ? event.outcome : event.kind));
       void search.start();
-      void search.checkIsolation();
+      void search.start();
       expect(told).toEqual(['started']);
       if (outcome === 'recovered') isAlone = false;
       if (outcome === 'stopped') search.stop();
@@ -188,7 +188,7 @@ describe('SeedSearch on an isolated node', () => {
     await ended;
     await clock.run(2000);
     await search.start();
-    await search.checkIsolation();
+    changed({ kind: 'evicted' });
     await clock.run(120_000);
     expect([joins.length, cycles(), clock.pendingTimers]).toEqual([1, [1, 0], 0]);
   });

@@ -1,0 +1,171 @@
+import type { Seed } from '../gossip/basics/address.js';
+import type { Belonging } from '../gossip/belonging/belonging.js';
+import type { MemberTable } from '../gossip/peers/member-table.js';
+import { counters, type Ports, shuffled } from '../gossip/ports/ports.js';
+import { Ticker } from '../gossip/ports/timers.js';
+import type { Joiner } from '../gossip/topology/joiner.js';
+import type { Seeds } from './seeds.js';
+
+interface RecoveryOptions {
+  /** The ticker's period, and how long a cycle counts as new, in milliseconds. 30 s by default. */
+  readonly intervalMs: number;
+  /** Called on each tick, even if the node has peers. A node with a root list uses it to look for a newer list. */
+  readonly onTick: (() => void) | undefined;
+}
+
+interface GossipView {
+  readonly members: Pick<MemberTable, 'live'>;
+  readonly joiner: Pick<Joiner, 'join'>;
+  readonly belonging: Pick<Belonging, 'look' | 'hasSeeds' | 'places'>;
+}
+
+/** How a recovery cycle ended: the node found peers again, or it was stopped. */
+export type RecoveryOutcome = 'recovered' | 'stopped';
+
+/** The start or end of a recovery cycle. */
+export type RecoveryEvent =
+  | { readonly kind: 'started' }
+  | { readonly kind: 'ended'; readonly outcome: RecoveryOutcome };
+
+/** Called synchronously, in order of subscription. */
+export type RecoveryListener = (event: RecoveryEvent) => void;
+
+/** A period during which the node has no live peers. */
+interface Cycle {
+  readonly sinceMs: number;
+  readonly over: Promise<void>;
+  readonly end: () => void;
+  /** Whether all seeds have failed. */
+  hasFailed?: true;
+}
+
+/**
+ * Brings a node that has no live peers back into its cluster. Recovery is single-flight: at most one cycle runs, and
+ * all callers of `check` share it.
+ *
+ * A cycle consists of rounds, which `SeedSearch` schedules. Each round refreshes the seed sources and tries all seeds,
+ * without waiting for unresponsive seeds. A connection attempt made during an outage succeeds only seconds after the
+ * outage ends, whereas a new attempt succeeds immediately.
+ *
+ * The 30 s ticker covers a node that has peers but has lost its roots. Such a node starts no cycle.
+ */
+export class IsolationRecovery {
+  readonly #ports: Ports;
+  readonly #intervalMs: number;
+  readonly #gossip: GossipView;
+  readonly #seeds: Seeds;
+  readonly #ticker: Ticker | undefined;
+  readonly #counters;
+  /** Stays small: each component subscribes once, before the node starts. */
+  readonly #listeners: RecoveryListener[] = [];
+  /** Rounds that are still waiting for a seed. Bounded, because every request times out. */
+  readonly #rounds = new Set<AbortController>();
+  #isRunning = false;
+  /** The single cycle in flight. */
+  #cycle: Cycle | undefined;
+
+  constructor(ports: Ports, { intervalMs, onTick }: RecoveryOptions, gossip: GossipView, seeds: Seeds) {
+    this.#ticker = onTick && new Ticker(ports.clock, intervalMs, onTick);
+    this.#ports = ports;
+    this.#intervalMs = intervalMs;
+    this.#gossip = gossip;
+    this.#seeds = seeds;
+    this.#counters = counters(ports.metrics, {
+      repram_recovery_cycles_total: 'Recovery cycles started because the node had no live peers.',
+      repram_recoveries_total: 'Recovery cycles in which the node found peers.',
+    });
+  }
+
+  /** Whether a cycle is in flight. */
+  get isIsolated(): boolean {
+    return this.#cycle !== undefined;
+  }
+
+  /** Whether the cycle in flight started less than one interval ago. */
+  get isNewlyIsolated(): boolean {
+    return this.#cycle !== undefined && this.#ports.clock.monotonicMs() - this.#cycle.sinceMs < this.#intervalMs;
+  }
+
+  subscribe(listener: RecoveryListener): void {
+    this.#listeners.push(listener);
+  }
+
+  start(): void {
+    this.#isRunning = true;
+    this.#ticker?.start();
+  }
+
+  stop(): void {
+    this.#isRunning = false;
+    this.#ticker?.stop();
+    this.#endCycle('stopped');
+  }
+
+  /** Starts or ends a cycle as needed. Resolves once the node has peers or stops, or at once if it has no seeds. */
+  check(): Promise<void> {
+    const isAlone = this.#gossip.members.live().length === 0;
+    if (!isAlone) this.#endCycle('recovered');
+    else if (this.#isRunning && this.#gossip.belonging.hasSeeds) this.#beginCycle();
+    return this.#cycle?.over ?? Promise.resolve();
+  }
+
+  /**
+   * Runs one round of the cycle in flight. The seeds are shuffled, so that nodes that start together don't all hit the
+   * same seed first. Resolves when a seed admits the node or every seed has had its turn.
+   */
+  runRound(): Promise<void> {
+    const cycle = this.#cycle;
+    if (cycle === undefined) return Promise.resolve();
+    this.#seeds.refreshNow();
+    const seeds = shuffled(this.#ports.rng, this.#gossip.belonging.places);
+    const round = new AbortController();
+    this.#rounds.add(round);
+    const { signal } = round;
+    return new Promise((resolve) => {
+      void this.#gossip.joiner.join(seeds, { signal, onAsked: resolve }).then(() => {
+        this.#rounds.delete(round);
+        if (!signal.aborted) this.#afterRound(cycle, seeds);
+        resolve();
+      });
+    });
+  }
+
+  abortRounds(): void {
+    for (const round of this.#rounds) round.abort();
+  }
+
+  #afterRound(cycle: Cycle, seeds: readonly Seed[]): void {
+    void this.check();
+    if (this.#cycle !== cycle || !this.#seeds.areComplete) return;
+    if (!cycle.hasFailed && seeds.length > 0) {
+      this.#ports.log.info('not admitted by any seed yet; serving alone and retrying');
+    }
+    cycle.hasFailed = true;
+    this.#gossip.belonging.look();
+  }
+
+  #beginCycle(): void {
+    if (this.#cycle !== undefined) return;
+    let end = (): void => undefined;
+    const over = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    this.#cycle = { sinceMs: this.#ports.clock.monotonicMs(), over, end };
+    this.#counters.repram_recovery_cycles_total.inc();
+    this.#emit({ kind: 'started' });
+  }
+
+  #endCycle(outcome: RecoveryOutcome): void {
+    const cycle = this.#cycle;
+    if (cycle === undefined) return;
+    this.#cycle = undefined;
+    if (outcome === 'recovered') this.#counters.repram_recoveries_total.inc();
+    this.abortRounds();
+    this.#emit({ kind: 'ended', outcome });
+    cycle.end();
+  }
+
+  #emit(event: RecoveryEvent): void {
+    for (const listener of this.#listeners) listener(event);
+  }
+}

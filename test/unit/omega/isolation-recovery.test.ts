@@ -1,0 +1,54 @@
+import { expect, test } from 'vitest';
+import type { Member } from '../../../src/gossip/peers/member.js';
+import type { JoinOptions } from '../../../src/gossip/topology/joiner.js';
+import { IsolationRecovery } from '../../../src/omega/isolation-recovery.js';
+import { Seeds } from '../../../src/omega/seeds.js';
+import { ReadableMetrics, RecordingLog, SeededRng } from '../../support/ports.js';
+import { VirtualClock } from '../../support/virtual-clock.js';
+
+/** A started node without peers, whose only seed doesn't answer. */
+function isolatedNode() {
+  const clock = new VirtualClock();
+  const places = [{ host: 'a.test', port: 8080 }];
+  const peers: Member[] = [];
+  const ticksMs: number[] = [];
+  const events: string[] = [];
+  const join = (_seeds: unknown, { signal }: JoinOptions = {}) => clock.sleep(5000, signal).then(() => false);
+  const recovery = new IsolationRecovery(
+    { clock, rng: new SeededRng(1), log: new RecordingLog(), metrics: new ReadableMetrics() },
+    { intervalMs: 30_000, onTick: () => void ticksMs.push(clock.monotonicMs()) },
+    { members: { live: () => peers }, joiner: { join }, belonging: { hasSeeds: true, places, look: () => undefined } },
+    new Seeds(places, []),
+  );
+  recovery.subscribe((event) => void events.push(event.kind === 'ended' ? event.outcome : event.kind));
+  recovery.start();
+  return { clock, peers, ticksMs, events, recovery };
+}
+
+test('recovery is single-flight: all callers share one cycle until the node has a peer', async () => {
+  const { clock, peers, events, recovery } = isolatedNode();
+  const cycle = recovery.check();
+  await clock.run(90_000);
+  expect(recovery.check()).toBe(cycle);
+  peers.push({} as Member);
+  await Promise.all([recovery.check(), cycle]);
+  peers.pop();
+  expect(recovery.check()).not.toBe(cycle);
+  expect(events).toEqual(['started', 'recovered', 'started']);
+});
+
+test('the ticker fires every 30 s, with or without peers', async () => {
+  const { clock, peers, ticksMs } = isolatedNode();
+  await clock.run(45_000);
+  peers.push({} as Member);
+  await clock.run(30_000);
+  expect(ticksMs).toEqual([30_000, 60_000]);
+});
+
+test('stop ends the cycle, its requests and the ticker', async () => {
+  const { clock, events, recovery } = isolatedNode();
+  const pending = [recovery.check(), recovery.runRound()];
+  recovery.stop();
+  await Promise.all([...pending, recovery.check()]);
+  expect([events, clock.pendingTimers]).toEqual([['started', 'stopped'], 0]);
+});
