@@ -290,7 +290,7 @@ export interface Count {
 export interface QueueOptions extends TtlOptions {
   /** How long a task can be taken. Defaults to its delay plus one hour. */
   readonly ttl?: Duration | undefined;
-  /** How long a task's outcome and result are kept for `wait` and `get`. By default, they aren't kept. */
+  /** How long a task's outcome and result are kept for `wait` and `get`. By default, no result is kept. */
   readonly resultTtl?: Duration | undefined;
   /** An attempt fails after this long. By default, there is no limit. */
   readonly timeLimit?: Duration | undefined;

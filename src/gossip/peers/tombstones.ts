@@ -179,7 +179,10 @@ export function finalTombstone({ isAutomatic: _, ...former }: Tombstone, removed
   return { ...former, incarnation, ...removalFields(removedAtMs, by) };
 }
 
-function removalFields(removedAtMs: number, by: string) {
+function removalFields(
+  removedAtMs: number,
+  by: string,
+): Pick<Tombstone, 'removedAtMs' | 'expiresAtMs' | 'leftMs' | 'by'> {
   return { removedAtMs, expiresAtMs: removedAtMs + REMOVAL_MEMORY_MS, leftMs: REMOVAL_MEMORY_MS, by };
 }
 

@@ -29,7 +29,7 @@ export interface VotingOptions extends ConditionalOptions {
  * Wires together the components that decide conditional writes. `ConditionalWriter` is the entry point, `Decider` and
  * `Registers` are the CASPaxos proposer and acceptor, and `ListAdopter` and `ListChanger` maintain the voter list.
  *
- * Read `docs/voting.md` first. `docs/protocol.md` defines this folder's terms, such as offer, block, lesson and rival.
+ * Read `docs/voting.md` first. `docs/glossary.md` defines this folder's terms, such as offer, block, lesson and rival.
  */
 export class Voting {
   readonly registers: Registers;

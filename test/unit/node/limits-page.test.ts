@@ -125,7 +125,7 @@ const LIMITS: readonly Row[] = [
   ['Pipelined requests', MAX_WAITING],
   ['Pending plain writes', MAX_PENDING_WRITES, budget('writes')],
   ['Pending quorum reads', MAX_PENDING_READS],
-  ['Pending [lookups](protocol.md#missing-keys) on other nodes', MAX_PENDING_LOOKUPS],
+  ['Pending [lookups](writes.md#missing-keys) on other nodes', MAX_PENDING_LOOKUPS],
   ['`/v1/events` streams', MAX_EVENT_STREAMS, MAX_EVENT_STREAMS_PER_ADDRESS],
   ['`/v1/watch` streams', MAX_WATCHERS],
   ['Buffered cluster events', MAX_KEPT_EVENTS],
@@ -210,7 +210,7 @@ function patternOf(figures: readonly (number | string)[]): RegExp {
 describe.each([
   ['limits.md', LIMITS],
   ['wire.md', BETWEEN_NODES],
-  ['protocol.md', REMEMBERED],
+  ['architecture.md', REMEMBERED],
 ])('docs/%s', (page, rows) => {
   const lines = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8').split('\n');
 
