@@ -132,7 +132,7 @@ export class MemberTable {
    * @param process if given, a tombstone counts only if it bars this process
    */
   isRemoved(id: string, process?: Pick<Voter, 'instance' | 'incarnation'>): boolean {
-    const member = this.#members.get(id);
+    const member = this.get(id);
     if (member !== undefined) return member.state === 'removed';
     const tombstone = this.tombstones.get(id);
     return tombstone !== undefined && bars(tombstone, process);

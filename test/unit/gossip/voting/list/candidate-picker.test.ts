@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { MemberTable } from '../../../../../src/gossip/peers/member-table.js';
 import { Roots } from '../../../../../src/gossip/peers/roots.js';
 import { VoterTable } from '../../../../../src/gossip/peers/voter-table.js';
 import { CandidatePicker, DROP_AFTER_MS } from '../../../../../src/gossip/voting/list/candidate-picker.js';
@@ -28,6 +29,7 @@ function choosing(peers, { isLeaving = false, protocol = PROTOCOL } = {}) {
     ownCopies: 1,
     revision: 0,
     tombstones: new Map(),
+    isRemoved: MemberTable.prototype.isRemoved,
     all: () => all,
     get: (id) => all.find((member) => member.id === id),
     enclavePeers: () => all.filter(({ state }) => state === 'alive' || state === 'suspect'),
