@@ -112,6 +112,12 @@ export class FailureDetector {
     if (kind === 'joined' || kind === 'returned' || kind === 'restarted' || kind === 'moved') this.#soon(member.id);
     if (kind === 'spoke') this.hint(member.id);
     if (kind === 'mentioned') this.#probeMentioned(member.id);
+    if (kind === 'verified') this.#probePredecessors(member);
+  }
+
+  /** The new member may have replaced a dead one. Among many dead members, that one's turn could be minutes away. */
+  #probePredecessors({ address }: Member): void {
+    for (const dead of this.#members.dead()) if (sameHostPort(dead.address, address)) this.hint(dead.id);
   }
 
   /** Probes a member ahead of its turn. If the member is already being probed, the new probe runs afterwards. */

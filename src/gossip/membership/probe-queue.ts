@@ -165,7 +165,7 @@ export class DeadMemberRetry {
     if (isTime) this.#nextMs = nowMs + this.#pauseMs();
     const isDue = (member: Member) => member.verified && (isTime || nowMs - member.sinceMs < LATELY_MS);
     const due = this.#members.dead().filter(isDue);
-    return due[this.#turn++ % due.length];
+    return due.length === 0 ? undefined : due[this.#turn++ % due.length];
   }
 
   #pauseMs(): number {

@@ -279,6 +279,33 @@ describe('FailureDetector', () => {
     expect(Math.max(...pauses)).toBeLessThanOrEqual(13_500);
   });
 
+  describe('with ten long-dead members', () => {
+    const ids = [...'abcdefghij'];
+
+    beforeEach(async () => {
+      for (const id of ids) await bench.verify(infoOf(id, { incarnation: 5 }));
+      bench.transport.onSend = () => ({ kind: 'refused' });
+      bench.gossip.start();
+      await bench.clock.run(200_000);
+      bench.transport.sent.length = 0;
+    });
+
+    it('probes them in turn', async () => {
+      await bench.clock.run(135_000);
+      expect(ids.filter((id) => pingsOf(`${id}.test`).length === 0)).toEqual([]);
+    });
+
+    it('replaces a member as soon as a new node answers at its address', async () => {
+      bench.transport.onSend = (_to, message) =>
+        message.type === 'PING' && message.to === 'successor'
+          ? answerOf({ host: 'successor', port: 1 }, message)
+          : { kind: 'misdirected' };
+      bench.gossip.members.learn(infoOf('successor', { address: 'a.test' }), 'direct');
+      await bench.clock.run(10);
+      expect(bench.member('a').state).toBe('left');
+    });
+  });
+
   it('sends no probes after it is stopped, even if the probe in flight fails', async () => {
     await bench.verify(infoOf('a'));
     probesOfAEnd({ kind: 'refused' });
