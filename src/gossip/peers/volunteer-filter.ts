@@ -117,13 +117,14 @@ export class VolunteerFilter {
     const claimed = reply && this.claimIn(reply);
     if (claimed !== undefined && !sameHostPort(claimed, address)) return { kind: 'misdirected' };
     const filtered = reply && this.message(reply);
-    const isOwn = (info: NodeInfo): boolean => sameHostPort(addressOf(info), address);
+    const mayList = (info: NodeInfo): boolean => {
+      const home = this.claimedAddress(info.id, addressOf(info));
+      return home === undefined || (sameHostPort(home, address) && sameHostPort(addressOf(info), address));
+    };
     return {
       kind: 'ok',
       ...(typeof filtered === 'object' && { reply: filtered }),
-      ...(nodes && {
-        nodes: nodes.filter((info) => this.#isPlausible(info) && (isOwn(info) || !this.#isGuarded(info))),
-      }),
+      ...(nodes && { nodes: nodes.filter((info) => this.#isPlausible(info) && mayList(info)) }),
       ...(updates && { updates: updates.filter((update) => this.#counts(update)) }),
     };
   }
@@ -203,15 +204,11 @@ export class VolunteerFilter {
 
   #mayDescribe(info: NodeInfo): boolean {
     if (!this.#isPlausible(info)) return false;
-    if (!this.#isGuarded(info)) return true;
+    if (this.claimedAddress(info.id, addressOf(info)) === undefined) return true;
     const known = this.#members.get(info.id);
     const isNews = known?.state !== 'alive' || known.extension?.incarnation !== info.extension?.incarnation;
     if (isNews) this.#isRumour(info.id);
     return false;
-  }
-
-  #isGuarded(info: NodeInfo): boolean {
-    return this.claimedAddress(info.id, addressOf(info)) !== undefined;
   }
 
   /** Volunteers may remove each other only in an enclave in which they vote. */
