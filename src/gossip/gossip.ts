@@ -210,6 +210,7 @@ export class Gossip {
       belonging,
       voters: voting.changer,
       uplink: () => this.uplink,
+      isUnreachable: () => this.addressWatch.isUnreachable,
     });
     this.replica = new ReplicaHandler(
       ports,
@@ -248,6 +249,7 @@ export class Gossip {
       addresses: start?.addresses,
       periodMs: options.timing.periodMs,
       giveUpSeat: (signal, isWanted) => this.voters.giveUpSeat(signal, isWanted),
+      onUnreachable: () => this.repair.shortfall.open(),
     });
 
     const help = 'Gossip messages received, by type.';

@@ -45,6 +45,8 @@ export interface AddressWatchParts {
   readonly periodMs: number;
   /** Gives this node's seat away. Resolves with false if the voters need it, or if `isWanted` has turned false. */
   readonly giveUpSeat: (signal: AbortSignal, isWanted: () => boolean) => Promise<boolean>;
+  /** Called whenever a peer has tried this member's address in vain. */
+  readonly onUnreachable: () => void;
 }
 
 /**
@@ -104,6 +106,12 @@ export class AddressWatch {
     this.#ticker.stop();
     this.#soon?.cancel();
     this.#soon = undefined;
+  }
+
+  /** Whether peers can't reach this member, so that it receives none of their writes. */
+  get isUnreachable(): boolean {
+    const { reachability } = this.#parts;
+    return reachability.isUnreached || (this.#currentFailure !== undefined && reachability.isAwaited);
   }
 
   /** Says why this member's address doesn't work, if it doesn't. */
@@ -183,6 +191,7 @@ export class AddressWatch {
     const known = this.#currentFailure;
     const sinceMs = known?.sinceMs ?? askedMs;
     this.#failure = { sinceMs, works };
+    this.#parts.onUnreachable();
     if (known === undefined)
       this.#ports.log.warn(UNREACHED_WARNING, { address: formatHostPort(this.#peers.self.address) });
     const mayAttach = reachability.isChecked && check.mayMove && askedMs - sinceMs >= UNREACHABLE_PERIODS * periodMs;

@@ -49,11 +49,13 @@ export interface LookupParts {
   readonly voters: { readonly awaitsMajority: boolean; readonly cover: Cover | undefined };
   readonly quorums: Pick<Quorums, 'readsAskVoters'>;
   uplink(): Uplink | undefined;
+  isUnreachable(): boolean;
 }
 
 /**
- * Answers plain reads and listings for a node that may lack values, because it is catching up or full. It asks the
- * members one by one, until one answers that lacks nothing. It stores no answer: repair does that, within its limits.
+ * Answers plain reads and listings for a node that may lack values, because it is catching up, full or unreachable.
+ * It asks the members one by one, until one answers that lacks nothing. It stores no answer: repair does that, within
+ * its limits.
  */
 export class Lookups {
   readonly #ports: GossipPorts;
@@ -83,7 +85,7 @@ export class Lookups {
     const { repair, voters } = this.#parts;
     const uplink = this.#parts.uplink();
     if (uplink !== undefined) return (!repair.shortfall.isOpen && !uplink.isBehindParent) || uplink.hasNobodyToAsk;
-    return !repair.shortfall.isOpen && repair.hasCaughtUp && !voters.awaitsMajority;
+    return !repair.shortfall.isOpen && repair.hasCaughtUp && !voters.awaitsMajority && !this.#parts.isUnreachable();
   }
 
   /** Whether to answer a read with what the store has returned for the key. Otherwise, call `find`. */
@@ -151,6 +153,8 @@ export class Lookups {
   get #unsure(): Unsure {
     if (this.#parts.uplink() !== undefined)
       return { kind: 'unsure', why: 'this node may lack values, and has no parent that can tell' };
+    if (this.#parts.isUnreachable())
+      return { kind: 'unsure', why: 'this node misses writes because its peers cannot reach it; check --address' };
     const lack = this.#parts.repair.shortfall.isOpen ? 'had no room for some values' : 'has not caught up';
     return { kind: 'unsure', why: `this node ${lack}, and cannot reach a node that has them all` };
   }

@@ -22,6 +22,7 @@ interface Setup {
   readonly parent?: object;
   readonly isFull?: boolean;
   readonly hasCaughtUp?: boolean;
+  readonly isUnreachable?: boolean;
   readonly isSettled?: boolean;
   readonly awaitsMajority?: boolean;
   readonly hasDeadReplica?: boolean;
@@ -62,6 +63,7 @@ class Bench {
       voters: { awaitsMajority: setup.awaitsMajority, cover: setup.cover },
       quorums: { readsAskVoters: true },
       uplink: () => setup.parent,
+      isUnreachable: () => setup.isUnreachable === true,
     };
     this.lookups = new Lookups(
       { clock, metrics, store, rng: new SeededRng(1) } as never,
@@ -110,6 +112,7 @@ test.each<[string, Setup, boolean]>([
   ['a full member', {}, false],
   ['a member that is catching up', { isFull: false, hasCaughtUp: false }, false],
   ['a member that has never had a majority', { isFull: false, awaitsMajority: true }, false],
+  ['a member that peers cannot reach', { isFull: false, isUnreachable: true }, false],
   ['an attached node with room', { isFull: false, hasCaughtUp: false, parent: {} }, true],
   [
     'a node that has just reattached',
@@ -171,6 +174,7 @@ describe('find', () => {
   test.each<[string, Setup]>([
     ['had no room for some values', { peers: [SILENT] }],
     ['has not caught up', { peers: [SILENT], isFull: false, hasCaughtUp: false }],
+    ['misses writes', { peers: [SILENT], isUnreachable: true }],
     ['has no parent that can tell', parent({ kind: 'unreached' })],
   ])('the 503 says that the node %s', async (why, setup) => {
     const bench = new Bench(setup);
