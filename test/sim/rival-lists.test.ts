@@ -1,8 +1,9 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ReplicaClient } from '../../src/gossip/replication/replica-client.js';
+import { TtlLimit } from '../../src/gossip/voting/deciding/ttl-limit.js';
 import { DecisionCopier } from '../../src/gossip/voting/learning/decision-copier.js';
 import { ListAdopter } from '../../src/gossip/voting/list/list-adopter.js';
-import { FIRST_LONGEST_S, voterOf } from '../../src/gossip/wire/voter-list.js';
+import { FIRST_LONGEST_S, leaseLimitOf, voterOf } from '../../src/gossip/wire/voter-list.js';
 import { SimDisk } from './world/node.js';
 import { Site } from './world/site.js';
 
@@ -174,12 +175,46 @@ describe('two eras meet', () => {
   });
 });
 
+test("the limits cover a rival's blocks if its report was outdated", async () => {
+  const { site, nodes, adopters, lose, start, crash, claim } = await cluster(3, true);
+  expect(await claim(1, 'lock')).toBe('written');
+  // Only a block remains of the lock.
+  await crash(1, 2, 3);
+  lose(({ op }) => op === 'voters' || op === 'succeed');
+  start(4);
+  await site.run(3);
+  const { self } = nodes[4];
+  const rival = { ...adopters[1].list, former: [], longestSeconds: FIRST_LONGEST_S };
+  const era = { losses: 0, sinceMs: rival.era.sinceMs - 1, by: self.instance };
+  adopters[4].heard({ ...rival, era, number: 1, voters: [voterOf(self, self)] });
+  adopters[4].receiveList({ op: 'voters', gone: [], rival });
+  expect(await site.world.runUntil(() => !adopters[4].isLearning, 20_000)).toBe(true);
+  lose(() => false);
+  expect(await site.world.runUntil(() => adopters[4].list.voters.length === 4, 20_000)).toBe(true);
+  expect([adopters[4].list.longestSeconds, leaseLimitOf(adopters[4].list)]).toEqual([3600, 3600]);
+});
+
 test('begin keeps the lease limit', async () => {
   const { site, nodes, crash, add, take, claim } = await cluster(3);
   expect(await claim(1, 'lock')).toBe('written');
   await crash(2, 3);
   expect(nodes[1].core.gossip.voters.beginNow()).toBe(true);
   await site.run(120);
+  await crash(2, 3);
+  await site.run(70);
+  expect([await add(1), await take(1, 10)]).toEqual(['added', 'leased']);
+});
+
+test('a refused lowering of the TTL limit keeps the lease limit', async () => {
+  const { site, adopters, crash, add, take, claim } = await cluster(3);
+  expect(await claim(1, 'lock')).toBe('written');
+  const { number } = adopters[1].list;
+  // The proposer acts as if the lock had arrived just after its review.
+  vi.spyOn(TtlLimit.prototype, 'wanted').mockImplementation(() =>
+    adopters[1].list.number === number ? FIRST_LONGEST_S : 3600,
+  );
+  expect(await site.world.runUntil(() => adopters[1].list.number > number, 60_000)).toBe(true);
+  expect(adopters[1].list.longestSeconds).toBe(3600);
   await crash(2, 3);
   await site.run(70);
   expect([await add(1), await take(1, 10)]).toEqual(['added', 'leased']);
