@@ -265,3 +265,26 @@ test("a voter that lacks a rival's values stays lacking until every member has a
   await site.run(10);
   expect(adopters[1].cover).toBe('whole');
 });
+
+test("a rival's silent voters don't delay learning from the voter that answers", async () => {
+  const { site, nodes, adopters, claim, lose } = await cluster(5);
+  site.cut([1]);
+  await site.run(40);
+  nodes[1].core.gossip.voters.beginNow();
+  await claim(2, 'first');
+  const last = Number(adopters[5].list.voters.findLast(({ id }) => id !== 'n1').id.slice(1));
+  lose(({ op }) => op === 'voters');
+  site.heal();
+  await site.run(30);
+  site.cut([1]);
+  expect(await claim(2, 'lock')).toBe('written');
+  await site.run(0.2);
+  site.heal();
+  site.cut([1, last]);
+  lose(() => false);
+  adopters[last].heard(adopters[1].list);
+  await site.run(2);
+  site.world.kill(nodes[last]);
+  await site.run(45);
+  expect(await claim(1, 'lock')).toBe('unmet');
+});

@@ -33,8 +33,8 @@ export class Rivals {
   readonly #report: (event: StandingEvent) => void;
   /** The rival voters that this node has tried to learn from, oldest first. Bounded by `MAX_MERGES`. */
   readonly #merges = new Map<string, Merge>();
-  /** Copies run one at a time, or each value would arrive from every voter. */
-  #copying: Promise<void> = Promise.resolve();
+  /** Values are copied from one voter at a time, or each value would arrive from all. Decisions don't wait for that. */
+  #copying: Promise<unknown> = Promise.resolve();
 
   constructor(
     ports: GossipPorts,
@@ -83,10 +83,7 @@ export class Rivals {
       const member = this.#peers.members.get(voter.id);
       if (member?.extension?.instance === voter.instance && isLive(member)) {
         mayReturn = false;
-        this.#copying = this.#copying.then(async () => {
-          merge.hasLearned ||= await this.#copyFrom(member, rival, signal);
-        });
-        await this.#copying;
+        merge.hasLearned = (await this.#copyFrom(member, rival, signal)) || merge.hasLearned;
         endMs = this.#copier.attempted(member, merge.hasLearned, sinceMs);
         if (endMs === undefined) return;
       } else if ((member !== undefined && !mayReturn) || this.#hasExited(voter)) return;
@@ -107,7 +104,9 @@ export class Rivals {
     this.onClaims?.(leftMs > 0 ? Math.max(rival.longestSeconds, Math.floor(leftMs / 1000)) : 0);
     if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });
-    const outcome = await this.#copier.values(member, instance, signal);
+    const copy = this.#copying.then(() => this.#copier.values(member, instance, signal));
+    this.#copying = copy;
+    const outcome = await copy;
     if (outcome === 'partial') this.onUnheld?.();
     return outcome !== 'failed';
   }
