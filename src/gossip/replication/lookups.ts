@@ -46,7 +46,7 @@ export interface LookupParts {
   readonly client: ReplicaClient;
   readonly repair: Pick<Repair, 'hasCaughtUp' | 'shortfall'>;
   readonly belonging: Pick<Belonging, 'isSettled'>;
-  readonly voters: { readonly awaitsMajority: boolean; readonly cover: Cover | undefined };
+  readonly voters: { readonly awaitsMajority: boolean; readonly isJoining: boolean; readonly cover: Cover | undefined };
   readonly quorums: Pick<Quorums, 'readsAskVoters'>;
   uplink(): Uplink | undefined;
   isUnreachable(): boolean;
@@ -85,7 +85,8 @@ export class Lookups {
     const { repair, voters } = this.#parts;
     const uplink = this.#parts.uplink();
     if (uplink !== undefined) return (!repair.shortfall.isOpen && !uplink.isBehindParent) || uplink.hasNobodyToAsk;
-    return !repair.shortfall.isOpen && repair.hasCaughtUp && !voters.awaitsMajority && !this.#parts.isUnreachable();
+    const hasMissed = repair.shortfall.isOpen || voters.cover === 'lacking' || this.#parts.isUnreachable();
+    return !hasMissed && repair.hasCaughtUp && !voters.awaitsMajority && !voters.isJoining;
   }
 
   /** Whether to answer a read with what the store has returned for the key. Otherwise, call `find`. */
@@ -155,8 +156,8 @@ export class Lookups {
       return { kind: 'unsure', why: 'this node may lack values, and has no parent that can tell' };
     if (this.#parts.isUnreachable())
       return { kind: 'unsure', why: 'this node misses writes because its peers cannot reach it; check --address' };
-    const lack = this.#parts.repair.shortfall.isOpen ? 'had no room for some values' : 'has not caught up';
-    return { kind: 'unsure', why: `this node ${lack}, and cannot reach a node that has them all` };
+    const lack = this.#parts.repair.shortfall.isOpen ? 'was full or unreachable' : 'has not caught up';
+    return { kind: 'unsure', why: `this node ${lack}, and cannot reach a node that has all values` };
   }
 
   async #findThrough(uplink: Uplink, key: string): Promise<Lookup | undefined> {
@@ -228,14 +229,17 @@ export class Lookups {
       covers.push(answer?.cover);
       if (answer !== undefined && (take(answer) || lacksNothing(answer))) return true;
     }
-    return haveAllAnswered && (!this.#peers.members.hasDeadReplica || this.#isQuorum(covers));
+    return haveAllAnswered && this.#needsNoOthers(covers.filter((cover) => cover !== undefined));
   }
 
-  /** Whether these voters have every confirmed value, whatever the dead nodes have. */
-  #isQuorum(covers: readonly (Cover | undefined)[]): boolean {
-    const seats = this.#parts.quorums.readsAskVoters ? this.#peers.voters.list?.voters.length : undefined;
-    const ofVoters = covers.filter((cover) => cover !== undefined);
-    return seats !== undefined && haveAllValues(ofVoters, majorityOf(seats), seats);
+  /** Whether the running nodes, whose voters have these covers, have every confirmed value. */
+  #needsNoOthers(covers: readonly Cover[]): boolean {
+    const { members, voters } = this.#peers;
+    const seats = voters.list?.voters.length ?? 0;
+    // A new process doesn't list a voter as dead if it has never met that voter.
+    const isAnyMissing = members.hasDeadReplica || (covers.length < seats && covers.includes('lacking'));
+    if (!isAnyMissing) return true;
+    return this.#parts.quorums.readsAskVoters && seats > 0 && haveAllValues(covers, majorityOf(seats), seats);
   }
 
   async #ask<Op extends 'read' | 'keys'>(

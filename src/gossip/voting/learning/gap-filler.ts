@@ -1,6 +1,7 @@
 import { overlapOf } from '../../basics/majority.js';
 import { isLive, type Member, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
+import { isUp } from '../../peers/voter-table.js';
 import type { Clock } from '../../ports/ports.js';
 import { ceilingMs } from '../../ports/timers.js';
 import { isIn, type Voter } from '../../wire/voter-list.js';
@@ -250,10 +251,13 @@ export class GapFiller {
 
   async #askAll(isLoss: boolean): Promise<void> {
     this.#fromAll = 'copying';
+    const hasUnreachable = this.#hasUnreachableVoter;
     const outcome = await this.#parts.copier.valuesFromAll(this.#term.list, this.#signal);
     if (this.#signal.aborted) return;
-    // This voter knows that it lacks values, and the member that didn't answer may have them.
-    const mustRetry = outcome === 'failed' && (this.#term.cover ?? this.#term.keptCover) === 'lacking';
+    // If values are known to be missing, the node that didn't answer may have them.
+    const covers = [this.#term.cover ?? this.#term.keptCover, ...this.#teachers.map(({ cover }) => cover)];
+    const hasSkipped = outcome === 'failed' || (outcome === 'copied' && hasUnreachable);
+    const mustRetry = hasSkipped && covers.includes('lacking');
     const isWhole = outcome !== 'partial' && !mustRetry;
     this.lacksOthers &&= !isWhole;
     this.#update({ cover: isWhole ? 'whole' : 'lacking' });
@@ -261,6 +265,11 @@ export class GapFiller {
     else if (isLoss) this.#parts.onLoss();
     this.#fromAll = outcome === 'partial' ? 'partial' : 'unasked';
     this.#judge();
+  }
+
+  get #hasUnreachableVoter(): boolean {
+    const [{ voters }, table] = [this.#term.list, this.#parts.peers.voters];
+    return voters.some((voter) => !isUp(table.nodeOf(voter, voters)) && !this.#parts.hasExited(voter));
   }
 
   /** Updates the term's blocks from the answers so far. Returns true if there is no need to wait for more answers. */

@@ -172,7 +172,7 @@ describe('find', () => {
   });
 
   test.each<[string, Setup]>([
-    ['had no room for some values', { peers: [SILENT] }],
+    ['was full or unreachable', { peers: [SILENT] }],
     ['has not caught up', { peers: [SILENT], isFull: false, hasCaughtUp: false }],
     ['misses writes', { peers: [SILENT], isUnreachable: true }],
     ['has no parent that can tell', parent({ kind: 'unreached' })],
