@@ -260,6 +260,7 @@ export class ConditionalWriter {
         !(requestId && receipts?.changeOf(requestId)) && isMet(present) ? (next ?? 'nothing') : 'keep',
       sign: (receipts, { version, ttlSeconds }, former) =>
         requestId && receipts.addChange(requestId, { version, ttlSeconds, isNew: former === undefined }),
+      requestId,
       isRepeat: isRepeat(requestId),
       holdSeconds: next?.holdSeconds,
       isData: condition.isData,
@@ -267,7 +268,7 @@ export class ConditionalWriter {
       ttlSeconds: seemsMet ? ttlSeconds : undefined,
       untilMs,
     };
-    const verdict = await this.#vote(key, proposal, !seemsMet && held !== undefined, requestId);
+    const verdict = await this.#vote(key, proposal, !seemsMet && held !== undefined);
     const receipt = requestId && verdict.kind === 'kept' ? verdict.receipts.changeOf(requestId) : undefined;
     if (verdict.kind === 'kept' && receipt !== undefined) return this.#repeated(key, value, receipt, verdict.present);
     return this.#outcomeOf(key, verdict, value === undefined && isEmpty(condition));
@@ -297,20 +298,20 @@ export class ConditionalWriter {
   }
 
   /** Runs the proposal, and raises the list's TTL limit if the value needs that. */
-  async #vote(key: string, proposal: Proposal, isLikelyKept = false, id?: RequestId): Promise<ProposalResult> {
+  async #vote(key: string, proposal: Proposal, isLikelyKept = false): Promise<ProposalResult> {
     const kept = isLikelyKept ? await this.#decider.keepWithoutVote(key, proposal) : undefined;
-    let verdict = kept ?? (await this.#inTurn(key, proposal, id));
+    let verdict = kept ?? (await this.#inTurn(key, proposal));
     while (verdict.kind === 'too-long' && (await this.#changer.allow(verdict.seconds, isReservedKey(key))))
-      verdict = await this.#inTurn(key, proposal, id);
+      verdict = await this.#inTurn(key, proposal);
     return verdict;
   }
 
   /** Runs proposals for the same key one at a time. */
-  async #inTurn(key: string, proposal: Proposal, id?: RequestId): Promise<ProposalResult> {
+  async #inTurn(key: string, proposal: Proposal): Promise<ProposalResult> {
     const arrival = ++this.#arrivals;
     const run = async (before?: Turn): Promise<Turn> => {
       const mayHaveLost = before !== undefined && failsAfter(before.verdict, proposal);
-      if (mayHaveLost && canShareVerdict(before, proposal, arrival, id)) return before;
+      if (mayHaveLost && canShareVerdict(before, proposal, arrival)) return before;
       const lastArrivalAtStart = this.#arrivals;
       return { proposal, lastArrivalAtStart, verdict: await this.#decider.decide(key, proposal, mayHaveLost) };
     };
@@ -396,9 +397,10 @@ function failsAfter(earlier: ProposalResult, { plan, readsValue }: Proposal): bo
  * Whether a proposal that fails for an earlier turn's value may simply report that value. Many losers of a race then
  * share one round trip. The turn must have started after the proposal arrived, or the key might have changed in between.
  */
-function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number, id: RequestId | undefined): boolean {
+function canShareVerdict(earlier: Turn, proposal: Proposal, arrival: number): boolean {
   if (needsVote(earlier.proposal) || needsVote(proposal) || earlier.verdict.kind !== 'kept') return false;
-  return arrival <= earlier.lastArrivalAtStart && !(id && earlier.verdict.receipts.changeOf(id));
+  const { requestId } = proposal;
+  return arrival <= earlier.lastArrivalAtStart && !(requestId && earlier.verdict.receipts.changeOf(requestId));
 }
 
 function lostText(waitMs: number): string {

@@ -15,6 +15,7 @@ import type { Ports } from '../../ports/ports.js';
 import { backoffMs } from '../../ports/timers.js';
 import { LARGE_VALUE_BYTES } from '../../replication/repair/arrivals.js';
 import { KEEP_TTL, type NewValue } from '../../wire/conditional-change.js';
+import type { RequestId } from '../../wire/request-id.js';
 import { holdLimitOf } from '../../wire/voter-list.js';
 import {
   type Ballot,
@@ -66,6 +67,7 @@ export interface Proposal {
   plan(present: Present, wasUsed?: boolean, heldMs?: number, receipts?: Receipts): ProposedValue;
   /** Adds the receipt of a call whose result is the decision itself. */
   sign?(receipts: Receipts, decided: Decided, former: Present): void;
+  readonly requestId?: RequestId | undefined;
   /** Set if an earlier attempt of a call in this proposal may have taken effect, or still might. */
   readonly isRepeat?: boolean;
   /** Whether `plan` needs the value's bytes, and a creation time that is never too early. */
