@@ -175,6 +175,32 @@ test('a volunteer passes on the 507 of the roots, leaves no copy, and locks nobo
   expect(await site.calls(site.node(5))).toEqual(ALL_WORK);
 });
 
+test('a volunteer answers 202 if the only root with room is silent, because it may have the write', async () => {
+  const site = await smallRoots(1, 1, 10);
+  site.world.network.setLink(site.node(3).machine, site.node(4).machine, { path: 'silent' });
+  expect((await fill(site, site.node(4))).status).toBe(202);
+});
+
+test("the roots accept the last copy of another node's write soon after one of them has restarted", async () => {
+  const site = await network(ROOTS, [4, 5]);
+  await site.run(60);
+  site.cut([4, 5]);
+  await site.run(30);
+  expect(await site.put(site.node(5), 'note')).toBe(202);
+  await site.run(1);
+  await site.kill([site.node(5), site.node(3)]);
+  site.start('n3', 3, { config: OPEN });
+  await site.run(2);
+  site.heal();
+  for (const [from, to] of [
+    [3, 4],
+    [4, 3],
+  ])
+    site.world.network.setLink(site.node(from).machine, site.node(to).machine, { path: 'silent' });
+  await site.run(35);
+  expect(site.holders('note')).toContain('n1 n2');
+});
+
 test('an attached node fills only its share of a root', async () => {
   const site = await smallRoots(1, 1, 1);
   await site.join([6], { config: { inbound: 'false', writeTimeoutMs: 500 }, seeds: [1] });

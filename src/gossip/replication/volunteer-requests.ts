@@ -75,7 +75,7 @@ export class VolunteerRequests {
   /** The other roots store whatever a root forwards, so it forwards only the sender's own writes. */
   mayForward(put: PutMessage, from: string, isAttached = false): boolean {
     const version = writeIdOf(put)?.version;
-    if (version === undefined || !this.#isGuarded) return true;
+    if (version === undefined || !this.#runsEnclave) return true;
     return (
       !this.isBehind && (isDeletion(version) || (version.origin === from && !(isAttached && this.#isMember(from))))
     );
@@ -90,15 +90,16 @@ export class VolunteerRequests {
 
   /** True for a root that may lack earlier writes. It can't tell a new write from a shortened copy of those. */
   get isBehind(): boolean {
-    return this.isCatchingUp || (this.#isGuarded && this.#peers.voters.isMinority);
+    return this.isCatchingUp || (this.#runsEnclave && this.#peers.voters.isMinority);
   }
 
   /** True for a root that is still starting. It would drop an attached node's writes, so it accepts no such node. */
   get isCatchingUp(): boolean {
-    return this.#isGuarded && !this.#repair.hasCaughtUp;
+    return this.#runsEnclave && !this.#repair.hasCaughtUp;
   }
 
-  get #isGuarded(): boolean {
+  /** Whether this node is one of the roots that run its enclave. */
+  get #runsEnclave(): boolean {
     const { members, self } = this.#peers;
     return members.roots.includesSelf && members.roots.run(self.enclave);
   }
@@ -108,7 +109,7 @@ export class VolunteerRequests {
    * So a root accepts such a copy only if the other roots have none.
    */
   #isWhole(version: Version, isOwn: boolean): boolean {
-    return !this.#isGuarded || (!this.isBehind && (isOwn || this.#repair.hasAskedRootsFor(version)));
+    return !this.#runsEnclave || (!this.isBehind && (isOwn || this.#repair.hasAskedRootsFor(version)));
   }
 
   #knows(key: string, version: Version | undefined): boolean {
@@ -179,7 +180,7 @@ export class VolunteerRequests {
     if (this.#peers.members.roots.includesSelf && steps.some((step) => this.#outlivesLimit(step)))
       return { op: 'vote' };
     // Only voters send commits, which are stored without a vote.
-    if (!mayVote && this.#isGuarded && steps.some(({ kind }) => kind === 'commit')) return { op: 'vote' };
+    if (!mayVote && this.#runsEnclave && steps.some(({ kind }) => kind === 'commit')) return { op: 'vote' };
     const fits = steps.map(({ key, decided }) => !decided?.bytes || this.hasRoomFor(address, key, decided.bytes));
     if (!fits.includes(false)) return answer(request);
     const complete = (reply: ReplicaReply): ReplicaReply => {

@@ -205,8 +205,10 @@ export class Repair {
    */
   hasAskedRootsFor({ ms }: Version): boolean {
     const hasAsked = !this.#peers.voters.isMinority && ms < this.#partners.comparedWithRootsMs;
-    if (!hasAsked) this.#antiEntropy.hurry();
-    return hasAsked;
+    if (hasAsked) return true;
+    this.#partners.awaitRoots(ms);
+    this.#antiEntropy.hurry();
+    return false;
   }
 
   /** Runs sessions more often for a while. */
@@ -283,6 +285,8 @@ export class Repair {
 export const MET_MS = 15_000;
 /** While catching up, this node syncs with each member once and only receives entries. */
 const CATCH_UP = { periodMs: 50, only: 'take' } as const;
+/** A newcomer copies its data by itself, so a session that can't wait only receives entries. */
+const WITH_NEWCOMER = { periodMs: 1000, only: 'take' } as const;
 
 /** Picks anti-entropy partners from the members of the enclave. */
 class MemberPartners implements Partners {
@@ -307,6 +311,8 @@ class MemberPartners implements Partners {
   readonly #comparedMs = new Map<string, number>();
   /** Cluster time at which the latest partner was picked. */
   #chosenMs = 0;
+  /** Cluster time of the newest write that waits for a comparison with every root. */
+  #awaitedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     ports: Pick<GossipPorts, 'clock' | 'rng'>,
@@ -326,6 +332,11 @@ class MemberPartners implements Partners {
   get comparedWithRootsMs(): number {
     const roots = this.#members.enclavePeers().filter((member) => member.isRoot && supports(member, 'replicaRequests'));
     return Math.min(...roots.map(({ id }) => this.#comparedMs.get(id) ?? 0));
+  }
+
+  /** Allows sessions with new roots too, until they cover the writes of this cluster time. */
+  awaitRoots(ms: number): void {
+    this.#awaitedMs = Math.max(this.#awaitedMs, ms);
   }
 
   get exist(): boolean {
@@ -359,11 +370,13 @@ class MemberPartners implements Partners {
     this.#chosenMs = this.#clock.clusterMs();
     // A root starts sessions only with nodes that vote. A volunteer sends it what it lacks (see `VolunteerRequests`).
     const peers = this.#members.roots.includesSelf ? this.#members.votingPeers() : this.#members.enclavePeers();
+    const isNewcomer = ({ id }: Member): boolean => phase === 'settled' && this.#newcomers.has(id);
+    const isAwaited = ({ id, isRoot }: Member): boolean => isRoot && (this.#comparedMs.get(id) ?? 0) <= this.#awaitedMs;
     const able = peers
       .filter(
         (member) => isAvailableFor(member, 'replicaRequests') && (phase !== 'catching-up' || this.#awaits(member)),
       )
-      .filter(({ id }) => phase !== 'settled' || !this.#newcomers.has(id));
+      .filter((member) => !isNewcomer(member) || isAwaited(member));
     const member = able.find(({ id }) => id === again) ?? able[randomInt(this.#rng, able.length)];
     if (member?.extension === undefined) return undefined;
     return {
@@ -371,6 +384,7 @@ class MemberPartners implements Partners {
       instance: member.extension.instance,
       ask: (question, bytes, tellWhy) => this.#client.askForRepair(member, question, bytes, tellWhy),
       ...(phase === 'catching-up' && { rush: CATCH_UP }),
+      ...(isNewcomer(member) && { rush: WITH_NEWCOMER }),
     };
   }
 

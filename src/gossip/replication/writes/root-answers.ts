@@ -1,4 +1,3 @@
-import { majorityOf } from '../../basics/majority.js';
 import type { Member } from '../../peers/member.js';
 import type { Clock } from '../../ports/ports.js';
 import type { PutMessage } from '../../wire/message.js';
@@ -48,9 +47,9 @@ export class RootAnswers implements AckWaiter {
     return this.#pending.isWaiting;
   }
 
-  /** Whether most roots have refused the write for lack of room, and none is known to have it. */
+  /** Whether all roots have refused the write for lack of room. A silent root may have stored it. */
   get isRefused(): boolean {
-    return this.#holder === undefined && this.#full.length >= majorityOf(this.#roots.length);
+    return this.#full.length === this.#roots.length;
   }
 
   send(roots: readonly Member[] = this.#roots): void {
