@@ -24,6 +24,10 @@ test('if a full voter restarts while the only holder of a value is cut off, no r
     expect(await read(), `read ${count}`).not.toContain('absent');
     await site.run(0.25);
   }
+  // A fourth node causes a list change, during which the voters report no cover.
+  nodes.push(site.start('n4', 4, optionsOf(4)));
+  expect(await site.world.runUntil(() => nodes.some(({ core }) => core.gossip.lookups.isSure), 20_000)).toBe(false);
+  nodes.pop();
   site.heal();
   await site.run(40);
   expect(await read()).toEqual(['found', 'found', 'found', 'found']);

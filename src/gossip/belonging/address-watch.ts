@@ -45,7 +45,7 @@ export interface AddressWatchParts {
   readonly periodMs: number;
   /** Gives this node's seat away. Resolves with false if the voters need it, or if `isWanted` has turned false. */
   readonly giveUpSeat: (signal: AbortSignal, isWanted: () => boolean) => Promise<boolean>;
-  /** Called whenever a peer has tried this member's address in vain. */
+  /** Called after each failed check of this member's address. */
   readonly onUnreachable: () => void;
 }
 

@@ -115,7 +115,7 @@ export class FailureDetector {
     if (kind === 'verified') this.#probePredecessors(member);
   }
 
-  /** The new member may have replaced a dead one. Among many dead members, that one's turn could be minutes away. */
+  /** A new member may have replaced the dead members at its address. Their regular probe could be minutes away. */
   #probePredecessors({ address }: Member): void {
     for (const dead of this.#members.dead()) if (sameHostPort(dead.address, address)) this.hint(dead.id);
   }

@@ -5,6 +5,7 @@ import { compareVersions, isDeletion, type Version } from '../basics/version.js'
 import type { Belonging } from '../belonging/belonging.js';
 import { type Member, supports } from '../peers/member.js';
 import type { Peers } from '../peers/peers.js';
+import type { Counted } from '../peers/voter-table.js';
 import type { GossipPorts } from '../ports/gossip-ports.js';
 import { countersBy, shuffled } from '../ports/ports.js';
 import type { KeyPage } from '../ports/store.js';
@@ -46,7 +47,12 @@ export interface LookupParts {
   readonly client: ReplicaClient;
   readonly repair: Pick<Repair, 'hasCaughtUp' | 'shortfall'>;
   readonly belonging: Pick<Belonging, 'isSettled'>;
-  readonly voters: { readonly awaitsMajority: boolean; readonly isJoining: boolean; readonly cover: Cover | undefined };
+  readonly voters: {
+    readonly awaitsMajority: boolean;
+    readonly isJoining: boolean;
+    readonly isLacking: boolean;
+    readonly cover: Cover | undefined;
+  };
   readonly quorums: Pick<Quorums, 'readsAskVoters'>;
   uplink(): Uplink | undefined;
   isUnreachable(): boolean;
@@ -54,8 +60,8 @@ export interface LookupParts {
 
 /**
  * Answers plain reads and listings for a node that may lack values, because it is catching up, full or unreachable.
- * It asks the members one by one, until one answers that lacks nothing. It stores no answer: repair does that, within
- * its limits.
+ * It asks the members one by one, and stops at a member that has all values. It stores no answer: repair does that,
+ * within its limits.
  */
 export class Lookups {
   readonly #ports: GossipPorts;
@@ -85,7 +91,7 @@ export class Lookups {
     const { repair, voters } = this.#parts;
     const uplink = this.#parts.uplink();
     if (uplink !== undefined) return (!repair.shortfall.isOpen && !uplink.isBehindParent) || uplink.hasNobodyToAsk;
-    const hasMissed = repair.shortfall.isOpen || voters.cover === 'lacking' || this.#parts.isUnreachable();
+    const hasMissed = repair.shortfall.isOpen || voters.isLacking || this.#parts.isUnreachable();
     return !hasMissed && repair.hasCaughtUp && !voters.awaitsMajority && !voters.isJoining;
   }
 
@@ -232,14 +238,14 @@ export class Lookups {
     return haveAllAnswered && this.#needsNoOthers(covers.filter((cover) => cover !== undefined));
   }
 
-  /** Whether the running nodes, whose voters have these covers, have every confirmed value. */
+  /** Whether the running nodes together have every confirmed value. `covers` are from the voters among them. */
   #needsNoOthers(covers: readonly Cover[]): boolean {
     const { members, voters } = this.#peers;
-    const seats = voters.list?.voters.length ?? 0;
-    // A new process doesn't list a voter as dead if it has never met that voter.
-    const isAnyMissing = members.hasDeadReplica || (covers.length < seats && covers.includes('lacking'));
-    if (!isAnyMissing) return true;
-    return this.#parts.quorums.readsAskVoters && seats > 0 && haveAllValues(covers, majorityOf(seats), seats);
+    const seats = (this.#parts.quorums.readsAskVoters && voters.list?.voters) || [];
+    // A voter that this process has never reached isn't a dead replica.
+    const isMissing = (node: Counted): boolean => node === undefined || (node !== 'self' && node.state === 'dead');
+    if (!members.hasDeadReplica && !voters.nodesOf(seats).some(isMissing)) return true;
+    return seats.length > 0 && haveAllValues(covers, majorityOf(seats.length), seats.length);
   }
 
   async #ask<Op extends 'read' | 'keys'>(

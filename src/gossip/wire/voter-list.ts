@@ -158,7 +158,8 @@ export function keptUnder(before: VoterList, next: VoterList): 'all' | 'votes' |
  *
  * - `whole`: all of them.
  * - `share`: so many that half of the list has all of them, unless one of those voters is `lacking`.
- * - `lacking`: fewer, because they didn't fit. Its answer doesn't prove that a key is absent or current.
+ * - `lacking`: fewer, because they didn't fit or only an unreachable voter may have them. Its answer doesn't prove that
+ *   a key is absent or current.
  */
 export type Cover = (typeof COVERS)[number];
 const COVERS = ['whole', 'share', 'lacking'] as const;

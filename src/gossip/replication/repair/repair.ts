@@ -371,7 +371,8 @@ class MemberPartners implements Partners {
     // A root starts sessions only with nodes that vote. A volunteer sends it what it lacks (see `VolunteerRequests`).
     const peers = this.#members.roots.includesSelf ? this.#members.votingPeers() : this.#members.enclavePeers();
     const isNewcomer = ({ id }: Member): boolean => phase === 'settled' && this.#newcomers.has(id);
-    const isAwaited = ({ id, isRoot }: Member): boolean => isRoot && (this.#comparedMs.get(id) ?? 0) <= this.#awaitedMs;
+    const isAwaited = ({ id, isRoot }: Member): boolean =>
+      !!isRoot && (this.#comparedMs.get(id) ?? 0) <= this.#awaitedMs;
     const able = peers
       .filter(
         (member) => isAvailableFor(member, 'replicaRequests') && (phase !== 'catching-up' || this.#awaits(member)),

@@ -83,7 +83,7 @@ export class DecisionCopier {
     return this.#repair.hasCaughtUp || this.isStopping;
   }
 
-  /** False while values that this node had no room for may still be missing. */
+  /** False while this node may lack values because it was full or unreachable. */
   get hasRoom(): boolean {
     return !this.#repair.shortfall.isOpen;
   }
@@ -95,15 +95,14 @@ export class DecisionCopier {
   /**
    * Records whether an attempt to learn from a member worked. After a failure, returns the monotonic time at which to
    * give up. Failures under earlier lists count too, so that an unreachable member delays this node only once.
-   *
-   * @param sinceMs monotonic time since which this node has been waiting for the member
    */
-  attempted(member: Member, isDone: boolean, sinceMs: number = this.#ports.clock.monotonicMs()): number | undefined {
+  attempted(member: Member, isDone: boolean): number | undefined {
     const instance = member.extension?.instance ?? '';
     if (isDone) return void this.#failures.delete(instance);
     this.#forgetOldFailures();
-    const firstMs = Math.min(sinceMs, this.#failures.get(instance)?.firstMs ?? sinceMs);
-    this.#failures.set(instance, { firstMs, lastMs: this.#ports.clock.monotonicMs() });
+    const lastMs = this.#ports.clock.monotonicMs();
+    const firstMs = this.#failures.get(instance)?.firstMs ?? lastMs;
+    this.#failures.set(instance, { firstMs, lastMs });
     return firstMs + GIVE_UP_MS;
   }
 

@@ -60,7 +60,7 @@ export interface GapFillerParts {
  * - Its values may be lost. The new voter then copies what all running nodes have.
  */
 export class GapFiller {
-  /** Set if a rival list's values didn't fit. The teachers may not have them, so it carries over to the next list. */
+  /** Set if a rival list's values didn't fit. It survives list changes, because the teachers may lack them too. */
   lacksOthers = false;
   readonly #parts: GapFillerParts;
   readonly #signal: AbortSignal;
@@ -78,6 +78,8 @@ export class GapFiller {
   #hasNews = true;
   /** How far this node has got with copying from all running members. */
   #fromAll: 'unasked' | 'copying' | 'partial' = 'unasked';
+  /** Set if that copy leaves out an unreachable voter, or a rival that appeared after it had started. */
+  #hasUnasked = false;
   /** Set if a share of the values isn't enough, because another voter lacks some. */
   #wantsAll = false;
   #isRunning = false;
@@ -133,6 +135,7 @@ export class GapFiller {
   /** Called if the values of a rival list didn't fit. No teacher has them, so this voter must copy from all members. */
   lackValues(): void {
     this.lacksOthers = true;
+    this.#hasUnasked = true;
     this.#update({ cover: this.#term.cover && 'lacking', keptCover: this.#term.keptCover && 'lacking' });
     this.#judge();
     void this.run();
@@ -251,13 +254,13 @@ export class GapFiller {
 
   async #askAll(isLoss: boolean): Promise<void> {
     this.#fromAll = 'copying';
-    const hasUnreachable = this.#hasUnreachableVoter;
+    this.#hasUnasked = this.#hasUnreachableVoter;
     const outcome = await this.#parts.copier.valuesFromAll(this.#term.list, this.#signal);
     if (this.#signal.aborted) return;
-    // If values are known to be missing, the node that didn't answer may have them.
+    // If this voter or a teacher lacks values, a node that wasn't asked may have the only copy.
     const covers = [this.#term.cover ?? this.#term.keptCover, ...this.#teachers.map(({ cover }) => cover)];
-    const hasSkipped = outcome === 'failed' || (outcome === 'copied' && hasUnreachable);
-    const mustRetry = hasSkipped && covers.includes('lacking');
+    const hasSkipped = outcome === 'failed' || (outcome === 'copied' && this.#hasUnasked);
+    const mustRetry = hasSkipped && (this.lacksOthers || covers.includes('lacking'));
     const isWhole = outcome !== 'partial' && !mustRetry;
     this.lacksOthers &&= !isWhole;
     this.#update({ cover: isWhole ? 'whole' : 'lacking' });

@@ -29,6 +29,8 @@ import {
 export class RightToVote {
   /** Local time at which this voter last went on without the memory of most previous voters. */
   lostAtMs: number | undefined;
+  /** Whether this voter's last cover was `lacking`. Unlike `cover`, it also applies during a merge or a list change. */
+  isLacking = false;
   readonly rivals: Rivals;
   readonly #ports: GossipPorts;
   readonly #peers: Peers;
@@ -212,6 +214,8 @@ export class RightToVote {
       hasExited: this.#parts.hasExited,
     });
     this.#standing = standing;
+    const cover = this.#term?.cover ?? this.#term?.keptCover;
+    if (cover !== undefined || this.#term === undefined) this.isLacking = cover === 'lacking';
     if (event.kind !== 'learned' || effects.length > 0) this.#blocks = blocksOf(standing);
     for (const effect of effects) {
       if (effect === 'learn') this.#learn();

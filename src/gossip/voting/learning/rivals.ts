@@ -33,7 +33,7 @@ export class Rivals {
   readonly #report: (event: StandingEvent) => void;
   /** The rival voters that this node has tried to learn from, oldest first. Bounded by `MAX_MERGES`. */
   readonly #merges = new Map<string, Merge>();
-  /** Values are copied from one voter at a time, or each value would arrive from all. Decisions don't wait for that. */
+  /** Copies values from one voter at a time, so that no value arrives twice. Decisions are copied in parallel. */
   #copying: Promise<unknown> = Promise.resolve();
 
   constructor(
@@ -76,15 +76,14 @@ export class Rivals {
    */
   async #mergeFrom(voter: Voter, rival: VoterList, merge: Merge, signal: AbortSignal): Promise<void> {
     const { clock } = this.#ports;
-    const sinceMs = clock.monotonicMs();
-    let endMs: number | undefined = sinceMs + GIVE_UP_MS;
+    let endMs: number | undefined = clock.monotonicMs() + GIVE_UP_MS;
     let mayReturn = merge.hasReported;
     do {
       const member = this.#peers.members.get(voter.id);
       if (member?.extension?.instance === voter.instance && isLive(member)) {
         mayReturn = false;
         merge.hasLearned = (await this.#copyFrom(member, rival, signal)) || merge.hasLearned;
-        endMs = this.#copier.attempted(member, merge.hasLearned, sinceMs);
+        endMs = this.#copier.attempted(member, merge.hasLearned);
         if (endMs === undefined) return;
       } else if ((member !== undefined && !mayReturn) || this.#hasExited(voter)) return;
       await clock.sleep(AGAIN_MS, signal);
@@ -100,7 +99,7 @@ export class Rivals {
     const { instance, records, blocks } = lesson;
     this.#report({ kind: 'rival-taught', blocks });
     const leftMs = blocks.endMs - clock.monotonicMs();
-    // The report may be older than the list that allowed these claims.
+    // The rival may have raised its TTL limit since the report, so use the blocks' remaining time if that is longer.
     this.onClaims?.(leftMs > 0 ? Math.max(rival.longestSeconds, Math.floor(leftMs / 1000)) : 0);
     if (records > 0 && !isIn([...list.voters, ...list.former], lesson))
       log.warn(TWO_LISTS_WARNING, { peer: member.id });

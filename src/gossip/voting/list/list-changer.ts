@@ -119,6 +119,10 @@ export class ListChanger {
     return this.#voters.mayRead;
   }
 
+  get isLacking(): boolean {
+    return this.#voters.rightToVote.isLacking;
+  }
+
   /** See `ListAdopter.cover`. */
   get cover(): Cover | undefined {
     return this.#voters.cover;

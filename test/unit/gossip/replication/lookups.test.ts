@@ -26,6 +26,7 @@ interface Setup {
   readonly isSettled?: boolean;
   readonly awaitsMajority?: boolean;
   readonly hasDeadReplica?: boolean;
+  readonly hasUnmetVoter?: boolean;
   readonly uptimeMs?: number;
   readonly isOutdated?: boolean;
   /** This node's cover on a list of three. */
@@ -67,7 +68,10 @@ class Bench {
     };
     this.lookups = new Lookups(
       { clock, metrics, store, rng: new SeededRng(1) } as never,
-      { members, voters: { list: { voters: [1, 2, 3] } } } as never,
+      {
+        members,
+        voters: { list: { voters: [1, 2, 3] }, nodesOf: () => (setup.hasUnmetVoter ? [undefined] : []) },
+      } as never,
       parts as never,
     );
     clock.advance(uptimeMs);
@@ -145,6 +149,7 @@ describe('find', () => {
 
     ['a silent member may have the value', { peers: [full(), last(SILENT)] }, 'unsure', 'ab'],
     ['so may a dead member', { peers: [full()], hasDeadReplica: true }, 'unsure', 'a'],
+    ['or a voter that this node has never met', { peers: [full()], hasUnmetVoter: true }, 'unsure', 'a'],
     ['unless a majority has answered', { peers: [full({ cover: 'share' })], cover: 'share', hasDeadReplica: true }, 'absent', 'a'],
     ['that has every value', { peers: [full({ cover: 'lacking' })], cover: 'share', hasDeadReplica: true }, 'unsure', 'a'],
     ['an outdated copy is looked up', { stored: [value(1)], isOutdated: true, peers: [sure(V2)] }, 'v2', 'a'],
