@@ -4,6 +4,7 @@ import { PROFILES, tuned } from '../gossip/membership/timing.js';
 import { Roots } from '../gossip/peers/roots.js';
 import type { Self } from '../gossip/peers/self.js';
 import { ClusterClock } from '../gossip/ports/cluster-clock.js';
+import type { Log } from '../gossip/ports/ports.js';
 import { JoinTokens } from '../gossip/topology/join-tokens.js';
 import type { ClaimsFile } from '../gossip/voting/memory/claims-memory.js';
 import { probeOf } from '../jobs/calls.js';
@@ -94,6 +95,7 @@ function buildDataPlane(
   const tokens = new JoinTokens(ports, self, keys);
   const ageBound = new AgeBound(ports, { maxAgeMs: keys.areRequired ? config.maxMessageAgeMs : 0 });
   const roots = new Roots(ports.log, self, seeds.roots?.isRequired);
+  if (platform.claimsFile === undefined) warnOnceIfRoot(roots, ports.log);
   const transport = new HttpTransport(ports.metrics, ports.dial, { keys, ageBound, roots, tlsMode: config.tlsMode });
 
   const ttl = { minSeconds: config.minTtlSeconds, maxSeconds: config.maxTtlSeconds };
@@ -182,6 +184,17 @@ function buildDataPlane(
     },
     rejectedFiles: () => platform.reloads?.rejected ?? [],
   };
+}
+
+function warnOnceIfRoot(roots: Roots, log: Log): void {
+  let hasWarned = false;
+  roots.changes.subscribe(() => {
+    if (hasWarned || !roots.includesSelf) return;
+    hasWarned = true;
+    log.warn(
+      'this root has no data directory, so the roots may forget claims if they restart together; set --data-dir',
+    );
+  });
 }
 
 /** Returns the status that this node reports about itself. */

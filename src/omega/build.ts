@@ -24,6 +24,12 @@ export function buildDiscovery(
   gossip.belonging.addressCheck.moves.subscribe(() => watch?.announce());
   // Subscribe before the search does, so that this node's first join request says whether it is a root.
   seeds.subscribe(() => watch?.announce());
+  const { book } = gossip.belonging;
+  if (seeds.roots?.isPublic) {
+    book.subscribe(() => {
+      if (book.isReferredToRoots(seeds.current())) seeds.roots?.useAsSeeds();
+    });
+  }
   const search = new SeedSearch(ports, options, gossip, seeds, watch && (() => watch.refreshIfDoubtful()));
   gossip.belonging.actions.subscribe((action) => {
     if (action === 'attach') search.stop();

@@ -98,6 +98,10 @@ export class RootRefresher {
     return this.#lastRefreshS;
   }
 
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
   /** Resolves when there is a usable list, from the cache or a source, or when the first refresh has failed. */
   async start(): Promise<void> {
     this.#expiryTicker.start();

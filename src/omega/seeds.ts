@@ -8,8 +8,10 @@ import { type ResolveName, SeedNames } from './seed-names.js';
 export interface RootSource {
   /** On a private network, roots are only seeds. */
   readonly isPublic: boolean;
-  /** Whether this is a public node without other seeds. */
-  readonly isRequired: boolean;
+  /** Whether this node must wait for a list. A public node with other seeds waits only for its first refresh. */
+  readonly isRequired: () => boolean;
+  /** Makes the roots seeds from now on, even if `--peers` had replaced them. */
+  useAsSeeds(): void;
   /** Returns `undefined` if there is no list, or it has expired. */
   current(): VerifiedRootList | undefined;
   /** Looks for a newer list. */

@@ -65,6 +65,9 @@ const OTHER_FAMILY_MS = 10_000;
 /** A member asks a seed that is attached to it at least every five minutes. */
 const LISTED_MS = 6 * 60 * 1000;
 
+/** Part of a volunteer's answer to a join request. */
+const NOT_A_ROOT = 'Not a root';
+
 interface SeedRecord {
   readonly seed: Seed;
   readonly finding: SeedFinding;
@@ -84,6 +87,7 @@ export class SeedBook {
   readonly #isCutOff: (id: string) => boolean;
   /** The latest result for each seed, keyed by `formatSeed`. `keepOnly` limits the size. */
   readonly #pages = new Map<string, SeedRecord>();
+  readonly #listeners: (() => void)[] = [];
   #listedMs = Number.NEGATIVE_INFINITY;
 
   /** @param isCutOff whether a removed member may still be running in a cluster of its own */
@@ -97,6 +101,12 @@ export class SeedBook {
   note(seed: Seed, finding: SeedFinding, restMs = 0): void {
     const notedMs = this.#clock.monotonicMs();
     this.#pages.set(formatSeed(seed), { seed, finding, notedMs, restsUntilMs: notedMs + restMs });
+    for (const listener of this.#listeners) listener();
+  }
+
+  /** Calls `listener` after each result. */
+  subscribe(listener: () => void): void {
+    this.#listeners.push(listener);
   }
 
   /** Returns `undefined` until the first request has finished. */
@@ -136,6 +146,12 @@ export class SeedBook {
     if (this.#members.live().length > 0) return false;
     for (const { finding } of this.#pages.values()) if (finding.state === 'closed') return true;
     return false;
+  }
+
+  /** Whether every seed has failed to admit this node, and at least one said that only roots admit nodes. */
+  isReferredToRoots(seeds: readonly Seed[]): boolean {
+    const mayAdmit = (seed: Seed): boolean => [undefined, 'met', 'other'].includes(this.stateOf(seed));
+    return !seeds.some(mayAdmit) && seeds.some((seed) => this.refusalOf(seed)?.detail.includes(NOT_A_ROOT));
   }
 
   /**

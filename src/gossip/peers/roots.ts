@@ -27,15 +27,15 @@ export class Roots {
   readonly #self: Self;
   #address: string;
   #list: RootList | undefined;
-  #isRequired: boolean;
+  readonly #isRequired: () => boolean;
   #listed: ReadonlySet<string> = new Set();
   /** The voters of this node's enclave. */
   #seats: readonly Voter[] = [];
   /** The enclaves that the roots run. `any` means that this node knows no root's enclave yet. */
   #enclaves: readonly string[] | 'any' = [];
 
-  /** @param isRequired true if only a root list can lead this node to its cluster */
-  constructor(log: Log, self: Self, isRequired = false) {
+  /** @param isRequired whether this node must trust nobody while it has no list */
+  constructor(log: Log, self: Self, isRequired: () => boolean = () => false) {
     this.changes = new EventQueue(log, 'roots');
     this.#self = self;
     this.#address = formatHostPort(self.address);
@@ -49,10 +49,10 @@ export class Roots {
 
   /** Whether only roots have authority. */
   get isOpen(): boolean {
-    return (this.#list !== undefined || this.#isRequired) && hasFeature(this.#self.protocol, 'authority');
+    return (this.#list !== undefined || this.#isRequired()) && hasFeature(this.#self.protocol, 'authority');
   }
 
-  /** True until the first list arrives. This node may be a root, but can't yet tell whom to trust. */
+  /** True while this node waits for its first list. It may be a root, but can't yet tell whom to trust. */
   get isPending(): boolean {
     return this.#list === undefined && this.isOpen;
   }
@@ -102,7 +102,6 @@ export class Roots {
 
   setList(list: RootList): void {
     this.#list = list;
-    this.#isRequired = true;
     this.#listed = new Set(list.roots.map(formatHostPort));
     this.changes.add();
   }

@@ -311,7 +311,8 @@ export const OPTIONS: OptionsOf<SettingName> = {
     },
     recoveryIntervalMs: {
       name: 'recovery-interval',
-      summary: 'How long an isolated node retries its seeds twice a second before backing off',
+      summary:
+        'How long an isolated node retries its seeds twice a second before backing off, and how often a node checks whether it needs a newer root list',
       type: duration({ min: 100, max: HOUR }),
       fallback: 30 * SECOND,
     },

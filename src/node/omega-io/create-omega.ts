@@ -1,6 +1,6 @@
 import { distinctHostPorts, type HostPort } from '../../gossip/basics/address.js';
 import { RepramError } from '../../gossip/basics/error.js';
-import type { Log, Ports } from '../../gossip/ports/ports.js';
+import type { Ports } from '../../gossip/ports/ports.js';
 import { RootListCache } from '../../omega/cache.js';
 import type { Files, HttpGet, Resolver } from '../../omega/ports.js';
 import { type OmegaStatus, RootRefresher, RootStatus } from '../../omega/refresher.js';
@@ -82,6 +82,13 @@ export interface Omega {
 /** Minimum time between refreshes triggered by rejected joiners, in milliseconds. */
 const REFRESH_PAUSE_MS = 30_000;
 
+const PEERS_FIRST =
+  'this node joins through --peers, and tries the listed roots only if its peers answer "Not a root"; the signed ' +
+  'root list still decides which nodes are roots';
+const NO_LIST =
+  'found no valid root list, so this node joins through its other seeds and trusts every node until a list arrives; ' +
+  'to wait for the list instead, remove the other seeds';
+
 /**
  * Sets up root list discovery for a node. Returns `undefined` if no source is configured.
  *
@@ -116,23 +123,38 @@ export function createOmega(
   const refresher = new RootRefresher(ports, poller, cache);
   // Refresh the list when we reject a joiner. The joiner may have a newer list that names this node as a root.
   const refreshThrottled = throttled(ports.clock, REFRESH_PAUSE_MS, () => void refresher.refresh());
-  warnOfManualPeers(config, ports.log);
+  const isPublic = config.network === 'public';
+  let isRequired = isPublic;
+  // On a public network the peers replace the roots as seeds, as on older nodes.
+  let areRootsSeeds = !isPublic || config.peers.length === 0;
+  if (!areRootsSeeds) ports.log.warn(PEERS_FIRST);
+  const ownSeeds = (): readonly HostPort[] => (areRootsSeeds ? (holder.current()?.roots ?? []) : []);
   return {
     label: 'the signed root list',
     isSigned: true,
     roots: {
-      isPublic: config.network === 'public',
-      isRequired: config.network === 'public' && !hasSeeds(config),
+      isPublic,
+      isRequired: () => isRequired,
+      useAsSeeds: () => {
+        if (!areRootsSeeds) ports.log.info('found no root in --peers; also trying the roots on the signed list');
+        areRootsSeeds = true;
+      },
       current: () => holder.current(),
       refresh: () => refresher.refreshNow(),
     },
-    start: () => refresher.start(),
+    start: async () => {
+      await refresher.start();
+      if (!isRequired || !hasSeeds(config) || holder.current() !== undefined || refresher.isStopped) return;
+      // The seeds must work without a list. Trusting only them would shut out the other members of their cluster.
+      isRequired = false;
+      ports.log.warn(NO_LIST);
+    },
     stop: () => refresher.stop(),
     refresh: () => refresher.refresh(),
     refreshNow: () => refresher.refreshNow(),
     subscribe: (listener) => holder.subscribe(() => listener()),
-    seeds: () => seedsOf(config, holder.current()?.roots ?? []),
-    ownSeeds: () => (config.peers.length > 0 && config.network === 'public' ? [] : (holder.current()?.roots ?? [])),
+    seeds: () => distinctHostPorts([...config.peers, ...ownSeeds()]),
+    ownSeeds,
     admitsJoiners: () => {
       const isAdmitted = config.network === 'private' || root.isRoot();
       if (!isAdmitted) refreshThrottled();
@@ -175,21 +197,6 @@ function keysOf({ omegaPublicKeys }: OmegaConfig): readonly Uint8Array[] {
     if (key === undefined) throw new RepramError('BAD_CONFIG', `--omega-pubkey: ${quoted(text)} is not an Ed25519 key`);
     return key;
   });
-}
-
-/**
- * Combines the configured peers with the roots. On a public network the peers replace the roots, as on older nodes. On
- * a private network the peers come first, then the roots.
- */
-function seedsOf({ network, peers }: OmegaConfig, roots: readonly HostPort[]): readonly HostPort[] {
-  if (peers.length > 0 && network === 'public') return peers;
-  return distinctHostPorts([...peers, ...roots]);
-}
-
-function warnOfManualPeers({ network, peers }: OmegaConfig, log: Log): void {
-  if (network === 'public' && peers.length > 0) {
-    log.warn('--peers overrides the signed root list; remove it to use the list');
-  }
 }
 
 function statusOf(

@@ -136,11 +136,26 @@ describe('create omega', () => {
     it('uses explicit peers instead of the list on a public network, and before it on a private one', async () => {
       const publicNode = await started({ omegaDomain: 'net.test', peers: [PEER] });
       expect(publicNode.seeds()).toEqual([PEER]);
-      expect(log.messages('warn')).toEqual([expect.stringContaining('--peers overrides the signed root list')]);
+      expect(log.messages('warn')).toEqual([expect.stringContaining('list still decides which nodes are roots')]);
       publicNode.stop();
       const privateNode = await started({ omegaDomain: 'net.test', peers: [PEER, SELF], network: 'private' });
       expect(privateNode.seeds()).toEqual([PEER, SELF, { host: 'b.test', port: 8080 }]);
       privateNode.stop();
+    });
+
+    it.each<[Partial<OmegaConfig>, boolean, boolean]>([
+      [{}, true, true],
+      [{ peers: [PEER] }, true, false],
+      [{ peers: [PEER], network: 'private' }, false, false],
+    ])('with %j, requires a list at first: %s, and after a failed refresh: %s', async (config, before, after) => {
+      txt = () => ({ kind: 'failed', reason: 'ETIMEOUT' });
+      const made = omega({ omegaDomain: 'net.test', ...config });
+      void made?.start();
+      expect(made?.roots.isRequired()).toBe(before);
+      await clock.run(0);
+      expect(made?.roots.isRequired()).toBe(after);
+      expect(log.messages('warn').some((text) => text.includes('trusts every node'))).toBe(before !== after);
+      made?.stop();
     });
 
     it('has no seeds if the list is unavailable, and reports the last failure', async () => {
