@@ -10,7 +10,7 @@ import type { ReplicaReply, ReplicaRequest } from '../../gossip/wire/requests.js
 import { ANSWER_STATUSES, type AnswerStatus, type AskFrame } from '../frame.js';
 import type { FrameAge, TreePorts } from '../ports.js';
 import { childAge } from './child-admission.js';
-import type { ChildSocket } from './child-socket.js';
+import { type ChildSocket, MAX_QUEUED_BYTES } from './child-socket.js';
 import type { Children } from './children.js';
 
 /** Maximum number of requests in flight per child. */
@@ -34,6 +34,7 @@ interface QuestionAnswer {
 
 const EMPTY = new Uint8Array();
 const REFUSED: QuestionAnswer = { status: 'refused', body: EMPTY };
+const OVERLOADED: QuestionAnswer = { status: 'overloaded', body: EMPTY };
 
 /**
  * Handles children's requests: replica queries, quorum reads, conditional writes, counters and queues. Every request
@@ -126,8 +127,11 @@ export class QuestionHandler {
 
   #answer(child: ChildSocket, id: number, request: ReplicaRequest): void {
     const receipt = this.#gossip.replica.receiveOfAttached(request);
-    const isOk = receipt.kind === 'ok';
-    this.#reply(child, id, isOk ? { status: 'ok', body: encodeReplicaAnswer(receipt.answer) } : REFUSED);
+    if (receipt.kind !== 'ok') return this.#reply(child, id, REFUSED);
+    const body = encodeReplicaAnswer(receipt.answer);
+    // An overfull send buffer would get the child dropped. Its next repair session asks again.
+    const fits = child.bytesQueued + body.byteLength <= MAX_QUEUED_BYTES;
+    this.#reply(child, id, fits ? { status: 'ok', body } : OVERLOADED);
   }
 
   async #read(child: ChildSocket, id: number, key: string): Promise<void> {
@@ -148,7 +152,7 @@ export class QuestionHandler {
       if (child.bytesQueued <= BUSY_BYTES && (await this.#tryRead(child, id, key))) return;
       await this.#clock.sleep(DRAIN_CHECK_MS);
     }
-    this.#reply(child, id, { status: 'overloaded', body: EMPTY });
+    this.#reply(child, id, OVERLOADED);
   }
 
   /** Returns false, without responding, if the value has to wait for the child's send buffer. */

@@ -67,6 +67,17 @@ describe('a replica request', () => {
     expect(answers(link).map(([id]) => id)).toEqual([2, 1]);
   });
 
+  it('gets overloaded if its response would overfill the send buffer', () => {
+    const large = entry(ORIGIN.sentMs, { bytes: new Uint8Array(3 * MIB) });
+    bench.cluster.answerOf = () => ({ op: 'read', entry: large, ...AUTHOR });
+    const link = bench.greet('child');
+    link.bytesQueued = 14 * MIB;
+    ask(link, 'replica', READ, 1);
+    link.bytesQueued = 10 * MIB;
+    ask(link, 'replica', READ, 2);
+    expect(answers(link).join(' ')).toBe('1,overloaded 2,ok');
+  });
+
   it('is refused if the replica rejects it', () => {
     const link = bench.greet('child');
     ask(link, 'replica', DIGEST);
