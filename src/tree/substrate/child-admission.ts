@@ -150,7 +150,11 @@ export class ChildAdmission {
       return 'outdated';
     this.#age.met(id, extension?.clockMs);
     const isRoots = this.#gossip.members.rootAddressOf(id) !== undefined;
-    if (id === this.#self.id || isRoots || isAliveMember(this.#gossip, id)) return 'id-taken';
+    if (id === this.#self.id || isRoots) return 'id-taken';
+    if (isAliveMember(this.#gossip, id)) {
+      const instance = this.#gossip.members.get(id)?.extension?.instance;
+      return instance !== undefined && instance === extension?.instance ? 'still-member' : 'id-taken';
+    }
     if (this.#children.isClosed) return 'draining';
     if (extension?.majority && !this.isInMajority(enclave)) return 'no-majority';
     return this.#placeFor(id, enclave, extension);

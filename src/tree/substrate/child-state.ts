@@ -19,6 +19,7 @@ export type ChildState = (typeof CHILD_STATES)[number];
  * - `admitted`: the child is accepted.
  * - `contested`: an attached child has the same id.
  * - `id-taken`: this node or a live member has the same id.
+ * - `still-member`: the child has just stopped being a member, and this node still lists its process as alive.
  * - `foreign`: the child belongs to another cluster.
  * - `at-capacity`: this node has no room left.
  * - `elsewhere`: another member has much more room.
@@ -30,6 +31,7 @@ export type AdmissionResult =
   | 'admitted'
   | 'contested'
   | 'id-taken'
+  | 'still-member'
   | 'foreign'
   | 'at-capacity'
   | 'elsewhere'
@@ -77,6 +79,7 @@ export type ChildEvent =
 /** Children match some of these texts (see `OBJECTIONS` in parent-search.ts), so don't change them. */
 export type GoodbyeReason =
   | 'id taken'
+  | 'still a member'
   | 'of another cluster'
   | 'at capacity'
   | typeof MORE_ROOM_ELSEWHERE
@@ -114,6 +117,7 @@ const WAITING: ChildTransitions = {
   admitted: { to: 'attached', actions: [{ kind: 'welcome' }] },
   contested: { to: 'contesting', actions: [{ kind: 'contest' }] },
   'id-taken': ID_TAKEN,
+  'still-member': refused('still a member', CLOSE.normal),
   foreign: refused('of another cluster', CLOSE.policy),
   'at-capacity': refused('at capacity', CLOSE.normal),
   elsewhere: refused(MORE_ROOM_ELSEWHERE, CLOSE.normal),

@@ -42,6 +42,7 @@ const EXPECTED: Readonly<Record<ChildEvent, readonly [string, string, string, st
   admitted: ['welcome, → attached', '–', '–', '–', '–'],
   contested: ['contest, → contesting', '–', '–', '–', '–'],
   'id-taken': [TAKEN, '–', '–', '–', '–'],
+  'still-member': ['refuse still a member 1000, → closed', '–', '–', '–', '–'],
   foreign: ['refuse of another cluster 1008, → closed', '–', '–', '–', '–'],
   'at-capacity': ['refuse at capacity 1000, → closed', '–', '–', '–', '–'],
   elsewhere: ['refuse more room elsewhere 1000, → closed', '–', '–', '–', '–'],
@@ -76,7 +77,7 @@ describe('childTransition', () => {
 
   it('is tested for every event', () => {
     expect([...CHILD_EVENTS].sort()).toEqual(Object.keys(EXPECTED).sort());
-    expect(cells).toHaveLength(5 * 24);
+    expect(cells).toHaveLength(5 * 25);
   });
 
   it('closes the socket only as the last action, and then enters the closed state', () => {

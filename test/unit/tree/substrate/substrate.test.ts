@@ -22,6 +22,15 @@ const PING: DecodedFrame = {
 
 const closings = (name: string, cause: string): number => bench.metrics.value(name, { cause });
 
+it.each([
+  ['listed', 'still a member'],
+  ['other', 'id taken'],
+])('the %s process with the id of a live member gets "%s"', (instance, reason) => {
+  const extension = { incarnation: 1, instance: 'listed' };
+  bench.cluster.members = [{ id: 'a', address: 'a.test', port: 9090, httpPort: 8080, enclave: 'default', extension }];
+  expect([bench.greet('a', { instance }).of('goodbye')[0]?.reason, bench.ids]).toEqual([reason, []]);
+});
+
 describe('a contested id', () => {
   it('stays with the old socket if that answers the ping', () => {
     const old = bench.greet('child');
