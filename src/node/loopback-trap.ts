@@ -6,6 +6,7 @@ import { SeedNames } from '../omega/seed-names.js';
 import { isAddressGiven, isLoopback, isLoopbackOrWildcard } from './config/checks.js';
 import type { NodeConfig } from './config/node-config.js';
 import type { LocalNetwork } from './local-network.js';
+import { isElsewhere } from './own-address.js';
 
 /**
  * Keeps a node that listens only on loopback from starting a cluster while its seeds are other machines. Those may listen
@@ -33,8 +34,7 @@ export function loopbackTrap(
     names.keepOnly(others);
     if (!names.areResolved(others)) return {};
     const own = network.addresses();
-    const isElsewhere = (ip: string): boolean => !isLoopbackOrWildcard(ip) && !own.includes(ip);
-    const seed = others.find(({ host }) => names.addressesOf(host).some(isElsewhere));
+    const seed = others.find(({ host }) => names.addressesOf(host).some((ip) => isElsewhere(ip, own)));
     if (seed === undefined) return undefined;
     const reason =
       `this node listens only on loopback (${boundIp}), but its seed ${formatHostPort(seed)} ` +

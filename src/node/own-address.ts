@@ -77,7 +77,7 @@ export function ownAddresses(config: NodeConfig, facts: AddressFacts, network: L
       all = network.addresses();
       return ipv4First(all.filter((ip) => listensOn(config, ip) && facts.isCertified(ip)));
     },
-    isElsewhere: (host) => !isLoopbackOrWildcard(host) && !all.includes(host),
+    isElsewhere: (host) => isElsewhere(host, all),
     allows,
     async sourceFor({ host, ip = host }) {
       const source = await new Routes(network, config).sourceFor(ip);
@@ -88,6 +88,11 @@ export function ownAddresses(config: NodeConfig, facts: AddressFacts, network: L
       return host !== undefined && all.includes(host) && isExternal(host) ? host : undefined;
     },
   };
+}
+
+/** Whether `host` is another machine, given this machine's addresses. */
+export function isElsewhere(host: string, own: readonly string[]): boolean {
+  return !isLoopbackOrWildcard(host) && !own.includes(host);
 }
 
 /** Whether other machines could reach a server that listens on a wildcard at this address of an interface. */

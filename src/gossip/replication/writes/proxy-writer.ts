@@ -164,7 +164,7 @@ export class ProxyWriter {
 
   /**
    * Adds the transit time so far to the write's age and resets `sentMs`, so that later hops don't treat the message as
-   * late.
+   * late. Returns a copy, because the caller sends `put` to its children with the original times.
    */
   #asOwn(put: PutMessage, enclave: string): PutMessage {
     const [{ clock }, { sentMs, ageMs = 0 }] = [this.#ports, put];

@@ -61,7 +61,7 @@ test('serials of a key never fall, and the oldest open one moves up as calls end
   expect(numbers(ids.open('k', 1000))).toBe('5.5');
 });
 
-test('the id of an abandoned call expires, but that of a slow call stays', () => {
+test('an abandoned call loses its id, but a slow call keeps its id', () => {
   const ids = new RequestIds();
   for (const timeoutMs of [1000, 15_000]) ids.open('k', performance.now() + timeoutMs);
   vi.advanceTimersByTime(20_000);
