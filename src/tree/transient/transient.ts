@@ -315,17 +315,16 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   /**
-   * Allows `windowMs` plus the upload time, and reports an unknown outcome only after that deadline. It waits for at
-   * most one write timeout of the upload time, so a large value can still be applied later.
+   * Allows `windowMs` plus the upload time, and reports an unknown outcome only after that deadline. The upload time
+   * ends with the request's timeout, because nobody would get a later response.
    */
   async #forwardWithin(change: ConditionalChange, windowMs: number): Promise<ChangeOutcome> {
     const { clock } = this.#ports;
     const uploadMs = Math.ceil((change.value?.bytes.byteLength ?? 0) / SLOWEST_BYTES_PER_MS);
-    const endMs = clock.clusterMs() + windowMs;
-    const outcome = await this.#forward({ ...change, untilMs: endMs + uploadMs });
+    const untilMs = clock.clusterMs() + Math.max(windowMs, Math.min(windowMs + uploadMs, 2 * this.#timeoutMs));
+    const outcome = await this.#forward({ ...change, untilMs });
     // A timer can fire a millisecond early.
-    if (outcome.kind === 'unknown')
-      await clock.sleep(Math.max(0, endMs + Math.min(uploadMs, this.#timeoutMs) + 2 - clock.clusterMs()));
+    if (outcome.kind === 'unknown') await clock.sleep(Math.max(0, untilMs + 2 - clock.clusterMs()));
     return outcome;
   }
 

@@ -26,6 +26,26 @@ test('the repeat of a late change has a deadline, and is unknown only after it',
   expect(ended).toHaveBeenCalledWith({ kind: 'unknown' });
 });
 
+test.each([
+  [4000, 2000],
+  [30_000, 8500],
+  [1_000_000, 10_000],
+])('a change of %i bytes gets %i ms, and is unknown only after that', async (size, allowedMs) => {
+  const bench = new TransientBench(['a']);
+  const [a, ended, sentMs] = [bench.at('a'), vi.fn(), bench.clock.nowMs()];
+  const welcome = a.welcome();
+  a.welcome = () => ({ ...welcome, extension: { ...welcome.extension, protocol: PROTOCOL } });
+  await bench.start();
+  const value = { bytes: new Uint8Array(size), ttlSeconds: 60 };
+  void bench.transient.change({ key: 'k', condition: { ifNoneMatch: '*' }, value }).then(ended);
+  expect(a.questions.find(({ op }) => op === 'change').untilMs - sentMs).toBe(allowedMs);
+  a.link.end();
+  await bench.clock.run(allowedMs);
+  expect(ended).not.toHaveBeenCalled();
+  await bench.clock.run(10);
+  expect(ended).toHaveBeenCalledWith({ kind: 'unknown' });
+});
+
 test('an expired call is not sent to a parent that ignores deadlines', async () => {
   const bench = new TransientBench(['a']);
   const a = bench.at('a');
