@@ -75,7 +75,7 @@ export interface InvitedOnly {
 }
 
 /** Whether this node stores a volunteer's write. See `VolunteerRequests.takesPut`. */
-type RoomCheck = (put: PutMessage) => boolean;
+type PutFilter = (put: PutMessage) => boolean;
 
 const OK: Receipt = { kind: 'ok' };
 
@@ -422,14 +422,14 @@ export class Gossip {
     return message.type === 'PING' && message.to !== '' && message.to !== this.#peers.self.id;
   }
 
-  #receive(message: Message, hasRoomFor?: RoomCheck): Receipt {
+  #receive(message: Message, takesPut?: PutFilter): Receipt {
     this.#received[message.type].inc();
     if (this.isMisdirected(message)) return { kind: 'misdirected' };
     const speaker = speakerOf(message);
     const isOfOtherCluster = speaker !== undefined && isForeign(this.#peers.self, speaker.extension);
     if (isOfOtherCluster) return this.#receiveForeign(message, speaker);
     if (speaker !== undefined && this.members.hasOtherIdentity(speaker)) return this.#receiveOther(message, speaker);
-    return this.#isFromStranger(message) ? OK : this.#dispatch(message, hasRoomFor);
+    return this.#isFromStranger(message) ? OK : this.#dispatch(message, takesPut);
   }
 
   /**
@@ -456,12 +456,12 @@ export class Gossip {
     return receipt;
   }
 
-  #dispatch(message: Message, hasRoomFor?: RoomCheck): Receipt {
+  #dispatch(message: Message, takesPut?: PutFilter): Receipt {
     switch (message.type) {
       case 'PUTS':
-        return this.#receivePuts(message, hasRoomFor);
+        return this.#receivePuts(message, takesPut);
       case 'PUT':
-        return hasRoomFor?.(message) === false ? { kind: 'full' } : this.older.receivePut(message);
+        return takesPut?.(message) === false ? { kind: 'full' } : this.older.receivePut(message);
       case 'ACK':
         this.older.receiveAck(message);
         return OK;
@@ -497,16 +497,16 @@ export class Gossip {
    * Applies a batch of writes, and forwards it if the sender asked for that. If this node returns no ACK, the sender
    * reaches the remaining nodes by another route.
    */
-  #receivePuts(message: PutsMessage, hasRoomFor: RoomCheck | undefined): Receipt {
+  #receivePuts(message: PutsMessage, takesPut: PutFilter | undefined): Receipt {
     const { from, messageId, part } = message;
     this.members.heard(from);
-    const notes = this.receiver.receiveAll(message, hasRoomFor);
+    const notes = this.receiver.receiveAll(message, takesPut);
     if (notes === undefined) return OK;
     if (part !== undefined) {
       const sender = this.members.get(from);
       if (sender === undefined || isGone(sender)) return OK;
       // A root must not forward a volunteer's write that it refused.
-      const refused = hasRoomFor && this.members.roots.includesSelf ? new Set(notes.lacking) : undefined;
+      const refused = takesPut && this.members.roots.includesSelf ? new Set(notes.lacking) : undefined;
       const mayForward = (put: PutMessage, at: number): boolean =>
         !refused?.has(at) && this.volunteers.mayForward(put, from);
       const puts = refused === undefined ? message.puts : message.puts.filter(mayForward);
