@@ -305,6 +305,9 @@ export class Gossip {
    */
   async resign(uplink: Uplink): Promise<void> {
     if (!this.lookups.isSure) this.repair.shortfall.open();
+    // A member may have joined without a join request, because a root called it first.
+    if (this.members.roots.isOpen && this.belonging.isSettled && this.members.live().length > 0)
+      this.#ports.clock.metRoots();
     this.#goThrough(uplink);
     this.#quit();
     await this.leave();

@@ -37,6 +37,9 @@ const KEPT_LEAD_MS = 100;
 /** A wall clock change of at least this many milliseconds counts as an adjustment rather than rounding or drift. */
 const SET_MS = 100;
 
+/** Corrects a version from before the clock was set back. Returns the same object if it needs no correction. */
+export type Restamp = (version: Version) => Version;
+
 /**
  * The clock that a node uses for its data. It is initialised from the wall clock at startup and provides two times:
  *
@@ -65,6 +68,9 @@ export class ClusterClock implements Clock {
   #setMs = 0;
   /** How far volunteers may still move the cluster time, as of the monotonic time `atMs`. */
   #allowance = { ms: ABSORBED_MS, atMs: 0 };
+  /** Whether the roots may have accepted a version from this process. Such a version must never be lowered. */
+  #hasMetRoots = false;
+  #restamp: Restamp | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -108,11 +114,37 @@ export class ClusterClock implements Clock {
   /**
    * Sets the cluster time back to the roots' time, because they would refuse this node's writes. Call it only while no
    * ballot of this node can be in use.
+   *
+   * At the first contact, it returns a correction that the caller must apply at once to all stored and queued writes.
+   * Their versions move back as far as the clock does. So they keep their order, and lose to later writes elsewhere.
+   *
+   * @param selfId this node's id
    */
-  setBack(ms: number): void {
-    if (this.clusterMs() - ms <= KEPT_LEAD_MS) return;
+  setBack(ms: number, selfId?: string): Restamp | undefined {
+    const aheadMs = this.clusterMs() - ms;
+    const isFirst = !this.#hasMetRoots;
+    this.metRoots();
+    if (aheadMs <= KEPT_LEAD_MS) return undefined;
     this.#leadMs = ms - this.nowMs();
-    this.#last = { ms, logical: 0 };
+    // Keep the counter, because a write from this millisecond is restamped to `ms`.
+    this.#last = { ms, logical: this.#last.ms === ms + aheadMs ? this.#last.logical : 0 };
+    if (!isFirst) return undefined;
+    this.#restamp = (version) => {
+      const isOwn = version.origin === selfId && version.ms >= this.#startedMs;
+      if (!isOwn && version.ms <= ms + ABSORBED_MS) return version;
+      return { ms: Math.max(0, version.ms - aheadMs), logical: version.logical, origin: version.origin };
+    };
+    return this.#restamp;
+  }
+
+  /** From now on, `setBack` leaves existing versions alone. */
+  metRoots(): void {
+    this.#hasMetRoots = true;
+  }
+
+  /** The correction that `setBack` returned. It is set at most once. */
+  get restamp(): Restamp | undefined {
+    return this.#restamp;
   }
 
   /**

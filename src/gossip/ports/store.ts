@@ -1,5 +1,6 @@
 import type { Entry, ExpiredVersion } from '../basics/entry.js';
 import type { Version } from '../basics/version.js';
+import type { Restamp } from './cluster-clock.js';
 
 /**
  * The result of a write.
@@ -70,6 +71,8 @@ export interface Store {
   keepVersion(key: string, untilMs: number): void;
   /** Drops the key and its version. Unlike a deletion, this isn't replicated, and any version may be stored next. */
   forget(key: string): void;
+  /** Corrects every version, including those of expired entries. Values and expiry times stay. Scans the whole store. */
+  restamp(restamp: Restamp): void;
   /** Returns the key's expired version, if it is still remembered and nothing newer is stored. */
   expired(key: string): ExpiredVersion | undefined;
   /**

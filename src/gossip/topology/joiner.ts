@@ -211,7 +211,10 @@ export class Joiner {
     // A member lists itself last.
     const answerer = reachable === undefined && atMs === undefined ? undefined : peers.at(-1)?.extension;
     if (answerer !== undefined && !answerer.seeking) this.#belonging.metCluster();
-    if (atMs !== undefined && isTimeBinding && this.#isNewVolunteer) clock.setBack(atMs);
+    if (atMs !== undefined && isTimeBinding && this.#isNewVolunteer) {
+      const restamp = clock.setBack(atMs, this.#peers.self.id);
+      if (restamp !== undefined) this.#ports.store.restamp(restamp);
+    }
     this.#learn(peers, there.length === 1 ? there[0] : undefined);
     // This node's writes must supersede earlier writes by other nodes, even if its wall clock is behind.
     if (atMs !== undefined) clock.follow({ ms: atMs, logical: 0 });

@@ -1,6 +1,7 @@
 import { BTree } from '../../gossip/basics/btree.js';
 import type { Entry, ExpiredVersion } from '../../gossip/basics/entry.js';
 import { textBytes } from '../../gossip/basics/text.js';
+import type { Restamp } from '../../gossip/ports/cluster-clock.js';
 import { type Clock, counters, type Ports } from '../../gossip/ports/ports.js';
 import { NONE, SlotLists } from './slot-lists.js';
 import type { Slots } from './slots.js';
@@ -117,6 +118,11 @@ export class ExpiredVersions {
   get(key: string): ExpiredVersion | undefined {
     const expired = this.#versions.get(key);
     return expired === undefined || this.#isOver(expired) ? undefined : expired;
+  }
+
+  restamp(restamp: Restamp): void {
+    for (const [key, { version, expiresAtMs }] of this.#versions)
+      this.#versions.set(key, { version: restamp(version), expiresAtMs });
   }
 
   #forget(): void {

@@ -2,6 +2,7 @@ import { type Entry, type ExpiredVersion, endOf, expiredEntry } from '../../goss
 import { isReservedKey, RESERVED_PREFIX } from '../../gossip/basics/reserved-keys.js';
 import { ownedText } from '../../gossip/basics/text.js';
 import { compareVersions, type Version } from '../../gossip/basics/version.js';
+import type { Restamp } from '../../gossip/ports/cluster-clock.js';
 import { type Clock, counters, type Ports, type Timer } from '../../gossip/ports/ports.js';
 import type { Inventory, KeyPage, KeyQuery, PutOutcome, Store, StoreObserver } from '../../gossip/ports/store.js';
 import { Ticker } from '../../gossip/ports/timers.js';
@@ -236,6 +237,19 @@ export class MemoryStore implements Store {
     const slot = this.#slots.find(key);
     if (slot !== undefined) this.#remove(slot, 'deleted');
     this.#expiredVersions.delete(key);
+  }
+
+  restamp(restamp: Restamp): void {
+    this.#expiredVersions.restamp(restamp);
+    for (const [key, slot] of this.#keys.after('', undefined)) {
+      const former = this.#slots.versionOf(slot);
+      const version = restamp(former);
+      if (version === former) continue;
+      this.#ranges.remove(slot, key);
+      this.#slots.setReading(slot, version);
+      this.#ranges.add(slot, key);
+      if (!this.#hasNoValue(slot, this.#clock.nowMs())) this.#tellStored(slot, key);
+    }
   }
 
   get(key: string): Entry | undefined {

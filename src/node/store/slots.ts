@@ -1,5 +1,5 @@
 import { type Entry, endOf } from '../../gossip/basics/entry.js';
-import { isDeletion, type Version } from '../../gossip/basics/version.js';
+import { type ClockReading, isDeletion, type Version } from '../../gossip/basics/version.js';
 import type { EntryHash } from '../../gossip/wire/key-space.js';
 import { EncodedKey } from './encoded-key.js';
 import { HashIndex } from './hash-index.js';
@@ -139,6 +139,12 @@ export class Slots {
       logical: this.#rows.int32(slot, VERSION_LOGICAL),
       origin: this.#originOf(slot),
     };
+  }
+
+  /** Changes the time in the entry's version. The slot must not be in the `RangeIndex`. */
+  setReading(slot: number, { ms, logical }: ClockReading): void {
+    this.#rows.setFloat64(slot, VERSION_MS, ms);
+    this.#rows.setInt32(slot, VERSION_LOGICAL, logical);
   }
 
   isDeletion(slot: number): boolean {

@@ -1,7 +1,8 @@
+import { formatMessageId } from '../../gossip/basics/version.js';
 import { quorumSize } from '../../gossip/peers/quorum.js';
 import type { Self } from '../../gossip/peers/self.js';
 import { budgetsOf } from '../../gossip/ports/budgets.js';
-import type { ClusterClock } from '../../gossip/ports/cluster-clock.js';
+import type { ClusterClock, Restamp } from '../../gossip/ports/cluster-clock.js';
 import { type Counter, counters } from '../../gossip/ports/ports.js';
 import { Deadlines } from '../../gossip/ports/timers.js';
 import type { UplinkWrite } from '../../gossip/ports/uplink.js';
@@ -83,7 +84,7 @@ export interface OutboxOptions {
 
 /** A write that hasn't reached a quorum yet. */
 interface OutboxWrite {
-  readonly message: PutMessage;
+  message: PutMessage;
   readonly expiresAtMs: number;
   /** When the write was added, on the monotonic clock. */
   readonly addedMs: number;
@@ -93,6 +94,14 @@ interface OutboxWrite {
   readonly onRemark: ((remark: Remark) => void) | undefined;
   /** Responds to the client. `undefined` once the client has its response. */
   answer: ((outcome: UplinkWrite) => void) | undefined;
+}
+
+function restamped(message: PutMessage, restamp: Restamp): PutMessage {
+  if (message.writeId === undefined) return message;
+  const { instance } = message.writeId;
+  const version = restamp(message.writeId.version);
+  const messageId = formatMessageId(version, instance);
+  return { ...message, timestampS: Math.floor(version.ms / 1000), messageId, writeId: { version, instance } };
 }
 
 /**
@@ -213,6 +222,19 @@ export class Outbox {
     this.#held.add(messageId);
     this.#settleIfReached(messageId, write);
     return true;
+  }
+
+  /** Gives the writes their corrected versions and ids, and restarts sending. ACKs for the old ids no longer count. */
+  restamp(restamp: Restamp): void {
+    const writes = [...this.#writes.values()];
+    for (const [id, write] of this.#writes) this.#remove(id, write);
+    for (const write of writes) {
+      write.message = restamped(write.message, restamp);
+      write.acked.clear();
+      this.#writes.set(write.message.messageId, write);
+      this.#bytes += costOf(write.message);
+    }
+    this.rewind();
   }
 
   /** Discards all ACKs from a substrate. */

@@ -397,7 +397,7 @@ export class Transient implements Uplink, AttachmentListener {
 
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
-    if (welcome.extension?.isTimeBinding) this.#ports.clock.setBack(welcome.extension.sentMs);
+    if (welcome.extension?.isTimeBinding) this.#setClockBack(welcome.extension.sentMs);
     this.#quorum.attached(info, welcome);
     this.checkers = welcome.topology
       .filter(({ extension }) => hasFeature(protocolOf(extension), 'addressChecks'))
@@ -464,6 +464,13 @@ export class Transient implements Uplink, AttachmentListener {
         break;
     }
     this.#outbox.replicas = this.#quorum.replicas;
+  }
+
+  #setClockBack(ms: number): void {
+    const restamp = this.#ports.clock.setBack(ms, this.#self.id);
+    if (restamp === undefined) return;
+    this.#ports.store.restamp(restamp);
+    this.#outbox.restamp(restamp);
   }
 
   #remember(identity?: ClusterIdentity): void {

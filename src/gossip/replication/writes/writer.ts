@@ -7,7 +7,7 @@ import { countsForQuorum, type Member, type MemberEvent, supports } from '../../
 import type { Peers } from '../../peers/peers.js';
 import { forwards } from '../../peers/quorum.js';
 import { type Budgets, budgetsOf } from '../../ports/budgets.js';
-import type { ClusterClock } from '../../ports/cluster-clock.js';
+import type { ClusterClock, Restamp } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
 import { counters, countersBy, type Log } from '../../ports/ports.js';
 import { Deadlines, within } from '../../ports/timers.js';
@@ -291,7 +291,20 @@ export class Writer {
     const onRemark = (remark: Remark): void => {
       remarks = bothRemarks(remarks, remark);
     };
-    void this.#uplink.write(message, entry, onRemark).then((outcome) => done(outcome, entry, remarks));
+    const { restamp } = this.#clock;
+    void this.#uplink
+      .write(message, entry, onRemark)
+      .then((outcome) => done(outcome, this.#corrected(entry, restamp), remarks));
+  }
+
+  /**
+   * Restamps the entry if the clock was set back while its write was waiting.
+   *
+   * @param before the clock's `restamp` when the entry was created
+   */
+  #corrected(entry: Entry, before: Restamp | undefined): Entry {
+    const { restamp } = this.#clock;
+    return restamp === undefined || restamp === before ? entry : { ...entry, version: restamp(entry.version) };
   }
 
   /**
@@ -306,11 +319,14 @@ export class Writer {
     if (entry === undefined || entry === 'late') return false;
     const message = composer.put(key, bytes, entry.ttlSeconds, entry.version);
     const ids = roots.map(({ id }) => id);
+    const { restamp } = this.#clock;
     const onSettled = (reached: boolean): void => {
       this.#pending.delete(deadline);
       if (answers.isRefused) return done('full', undefined);
-      this.#spreader.announce(this.keep(entry), (id) => !ids.includes(id));
-      done(reached ? 'quorum' : 'pending', entry, waiter.remark);
+      // With a quorum, the roots have accepted the original version.
+      const kept = reached ? entry : this.#corrected(entry, restamp);
+      this.#spreader.announce(this.keep(kept), (id) => !ids.includes(id));
+      done(reached ? 'quorum' : 'pending', kept, waiter.remark);
     };
     const waiter: PendingWrite = new PendingWrite(this.#context, ids, onSettled, false);
     const answers: RootAnswers = new RootAnswers(this.#clock, this.#spreader, message, waiter, roots);

@@ -134,4 +134,17 @@ describe('times from nodes without authority', () => {
     there.setBack(here.clusterMs());
     expect([there.version('there').ms, there.nowMs()]).toEqual([here.clusterMs(), localMs]);
   });
+
+  it('restamps early versions once, below all new ones, and leaves the versions of the roots alone', () => {
+    const { here, there } = pair(HOUR_MS);
+    const versions = [here.version('here'), there.version('there'), there.version('there')];
+    const ms = here.clusterMs();
+    const restamp = there.setBack(ms, 'there');
+    expect([...versions.map((version) => restamp?.(version)), there.version('there')]).toEqual([
+      versions[0],
+      ...[0, 1, 2].map((logical) => ({ ms, logical, origin: 'there' })),
+    ]);
+    // A delayed welcome from the next parent.
+    expect(there.setBack(ms - 1000, 'there')).toBeUndefined();
+  });
 });
