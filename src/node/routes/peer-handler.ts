@@ -62,6 +62,7 @@ const FOREIGN = textAnswer(403, 'Wrong enclave or cluster: this node does not re
 const NOT_A_MEMBER = textAnswer(403, 'Not a member: join the cluster first');
 const PARENT_REQUEST = textAnswer(421, ATTACHED_TO_YOU);
 const ATTACHED_ONLY = textAnswer(403, ATTACHED_ELSEWHERE);
+// Don't change the phrase "Not a root": joining nodes look for it.
 const NO_ROOT = textAnswer(403, 'Not a root: join through a node on the signed root list');
 const DRAINING = textAnswer(503, 'Shutting down', { 'retry-after': '1', connection: 'close' });
 const PARTING = textAnswer(503, 'Removed from the cluster: this node is handing over its data', {

@@ -38,7 +38,7 @@ const MAX_DISCARDED_BYTES: number = 64 * 1024;
  */
 export class PeerConnections implements PeerLink {
   readonly #address: Seed;
-  /** The Host header. `undefined` if the address is forbidden or invalid, such as the malformed punycode `xn--a`. */
+  /** The Host header. `undefined` if the address is forbidden, or isn't valid in a URL. */
   readonly #host: string | undefined;
   readonly #onLost: () => void;
   readonly #attemptMs: number;
