@@ -1,5 +1,6 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { HEAD_BYTES, keyOfTask, OUTCOME_S } from '../../src/jobs/queues/task.js';
+import { QueueIndex } from '../../src/jobs/queues/task-index.js';
 import { adding, cluster, counting, newId, queue, taking, taskIn, times } from './world/job-cluster.js';
 
 describe.each([1, 2, 3, 5, 9])('%i nodes', (size) => {
@@ -83,6 +84,52 @@ test('a task returns when its lease ends, is set aside after its last attempt, a
   expect(await run({ kind: 'aside', queue })).toMatchObject({ tasks: [{ id: 'a', attempts: 2 }] });
   await run({ kind: 'restore', queue, id: 'a' });
   expect(await take()).toMatchObject({ id: 'a', attempts: 1 });
+});
+
+test('a repeated done succeeds, but only for the lease that finished the task', async () => {
+  const { run, take } = await cluster(3);
+  await run(adding('a', { resultSeconds: 60 }));
+  const held = { queue, id: 'a', leaseId: (await take()).leaseId };
+  for (const result of ['first', 'second'])
+    expect(await run({ kind: 'done', ...held, data: Buffer.from(result) })).toMatchObject({ state: 'done' });
+  expect(Buffer.from((await run({ kind: 'get', queue, id: 'a' })).data).toString()).toBe('first');
+  expect(await run({ kind: 'done', ...held, leaseId: newId() })).toMatchObject({ kind: 'unmet' });
+  expect(await run({ kind: 'retry', ...held, delayMs: 0 })).toMatchObject({ kind: 'unmet' });
+});
+
+describe('a second task that one take has leased, with one attempt', () => {
+  async function twins() {
+    const { site, run } = await cluster(1);
+    const call = taking();
+    for (const id of ['twin', 'own']) await run(adding(id, { maxAttempts: 1 }));
+    const reserve = vi.spyOn(QueueIndex.prototype, 'reserve');
+    await run(call);
+    // The repeat doesn't see the first lease, as on a new coordinator.
+    vi.spyOn(reserve.mock.contexts[0].leases, 'get').mockReturnValueOnce(undefined);
+    reserve.mockRestore();
+    expect(taskIn(await run(call)).id).toBe('own');
+    const twin = () => run({ kind: 'get', queue, id: 'twin' });
+    return { site, run, twin, own: { queue, id: 'own', leaseId: call.leaseId, leaseSeconds: 10, delayMs: 0 } };
+  }
+
+  test.each(['renew', 'done', 'retry', 'postpone', 'release'])('goes back after %s', async (kind) => {
+    const { run, twin, own } = await twins();
+    await run({ kind, ...own });
+    expect(await twin()).toMatchObject({ state: 'waiting', attempts: 0 });
+  });
+
+  test("goes back if the worker's own task was cancelled", async () => {
+    const { run, twin, own } = await twins();
+    await run({ kind: 'cancel', queue, id: 'own', requestId: newId() });
+    await run({ kind: 'done', ...own });
+    expect(await twin()).toMatchObject({ state: 'waiting', attempts: 0 });
+  });
+
+  test('is set aside if the worker never reports', async () => {
+    const { site, twin } = await twins();
+    await site.run(11);
+    expect(await twin()).toMatchObject({ state: 'aside', failure: 'worker_lost' });
+  });
 });
 
 test('a repeated add or take has no second effect', async () => {

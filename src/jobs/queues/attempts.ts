@@ -1,7 +1,7 @@
 import type { Clock } from '../../gossip/ports/ports.js';
 import type { UpdateOutcome } from '../../gossip/voting/conditional-writer.js';
-import { type CallOf, type Failure, type JobOutcome, leaseOf, UNMET } from '../calls.js';
-import { receiptOf, remembers } from './receipts.js';
+import { type CallOf, type Failure, type JobOutcome, leaseOf, type QueueCall, UNMET } from '../calls.js';
+import { isDoneBy, receiptOf, remembers } from './receipts.js';
 import {
   decodeTask,
   isOverLimit,
@@ -24,7 +24,7 @@ const TAKE_MS = 1000;
 /** A lease outlasts the time limit by this much, so that a worker that is alive can report the failure. */
 const REPORT_S = 1;
 
-type Leased = TaskName & { readonly leaseId: string };
+type Leased = TaskName & { readonly kind?: QueueCall['kind']; readonly leaseId: string };
 
 /** Runs the calls of workers, from `take` to `done` or `retry`. */
 export class Attempts {
@@ -119,12 +119,12 @@ export class Attempts {
     return (await this.#keys.saveMessage(call, task, call.data)) ? 'error' : 'no_message';
   }
 
+  /** @param fence set if a node undoes a take whose answer came late. The worker may have another task from that take */
   postpone(call: Leased, delayMs: number, fence?: number): Promise<JobOutcome> {
-    return this.#asWorker(call, (task, nowMs, { version }) => {
-      if (fence !== undefined && fence !== version.ms) return 'keep';
-      const failure = delayMs > 0 && nowMs + delayMs >= task.expiresAtMs ? 'postponed' : task.failure;
-      return { ...returned(task, nowMs, delayMs), attempts: task.attempts - 1, failure };
-    });
+    if (fence === undefined) return this.#report(call, (task, nowMs) => postponed(task, nowMs, delayMs));
+    return this.#asWorker(call, (task, nowMs, { version }) =>
+      fence === version.ms ? postponed(task, nowMs, delayMs) : 'keep',
+    );
   }
 
   /** Undoes a take whose caller has stopped waiting. */
@@ -138,8 +138,10 @@ export class Attempts {
     const { queue, leaseId } = call;
     const twins = this.#index.queue(queue)?.twinsOf(call.id, leaseId) ?? [];
     const outcome = await this.#asWorker(call, step, mayBeLate);
-    if (outcome.kind === 'ok' || outcome.kind === 'leased')
-      for (const { id } of twins) await this.postpone({ queue, id, leaseId }, 0);
+    const hadLease = outcome.kind === 'unmet' ? outcome.why !== undefined : ['ok', 'leased'].includes(outcome.kind);
+    if (hadLease)
+      for (const { id } of twins)
+        await this.#asWorker({ queue, id, leaseId }, (task, nowMs) => postponed(task, nowMs, 0), true);
     return outcome;
   }
 
@@ -152,6 +154,8 @@ export class Attempts {
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
     const [task, nowMs] = [decodeTask(entryIn(outcome)), this.#clock.nowMs()];
     if (outcome.kind === 'kept') {
+      if (call.kind === 'done' && isDoneBy(outcome.present, call.leaseId))
+        return { kind: 'ok', isSetAside: false, state: 'done' };
       if (remembers(outcome.present, call.leaseId)) return { kind: 'unmet', why: 'cancelled' };
       return task?.leaseId === call.leaseId && isOverLimit(task, nowMs) ? { kind: 'unmet', why: 'time_limit' } : UNMET;
     }
@@ -169,6 +173,12 @@ function isLeasedAs(leaseId: string, task: Task, nowMs: number): boolean {
 function leased(task: Task, { leaseId, leaseSeconds }: CallOf<'take' | 'renew'>, nowMs: number): Task {
   const mostSeconds = task.limitSeconds > 0 ? Math.ceil((task.limitMs - nowMs) / 1000) + REPORT_S : leaseSeconds;
   return { ...task, leaseId, dueMs: Math.max(task.dueMs, nowMs + Math.min(leaseSeconds, mostSeconds) * 1000) };
+}
+
+/** Ends the lease, and gives its attempt back. */
+function postponed(task: Task, nowMs: number, delayMs: number): Task {
+  const failure = delayMs > 0 && nowMs + delayMs >= task.expiresAtMs ? 'postponed' : task.failure;
+  return { ...returned(task, nowMs, delayMs), attempts: task.attempts - 1, failure };
 }
 
 /** Ends the lease. A delay that reaches the task's expiry sets it aside. */
