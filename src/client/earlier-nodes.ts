@@ -53,9 +53,9 @@ export function cannotKeepExpiry({ message }: Error): boolean {
   return message.includes('returned 400: Invalid ttl');
 }
 
-/** For an increment with a request id, on a node of 0.5.0 or earlier. */
+/** For a call with a request id, on a node of 0.5.0 or earlier. See `NEEDS_ID_SUFFIX`. */
 export function rejectsRequestId({ message }: Error): boolean {
-  return message.includes('returned 400: Unknown parameter "request"');
+  return /returned 400: (Unknown parameter "request"|Invalid deadline)/.test(message);
 }
 
 /** For an add without a TTL. Releases after 0.3.0 add the delay to the default TTL themselves. */

@@ -252,6 +252,24 @@ class EarlierRelease(Case):
 
         self.with_both_clients(case)
 
+    def test_it_gets_no_id_to_ignore_if_it_shares_its_url_with_a_current_node(self):
+        applied = []
+
+        def apply(_, path):
+            applied.append(path)
+            return 200, {}, "Deleted"
+
+        rejecting = stand_in(lambda *_: (400, {}, 'Invalid deadline "1-2-id": expected FROM-UNTIL'))
+
+        class Mixed(stand_in(apply, lambda: WITH_IDS)):
+            def do_DELETE(self):
+                is_valid = self.headers["X-REPRAM-Deadline"].replace("-", "", 1).isdigit()
+                (Mixed if is_valid else rejecting).answer(self)
+
+        with served(Mixed) as url, connect(url) as client:
+            self.assertTrue(client.delete("k"))
+        self.assertEqual(applied, ["/v1/data/k"])
+
     def test_a_replace_that_worked_is_not_reported_as_failed(self):
         with lossy() as (url, losses, _), connect(url) as client:
             first = client.create(self.key, 1)

@@ -40,8 +40,8 @@ def lacks_exact_ttls(words: str) -> bool:
 
 
 def rejects_request_id(status: int, words: str) -> bool:
-    """For an increment with a request id, on a node of 0.5.0 or earlier."""
-    return status == 400 and words.startswith('Unknown parameter "request"')
+    """For a call with a request id, on a node of 0.5.0 or earlier."""
+    return status == 400 and words.startswith(('Unknown parameter "request"', "Invalid deadline"))
 
 
 def cannot_keep_expiry(status: int, words: str) -> bool:

@@ -157,7 +157,8 @@ class Retries:
             self._doubt,
             self._doubt_age(),
             left=attempt.end - self._call.clock.now(),
-            repeats=identity.repeats,
+            # If the URL leads to several releases, another call's answer may have changed the identity again.
+            repeats="no" if "id-rejected" in faults else identity.repeats,
             # A node that was down may come back as an earlier release.
             said_age=inf if may_check and "unsent" in faults else moment - identity.said_at,
             quiet=moment - self._nodes.liveness[url].heard_at,

@@ -154,7 +154,8 @@ export class Call {
       doubt: this.#doubt,
       doubtMs: this.#doubtMs,
       leftMs: this.endMs - performance.now(),
-      repeats: report.repeats,
+      // If the URL leads to several releases, another call's answer may have changed the report again.
+      repeats: times?.['id-rejected'] === undefined ? report.repeats : 'no',
       // A node that was down may come back as an earlier release.
       saidMs: mayCheck && times?.unsent !== undefined ? Number.POSITIVE_INFINITY : report.ageMs,
       quietMs: liveness.quietMs,

@@ -8,6 +8,7 @@ import {
   ERROR_HEADER,
   HEALTH_PATH,
   isFromNode,
+  NEEDS_ID_SUFFIX,
   READY_PATH,
   REPEATS_HEADER,
   REQUEST_ID_PARAMETER,
@@ -126,11 +127,12 @@ export class HttpChannel {
   }
 
   #headOf(attempt: Attempt): { readonly path: string; readonly headers: Readonly<Record<string, string>> } {
-    const [{ call, requestId }, deadline] = [attempt, attempt.stamp(this.#parts.deadlines)];
+    const [{ call, requestId }, span] = [attempt, attempt.stamp(this.#parts.deadlines)];
     const [plain, { headers = {} }] = [pathOf(call, this.#url, this.#parts.canFailOver), call];
     const path = requestId === undefined ? plain : withQuery(plain, `${REQUEST_ID_PARAMETER}=${requestId}`);
-    if (deadline === undefined)
+    if (span === undefined)
       return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
+    const deadline = requestId === undefined ? span : span + NEEDS_ID_SUFFIX;
     // Older nodes would make a browser reject the header.
     if (call.job === undefined && hasCors() && !this.#isTimed)
       return { path: withQuery(path, `deadline=${deadline}`), headers };

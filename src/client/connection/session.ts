@@ -73,6 +73,7 @@ export class Session {
   #unusedMs = 0;
   #isPinging = false;
   #hasAnswered = false;
+  #knowsIds: boolean | undefined;
   /** The deadline that applies to the next change, or false if the node's release has none. */
   #deadline: string | false = '0-0';
   /** Whether the node has been quiet for so long that the connection may be gone. */
@@ -124,6 +125,17 @@ export class Session {
 
   get hasAnswered(): boolean {
     return this.#hasAnswered;
+  }
+
+  /** What this session's node has said about request ids. The URL's `Report` may come from another node behind it. */
+  get knowsIds(): boolean | undefined {
+    return this.#isInProcess || (this.#deadline !== false && this.#knowsIds);
+  }
+
+  /** Sets `knowsIds` by repeating the current deadline. Fails like `ask`. */
+  async askAboutIds(ms: number, signal: AbortSignal | undefined): Promise<void> {
+    await this.ask({ operation: OPERATIONS.DEADLINE, key: '', body: this.#deadline || '' }, ms, signal);
+    this.#knowsIds ??= false;
   }
 
   /** Whether the session is about to open. Ticks measure that, because a burst of calls can stall the process. */
@@ -249,7 +261,10 @@ export class Session {
     this.#forgetWatch();
     const take = (id: number, answer: SessionAnswer) => {
       if (answer.status === TIME_STATUS || answer.status === LATE_STATUS) this.#owner.toldTime(answer.createdMs);
-      if (answer.status === TIME_STATUS) this.#owner.report.heard(answer.size === 1, answer.tag);
+      if (answer.status === TIME_STATUS) {
+        this.#knowsIds = answer.size === 1;
+        this.#owner.report.heard(this.#knowsIds, answer.tag);
+      }
       if (id === PING_ID && answer.status === UNKNOWN) this.#deadline = false;
       this.#held.delete(id);
       this.#asked.settle(id, answer);

@@ -108,10 +108,12 @@ export class Sessions {
     return answer;
   }
 
-  #sendIfFresh(session: Session | undefined, attempt: Attempt): Promise<SessionAnswer> | undefined {
-    return session?.isOpen && (isOnQueue(attempt.call) || session.checkFresh())
-      ? this.#send(session, attempt)
-      : undefined;
+  #sendIfFresh(session: Session | undefined, attempt: Attempt): Promise<SessionAnswer | undefined> | undefined {
+    if (!session?.isOpen || !(isOnQueue(attempt.call) || session.checkFresh())) return undefined;
+    if (attempt.requestId === undefined || session.knowsIds) return this.#send(session, attempt);
+    // An earlier release would reject the id, but still run the call behind it.
+    if (session.knowsIds === false) return undefined;
+    return session.askAboutIds(attempt.leftMs, attempt.call.signal).then(() => this.#sendIfFresh(session, attempt));
   }
 
   #send(session: Session, attempt: Attempt): Promise<SessionAnswer> | undefined {

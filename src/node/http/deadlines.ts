@@ -1,4 +1,10 @@
-import { CLUSTER_ID_HEADER, CLUSTER_TIME_HEADER, DEADLINE_HEADER, REPEATS_HEADER } from '../../client/http-api.js';
+import {
+  CLUSTER_ID_HEADER,
+  CLUSTER_TIME_HEADER,
+  DEADLINE_HEADER,
+  NEEDS_ID_SUFFIX,
+  REPEATS_HEADER,
+} from '../../client/http-api.js';
 import { type ClusterClock, LATEST_MS } from '../../gossip/ports/cluster-clock.js';
 import type { Core } from '../core.js';
 import { accept, type Parsed, quoted, refuse } from '../text.js';
@@ -15,7 +21,7 @@ export const DEADLINE_FIELD: string = DEADLINE_HEADER.toLowerCase();
 export const DEADLINE_FORM: string = `FROM-UNTIL, two times in milliseconds on the clock of ${CLUSTER_TIME_HEADER}`;
 export const LATE_TEXT = 'The call missed its deadline: send it again with a new one';
 
-const SPAN = /^(\d{1,15})-(\d{1,15})$/;
+const SPAN = new RegExp(`^(\\d{1,15})-(\\d{1,15})(?:${NEEDS_ID_SUFFIX})?$`);
 
 export function parseDeadline(text: string | readonly string[] | undefined): Parsed<Deadline | undefined> {
   if (text === undefined) return accept(undefined);

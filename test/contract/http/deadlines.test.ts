@@ -21,6 +21,7 @@ const clusterMs = async () => timeIn(await ask(node.port, 'GET', '/v1/health'));
 test.each([
   ['lane', (span) => ['', [`X-REPRAM-Deadline: ${span}`]]],
   ['router', (span) => ['', [`X-REPRAM-Deadline: ${span}`, 'X-Unusual: 1']]],
+  ['suffix', (span) => ['', [`X-REPRAM-Deadline: ${span}-id`]]],
   ['query', (span) => [`?deadline=${span}`, []]],
 ])('a write counts only within its span (%s)', async (key, form) => {
   const put = (span: string) => {

@@ -220,3 +220,19 @@ test('a node that restarts as an earlier release gets no repeat', async () => {
   expect(await outcomeOf(connect('a').delete('k'))).toBeInstanceOf(OutcomeUnknown);
   expect(changes().filter(({ ms }) => ms >= 3000)).toEqual([]);
 });
+
+test.each([
+  ['first attempt', ['earlier', 'earlier', 'current']],
+  ['repeat', ['current', 'earlier', 'earlier']],
+])('a delete applies once if its %s reaches 0.5.0 behind the same URL', async (_, releases) => {
+  let applied = 0;
+  answerWith((call) => {
+    if (call.method === 'GET') return node(call);
+    const isCurrent = releases[changes().length - 1] === 'current';
+    if (!isCurrent && !/^\d+-\d+$/.test(call.headers['X-REPRAM-Deadline']))
+      return new Response('Invalid deadline "1-2-id": expected FROM-UNTIL', { status: 400 });
+    return ++applied === 1 ? reset(call) : node(call, isCurrent);
+  });
+  expect(await outcomeOf(connect('http://a:8080').delete('k'))).toBeInstanceOf(OutcomeUnknown);
+  expect(applied).toBe(1);
+});
