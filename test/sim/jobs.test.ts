@@ -156,6 +156,7 @@ test('a late add brings back none of the last 16 tasks with its id, and a new ad
     const task = await take();
     expect(Buffer.from(task.data).toString()).toBe('a');
     expect(await run({ kind: 'done', ...task })).toMatchObject({ kind: 'ok' });
+    expect(await run({ kind: 'done', ...task })).toMatchObject({ kind: 'ok' });
   }
   for (const add of adds.slice(1)) expect(await run(add, nodes[1])).toMatchObject({ isNew: true });
   expect(await take()).toBeUndefined();
@@ -181,11 +182,11 @@ test("a worker's late calls change neither a finished task nor the next task wit
   await run(adding('a'));
   const task = await take();
   await run({ kind: 'done', ...task });
-  for (const next of [() => run(adding('a')), take, take]) {
+  for (const [round, next] of [() => run(adding('a')), take, take].entries()) {
     for (const kind of ['renew', 'retry', 'release', 'restore', 'done'])
       expect(
         await run({ kind, queue, id: task.id, leaseId: task.leaseId, leaseSeconds: 10, delayMs: 0 }),
-      ).toMatchObject({ kind: 'unmet' });
+      ).toMatchObject({ kind: kind === 'done' && round === 0 ? 'ok' : 'unmet' });
     await next();
   }
 });
