@@ -86,17 +86,6 @@ test('a task returns when its lease ends, is set aside after its last attempt, a
   expect(await take()).toMatchObject({ id: 'a', attempts: 1 });
 });
 
-test('a repeated done succeeds, but only for the lease that finished the task', async () => {
-  const { run, take } = await cluster(3);
-  await run(adding('a', { resultSeconds: 60 }));
-  const held = { queue, id: 'a', leaseId: (await take()).leaseId };
-  for (const result of ['first', 'second'])
-    expect(await run({ kind: 'done', ...held, data: Buffer.from(result) })).toMatchObject({ state: 'done' });
-  expect(Buffer.from((await run({ kind: 'get', queue, id: 'a' })).data).toString()).toBe('first');
-  expect(await run({ kind: 'done', ...held, leaseId: newId() })).toMatchObject({ kind: 'unmet' });
-  expect(await run({ kind: 'retry', ...held, delayMs: 0 })).toMatchObject({ kind: 'unmet' });
-});
-
 describe('a second task that one take has leased, with one attempt', () => {
   async function twins() {
     const { site, run } = await cluster(1);
@@ -156,7 +145,6 @@ test('a late add brings back none of the last 16 tasks with its id, and a new ad
     const task = await take();
     expect(Buffer.from(task.data).toString()).toBe('a');
     expect(await run({ kind: 'done', ...task })).toMatchObject({ kind: 'ok' });
-    expect(await run({ kind: 'done', ...task })).toMatchObject({ kind: 'ok' });
   }
   for (const add of adds.slice(1)) expect(await run(add, nodes[1])).toMatchObject({ isNew: true });
   expect(await take()).toBeUndefined();
@@ -182,11 +170,11 @@ test("a worker's late calls change neither a finished task nor the next task wit
   await run(adding('a'));
   const task = await take();
   await run({ kind: 'done', ...task });
-  for (const [round, next] of [() => run(adding('a')), take, take].entries()) {
+  for (const next of [() => run(adding('a')), take, take]) {
     for (const kind of ['renew', 'retry', 'release', 'restore', 'done'])
       expect(
         await run({ kind, queue, id: task.id, leaseId: task.leaseId, leaseSeconds: 10, delayMs: 0 }),
-      ).toMatchObject({ kind: kind === 'done' && round === 0 ? 'ok' : 'unmet' });
+      ).toMatchObject({ kind: 'unmet' });
     await next();
   }
 });

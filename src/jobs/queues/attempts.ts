@@ -1,7 +1,7 @@
 import type { Clock } from '../../gossip/ports/ports.js';
 import type { UpdateOutcome } from '../../gossip/voting/conditional-writer.js';
-import { type CallOf, type Failure, type JobOutcome, leaseOf, type QueueCall, UNMET } from '../calls.js';
-import { isDoneBy, receiptOf, remembers } from './receipts.js';
+import { type CallOf, type Failure, type JobOutcome, leaseOf, UNMET } from '../calls.js';
+import { receiptOf, remembers } from './receipts.js';
 import {
   decodeTask,
   isOverLimit,
@@ -24,7 +24,7 @@ const TAKE_MS = 1000;
 /** A lease outlasts the time limit by this much, so that a worker that is alive can report the failure. */
 const REPORT_S = 1;
 
-type Leased = TaskName & { readonly kind?: QueueCall['kind']; readonly leaseId: string };
+type Leased = TaskName & { readonly leaseId: string };
 
 /** Runs the calls of workers, from `take` to `done` or `retry`. */
 export class Attempts {
@@ -154,8 +154,6 @@ export class Attempts {
     if (outcome.kind !== 'changed' && outcome.kind !== 'kept') return outcome;
     const [task, nowMs] = [decodeTask(entryIn(outcome)), this.#clock.nowMs()];
     if (outcome.kind === 'kept') {
-      if (call.kind === 'done' && isDoneBy(outcome.present, call.leaseId))
-        return { kind: 'ok', isSetAside: false, state: 'done' };
       if (remembers(outcome.present, call.leaseId)) return { kind: 'unmet', why: 'cancelled' };
       return task?.leaseId === call.leaseId && isOverLimit(task, nowMs) ? { kind: 'unmet', why: 'time_limit' } : UNMET;
     }

@@ -14,7 +14,7 @@ const MAX_TTL_S = 300;
 /** In halves of 32 bits, because `bigint` is several times slower. */
 const FNV = { basisHigh: 0xcbf29ce4, basisLow: 0x84222325, primeHigh: 0x100, primeLow: 0x1b3 };
 /** A later release may append fields. */
-const HEAD = /^done1 ([\w,-]+)(?: (done|cancelled) (\d{1,4}) (\d{1,10})(?: ([\w-]{4,11}))?)?(?: |$)/;
+const HEAD = /^done1 ([\w,-]+)(?: (done|cancelled) (\d{1,4}) (\d{1,10}))?(?: |$)/;
 
 /** Returns the 11 characters that stand for a request id: its 64-bit FNV-1a hash. This is part of the protocol. */
 export function markOf(requestId: string): string {
@@ -51,12 +51,6 @@ export function remembers(entry: Entry | undefined, id: string): boolean {
   return entry !== undefined && addsIn(entry).includes(markOf(id));
 }
 
-/** Whether the entry is the receipt of a task that this lease has finished. */
-export function isDoneBy(entry: Entry | undefined, leaseId: string): boolean {
-  const finisher = entry && HEAD.exec(headOf(entry.bytes))?.[5];
-  return finisher !== undefined && markOf(leaseId).endsWith(finisher);
-}
-
 interface Ending {
   readonly state: 'done' | 'cancelled';
   readonly result?: Uint8Array | undefined;
@@ -75,9 +69,7 @@ export function receiptOf(task: Task, nowMs: number, { state, result, ids = [], 
   const marks = addsOf(task)
     .toSpliced(1, 0, ...ids.map(markOf))
     .slice(0, MAX_ADDS);
-  // A full list leaves room for only the end of the lease's mark.
-  const finisher = state === 'done' ? ` ${markOf(task.leaseId).slice(marks.length < MAX_ADDS ? 0 : -4)}` : '';
-  const head = Buffer.from(`done1 ${marks.join()} ${state} ${attempts} ${resultSeconds}${finisher}\n`);
+  const head = Buffer.from(`done1 ${marks.join()} ${state} ${attempts} ${resultSeconds}\n`);
   return { bytes: result && resultSeconds > 0 ? Buffer.concat([head, result]) : head, ttlSeconds, holdSeconds: 0 };
 }
 

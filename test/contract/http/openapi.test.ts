@@ -180,8 +180,7 @@ describe('responses match the description for', () => {
     for (const id of ['getQueue', 'listSetAsideTasks', 'takeTask']) await call(id, 200);
     for (const status of [200, 409]) await call('restoreTask', status, task);
     await call('takeTask', 200, lease);
-    await call('finishTask', 200, both);
-    await call('finishTask', 409, { ...both, lease_id: 'another-workers-lease' });
+    for (const status of [200, 409]) await call('finishTask', status, both);
   });
 
   test('results, errors and cancellations', async () => {

@@ -52,8 +52,7 @@ describe.each(['first', 'second', 'laptop'])('through the node %s', (name) => {
     expect(task).toMatchObject({ id: 'a/b ü', attempts: 1, lease: 200, value_base64: data.toString('base64') });
     expect(await request(name, 'GET', `queues/${name}`)).toMatchObject({ waiting: 0, running: 1, oldest_age: null });
     const done = `queues/${name}/done?id=a%2Fb+ü&lease_id=${task.lease_id}`;
-    expect([(await post(done)).status, (await post(done)).status]).toEqual([200, 200]);
-    expect((await post(`${done}x`)).status).toBe(409);
+    expect([(await post(done)).status, (await post(done)).status]).toEqual([200, 409]);
   });
 });
 
