@@ -5,14 +5,18 @@ import { Queues } from '../../../src/jobs/queues/queues.js';
 import { ONE_OUTCOME } from '../scenarios/jobs/endings.js';
 import { ONE_LEASE } from '../scenarios/jobs/working.js';
 import { MODELS } from '../scenarios/programs/subject.js';
-import { type Mutation, method } from './patch.js';
+import { both, type Mutation, method } from './patch.js';
+import { withoutRequestIds } from './programs.js';
 
 export const JOBS: readonly Mutation[] = [
   {
     name: 'a-repeated-request-counts-again',
     caughtBy: MODELS.counters,
     scenario: 'duplicated-increments',
-    plant: method(Tickets, 'once', (_self, _once, _from, _ticket, run) => run()),
+    plant: both(
+      method(Tickets, 'once', (_self, _once, _from, _ticket, run) => run()),
+      withoutRequestIds,
+    ),
   },
   {
     name: 'a-lease-ends-early',

@@ -382,6 +382,7 @@ const TREE: readonly Mutation[] = [
     name: 'the-copy-of-a-transient-counts',
     caughtBy: INVARIANTS.carriedQuorum,
     scenario: 'tree-losses',
+    seed: 17,
     plant: method(Outbox, 'add', (outbox, add, message, expiresAtMs) => {
       const written = add(message, expiresAtMs);
       outbox.acked(message.messageId, message.from);

@@ -1,11 +1,16 @@
 // Deliberate bugs that let a call act after it has returned, or miss what an earlier call did.
+
+import { Decider } from '../../../src/gossip/voting/deciding/decider.js';
 import { Receipts } from '../../../src/gossip/voting/deciding/receipts.js';
 import type { CallOf } from '../../../src/jobs/calls.js';
 import { Coordinator } from '../../../src/jobs/forwarding/coordinator.js';
 import { Queues } from '../../../src/jobs/queues/queues.js';
 import { ValueChanges } from '../../../src/node/routes/calls/value-changes.js';
 import { MODELS } from '../scenarios/programs/subject.js';
-import { both, type Mutation, method } from './patch.js';
+import { both, getter, type Mutation, method, type Plant } from './patch.js';
+
+/** Request ids would hide a bug in the rules that protect calls without them, as in a cluster with 0.5.0 nodes. */
+export const withoutRequestIds: Plant = getter(Decider, 'knowsReceipts', () => false);
 
 const ignoreDeadlines = method(
   ValueChanges,
@@ -33,13 +38,13 @@ export const PROGRAMS: readonly Mutation[] = [
     name: 'a-thawed-node-undoes-a-logout',
     caughtBy: MODELS.sessions,
     scenario: 'thaw-after-logout',
-    plant: ignoreDeadlines,
+    plant: both(ignoreDeadlines, withoutRequestIds),
   },
   {
     name: 'a-thawed-node-takes-a-released-lock',
     caughtBy: MODELS.claims,
     scenario: 'thaw-after-release',
-    plant: ignoreDeadlines,
+    plant: both(ignoreDeadlines, withoutRequestIds),
   },
   {
     name: 'a-late-request-undoes-a-later-write',

@@ -46,6 +46,11 @@ function trap<Used extends Subject>(
   return { name, summary, isUnrestricted: true, play };
 }
 
+/** A client's first change starts with a health check, so it would never reach a stalled node. */
+function warmUp({ run }: Stage): Promise<void> {
+  return run(async ({ client }) => void (await client.delete('unused')));
+}
+
 function stall({ world, coordinator: { node } }: Stage, ms: number): void {
   if (node) world.stall(node, ms);
 }
@@ -57,11 +62,13 @@ function delayRequests({ cluster, coordinator, program }: Stage, ms: number): vo
 const queueOfOne = (name: string): ReturnType<typeof queue> => queue(name, 1);
 
 export const PROGRAM_TRAPS: readonly Scenario[] = [
-  trap('thaw-after-logout', 'a node thaws with a login, after the logout', session, (stage, { logIn, logOut }) => {
+  trap('thaw-after-logout', 'a node thaws with a login, after the logout', session, async (stage, { logIn, logOut }) => {
+    await warmUp(stage);
     stall(stage, 4000);
     return stage.run(logIn, logOut);
   }),
-  trap('thaw-after-release', 'a node thaws with a claim, after its release', lock, (stage, { hold }) => {
+  trap('thaw-after-release', 'a node thaws with a claim, after its release', lock, async (stage, { hold }) => {
+    await warmUp(stage);
     stall(stage, 4000);
     return stage.run(hold);
   }),
