@@ -36,15 +36,15 @@ export const OPERATIONS: readonly Mutation[] = [
   },
   {
     name: 'dropped-roots-stay-members',
-    caughtBy: INVARIANTS.selfHealing,
-    scenario: 'open-network',
+    caughtBy: INVARIANTS.openWrites,
+    scenario: 'replaced-roots',
     plant: method(AutoRemoval, 'start', () => undefined),
   },
   {
     name: 'a-replayed-list-counts-as-newer',
     caughtBy: INVARIANTS.rootsStay,
     scenario: 'replayed-list',
-    seed: 3,
+    seed: 38,
     plant: method(Gossip, 'become', (_, become, change) => become(change.rootListS ? { rootListS: 1 } : change)),
   },
   {

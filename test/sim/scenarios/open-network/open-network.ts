@@ -122,6 +122,9 @@ async function replaceDead(network: OpenNetwork, min: number, max: number): Prom
   network.publish([...without(network.roots, dead), ...network.startRoots(dead.length)]);
 }
 
+const mostRootsAreReplaced: Incident = (network) =>
+  replaceDead(network, network.minority + 1, network.roots.length - 1);
+
 const INCIDENTS: readonly Incident[] = [
   volunteersVanish,
   rootsRestart,
@@ -131,7 +134,7 @@ const INCIDENTS: readonly Incident[] = [
   (network) => changeRoots(network, false),
   (network) => changeRoots(network, true),
   (network) => replaceDead(network, 1, network.minority),
-  (network) => replaceDead(network, network.minority + 1, network.roots.length - 1),
+  mostRootsAreReplaced,
   (network) => replaceDead(network, network.roots.length, network.roots.length),
 ];
 
@@ -228,5 +231,11 @@ export const OPEN_TRAPS: readonly Scenario[] = [
     summary: 'DNS replays the list from before a root that is down; nobody removes that root',
     isUnrestricted: true,
     play: (world) => play(world, { ...ROUND, incidents: [listIsReplayed] }),
+  },
+  {
+    name: 'replaced-roots',
+    summary: 'most roots die, and a new list replaces them; writes work again without an operator',
+    isUnrestricted: true,
+    play: (world) => play(world, { ...ROUND, incidents: [mostRootsAreReplaced] }),
   },
 ];
