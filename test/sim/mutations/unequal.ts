@@ -37,6 +37,7 @@ export const UNEQUAL: readonly Mutation[] = [
     name: 'a-restarted-node-copies-no-notes',
     caughtBy: INVARIANTS.absence,
     scenario: 'unequal',
+    seed: 2,
     plant: method(Applier, 'merge', (_, merge, entry) => (entry.key.startsWith('note/') ? 'stale' : merge(entry))),
   },
   {
