@@ -28,7 +28,7 @@ export const ADDRESSES: readonly Mutation[] = [
     name: 'a-node-never-gets-what-it-missed-while-moving',
     caughtBy: INVARIANTS.valuesAfterMoves,
     scenario,
-    seed: 3,
+    seed: 4,
     plant: method(Applier, 'merge', () => 'stale' as const),
   },
   {

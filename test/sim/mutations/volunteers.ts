@@ -16,7 +16,7 @@ export const VOLUNTEERS: readonly Mutation[] = [
     name: 'a-root-believes-its-own-removal',
     caughtBy: INVARIANTS.rootsAreReady,
     scenario,
-    seed: 19,
+    seed: 2,
     plant: method(VolunteerFilter, 'message', (_, filter, message) => {
       if (message.type !== 'PING') return filter(message);
       const { to, updates = [] } = message;
@@ -43,7 +43,7 @@ export const VOLUNTEERS: readonly Mutation[] = [
     name: 'a-root-absorbs-any-time',
     caughtBy: INVARIANTS.rootsKeepTime,
     scenario,
-    seed: 3,
+    seed: 2,
     plant: method(ClusterClock, 'absorb', (clock, _, ms) => {
       clock.follow({ ms, logical: 0 });
       return true;
