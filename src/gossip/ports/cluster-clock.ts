@@ -1,4 +1,4 @@
-import { type ClockReading, compareReadings, readingAfter, type Version } from '../basics/version.js';
+import { type ClockReading, compareReadings, DELETED, readingAfter, type Version } from '../basics/version.js';
 import type { Sent } from '../wire/requests.js';
 import type { Clock, Timer } from './ports.js';
 
@@ -117,10 +117,8 @@ export class ClusterClock implements Clock {
    *
    * At the first contact, it returns a correction that the caller must apply at once to all stored and queued writes.
    * Their versions move back as far as the clock does. So they keep their order, and lose to later writes elsewhere.
-   *
-   * @param selfId this node's id
    */
-  setBack(ms: number, selfId?: string): Restamp | undefined {
+  setBack(ms: number, self?: { readonly id: string; readonly instance: string }): Restamp | undefined {
     const aheadMs = this.clusterMs() - ms;
     const isFirst = !this.#hasMetRoots;
     this.metRoots();
@@ -129,8 +127,9 @@ export class ClusterClock implements Clock {
     // Keep the counter, because a write from this millisecond is restamped to `ms`.
     this.#last = { ms, logical: this.#last.ms === ms + aheadMs ? this.#last.logical : 0 };
     if (!isFirst) return undefined;
+    const origins = self ? [self.id, DELETED + self.instance] : [];
     this.#restamp = (version) => {
-      const isOwn = version.origin === selfId && version.ms >= this.#startedMs;
+      const isOwn = origins.includes(version.origin) && version.ms >= this.#startedMs;
       if (!isOwn && version.ms <= ms + ABSORBED_MS) return version;
       return { ms: Math.max(0, version.ms - aheadMs), logical: version.logical, origin: version.origin };
     };

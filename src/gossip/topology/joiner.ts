@@ -212,7 +212,7 @@ export class Joiner {
     const answerer = reachable === undefined && atMs === undefined ? undefined : peers.at(-1)?.extension;
     if (answerer !== undefined && !answerer.seeking) this.#belonging.metCluster();
     if (atMs !== undefined && isTimeBinding && this.#isNewVolunteer) {
-      const restamp = clock.setBack(atMs, this.#peers.self.id);
+      const restamp = clock.setBack(atMs, this.#peers.self);
       if (restamp !== undefined) this.#ports.store.restamp(restamp);
     }
     this.#learn(peers, there.length === 1 ? there[0] : undefined);

@@ -398,6 +398,8 @@ export class Transient implements Uplink, AttachmentListener {
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
     if (welcome.extension?.isTimeBinding) this.#setClockBack(welcome.extension.sentMs);
+    // A parent of 0.5.0 names no binding time, but passes this node's writes on to the roots.
+    else this.#ports.clock.metRoots();
     this.#quorum.attached(info, welcome);
     this.checkers = welcome.topology
       .filter(({ extension }) => hasFeature(protocolOf(extension), 'addressChecks'))
@@ -467,7 +469,7 @@ export class Transient implements Uplink, AttachmentListener {
   }
 
   #setClockBack(ms: number): void {
-    const restamp = this.#ports.clock.setBack(ms, this.#self.id);
+    const restamp = this.#ports.clock.setBack(ms, this.#self);
     if (restamp === undefined) return;
     this.#ports.store.restamp(restamp);
     this.#outbox.restamp(restamp);

@@ -139,12 +139,12 @@ describe('times from nodes without authority', () => {
     const { here, there } = pair(HOUR_MS);
     const versions = [here.version('here'), there.version('there'), there.version('there')];
     const ms = here.clusterMs();
-    const restamp = there.setBack(ms, 'there');
+    const restamp = there.setBack(ms, { id: 'there', instance: 'process' });
     expect([...versions.map((version) => restamp?.(version)), there.version('there')]).toEqual([
       versions[0],
       ...[0, 1, 2].map((logical) => ({ ms, logical, origin: 'there' })),
     ]);
     // A delayed welcome from the next parent.
-    expect(there.setBack(ms - 1000, 'there')).toBeUndefined();
+    expect(there.setBack(ms - 1000, { id: 'there', instance: 'process' })).toBeUndefined();
   });
 });
