@@ -105,7 +105,7 @@ export class Joiner {
   }
 
   async #joinThrough(seed: Seed, attempt: JoinAttempt): Promise<boolean> {
-    const outcome = await this.#askUntilDialled(seed, attempt);
+    const outcome = this.#checked(await this.#askUntilDialled(seed, attempt));
     const isJoined = this.#conclude(seed, outcome, attempt);
     if (outcome.kind !== 'other-cluster' || outcome.cluster.identity.id === '' || attempt.signal?.aborted)
       return isJoined;
@@ -124,6 +124,20 @@ export class Joiner {
     } finally {
       close();
     }
+  }
+
+  /**
+   * If a seed has admitted this process but its answer was lost, it welcomes all later requests. This node hasn't joined
+   * that seed's cluster yet, so it treats such a welcome as the description of another cluster.
+   */
+  #checked(outcome: BootstrapOutcome): BootstrapOutcome {
+    if (outcome.kind !== 'joined' || outcome.answer.atMs === undefined) return outcome;
+    const members = outcome.answer.peers.filter(({ id }) => id !== this.#peers.self.id);
+    const answerer = members.at(-1);
+    const identity = answerer?.extension?.identity;
+    if (!answerer || !identity?.id || !this.#peers.members.hasOtherIdentity(answerer)) return outcome;
+    const cluster = { identity, isProvisional: false, knowsYou: true, wantsYou: false };
+    return { kind: 'other-cluster', cluster, members };
   }
 
   /**
