@@ -19,6 +19,7 @@ interface Counts {
   /** By enclave. Bounded by the number of enclaves that callers ask about. */
   readonly majorities: Map<string, Majority>;
   hasVoters?: boolean;
+  unverified?: number;
   /** The lowest protocol version among the running members that can propose values. */
   protocol?: number;
 }
@@ -122,6 +123,15 @@ export class VoterTable {
     const counts = this.#counted;
     counts.hasVoters ??= this.#list !== undefined && holdsForMajority(this.nodesOf(this.#list.voters), isUp);
     return counts.hasVoters;
+  }
+
+  /** The number of live voters that haven't answered this process yet. The list proves that they are replicas. */
+  get unverified(): number {
+    const counts = this.#counted;
+    counts.unverified ??= this.nodesOf(this.#list?.voters ?? []).filter(
+      (node) => typeof node === 'object' && isLive(node) && !node.verified,
+    ).length;
+    return counts.unverified;
   }
 
   /** Returns the node that now runs in each voter's place. */

@@ -43,7 +43,7 @@ export class Quorums {
 
   /** The number of copies that a write needs in any case, including the writer's own. */
   get copies(): number {
-    return quorumSize(this.replicas, this.#options.replication);
+    return quorumSize(this.replicas + this.#peers.voters.unverified, this.#options.replication);
   }
 
   /** Whether a write needs a majority of the voters. Until there is a list, it needs a majority of the replicas. */

@@ -41,6 +41,8 @@ const REGRESSIONS: readonly (Run & { readonly protects: string })[] = [
   { scenario: 'anything', seed: 85, protects: 'old machines that are switched off one by one' },
   { scenario: 'anything', seed: 231, protects: 'locks on unused keys after a stop of all nodes' },
   { scenario: 'anything', seed: 21, protects: 'the restart of a majority after a stop of all nodes' },
+  { scenario: 'mixed', seed: 199, protects: 'a welcome that arrives after its attempt to join has failed' },
+  { scenario: 'rough', seed: 13, protects: 'the quorum of a restarted node that has reached only a few voters' },
   { scenario: 'unequal', seed: 87, protects: 'reads on a member that its peers cannot reach' },
   { scenario: 'lying-volunteer', seed: 11, protects: "a sync response with another node's id at the liar's address" },
 ];
