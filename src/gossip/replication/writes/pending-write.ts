@@ -43,8 +43,8 @@ export class PendingWrite implements AckWaiter {
   /** Bounded by the size of the enclave. */
   readonly #holders: Holder[] = [];
   /**
-   * The members that can acknowledge the write. `undefined` if the write is forwarded, since any member may then
-   * acknowledge it.
+   * The members that can acknowledge the write. `undefined` if any member may, because the write is forwarded or some
+   * voters are still unverified.
    */
   readonly #asked: readonly string[] | undefined;
   /** Members that can no longer acknowledge the write. */
@@ -103,8 +103,8 @@ export class PendingWrite implements AckWaiter {
     if (!isTaken) return this.#lose(member.id);
     const { id } = member;
     const { voters } = this.#context.peers;
-    if (!this.#holders.some((holder) => holder.id === id))
-      this.#holders.push({ id, isCopy: countsForQuorum(member), witness });
+    const isCopy = member.verified ? countsForQuorum(member) : !!witness && isIn(voters.list?.voters ?? [], witness);
+    if (!this.#holders.some((holder) => holder.id === id)) this.#holders.push({ id, isCopy, witness });
     if (isLater(witness?.list, voters.list)) voters.doubts.add(member);
     if (this.isReached) this.settle(true);
   }

@@ -335,13 +335,13 @@ export class Writer {
     return true;
   }
 
-  /** Sends the write to the enclave and waits for the quorum. Unverified members are neither counted nor waited for. */
+  /** Sends the write to the enclave and waits for the quorum. Unverified members count only if they are voters. */
   #replicate(message: PutMessage, onSettled: (reached: boolean, remark?: Remark) => void): void {
     const { copies, newcomers } = this.#enclave;
     for (const member of newcomers) this.#repair.missed(member, message.key);
     const waiter: PendingWrite = new PendingWrite(
       this.#context,
-      forwards(copies.length) ? undefined : copies,
+      forwards(copies.length) || this.#peers.voters.unverified > 0 ? undefined : copies,
       (reached) => {
         this.#pending.delete(deadline);
         onSettled(reached, waiter.remark);
