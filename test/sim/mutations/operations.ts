@@ -1,6 +1,7 @@
 // Deliberate bugs in what `status` says, and in how a network recovers.
 
 import { Gossip } from '../../../src/gossip/gossip.js';
+import { MemberTable } from '../../../src/gossip/peers/member-table.js';
 import { Roots } from '../../../src/gossip/peers/roots.js';
 import { VoterTable } from '../../../src/gossip/peers/voter-table.js';
 import { ConditionalWriter } from '../../../src/gossip/voting/conditional-writer.js';
@@ -33,6 +34,12 @@ export const OPERATIONS: readonly Mutation[] = [
     caughtBy: INVARIANTS.openWrites,
     scenario: 'vanished-volunteers',
     plant: method(Roots, 'run', () => false),
+  },
+  {
+    name: 'vanished-volunteers-stay-listed',
+    caughtBy: INVARIANTS.selfHealing,
+    scenario: 'vanished-volunteers',
+    plant: method(MemberTable, 'markDead', () => undefined),
   },
   {
     name: 'dropped-roots-stay-members',
