@@ -62,11 +62,16 @@ function delayRequests({ cluster, coordinator, program }: Stage, ms: number): vo
 const queueOfOne = (name: string): ReturnType<typeof queue> => queue(name, 1);
 
 export const PROGRAM_TRAPS: readonly Scenario[] = [
-  trap('thaw-after-logout', 'a node thaws with a login, after the logout', session, async (stage, { logIn, logOut }) => {
-    await warmUp(stage);
-    stall(stage, 4000);
-    return stage.run(logIn, logOut);
-  }),
+  trap(
+    'thaw-after-logout',
+    'a node thaws with a login, after the logout',
+    session,
+    async (stage, { logIn, logOut }) => {
+      await warmUp(stage);
+      stall(stage, 4000);
+      return stage.run(logIn, logOut);
+    },
+  ),
   trap('thaw-after-release', 'a node thaws with a claim, after its release', lock, async (stage, { hold }) => {
     await warmUp(stage);
     stall(stage, 4000);
