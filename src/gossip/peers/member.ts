@@ -63,9 +63,9 @@ export interface Member {
   /** Whether the member has answered a request at its current address. Cleared when the member is marked dead. */
   readonly reachable: boolean;
   /**
-   * Whether the member has both sent a message to this node and answered a request. Only verified members count towards
-   * a quorum, so second-hand reports can't affect writes. Stays set when the member dies, and is cleared when it
-   * leaves.
+   * Whether the member has both sent a message to this node and answered a request. Only verified members and voters
+   * count towards a quorum, so second-hand reports can't affect writes. Stays set when the member dies, and is cleared
+   * when it leaves.
    */
   readonly verified: boolean;
   /** Whether the member announced that it was leaving. Any further messages from this incarnation are stale. */

@@ -19,7 +19,7 @@ interface Counts {
   /** By enclave. Bounded by the number of enclaves that callers ask about. */
   readonly majorities: Map<string, Majority>;
   hasVoters?: boolean;
-  unverified?: number;
+  unverified?: readonly Counted[];
   /** The lowest protocol version among the running members that can propose values. */
   protocol?: number;
 }
@@ -125,13 +125,23 @@ export class VoterTable {
     return counts.hasVoters;
   }
 
-  /** The number of live voters that haven't answered this process yet. The list proves that they are replicas. */
-  get unverified(): number {
+  /** The voters that haven't answered this process yet, including dead ones. The list proves that they are replicas. */
+  get unverified(): readonly Counted[] {
     const counts = this.#counted;
-    counts.unverified ??= this.nodesOf(this.#list?.voters ?? []).filter(
-      (node) => typeof node === 'object' && isLive(node) && !node.verified,
-    ).length;
+    counts.unverified ??= (this.#list?.voters ?? []).flatMap((voter, _, voters) => {
+      const node = this.nodeOf(voter, voters);
+      const isUnverified = node === undefined || (node !== 'self' && !node.verified && !isGone(node));
+      return isUnverified && !this.isWrittenOff(voter) ? [node] : [];
+    });
     return counts.unverified;
+  }
+
+  /** Whether the member's copy is one of those that `--replication` asks for. A voter needn't be verified for that. */
+  countsCopyOf(member: Member | undefined): boolean {
+    if (member === undefined) return false;
+    if (member.verified) return countsForQuorum(member);
+    const isVoter = this.unverified.some((node) => typeof node === 'object' && node.id === member.id);
+    return isVoter && countsForQuorum({ ...member, verified: true });
   }
 
   /** Returns the node that now runs in each voter's place. */

@@ -33,7 +33,7 @@ export class Quorums {
     return this.#options.replication;
   }
 
-  /** The number of replicas that `copies` is based on. By default, a sole voter doesn't wait for dead replicas. */
+  /** The number of verified replicas. By default, a sole voter leaves out dead replicas. */
   get replicas(): number {
     const { members, voters } = this.#peers;
     const isSole = voters.list?.voters.length === 1 && !this.#options.isReplicationSet && !voters.isMixed;
@@ -43,7 +43,7 @@ export class Quorums {
 
   /** The number of copies that a write needs in any case, including the writer's own. */
   get copies(): number {
-    return quorumSize(this.replicas + this.#peers.voters.unverified, this.#options.replication);
+    return quorumSize(this.replicas + this.#peers.voters.unverified.length, this.#options.replication);
   }
 
   /** Whether a write needs a majority of the voters. Until there is a list, it needs a majority of the replicas. */

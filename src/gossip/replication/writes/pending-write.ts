@@ -1,5 +1,5 @@
 import { holdsForMajority, majorityOf } from '../../basics/majority.js';
-import { countsForQuorum, isAnotherProcess, type Member, type MemberEvent } from '../../peers/member.js';
+import { isAnotherProcess, type Member, type MemberEvent } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { type Counted, isUp } from '../../peers/voter-table.js';
 import { bothRemarks, type Remark } from '../../wire/remarks.js';
@@ -18,7 +18,7 @@ const NOBODY: readonly string[] = [];
 /** A member that has stored the write. */
 interface Holder {
   readonly id: string;
-  /** Whether its copy is one of those that `--replication` asks for. */
+  /** Whether its copy counted when the ACK arrived. If it didn't, it may count later (see `countsCopyOf`). */
   readonly isCopy: boolean;
   readonly witness: Witness | undefined;
 }
@@ -39,6 +39,8 @@ export class PendingWrite implements AckWaiter {
   readonly #isHeld: boolean;
   /** Number of copies needed in addition to this node's own. */
   #copies: number;
+  /** Whether the write started before this node knew the voter list, which may show that it needs more copies. */
+  readonly #isEarly: boolean;
   #onSettled: ((reached: boolean) => void) | undefined;
   /** Bounded by the size of the enclave. */
   readonly #holders: Holder[] = [];
@@ -62,6 +64,7 @@ export class PendingWrite implements AckWaiter {
     this.#context = context;
     this.#isHeld = isHeld;
     this.#copies = this.#copiesNeeded;
+    this.#isEarly = context.peers.voters.list === undefined && !context.peers.voters.isUnlisted;
     this.#asked = asked;
     this.#onSettled = onSettled;
   }
@@ -72,8 +75,10 @@ export class PendingWrite implements AckWaiter {
 
   /** Whether the quorum is complete. With this node's own copy, that may be so from the start. */
   get isReached(): boolean {
+    const { members, voters } = this.#context.peers;
     let copies = 0;
-    for (const { isCopy } of this.#holders) if (isCopy) copies++;
+    for (const { id, isCopy } of this.#holders) if (isCopy || voters.countsCopyOf(members.get(id))) copies++;
+    if (this.#isEarly && voters.list !== undefined && copies < this.#copiesNeeded) return false;
     return copies >= this.#copies && (!this.#context.quorums.writesNeedVoters || this.#hasVoters);
   }
 
@@ -103,7 +108,7 @@ export class PendingWrite implements AckWaiter {
     if (!isTaken) return this.#lose(member.id);
     const { id } = member;
     const { voters } = this.#context.peers;
-    const isCopy = member.verified ? countsForQuorum(member) : !!witness && isIn(voters.list?.voters ?? [], witness);
+    const isCopy = voters.countsCopyOf(member);
     if (!this.#holders.some((holder) => holder.id === id)) this.#holders.push({ id, isCopy, witness });
     if (isLater(witness?.list, voters.list)) voters.doubts.add(member);
     if (this.isReached) this.settle(true);

@@ -1,6 +1,6 @@
 import { majorityOf } from '../../basics/majority.js';
 import { textBytes } from '../../basics/text.js';
-import { countsForQuorum, isGone, type Member } from '../../peers/member.js';
+import { isGone, type Member } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -129,7 +129,7 @@ export class ProxyWriter {
   /** Passes on a member's ACK. If the write was repeated in the meantime, the latest sender gets the ACK. */
   #acknowledged(member: Member, ack: AckMessage, witness: Witness | undefined): void {
     const proxied = this.#proxied.get(ack.messageId);
-    if (proxied === undefined || isGone(member) || !countsForQuorum(member)) return;
+    if (proxied === undefined || isGone(member) || !this.#peers.voters.countsCopyOf(member)) return;
     if (member.enclave !== proxied.enclave || proxied.acked.has(member.id)) return;
     proxied.acked.add(member.id);
     proxied.held.push(ack);

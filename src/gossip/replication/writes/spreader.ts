@@ -112,7 +112,7 @@ export class Spreader implements BatchListener {
   /** Sends a write at once to the voters that haven't been asked for an ACK. */
   askVoters(write: OutgoingWrite): void {
     const { list } = this.#peers.voters;
-    if (list === undefined || !this.#quorums.writesNeedVoters) return;
+    if (list === undefined || this.#peers.voters.isMixed) return;
     const { members, voters } = this.#routeFor(list);
     this.#ask(write, voters, members.slice(0, voters));
   }
@@ -240,17 +240,24 @@ export class Spreader implements BatchListener {
     }
   }
 
-  /** Sends a write directly to `count` more members to get their ACKs. They will also receive it from the relay. */
+  /**
+   * Sends a write directly to `count` more members to get their ACKs. They will also receive it from the relay. If too
+   * few members are verified, it also goes to unverified voters.
+   */
   #ask(write: OutgoingWrite, count: number, members = this.#place.members): void {
     write.asked ??= [];
     const { asked } = write;
     const most = asked.length + count;
-    for (const member of members) {
-      if (asked.length >= most) return;
-      if (!this.#canRelay(member) || member.isNonVoting || asked.includes(member.id)) continue;
-      asked.push(member.id);
-      this.#batcher.add(member, undefined, [write], 'now');
-    }
+    const askIf = (isFit: (member: Member) => boolean): void => {
+      for (const member of members) {
+        if (asked.length >= most) return;
+        if (!isFit(member) || asked.includes(member.id)) continue;
+        asked.push(member.id);
+        this.#batcher.add(member, undefined, [write], 'now');
+      }
+    };
+    askIf((member) => this.#canRelay(member) && !member.isNonVoting);
+    askIf((member) => this.#mayRelay(member) && this.#peers.voters.countsCopyOf(member));
   }
 
   /**

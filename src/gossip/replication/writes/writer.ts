@@ -6,6 +6,7 @@ import type { Belonging } from '../../belonging/belonging.js';
 import { countsForQuorum, type Member, type MemberEvent, supports } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { forwards } from '../../peers/quorum.js';
+import { isUp } from '../../peers/voter-table.js';
 import { type Budgets, budgetsOf } from '../../ports/budgets.js';
 import type { ClusterClock, Restamp } from '../../ports/cluster-clock.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -341,7 +342,7 @@ export class Writer {
     for (const member of newcomers) this.#repair.missed(member, message.key);
     const waiter: PendingWrite = new PendingWrite(
       this.#context,
-      forwards(copies.length) || this.#peers.voters.unverified > 0 ? undefined : copies,
+      forwards(copies.length) || this.#peers.voters.unverified.some(isUp) ? undefined : copies,
       (reached) => {
         this.#pending.delete(deadline);
         onSettled(reached, waiter.remark);
