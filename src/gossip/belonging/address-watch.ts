@@ -45,7 +45,7 @@ export interface AddressWatchParts {
   readonly periodMs: number;
   /** Gives this node's seat away. Resolves with false if the voters need it, or if `isWanted` has turned false. */
   readonly giveUpSeat: (signal: AbortSignal, isWanted: () => boolean) => Promise<boolean>;
-  /** Called after each failed check of this member's address. */
+  /** Called after each failed check of this member's address, and when the outage ends. */
   readonly onUnreachable: () => void;
 }
 
@@ -88,6 +88,7 @@ export class AddressWatch {
     this.#interfaces = parts.addresses?.read() ?? [];
     this.#ticker = new Ticker(ports.clock, LOOK_PERIODS * parts.periodMs, () => void this.#look());
     this.#running.abort();
+    parts.reachability.beforeReached = () => this.#endOutage();
     peers.members.subscribe(({ kind, member }) => {
       if (kind === 'verified' && this.#isUnprovenFor(member)) this.#lookSoon();
     });
@@ -127,6 +128,13 @@ export class AddressWatch {
       return `peers cannot reach this node at ${address} or any other of its addresses: open its port, or set --address`;
     const hint = failure.works === undefined ? '' : ` (${failure.works} works)`;
     return `peers cannot reach this node at ${address}: open its port, or correct --address${hint}`;
+  }
+
+  /** This member may have missed writes until now, even if it ran a repair during the outage. */
+  #endOutage(): void {
+    // Every new member waits briefly for its first PING.
+    const isLate = this.#ports.clock.monotonicMs() - this.#awaitedMs > 2 * LOOK_PERIODS * this.#parts.periodMs;
+    if (this.isUnreachable && (isLate || this.#currentFailure !== undefined)) this.#parts.onUnreachable();
   }
 
   /** The first node of a cluster has only guessed its address, and its first joiner is waiting to dial it. */

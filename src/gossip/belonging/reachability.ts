@@ -47,6 +47,8 @@ export interface ReachabilityOptions {
  * membership, so it requires several failures. `AddressWatch` takes over after this first check.
  */
 export class Reachability {
+  /** Called when a peer reaches this node, before that is recorded. */
+  beforeReached: (() => void) | undefined;
   readonly isChecked: boolean;
   readonly #clock: Clock;
   readonly #peers: Peers;
@@ -125,6 +127,7 @@ export class Reachability {
 
   /** Called when a peer has reached this node at its address. `from` is that peer's host, if it is known. */
   reached(from: string | undefined): void {
+    this.beforeReached?.();
     this.#reachedMs = this.#clock.monotonicMs();
     if (this.#reachedFrom !== 'elsewhere')
       this.#reachedFrom = from !== undefined && this.#isElsewhere(from) ? 'elsewhere' : 'here';

@@ -196,3 +196,14 @@ test('older nodes rarely probe and run no checks, so they cause none', async () 
   await bench.clock.run(300_000);
   expect([bench.transport.asked, problem()]).toEqual([[], undefined]);
 });
+
+test('a member may lack values after an outage, even if it ran a repair during it', async () => {
+  await open({ isFixed: true });
+  allReach();
+  await run(NOTICED_S);
+  const { shortfall } = bench.gossip.repair;
+  shortfall.hasAllUpTo(bench.clock.monotonicMs());
+  allReach('self.test');
+  await run(1);
+  expect([problem(), shortfall.isOpen]).toEqual([undefined, true]);
+});
