@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { mergeWith } from '../../src/operations/merge.js';
 import type { SimNode } from './world/node.js';
 import { at, isReady, Site } from './world/site.js';
 
@@ -34,6 +35,16 @@ describe('if the answer that admits a node is lost', () => {
     const site = new Site();
     await site.startAll('a', [1, 2], () => ({ seeds: [1, 2] }));
     await expectJoin(site, site.start('b3', 3, { seeds: [1] }));
+  });
+
+  test('one merge command is still enough', async () => {
+    const site = new Site();
+    await site.startAll('a', [1, 2], () => ({ seeds: [1, 2] }));
+    const [joiner] = await site.startAll('b', [3, 4], () => ({ seeds: [3, 4] }));
+    const isLost = loseWelcome(site, joiner);
+    expect(await site.result(mergeWith(joiner.core, at(1)))).toMatchObject({ kind: 'merged' });
+    await site.run(25);
+    expect([isLost(), site.clusters]).toEqual([true, ['a1 a2 b3 b4']]);
   });
 
   test('a node that has started a provisional cluster still joins', async () => {

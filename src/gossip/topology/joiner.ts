@@ -31,6 +31,8 @@ export const NEXT_SEED_MS = 250;
 const NEXT_SEED_BUSY_MS = 2000;
 /** How long to wait for a busy seed's answer. Retrying sooner would only make the seed start over. */
 const BUSY_ANSWER_MS = 15_000;
+/** How often to repeat a join that an operator has ordered, if the welcome doesn't arrive. */
+const ORDERED_RETRIES = 4;
 
 export interface JoinOptions {
   /** Cancels the join and any requests in flight. */
@@ -120,15 +122,25 @@ export class Joiner {
       return false;
     }
     try {
-      return this.#conclude(seed, await this.#askUntilDialled(seed, attempt), attempt);
+      return this.#conclude(seed, await this.#askForWelcome(seed, attempt), attempt);
     } finally {
       close();
     }
   }
 
+  /** The seed may have admitted this node although the request failed, and nothing else retries an ordered join. */
+  async #askForWelcome(seed: Seed, attempt: JoinAttempt): Promise<BootstrapOutcome> {
+    for (let left = attempt.isOrdered ? ORDERED_RETRIES : 0; ; left--) {
+      const outcome = await this.#askUntilDialled(seed, attempt);
+      if (outcome.kind !== 'failed' || left === 0) return outcome;
+      await this.#ports.clock.sleep(DIAL_AGAIN_MS, attempt.signal);
+      if (attempt.signal?.aborted) return outcome;
+    }
+  }
+
   /**
-   * If a seed has admitted this process but its answer was lost, it welcomes all later requests. This node hasn't joined
-   * that seed's cluster yet, so it treats such a welcome as the description of another cluster.
+   * A seed that has admitted this process welcomes every retry, even if its first welcome was lost. This node would then
+   * reject the seed's members for their cluster identity. With `other-cluster`, it adopts that identity and asks again.
    */
   #checked(outcome: BootstrapOutcome): BootstrapOutcome {
     if (outcome.kind !== 'joined' || outcome.answer.atMs === undefined) return outcome;
