@@ -1,4 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { DecisionCopier } from '../../src/gossip/voting/learning/decision-copier.js';
 import { DROP_AFTER_MS } from '../../src/gossip/voting/list/candidate-picker.js';
 import { SimDisk, type SimNode } from './world/node.js';
 import { NodeLog } from './world/node-log.js';
@@ -197,4 +198,15 @@ test("an old tombstone doesn't force a removal that another node takes over", as
   await site.run(30);
   expect(operations.get(done.id).state).toBe('failed');
   expect(first.core.gossip.members.get('n5').state).toBe('alive');
+});
+
+test('a new voter logs which voters it waits for', async () => {
+  const { site } = await cluster(3);
+  const warn = vi.spyOn(NodeLog.prototype, 'warn');
+  vi.spyOn(DecisionCopier.prototype, 'decisions').mockResolvedValue(undefined);
+  onTestFinished(() => void vi.restoreAllMocks());
+  site.start('n4', 4, { seeds: [1] });
+  await site.run(120);
+  const fields = { voters: expect.stringContaining('n1') };
+  expect(warn).toHaveBeenCalledWith(expect.stringMatching(/^waiting for unreachable voters/), fields);
 });

@@ -28,5 +28,8 @@ export function latestLoss(nodes: readonly Reporter[]): Loss | undefined {
   const { enclave, age } = latest;
   const where = nodes.some((node) => node.enclave !== enclave) ? ` of enclave ${enclave}` : '';
   const time = age < 120 ? `${age} s` : `${Math.floor(age / 60)} min`;
-  return { age, detail: `${time} ago, most voters${where} had restarted or were unreachable at once; ${LOSS_TEXT}` };
+  return {
+    age,
+    detail: `${time} ago, most voters${where} had restarted, or were full or unreachable at once; ${LOSS_TEXT}`,
+  };
 }

@@ -213,7 +213,11 @@ export class RightToVote {
       formerBlocks: this.#memory.formerBlocks,
       hasExited: this.#parts.hasExited,
     });
+    const awaitedBefore = this.awaited.join();
     this.#standing = standing;
+    const voters = this.awaited.join();
+    if (voters !== '' && voters !== awaitedBefore)
+      this.#ports.log.warn('waiting for unreachable voters that may have the only copy of some values', { voters });
     const cover = this.#term?.cover ?? this.#term?.keptCover;
     if (cover !== undefined || this.#term === undefined) this.isLacking = cover === 'lacking';
     if (event.kind !== 'learned' || effects.length > 0) this.#blocks = blocksOf(standing);
@@ -253,7 +257,7 @@ export class RightToVote {
 
   #lost(): void {
     this.lostAtMs = this.#ports.clock.nowMs();
-    this.#ports.log.warn(`most voters restarted or were unreachable at once; ${LOSS_TEXT}`);
+    this.#ports.log.warn(`most voters restarted, or were full or unreachable at once; ${LOSS_TEXT}`);
   }
 
   #announce(): void {

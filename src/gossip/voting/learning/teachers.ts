@@ -54,7 +54,8 @@ export function judgeValues(
     (teacher) => (teacher.values === 'unknown' || teacher.values === 'offered') && reachOf(teacher) !== 'exited',
   );
   if (open.some((teacher) => reachOf(teacher) === 'may-answer')) return { kind: 'wait' };
-  if (hasHalf) return open.length > 0 ? { kind: 'go-on' } : { kind: 'ask-all', isLoss: false };
+  if (hasHalf && open.length > 0) return { kind: 'go-on' };
+  if (hasHalf) return { kind: 'ask-all', isLoss: copied.length < teachers.length };
   if (open.length === 0 || open.length < needed) return { kind: 'ask-all', isLoss: teachers.length > 0 };
   return isVoting ? { kind: 'go-on' } : { kind: 'await', ids: open.map(({ voter }) => voter.id) };
 }

@@ -56,7 +56,7 @@ describe('judgeValues', () => {
     ['share lacking silent', 'wait', 'wait'],
     ['share lacking lacking', 'ask-all', 'ask-all'],
     ['share lacking unreachable', 'go-on', 'go-on'],
-    ['share lacking exited', 'ask-all', 'ask-all'],
+    ['share lacking exited', 'loss', 'loss'],
     ['share partial silent', 'lacking', 'lacking'],
     ['partial partial exited', 'lacking', 'lacking'],
     ['partial silent silent', 'wait', 'lacking'],
