@@ -125,9 +125,12 @@ export class DrillNode extends NodeProcess {
     return (await this.keys(prefix)).length;
   }
 
-  /** Whether the node itself stores `count` keys with this prefix. While it catches up, it also lists others' keys. */
-  async stores(prefix: string, count: number): Promise<boolean> {
-    return (await this.metric('repram_store_entries')) >= count && (await this.countKeys(prefix)) === count;
+  /**
+   * Whether the node itself stores `count` keys with this prefix, and `total` keys in all. While it catches up, it also
+   * lists others' keys.
+   */
+  async stores(prefix: string, count: number, total: number = count): Promise<boolean> {
+    return (await this.metric('repram_store_entries')) >= total && (await this.countKeys(prefix)) === count;
   }
 }
 

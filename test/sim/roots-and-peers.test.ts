@@ -37,8 +37,11 @@ test('only a root without a data directory warns about claims, and only once', a
   const site = new OpenSite();
   site.publish(1, 2);
   site.world.startNode({ id: 'n1', address: at(1), config: OPEN, disk: new SimDisk() });
+  const warnings = () => warn.mock.calls.filter(([text]) => text.includes('may forget claims'));
+  await site.run(5);
+  expect(warnings()).toEqual([]);
   await site.join([2, 3]);
   site.publish(1, 2);
   await site.result(site.node(2).omega?.refresh() as Promise<void>);
-  expect(warn.mock.calls.filter(([text]) => text.includes('may forget claims'))).toHaveLength(1);
+  expect(warnings()).toHaveLength(1);
 });

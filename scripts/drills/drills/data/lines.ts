@@ -51,8 +51,9 @@ async function withSite<T>(
   }).finally(() => line.close());
 }
 
-async function allHave(nodes: readonly DrillNode[], key: string): Promise<boolean> {
-  return (await Promise.all(nodes.map((node) => node.stores(key, 1)))).every(Boolean);
+async function allHave(nodes: readonly DrillNode[], ...keys: readonly string[]): Promise<boolean> {
+  const answers = nodes.flatMap((node) => keys.map((key) => node.stores(key, 1, keys.length)));
+  return (await Promise.all(answers)).every(Boolean);
 }
 
 async function isStalled(node: DrillNode): Promise<boolean> {
@@ -135,7 +136,7 @@ async function loseLargePackets(site: SlowLinkFixtures, role: Role): Promise<rea
   });
   await line.dropAbove();
   const clearedMs = await msUntil(watch, async () => {
-    const areEqual = (await allHave(nodes, 'down')) && (await allHave(nodes, 'up'));
+    const areEqual = await allHave(nodes, 'down', 'up');
     return areEqual && !(await Promise.all(nodes.map(isStalled))).includes(true);
   });
   const target = { of: 'max', most: NOTICED_WITHIN_MS } as const;

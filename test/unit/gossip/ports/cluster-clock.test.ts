@@ -4,6 +4,7 @@ import { MAX_TIMESTAMP_MS } from '../../../../src/gossip/basics/limits.js';
 import {
   compareReadings,
   compareVersions,
+  DELETED,
   formatMessageId,
   MAX_LOGICAL,
   type Version,
@@ -133,6 +134,14 @@ describe('times from nodes without authority', () => {
     there.version('there');
     there.setBack(here.clusterMs());
     expect([there.version('there').ms, there.nowMs()]).toEqual([here.clusterMs(), localMs]);
+  });
+
+  it('restamps its own deletions, even if they are only a little ahead', () => {
+    const { here, there } = pair(ABSORBED_MS - 1);
+    const [own, other] = [there.version(`${DELETED}process`), there.version(`${DELETED}other`)];
+    const ms = here.clusterMs();
+    const restamp = there.setBack(ms, { id: 'there', instance: 'process' });
+    expect([restamp?.(own), restamp?.(other)]).toEqual([{ ...own, ms }, other]);
   });
 
   it('restamps early versions once, below all new ones, and leaves the versions of the roots alone', () => {
