@@ -24,7 +24,7 @@ export const DEADLINE_HEADER = 'X-REPRAM-Deadline';
 
 /**
  * Ends the deadline of a write or delete that has a request id. 0.5.0 then rejects the request instead of ignoring its
- * id. It rejects an increment with an id anyway.
+ * id. Increments need no suffix, because 0.5.0 already rejects an increment with an id.
  */
 export const NEEDS_ID_SUFFIX = '-id';
 

@@ -62,7 +62,7 @@ class Connection:
         for name, value in call.headers.items():
             head += f"{name}: {value}\r\n"
         if deadline is not None:
-            # The suffix makes 0.5.0 reject the request instead of ignoring its id. Its counters do that anyway.
+            # The suffix makes 0.5.0 reject the request instead of ignoring its id. It rejects increments anyway.
             suffix = "-id" if attempt.request_id and call.path.startswith(DATA) else ""
             head += f"X-REPRAM-Deadline: {deadline.from_ms}-{deadline.until_ms}{suffix}\r\n"
         if call.body is not None:

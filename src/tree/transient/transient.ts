@@ -398,7 +398,7 @@ export class Transient implements Uplink, AttachmentListener {
   attached(parent: Parent, welcome: WelcomeFrame, cause: DetachCause, durationMs: number): void {
     const { info } = parent;
     if (welcome.extension?.isTimeBinding) this.#setClockBack(welcome.extension.sentMs);
-    // A parent of 0.5.0 names no binding time, but passes this node's writes on to the roots.
+    // A 0.5.0 parent sends no binding time but forwards our writes to the roots, so we must not restamp them later.
     else this.#ports.clock.metRoots();
     this.#quorum.attached(info, welcome);
     this.checkers = welcome.topology
