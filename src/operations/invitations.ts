@@ -134,11 +134,13 @@ export class Invitations {
     const { joiner, belonging, members } = gossip;
     const former = joiner.token;
     joiner.token = token;
-    if (await within(clock, joiner.join(named, { isOrdered: true }), JOIN_TIMEOUT_MS)) {
+    const timeout = new AbortController();
+    if (await within(clock, joiner.join(named, { isOrdered: true, signal: timeout.signal }), JOIN_TIMEOUT_MS)) {
       // Keep these addresses as seeds, so that this node retries them whenever it has no peers.
       seeds.invite(named);
       return tree.role === 'substrate' ? { kind: 'joined', members: members.live().length } : { kind: 'attached' };
     }
+    timeout.abort();
     const refusal = named.map((seed) => belonging.book.refusalOf(seed)).find((known) => known !== undefined);
     const odd = named.map((seed) => belonging.book.oddAnswerOf(seed)).find((known) => known !== undefined);
     joiner.token = former;
