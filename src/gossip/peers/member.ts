@@ -103,8 +103,12 @@ export function isAvailableFor(member: Member, feature: Feature): boolean {
  * another, or has been replaced. Learners still count when the quorum size is calculated, so a migration never reduces
  * the number of copies a write needs. A non-voting volunteer counts for neither.
  */
-export function countsForQuorum({ verified, extension, isNonVoting }: Member): boolean {
-  return verified && extension?.learner === undefined && !isNonVoting;
+export function countsForQuorum(member: Member): boolean {
+  return member.verified && countsOnceVerified(member);
+}
+
+export function countsOnceVerified({ extension, isNonVoting }: Member): boolean {
+  return extension?.learner === undefined && !isNonVoting;
 }
 
 /**

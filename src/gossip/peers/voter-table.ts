@@ -4,7 +4,7 @@ import { EventQueue } from '../ports/event-queue.js';
 import type { Log } from '../ports/ports.js';
 import { type Feature, hasFeature } from '../wire/protocol.js';
 import { electorsOf, isIn, isNamed, type Voter, type VoterList, type Witness } from '../wire/voter-list.js';
-import { countsForQuorum, isGone, isLive, type Member, supports } from './member.js';
+import { countsForQuorum, countsOnceVerified, isGone, isLive, type Member, supports } from './member.js';
 import type { MemberTable } from './member-table.js';
 import type { Self } from './self.js';
 
@@ -36,14 +36,13 @@ export class VoterTable {
   readonly changes: EventQueue<void>;
   /** Emits a member that seems to know another list than this node, or `undefined` if any member may. */
   readonly doubts: EventQueue<Member | undefined>;
-  /** Ids of the dead managers that the healer has replaced. */
-  replaced: readonly string[] = [];
   /** Cluster time at which this node adopted its list. The ballots of earlier lists are no higher. */
   listedMs: number = Number.POSITIVE_INFINITY;
   readonly #self: Self;
   readonly #members: MemberTable;
   #list: VoterList | undefined;
   #earlier: readonly string[] = [];
+  #replaced: readonly string[] = [];
   #hasSearched = false;
   #witness: Witness;
   #counts: Counts | undefined;
@@ -65,6 +64,16 @@ export class VoterTable {
     this.#members.setSeats(list.voters);
     this.#witness = { instance: this.#self.instance, list: { era: list.era, number: list.number } };
     this.changes.add();
+  }
+
+  /** Ids of the dead managers that the healer has replaced. */
+  get replaced(): readonly string[] {
+    return this.#replaced;
+  }
+
+  set replaced(ids: readonly string[]) {
+    this.#replaced = ids;
+    this.#counts = undefined;
   }
 
   /** Whether the enclave has no list yet. False if this node merely hasn't heard of it. */
@@ -137,11 +146,9 @@ export class VoterTable {
   }
 
   /** Whether the member's copy is one of those that `--replication` asks for. A voter needn't be verified for that. */
-  countsCopyOf(member: Member | undefined): boolean {
-    if (member === undefined) return false;
-    if (member.verified) return countsForQuorum(member);
-    const isVoter = this.unverified.some((node) => typeof node === 'object' && node.id === member.id);
-    return isVoter && countsForQuorum({ ...member, verified: true });
+  countsCopyOf(member: Member): boolean {
+    if (!countsOnceVerified(member)) return false;
+    return member.verified || this.unverified.some((node) => typeof node === 'object' && node.id === member.id);
   }
 
   /** Returns the node that now runs in each voter's place. */

@@ -1,5 +1,5 @@
 import { holdsForMajority, majorityOf } from '../../basics/majority.js';
-import { isAnotherProcess, type Member, type MemberEvent } from '../../peers/member.js';
+import { countsOnceVerified, isAnotherProcess, type Member, type MemberEvent } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { type Counted, isUp } from '../../peers/voter-table.js';
 import { bothRemarks, type Remark } from '../../wire/remarks.js';
@@ -18,8 +18,10 @@ const NOBODY: readonly string[] = [];
 /** A member that has stored the write. */
 interface Holder {
   readonly id: string;
-  /** Whether its copy counted when the ACK arrived. If it didn't, it may count later (see `countsCopyOf`). */
+  /** Whether its copy is one of those that `--replication` asks for. */
   readonly isCopy: boolean;
+  /** False for a learner or a volunteer. Any other copy counts once its process is verified or on the voter list. */
+  readonly mayCount: boolean;
   readonly witness: Witness | undefined;
 }
 
@@ -75,9 +77,9 @@ export class PendingWrite implements AckWaiter {
 
   /** Whether the quorum is complete. With this node's own copy, that may be so from the start. */
   get isReached(): boolean {
-    const { members, voters } = this.#context.peers;
+    const { voters } = this.#context.peers;
     let copies = 0;
-    for (const { id, isCopy } of this.#holders) if (isCopy || voters.countsCopyOf(members.get(id))) copies++;
+    for (const holder of this.#holders) if (holder.isCopy || this.#countsNow(holder)) copies++;
     if (this.#isEarly && voters.list !== undefined && copies < this.#copiesNeeded) return false;
     return copies >= this.#copies && (!this.#context.quorums.writesNeedVoters || this.#hasVoters);
   }
@@ -109,7 +111,8 @@ export class PendingWrite implements AckWaiter {
     const { id } = member;
     const { voters } = this.#context.peers;
     const isCopy = voters.countsCopyOf(member);
-    if (!this.#holders.some((holder) => holder.id === id)) this.#holders.push({ id, isCopy, witness });
+    if (!this.#holders.some((holder) => holder.id === id))
+      this.#holders.push({ id, isCopy, mayCount: countsOnceVerified(member), witness });
     if (isLater(witness?.list, voters.list)) voters.doubts.add(member);
     if (this.isReached) this.settle(true);
   }
@@ -138,6 +141,13 @@ export class PendingWrite implements AckWaiter {
     if (onSettled === undefined) return;
     this.onEnd?.();
     onSettled(reached);
+  }
+
+  #countsNow({ id, mayCount, witness }: Holder): boolean {
+    if (!mayCount || witness === undefined) return false;
+    const { members, voters } = this.#context.peers;
+    const member = members.get(id);
+    return member?.extension?.instance === witness.instance && voters.countsCopyOf(member);
   }
 
   get #copiesNeeded(): number {
