@@ -138,3 +138,18 @@ describe('a write that needs the voters', () => {
     expect([write.isReached, write.isPossible]).toEqual([false, false]);
   });
 });
+
+it.each([
+  ['an unverified member', {}, [true]],
+  ['a learner', { learner: true }, []],
+  ['another process', { instance: 'other' }, []],
+])('whether the ACK of %s counts once the member is a verified replica', async (_, parts, expected) => {
+  const setting = { others: 'a b c d', voters: 'self a b c d', isReplicationSet: true };
+  const { bench, ack, outcomes } = await writing(setting);
+  bench.peers.members.admit(currentInfoOf('x', parts));
+  ack('x', parts);
+  expect(outcomes).toEqual([]);
+  await meet(bench.peers.members, currentInfoOf('x', { incarnation: 2, instance: 'x1' }));
+  await bench.time.run(0);
+  expect(outcomes).toEqual(expected);
+});
