@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { errorText } from '../../../src/gossip/basics/error.js';
 import { CLI } from '../../lib/node-process.js';
 import { tlsFetch } from '../../lib/tls-fetch.js';
 import { DrillNode, endpoints, msUntil, type NodeLocation } from '../nodes.js';
@@ -138,7 +139,8 @@ export function idOf(number: number): string {
 /** @throws with the node's reason if it isn't ready in time */
 export async function expectReady(node: DrillNode): Promise<void> {
   const said = await untilReady(node);
-  if (said !== undefined) throw new Error(`${node.id} is not ready: ${said}`);
+  if (said !== undefined)
+    throw new Error(`${node.id} is not ready: ${said}. Its log ends with:\n${node.lastLines(40)}`);
 }
 
 /**
@@ -159,7 +161,7 @@ async function untilReady(
 ): Promise<string | undefined> {
   let said: string | undefined = 'no response from /readyz';
   await msUntil({ timeoutMs, everyMs: LOOK_EVERY_MS }, async () => {
-    said = await objectionOf(node, asksNext);
+    said = await objectionOf(node, asksNext).catch((error: unknown) => `no response from /readyz: ${errorText(error)}`);
     return said === undefined || node.hasExited || enough?.test(said) === true;
   });
   return said;
