@@ -177,8 +177,8 @@ export class EvictionTakesEvidence implements Invariant {
  * - The sender is unknown to the receiver, or is gone. Nodes don't track such senders, because their number is
  *   unbounded.
  * - The receiver knows another process with the same id and a higher incarnation. That process may well be dead.
- * - A new process with the member's id sends an update before it has introduced itself, or a join request that doesn't
- *   make it a member. That says nothing about the process that the receiver knows.
+ * - A new process with the member's id sends updates or writes before it has introduced itself, or a join request that
+ *   doesn't make it a member. That says nothing about the process that the receiver knows.
  */
 function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: WireMessage): boolean {
   if (type === 'PUT' && !wantsReply) return false;
@@ -186,7 +186,7 @@ function isSignOfLife(node: SimNode, sender: SimHost, { type, wantsReply }: Wire
   if (member === undefined || isGone(member)) return false;
   if (!isOurs(sender) || member.extension === undefined) return true;
   const { incarnation, instance } = sender.self;
-  if ((type === 'NEWS' || type === 'BOOTSTRAP') && !mayBeProcessOf(member, instance)) return false;
+  if ((type === 'NEWS' || type === 'PUTS' || type === 'BOOTSTRAP') && !mayBeProcessOf(member, instance)) return false;
   return instance === member.extension.instance || incarnation >= member.extension.incarnation;
 }
 

@@ -319,10 +319,17 @@ function* differencesOf(
   for (const node of nodes) {
     const held = node.core.store.get(key);
     if (isSame(held, expected) || (held === undefined && !ledger.isOwed(node, copy))) continue;
-    if (isExcused(node, expected)) continue;
+    if (isExcused(node, expected) || (held === undefined && hasExpiredFirst(ledger, node, reference, copy))) continue;
     const detail = `for ${key}, ${node.id} has ${textOfEntry(held)} but ${reference.id} has ${textOfEntry(expected)}`;
     yield { invariant: node.isTransient ? INVARIANTS.carried : INVARIANTS.replicas, detail };
   }
+}
+
+/** Whether the node's own copy of this version has expired, at most `APART_MS` before the reference's copy will. */
+function hasExpiredFirst(ledger: Ledger, node: SimNode, reference: SimNode, copy: Copy): boolean {
+  const own = ledger.copy(node, copy.key);
+  if (own === undefined || compareVersions(own.version, copy.version) !== 0 || ledger.isOwed(node, own)) return false;
+  return copy.expiresAtMs - reference.core.clock.nowMs() + node.core.clock.nowMs() - own.expiresAtMs <= APART_MS;
 }
 
 function isSame(held: Entry | undefined, expected: Entry): boolean {
