@@ -10,7 +10,7 @@ from unittest import mock
 
 import repram
 from repram import connect, connect_async
-from support import URLS, Silent, dials_of, get_async, get_blocking, raw_proxy, relay, served, stand_in
+from support import URLS, Silent, dials_of, get_async, get_blocking, raw_proxy, relay, run_program, served, stand_in
 
 
 class RateLimits(unittest.TestCase):
@@ -51,6 +51,22 @@ def forgetful_proxy():
 
 
 class Connections(unittest.TestCase):
+    def test_exit_waits_until_new_threads_have_started(self):
+        program = """if True:
+            import _thread, atexit, time
+
+            @atexit.register
+            def after_ours():
+                # Some versions of Python start no threads at exit.
+                print(len(started), repram._io.in_background(int) + 1 == len(started))
+
+            import repram
+            start, started = _thread.start_new_thread, []
+            _thread.start_new_thread = lambda run, _: start(lambda: (time.sleep(0.1), started.append(1), run()), ())
+            repram._io.in_background(int)
+        """
+        self.assertEqual(run_program(program), "1 True\n")
+
     def test_calls_survive_silently_dropped_connections(self):
         def blocking(url, drop):
             with connect(url) as client:

@@ -7,7 +7,6 @@ so `run_blocking` can drive a coroutine to its end without an event loop.
 
 from __future__ import annotations
 
-import _thread
 import asyncio
 import inspect
 import ipaddress
@@ -38,6 +37,7 @@ from typing import (
 
 from ._clock import CallClock, now
 from ._errors import Ended
+from ._threads import start_thread
 
 _T = TypeVar("_T")
 
@@ -93,7 +93,7 @@ def in_thread(call: Callable[[], _T], daemon: bool = True) -> Future[_T]:
 def in_background(call: Callable[[], object]) -> bool:
     """Starts a daemon thread, and returns whether that worked. Unlike `Thread.start`, it is safe to interrupt."""
     try:
-        _thread.start_new_thread(call, ())
+        start_thread(call)
     except RuntimeError:  # No thread can start while the program exits.
         return False
     return True

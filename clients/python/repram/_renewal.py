@@ -18,12 +18,14 @@ import threading
 import weakref
 from abc import ABC, abstractmethod
 from contextlib import suppress
+from functools import partial
 from itertools import chain
 from operator import attrgetter
 from typing import TYPE_CHECKING, Callable, List, Optional, Set, TypeVar
 
 from ._clock import now
 from ._io import TICK
+from ._threads import start_thread
 
 # How many times a value is renewed per TTL, and how many attempts each renewal gets. It survives two failed renewals.
 RENEWALS = 3
@@ -77,9 +79,7 @@ class Renewal(ABC):
     def start(self, handle: object, at: float) -> None:
         """Schedules the first renewal for the time `at`. Renewals stop if `handle` becomes unreachable."""
         self._running.add(self)
-        # An interrupted `Thread.start` can replace the signal handler's exception with a `KeyError`. Like a daemon
-        # thread, this one doesn't keep the program alive.
-        self._thread_id = _thread.start_new_thread(self._run, (weakref.ref(handle), at))
+        self._thread_id = start_thread(partial(self._run, weakref.ref(handle), at))
 
     def _run(self, handle: Callable[[], object], at: float) -> None:
         try:

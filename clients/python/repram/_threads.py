@@ -1,0 +1,50 @@
+"""
+Starts daemon threads. An interrupted `Thread.start` can replace a signal handler's exception with a `KeyError`.
+
+Some versions of Python, such as 3.9, crash if the program ends before a new thread has run its first instruction. So
+the program waits for that when it exits.
+"""
+
+from __future__ import annotations
+
+import _thread
+import atexit
+import os
+import threading
+import time
+from typing import Callable, Dict
+
+# In seconds. After an interrupted `start_thread`, the thread may never run.
+_LONGEST_WAIT = 1
+
+# The process id for each thread that hasn't run yet. A forked child has none of its parent's threads.
+_starting: Dict[object, int] = {}
+_exiting = threading.Event()
+
+
+def start_thread(call: Callable[[], object]) -> int:
+    """Returns the new thread's id. Raises `RuntimeError` if no thread can start."""
+    token = object()
+
+    def run() -> None:
+        _starting.pop(token, None)
+        call()
+
+    _starting[token] = os.getpid()
+    try:
+        thread_id = _thread.start_new_thread(run, ())
+    except RuntimeError:
+        _starting.pop(token, None)
+        raise
+    # The program's own exit handlers can run after ours.
+    if _exiting.is_set():
+        _wait_for_starts()
+    return thread_id
+
+
+@atexit.register
+def _wait_for_starts() -> None:
+    _exiting.set()
+    end = time.monotonic() + _LONGEST_WAIT
+    while os.getpid() in list(_starting.values()) and time.monotonic() < end:
+        time.sleep(0.001)
