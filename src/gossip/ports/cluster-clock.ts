@@ -118,7 +118,7 @@ export class ClusterClock implements Clock {
    * At the first contact, it returns a correction that the caller must apply at once to all stored and queued writes.
    * Their versions move back as far as the clock does. So they keep their order, and lose to later writes elsewhere.
    */
-  setBack(ms: number, self?: { readonly id: string; readonly instance: string }): Restamp | undefined {
+  setBack(ms: number, self: { readonly id: string; readonly instance: string }): Restamp | undefined {
     const aheadMs = this.clusterMs() - ms;
     const isFirst = !this.#hasMetRoots;
     this.metRoots();
@@ -127,7 +127,7 @@ export class ClusterClock implements Clock {
     // Keep the counter, because a write from this millisecond is restamped to `ms`.
     this.#last = { ms, logical: this.#last.ms === ms + aheadMs ? this.#last.logical : 0 };
     if (!isFirst) return undefined;
-    const origins = self ? [self.id, DELETED + self.instance] : [];
+    const origins = [self.id, DELETED + self.instance];
     this.#restamp = (version) => {
       const isOwn = origins.includes(version.origin) && version.ms >= this.#startedMs;
       if (!isOwn && version.ms <= ms + ABSORBED_MS) return version;

@@ -83,9 +83,9 @@ export class DecisionCopier {
     return this.#repair.hasCaughtUp || this.isStopping;
   }
 
-  /** False while this node may lack values because it was full or unreachable. */
-  get hasRoom(): boolean {
-    return !this.#repair.shortfall.isOpen;
+  /** Whether this node may lack values because it was full or unreachable. */
+  get hasShortfall(): boolean {
+    return this.#repair.shortfall.isOpen;
   }
 
   get isStopping(): boolean {

@@ -8,7 +8,7 @@ import { isIn, type Voter } from '../../wire/voter-list.js';
 import { Blocks } from '../memory/blocks.js';
 import type { DecisionCopier } from './decision-copier.js';
 import { missingIn, withVotesOf } from './gaps.js';
-import type { Known, Term } from './standing.js';
+import { coverOf, type Known, type Term } from './standing.js';
 import { blocksFrom, judgeValues, type Reach, type Teacher } from './teachers.js';
 
 /**
@@ -236,7 +236,7 @@ export class GapFiller {
   #judgeValues(): void {
     const { copier } = this.#parts;
     const { cover } = this.#term;
-    if (copier.hasRoom) this.#forgetPartialCopies();
+    if (!copier.hasShortfall) this.#forgetPartialCopies();
     const verdict = judgeValues(this.#teachers, (teacher) => this.#reachOf(teacher), cover !== undefined);
     if (verdict.kind === 'whole' && !this.lacksOthers) return this.#update({ cover: 'whole', awaited: [] });
     if (this.#fromAll !== 'unasked' || !copier.mayCopyValues) return this.#update({ awaited: [] });
@@ -258,7 +258,7 @@ export class GapFiller {
     const outcome = await this.#parts.copier.valuesFromAll(this.#term.list, this.#signal);
     if (this.#signal.aborted) return;
     // If this voter or a teacher lacks values, a node that wasn't asked may have the only copy.
-    const covers = [this.#term.cover ?? this.#term.keptCover, ...this.#teachers.map(({ cover }) => cover)];
+    const covers = [coverOf(this.#term), ...this.#teachers.map(({ cover }) => cover)];
     const hasSkipped = outcome === 'failed' || (outcome === 'copied' && this.#hasUnasked);
     const mustRetry = hasSkipped && (this.lacksOthers || covers.includes('lacking'));
     const isWhole = outcome !== 'partial' && !mustRetry;

@@ -9,6 +9,7 @@ import { GapFiller, type GapFillerParts } from './gap-filler.js';
 import { Rivals } from './rivals.js';
 import {
   blocksOf,
+  coverOf,
   isLearning,
   type Known,
   knownBefore,
@@ -83,8 +84,7 @@ export class RightToVote {
 
   /** How many of those values it has. `undefined` unless `hasValues` is true. */
   get cover(): Cover | undefined {
-    const term = this.hasValues ? this.#term : undefined;
-    return term?.cover ?? term?.keptCover;
+    return this.hasValues ? coverOf(this.#term) : undefined;
   }
 
   /** Whether this node has the earlier values and decisions. Individual keys may still be blocked. */
@@ -218,7 +218,7 @@ export class RightToVote {
     const voters = this.awaited.join();
     if (voters !== '' && voters !== awaitedBefore)
       this.#ports.log.warn('waiting for unreachable voters that may have the only copy of some values', { voters });
-    const cover = this.#term?.cover ?? this.#term?.keptCover;
+    const cover = coverOf(this.#term);
     if (cover !== undefined || this.#term === undefined) this.isLacking = cover === 'lacking';
     if (event.kind !== 'learned' || effects.length > 0) this.#blocks = blocksOf(standing);
     for (const effect of effects) {

@@ -220,12 +220,17 @@ export function isLearning(standing: Standing): boolean {
   return termOf(standing)?.isLearning === true || standing.merges > 0;
 }
 
+/** The cover that the node votes with, or `undefined` if it can't vote yet. */
+export function coverOf(term: Term | undefined): Cover | undefined {
+  return term?.cover ?? term?.keptCover;
+}
+
 export function phaseOf(standing: Standing): Phase {
   const term = termOf(standing);
   if (term === undefined) return 'outside';
   if (standing.seat === 'inherited') return 'standing-in';
   if (standing.merges > 0) return 'merging';
-  return (term.cover ?? term.keptCover) ? 'voting' : 'learning';
+  return coverOf(term) ? 'voting' : 'learning';
 }
 
 /** Returns the keys on which the node must grant no claim. */

@@ -132,7 +132,7 @@ describe('times from nodes without authority', () => {
     const { here, there } = pair(HOUR_MS);
     const localMs = there.nowMs();
     there.version('there');
-    there.setBack(here.clusterMs());
+    there.setBack(here.clusterMs(), { id: 'there', instance: 'process' });
     expect([there.version('there').ms, there.nowMs()]).toEqual([here.clusterMs(), localMs]);
   });
 
