@@ -238,7 +238,7 @@ sizes and warming run only if named, and have the same defaults as the targets.
 These also use BullMQ and etcd. handover and flood take half of --runs. stall, freeze, kill and return take a third.
 --only ${ALL_FAILOVER} selects ${FAILOVER.map(({ id }) => id).join(', ')}. They take a third of --runs, and print MISS if any run misses a target.
 
-  --against REVISION      Build this git revision, and compare idle nodes, reads, writes, locks, counters and queues.
+  --against REVISION      Build this git revision, and compare starts, idle nodes, reads, writes, locks, counters and queues.
                           Takes about ten minutes on Linux, and exits with 1 if a cost has grown by more than the noise
   --revision REVISION     With that, measure this revision instead of the working tree
   --against 'COMMAND'     Also measure this node, alternating with repram-node, and print ratios. The command runs without

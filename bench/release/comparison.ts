@@ -14,6 +14,7 @@ const STARTS = 2;
 const TURNS = { warmUp: 4, counted: 6 } as const;
 /** V8 compacts an idle heap once, at some point in the first minutes. Short windows keep that out of the median. */
 const IDLE = { nodes: 10, afterMs: 25_000, windows: 18, windowMs: 4000 } as const;
+const COLD = { starts: 24, pollMs: 5, withinMs: 15_000 } as const;
 /** Values keep spreading after their 201, and that work belongs to the turn. */
 const SPREAD_MS = 300;
 
@@ -35,6 +36,7 @@ export async function compareBuilds(measured: string | undefined, baseline: stri
 }
 
 async function measureAll(kinds: Both<Kind>, record: Recorder): Promise<void> {
+  await withClusters(kinds, 1, (clusters) => measureColdStart(clusters, record));
   await withClusters(kinds, IDLE.nodes, (clusters) => measureIdle(clusters, record));
   for (let start = 0; start < STARTS; start++) {
     for (const [size, workloads] of WORKLOADS) {
@@ -52,7 +54,7 @@ function withClusters(
   size: number,
   use: (clusters: Both<Nodes>) => Promise<void>,
 ): Promise<void> {
-  process.stderr.write(`measuring ${size} nodes\n`);
+  process.stderr.write(`measuring clusters of ${size}\n`);
   return withNodes(ours, 1, (_, first) =>
     withNodes(theirs, 1, async (_, second) => {
       while (first.nodes.length < size) await Promise.all([first.add(ours), second.add(theirs)]);
@@ -66,6 +68,26 @@ async function untilServing(nodes: Nodes): Promise<void> {
   const client = new RawConnection(nodes[0]?.port ?? 0);
   await eventually(() => takeAndRelease(client, -1), 'a first lock', 60_000).finally(() => client.close());
   await untilRested(nodes);
+}
+
+async function measureColdStart([ours, theirs]: Both<Nodes>, record: Recorder): Promise<void> {
+  for (const node of [...ours, ...theirs]) await node.kill();
+  for (let turn = 0; turn < COLD.starts; turn++) {
+    const early = turn % 2 === 0 ? await startMsOf(theirs) : undefined;
+    const measured = await startMsOf(ours);
+    record('1 node, cold start until /v1/health answers: ms', [measured, early ?? (await startMsOf(theirs))]);
+  }
+}
+
+/** Starts the stopped nodes, and kills each when it has answered. */
+async function startMsOf(nodes: Nodes): Promise<number> {
+  let totalMs = 0;
+  for (const node of nodes) {
+    await node.launch([]);
+    totalMs += await eventually(() => node.isUp(), `an answer from ${node.name}`, COLD.withinMs, COLD.pollMs);
+    await node.kill();
+  }
+  return totalMs;
 }
 
 async function measureIdle([ours, theirs]: Both<Nodes>, record: Recorder): Promise<void> {
