@@ -105,13 +105,16 @@ export class ClusterView {
   }
 
   /**
-   * Includes voters that this node hasn't met since it started. Otherwise the child would treat this node's ACK as a
-   * quorum.
+   * Includes voters that this node hasn't met since it started, and one unknown replica while it is looking for its
+   * cluster. Otherwise the child would treat this node's ACK as a quorum.
    */
   #replicasIn(enclave: string): number {
-    const { members, voterTable, quorums } = this.#gossip;
-    if (!voterTable.decidesFor(enclave)) return members.replicaCount(enclave);
-    return Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0);
+    const { members, voterTable, quorums, belonging } = this.#gossip;
+    const known = voterTable.decidesFor(enclave)
+      ? Math.max(quorums.replicas, voterTable.list?.voters.length ?? 0)
+      : members.replicaCount(enclave);
+    const isAlone = known === 1 && enclave === this.#self.enclave && members.otherReplicas === 0;
+    return isAlone && !belonging.mayBeAlone ? 2 : known;
   }
 
   #isCutOff(enclave: string): boolean {
