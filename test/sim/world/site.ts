@@ -22,8 +22,8 @@ export function isReady(node: SimNode): boolean {
 export class Site {
   readonly world: World;
 
-  constructor(secret?: string) {
-    this.world = new World(Number(process.env['SIM_SEED'] ?? 1), secret === undefined ? {} : { secret });
+  constructor(secret?: string, seed = 1) {
+    this.world = new World(Number(process.env['SIM_SEED'] ?? seed), secret === undefined ? {} : { secret });
   }
 
   start(id: string, machine: number, { port, seeds = [], ...options }: SiteOptions = {}): SimNode {

@@ -1,6 +1,6 @@
 import { majorityOf } from '../../basics/majority.js';
 import { textBytes } from '../../basics/text.js';
-import { isGone, type Member } from '../../peers/member.js';
+import { isGone, type Member, type MemberEvent } from '../../peers/member.js';
 import type { Peers } from '../../peers/peers.js';
 import { budgetsOf } from '../../ports/budgets.js';
 import type { GossipPorts } from '../../ports/gossip-ports.js';
@@ -97,15 +97,13 @@ export class ProxyWriter {
       repram_relayed_writes_displaced_total:
         'Forwarded writes whose acknowledgements were abandoned because too many writes were pending.',
     });
-    peers.members.subscribe((event) => {
-      for (const { pending } of this.#proxied.values()) if (pending?.isWaiting) pending.memberChanged(event);
-    });
+    peers.members.subscribe((event) => this.#memberChanged(event));
     peers.voters.changes.subscribe(() => this.#listChanged());
   }
 
   /**
-   * Applies a write and forwards it. `onAck` is called once for each verified enclave member that acknowledges within
-   * the write timeout. It is never called synchronously.
+   * Applies a write and forwards it. `onAck` is called once for each replica that acknowledges within the write
+   * timeout. It is never called synchronously.
    */
   write(put: PutMessage, enclave: string, onAck: OnAck): ProxyOutcome {
     const { self } = this.#peers;
@@ -152,6 +150,13 @@ export class ProxyWriter {
     const hasMost = acked.size >= majorityOf(peers.members.replicaCount(enclave));
     if (!quorums.needsVotersOf(enclave)) return hasMost || !quorums.needsMostOf(enclave);
     return witnesses.some(({ list }) => list !== undefined) ? areMostVoters(witnesses) : hasMost;
+  }
+
+  #memberChanged(event: MemberEvent): void {
+    for (const { pending, write } of this.#proxied.values()) {
+      if (pending?.isWaiting) pending.memberChanged(event);
+      if (event.kind === 'verified' && write !== undefined) this.#spreader.askAgain(write, event.member);
+    }
   }
 
   #listChanged(): void {

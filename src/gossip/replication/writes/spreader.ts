@@ -118,6 +118,15 @@ export class Spreader implements BatchListener {
   }
 
   /**
+   * Resends a waiting write to a member that has just been verified, if it was asked before. A member ignores writes
+   * from a process that it doesn't know yet.
+   */
+  askAgain(write: OutgoingWrite, member: Member): void {
+    if (write.waiter?.isWaiting && write.asked?.includes(member.id))
+      this.#batcher.add(member, undefined, [write], 'now');
+  }
+
+  /**
    * Sends a write that the voters have decided to the members that lack it. If those are too many for one node, it goes
    * through the relays, which reach every member.
    */

@@ -226,7 +226,10 @@ export class Writer {
 
   #memberChanged(event: MemberEvent): void {
     const waited = this.#pending.size;
-    for (const { waiter } of this.#pending.items()) waiter.memberChanged(event);
+    for (const write of this.#pending.items()) {
+      write.waiter.memberChanged(event);
+      if (event.kind === 'verified') this.#spreader.askAgain(write, event.member);
+    }
     if (event.kind !== 'removed') return;
     this.#verdict = { memberId: event.member.id, waited, answered: waited - this.#pending.size };
   }
