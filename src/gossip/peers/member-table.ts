@@ -410,7 +410,11 @@ export class MemberTable {
    */
   remove(tombstone: Tombstone): boolean {
     const isNew = this.tombstones.set(tombstone) === 'new';
-    if (isNew) this.removals.add();
+    if (isNew) {
+      // The node may be a voter that isn't in the table.
+      this.#revision++;
+      this.removals.add();
+    }
     const member = this.#members.get(tombstone.id);
     if (member === undefined || member.state === 'removed') return isNew;
     if (isNew && this.tombstones.bars(memberInfo(member))) this.#apply(member, removed());
@@ -420,6 +424,7 @@ export class MemberTable {
   /** Undoes a removal. The member counts as dead until it answers. Returns false if the removal was already undone. */
   restore(tombstone: Tombstone): boolean {
     if (!this.tombstones.lift(tombstone)) return false;
+    this.#revision++;
     const member = this.#members.get(tombstone.id);
     if (member?.state === 'removed' && !this.tombstones.bars(memberInfo(member))) this.#apply(member, restored());
     return true;

@@ -20,6 +20,16 @@ test('the witness names this process and its latest list', () => {
   expect(table.witness).toEqual({ instance: SELF.instance, list: { era: ERA, number: 4 } });
 });
 
+test('a voter that this node has never met counts for the copies only while it is not removed', async () => {
+  const { members, table } = await following('self a b', 'a');
+  const tombstone = { id: 'b', incarnation: 5, removedAtMs: 5, expiresAtMs: 60_005, leftMs: 60_000, by: 'a' };
+  expect(table.unverified).toHaveLength(1);
+  members.remove({ ...tombstone, isAutomatic: true });
+  expect(table.unverified).toHaveLength(0);
+  members.restore({ ...tombstone, isAutomatic: true });
+  expect(table.unverified).toHaveLength(1);
+});
+
 describe('a majority', () => {
   test('includes voters that this node has never met', async () => {
     const { table, places } = await following('self a b c d', 'a');
