@@ -95,7 +95,7 @@ export class Spreader implements BatchListener {
     this.#start([write], 0, this.#quorums.replication - 1 - wanted);
     // The relays may be volunteers, so the roots don't depend on them.
     const areRoots = members.roots.run(this.#peers.self.enclave);
-    this.#ask(write, areRoots ? Math.max(wanted, route.voters) : wanted, route.members);
+    this.#askVotersFirst(write, areRoots ? Math.max(wanted, route.voters) : wanted, route);
   }
 
   /** Sends a write at once to these members, and to no others. */
@@ -118,8 +118,8 @@ export class Spreader implements BatchListener {
   }
 
   /**
-   * Resends a waiting write to a member that has just been verified, if it was asked before. A member ignores writes
-   * from a process that it doesn't know yet.
+   * Resends a waiting write to a member that has just been verified, if the member is in `write.asked`. A member
+   * ignores writes from a process that it doesn't know yet.
    */
   askAgain(write: OutgoingWrite, member: Member): void {
     if (write.waiter?.isWaiting && write.asked?.includes(member.id))
@@ -164,8 +164,11 @@ export class Spreader implements BatchListener {
   late({ writes }: Batch): void {
     if (this.#place.otherGroups.length === 0) return;
     const { list } = this.#peers.voters;
-    const members = list && this.#quorums.writesNeedVoters ? this.#routeFor(list).members : this.#place.members;
-    for (const write of writes) if (write.waiter?.isWaiting) this.#ask(write, 1, members);
+    const route = list && this.#quorums.writesNeedVoters ? this.#routeFor(list) : undefined;
+    for (const write of writes.filter(({ waiter }) => waiter?.isWaiting)) {
+      if (route === undefined) this.#ask(write, 1);
+      else this.#askVotersFirst(write, 1, route);
+    }
   }
 
   missed({ member, part, writes }: Batch): void {
@@ -249,11 +252,17 @@ export class Spreader implements BatchListener {
     }
   }
 
+  /** Other members can't stand in for a voter, so even unverified voters come before them. */
+  #askVotersFirst(write: OutgoingWrite, count: number, { members, voters }: Route): void {
+    const missing = this.#ask(write, count, members.slice(0, voters));
+    if (missing > 0) this.#ask(write, missing, members);
+  }
+
   /**
    * Sends a write directly to `count` more members to get their ACKs. They will also receive it from the relay. If too
-   * few members are verified, it also goes to unverified voters.
+   * few members are verified, it also goes to unverified voters. Returns how many members are still missing.
    */
-  #ask(write: OutgoingWrite, count: number, members = this.#place.members): void {
+  #ask(write: OutgoingWrite, count: number, members = this.#place.members): number {
     write.asked ??= [];
     const { asked } = write;
     const most = asked.length + count;
@@ -267,6 +276,7 @@ export class Spreader implements BatchListener {
     };
     askIf((member) => this.#canRelay(member) && !member.isNonVoting);
     askIf((member) => this.#mayRelay(member) && this.#peers.voters.countsCopyOf(member));
+    return most - asked.length;
   }
 
   /**
