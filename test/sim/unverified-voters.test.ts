@@ -43,8 +43,12 @@ test.each([0, 2, 60])('a node that has reached one of six peers confirms no writ
   expect(await site.put(node, 'later')).toBe(201);
 });
 
-test('a restarted node asks again if voters have ignored its first writes', async () => {
-  const { site, restart } = await killOneOf(12, {}, 3);
+test.each([
+  ['voters ignore its first writes', 3, 0],
+  ['it verifies other members before the voters', 2, 2],
+])('a restarted node confirms all writes if %s', async (_, seed, downSeconds) => {
+  const { site, restart } = await killOneOf(12, {}, seed);
+  if (downSeconds > 0) await site.run(downSeconds);
   const node = restart();
   const writes = [];
   for (let count = 0; count < 30; count++) {
@@ -76,10 +80,13 @@ test.each([
   expect(site.holders('key')).toBe('child n1 n2 n3');
 });
 
-test("a parent that has started a cluster alone confirms its child's writes", async () => {
-  const site = new Site();
-  site.start('n1', 1, { seeds: [1, 2] });
-  const child = site.start('child', 20, { seeds: [1], config: { inbound: 'false' } });
-  await site.run(30);
-  expect(await site.put(child, 'key')).toBe(201);
-});
+test.each([0.2, 1.9, 30])(
+  "a parent that starts a cluster alone confirms a child's write after %d s",
+  async (seconds) => {
+    const site = new Site();
+    site.start('n1', 1, { seeds: [1, 2] });
+    const child = site.start('child', 20, { seeds: [1], config: { inbound: 'false' } });
+    await site.run(seconds);
+    expect(await site.put(child, 'key')).toBe(201);
+  },
+);

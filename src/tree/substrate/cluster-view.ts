@@ -77,8 +77,8 @@ export class ClusterView {
   }
 
   /**
-   * Call this before sending an ACK to a child. A member becomes a replica when it is verified, which raises no
-   * membership event. The child needs the new replica count before it counts that member's ACK.
+   * Call this before sending an ACK to a child. A member becomes a replica when it is verified, which sends no view.
+   * The child needs the new replica count before it counts that member's ACK.
    */
   updateReplicas(child: ChildSocket): void {
     if (this.#told.get(child)?.replicas !== this.#replicasIn(child.enclave)) this.sendTo(child);
@@ -97,16 +97,19 @@ export class ClusterView {
     this.#sendSoon();
   }
 
-  /** Sends new views if this node has lost or regained a majority since the last ones. */
+  /** Sends new views if this node has lost or regained a majority since the last ones, or if fewer ACKs are enough. */
   checkMajority(): void {
-    const isOutdated = (child: ChildSocket): boolean =>
-      child.isOurs && this.#isCutOff(child.enclave) !== (this.#told.get(child)?.cutOffFrom !== undefined);
+    const isOutdated = (child: ChildSocket): boolean => {
+      if (!child.isOurs) return false;
+      const { cutOffFrom, replicas = 0 } = this.#told.get(child) ?? {};
+      return this.#isCutOff(child.enclave) !== (cutOffFrom !== undefined) || this.#replicasIn(child.enclave) < replicas;
+    };
     if (this.#timer === undefined && this.#children.attached().some(isOutdated)) this.#sendSoon();
   }
 
   /**
-   * Includes voters that this node hasn't met since it started, and one unknown replica while it is looking for its
-   * cluster. Otherwise the child would treat this node's ACK as a quorum.
+   * Includes voters that this node hasn't met since it started, and one unknown replica unless it may be alone.
+   * Otherwise the child would treat this node's ACK as a quorum.
    */
   #replicasIn(enclave: string): number {
     const { members, voterTable, quorums, belonging } = this.#gossip;
