@@ -67,19 +67,6 @@ class Connections(unittest.TestCase):
         """
         self.assertEqual(run_program(program), "1 True\n")
 
-    def test_only_the_main_thread_starts_background_threads_at_exit(self):
-        program = """if True:
-            import atexit, queue, threading
-
-            exiting, results = threading.Event(), queue.Queue()
-            atexit.register(lambda: (exiting.set(), print(results.get())))
-
-            import repram
-            late = lambda: (exiting.wait(), results.put(repram._io.in_background(int)))
-            threading.Thread(target=late, daemon=True).start()
-        """
-        self.assertEqual(run_program(program), "False\n")
-
     def test_calls_survive_silently_dropped_connections(self):
         def blocking(url, drop):
             with connect(url) as client:

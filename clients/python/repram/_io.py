@@ -37,7 +37,7 @@ from typing import (
 
 from ._clock import CallClock, now
 from ._errors import Ended
-from ._threads import may_outlast_program, start_thread
+from ._threads import start_thread
 
 _T = TypeVar("_T")
 
@@ -92,8 +92,6 @@ def in_thread(call: Callable[[], _T], daemon: bool = True) -> Future[_T]:
 
 def in_background(call: Callable[[], object]) -> bool:
     """Starts a daemon thread, and returns whether that worked. Unlike `Thread.start`, it is safe to interrupt."""
-    if may_outlast_program():
-        return False
     try:
         start_thread(call)
     except RuntimeError:  # No thread can start while the program exits.

@@ -42,11 +42,6 @@ def start_thread(call: Callable[[], object]) -> int:
     return thread_id
 
 
-def may_outlast_program() -> bool:
-    """Whether the program is exiting, and wouldn't wait for a thread that the current thread starts."""
-    return _exiting.is_set() and threading.get_ident() != threading.main_thread().ident
-
-
 @atexit.register
 def _wait_for_starts() -> None:
     _exiting.set()
