@@ -258,6 +258,8 @@ describe('admission and reassignment of children', () => {
   });
 
   test('a child cannot use the id of a member or of the parent', async () => {
+    // A suspect's id is free, and on a busy machine a probe can time out.
+    tree = new TreeNodes({ pingIntervalMs: 60_000, pingTimeoutMs: 60_000 });
     const [first] = (await tree.substrates('first', 'second')) as Pair;
     await tree.transient('second', [first]);
     await tree.transient('first', [first]);
