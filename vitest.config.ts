@@ -33,40 +33,7 @@ const HANGS_MS = 120_000;
 const BLOCKING = { env: { MAX_BLOCKED_MS: String(8 * HANGS_MS) } };
 
 /** Slow contract tests. They run with the cluster tests, to keep a plain `npm test` short. */
-const LONG_CONTRACT = [
-  'access/client-tokens',
-  'access/hostile-inputs',
-  'access/rotation',
-  'access/scoped-tokens',
-  'access/tls-modes',
-  'claims/claims-of-nodes',
-  'clients/client-sessions',
-  'clients/express-stores',
-  'clients/openapi-clients',
-  'http/fast-lane',
-  'http/openapi',
-  'http/sessions',
-  'http/stalled-clients',
-  'jobs/client-jobs',
-  'jobs/queue-commands',
-  'membership/cut-off-node',
-  'membership/neighbouring-rounds',
-  'membership/old-peers',
-  'node/shutdown',
-  'node/small-nodes',
-  'operations/migrations',
-  'operations/rollout',
-  'proxies/forward-proxy',
-  'transport/links',
-  'transport/mux-server',
-  'transport/transport',
-  'transport/tree',
-  'transport/tree-codec',
-  'transport/ws-links',
-  'values/consistency',
-  'values/ttls',
-  'values/watching',
-].map((name) => `test/contract/${name}.test.ts`);
+const SLOW_CONTRACT = 'test/contract/slow/**/*.test.ts';
 
 /** The simulated clusters that a plain `npm test` runs. */
 const SIM_SAMPLE = ['mutations', 'sample'].map((name) => `test/sim/${name}.test.ts`);
@@ -100,10 +67,10 @@ export default defineConfig({
         include: [...['unit', 'property', 'compat'].map(filesIn), ...SIM_SAMPLE],
         testTimeout: HANGS_MS * Math.ceil(PROPERTY_EFFORT / 4),
       }),
-      project('contract', { ...TIMED, exclude: LONG_CONTRACT }),
+      project('contract', { ...TIMED, exclude: [SLOW_CONTRACT] }),
       // The remaining projects aren't part of a plain `npm test`. These two take too long.
       project('sim', { ...COMPUTING, ...NATIVE_IMPORTS, ...BLOCKING, exclude: SIM_SAMPLE }),
-      project('cluster', { ...CROWDED, include: [...['cluster', 'interop'].map(filesIn), ...LONG_CONTRACT] }),
+      project('cluster', { ...CROWDED, include: [...['cluster', 'interop'].map(filesIn), SLOW_CONTRACT] }),
       // Needs system programs. Its tests install packages and restart whole clusters, so they get more time.
       project('deploy', { ...TIMED, ...BLOCKING, testTimeout: 3 * HANGS_MS, hookTimeout: 3 * HANGS_MS }),
       // Needs Wine.
