@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING, Dict, Iterable, List, Optional, Tuple
+from typing import Dict, Iterable, List, Optional, Protocol, Tuple
 
 from ._clock import now
-from ._deadlines import Deadline
+from ._deadlines import Deadline, Deadlines
 from ._earlier_nodes import rejects_request_id
 from ._errors import (
     Busy,
@@ -23,17 +23,31 @@ from ._errors import (
     with_code,
 )
 from ._failures import unreachable
+from ._identities import Identities
 from ._io import POLL
-from ._liveness import Unresponsive
+from ._liveness import Liveness, Unresponsive
 from ._request import Answer, Attempt, Call
-from ._request_ids import RequestId
+from ._request_ids import RequestId, RequestIds
 from ._retry_policy import AfterFault, BeforeAttempt, Doubt, Fault, FirstStep, can_be_in_doubt, first_step, next_step
-
-if TYPE_CHECKING:
-    from ._nodes import Nodes
 
 # Whatever the timeout, a claim in doubt gets this many seconds for its repeats. Otherwise its key may stay taken.
 _MIN_SETTLING = 5
+
+
+class Sender(Protocol):
+    """Sends single attempts, and keeps the state that all calls of a client share."""
+
+    urls: Tuple[str, ...]
+    timeout: float
+    deadlines: Deadlines
+    identities: Identities
+    liveness: Dict[str, Liveness]
+    request_ids: RequestIds
+
+    def attempt(self, url: str, call: Call, end: float, stays: bool) -> Attempt: ...
+    def avoid(self, url: str) -> None: ...
+    async def vet(self, url: str, attempt: Attempt, must_check: bool) -> bool: ...
+    async def send(self, url: str, call: Call, attempt: Attempt) -> Answer: ...
 
 
 def _fault_of(call: Call, error: ClientError) -> Fault:
@@ -62,7 +76,7 @@ class Retries:
     answer to fall back on, and so doesn't wait for a busy node.
     """
 
-    def __init__(self, nodes: Nodes, call: Call, urls: Iterable[str], end: float, comes_back: bool = True):
+    def __init__(self, nodes: Sender, call: Call, urls: Iterable[str], end: float, comes_back: bool = True):
         self.end = end
         self._comes_back = comes_back
         self._nodes = nodes
