@@ -22,10 +22,7 @@ export const KEY_HEADER = 'X-REPRAM-Key';
 /** A change may carry `FROM-UNTIL` in this header: the span of cluster time in which it may take effect. */
 export const DEADLINE_HEADER = 'X-REPRAM-Deadline';
 
-/**
- * Ends the deadline of a write or delete that has a request id. 0.5.0 then rejects the request instead of ignoring its
- * id. Increments need no suffix, because 0.5.0 already rejects an increment with an id.
- */
+/** Ends the deadline of an HTTP request that has an id. 0.5.0 then rejects the request instead of ignoring its id. */
 export const NEEDS_ID_SUFFIX = '-id';
 
 /** The cluster time in milliseconds. Nodes send it in answer to a deadline and to a health check. */

@@ -10,7 +10,6 @@ from functools import lru_cache
 from math import inf
 from typing import Dict, Mapping, Optional
 
-from ._arguments import DATA
 from ._clock import now
 from ._deadlines import Deadline
 from ._request import Answer, Attempt, Call
@@ -62,8 +61,8 @@ class Connection:
         for name, value in call.headers.items():
             head += f"{name}: {value}\r\n"
         if deadline is not None:
-            # The suffix makes 0.5.0 reject the request instead of ignoring its id. It rejects increments anyway.
-            suffix = "-id" if attempt.request_id and call.path.startswith(DATA) else ""
+            # The suffix makes 0.5.0 reject the request instead of ignoring its id.
+            suffix = "-id" if attempt.request_id else ""
             head += f"X-REPRAM-Deadline: {deadline.from_ms}-{deadline.until_ms}{suffix}\r\n"
         if call.body is not None:
             head += f"Content-Length: {len(call.body)}\r\n"

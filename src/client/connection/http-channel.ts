@@ -132,7 +132,7 @@ export class HttpChannel {
     const path = requestId === undefined ? plain : withQuery(plain, `${REQUEST_ID_PARAMETER}=${requestId}`);
     if (span === undefined)
       return { path, headers: call.method === 'HEAD' ? { ...headers, ...UNCOMPRESSED } : headers };
-    const deadline = requestId === undefined || call.job !== undefined ? span : span + NEEDS_ID_SUFFIX;
+    const deadline = requestId === undefined ? span : span + NEEDS_ID_SUFFIX;
     // Older nodes would make a browser reject the header.
     if (call.job === undefined && hasCors() && !this.#isTimed)
       return { path: withQuery(path, `deadline=${deadline}`), headers };
