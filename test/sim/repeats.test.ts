@@ -135,7 +135,7 @@ describe('a repeat never counts twice', () => {
   });
 
   test('beside an earlier release', async () => {
-    const { site, nodes, count, attempts } = await repeating(3, (machine) => (machine === 2 ? { protocol: 13 } : {}));
+    const { site, nodes, count, attempts } = await repeating(3, (machine) => (machine === 2 ? { protocol: 10 } : {}));
     const [first, repeat] = attempts();
     await count(nodes[0], first);
     const child = site.start('child', 9, { seeds: [1], config: { inbound: 'false' } });

@@ -13,7 +13,7 @@ export const HOST = '127.0.0.1';
 export const ENCLAVE = 'default';
 export const PASS_HEADER = 'x-repram-pass';
 /** The first protocol version with passes. */
-const PROTOCOL = 11;
+const PROTOCOL = 15;
 const ANSWER_MS = 5000;
 
 /** A `node_info` with its extension. */

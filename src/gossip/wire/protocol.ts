@@ -1,8 +1,11 @@
 import type { FieldReader, JsonObject } from './fields.js';
 import type { NodeExtension } from './message.js';
 
-/** The protocol version of this release. Raise it when peers must know about a feature before they use it. */
-export const PROTOCOL = 15;
+/**
+ * The protocol version of 0.7.0. Until 0.7.0 is released, new features join this version, and its messages may change
+ * freely. Raise it at most once per release, when peers must know about a feature before they use it.
+ */
+export const PROTOCOL = 16;
 
 /** The first version that supports each feature. Every version supports the features of the versions below it. */
 const SINCE = {
@@ -45,15 +48,15 @@ const SINCE = {
   /** Proposes safely if voters have forgotten the register of a live value. */
   idleData: 10,
   /** On an open network, proves its address with a pass, and gives no authority to volunteers. */
-  authority: 11,
+  authority: 15,
   /** Dials several addresses for a peer without admitting it, and names its process in the answer to a dial-back. */
-  addressChecks: 12,
+  addressChecks: 15,
   /** Says in its replies whether it may lack values, and lists its keys for a node that does. */
-  shortfalls: 13,
+  shortfalls: 15,
   /** Changes data while keys are blocked for claims, and keeps a separate limit for leases in the list. */
-  blockedData: 13,
+  blockedData: 15,
   /** Knows request ids, and carries a key's receipts from each decision to the next. */
-  receipts: 14,
+  receipts: 15,
   /** Exchanges batches of writes and of ACKs with its parent or its children. */
   linkBatches: 15,
 } as const;

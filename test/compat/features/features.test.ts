@@ -34,11 +34,11 @@ const TABLE: Record<Feature, { readonly since: number; readonly cases: readonly 
   rootVoters: { since: 9, cases: rootVoters },
   deadlines: { since: 9, cases: deadlines },
   idleData: { since: 10, cases: idleData },
-  authority: { since: 11, cases: authority },
-  addressChecks: { since: 12, cases: addressChecks },
-  shortfalls: { since: 13, cases: shortfalls },
-  blockedData: { since: 13, cases: blockedData },
-  receipts: { since: 14, cases: receipts },
+  authority: { since: 15, cases: authority },
+  addressChecks: { since: 15, cases: addressChecks },
+  shortfalls: { since: 15, cases: shortfalls },
+  blockedData: { since: 15, cases: blockedData },
+  receipts: { since: 15, cases: receipts },
   linkBatches: { since: 15, cases: linkBatches },
 };
 

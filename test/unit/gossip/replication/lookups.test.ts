@@ -48,7 +48,7 @@ class Bench {
   constructor(setup: Setup) {
     const { peers = [], stored = [], isFull = true, hasCaughtUp = true, isSettled = true, uptimeMs = 60_000 } = setup;
     const { clock, metrics, store } = this;
-    const all = peers.map((peer, at) => ({ id: String.fromCharCode(97 + at), state: 'alive', protocol: 13, ...peer }));
+    const all = peers.map((peer, at) => ({ id: String.fromCharCode(97 + at), state: 'alive', protocol: 15, ...peer }));
     const members = { votingPeers: () => all, hasDeadReplica: setup.hasDeadReplica };
     const ask = async ({ id, reply }: Peer & { id: string }, question: { op: string }, timeoutMs: number) => {
       this.asked += id;
@@ -143,7 +143,7 @@ describe('find', () => {
     ['nor does one that is catching up', { peers: [{ reply: { isCatchingUp: true } }, last(sure(V1))] }, 'v1', 'ab'],
     ['nor does a silent one', { peers: [SILENT, last(sure())] }, 'absent', 'ab'],
     ['a value from any member does', { peers: [full(V1), last(sure(V2))] }, 'v1', 'a'],
-    ['earlier releases come before suspects', { peers: [last(full()), { ...full(), protocol: 12 }, full()] }, 'absent', 'cba'],
+    ['earlier releases come before suspects', { peers: [last(full()), { ...full(), protocol: 10 }, full()] }, 'absent', 'cba'],
     ['older nodes are not asked', { peers: [{ ...sure(V1), protocol: 0 }] }, 'absent', ''],
     ['a sure member outweighs a dead one', { peers: [sure()], hasDeadReplica: true }, 'absent', 'a'],
 
@@ -262,7 +262,7 @@ describe('keys', () => {
     ['one sure member ends the search', { peers: [sure(page('a')), last(sure(page('b')))] }, 'a', 'a'],
     ['all members together are enough', { peers: [full(page('a')), last(full(page('b')))] }, 'ab', 'ab'],
     ['a silent member may have more', { peers: [full(page('a')), last(SILENT)] }, 'unsure', 'ab'],
-    ['an earlier release cannot be asked', { peers: [{ ...sure(page('a')), protocol: 12 }] }, 'unsure', ''],
+    ['an earlier release cannot be asked', { peers: [{ ...sure(page('a')), protocol: 10 }] }, 'unsure', ''],
     ['a deleted key is left out', { stored: [deletion(2)], peers: [listing({ entry: value(1) })] }, 'a', 'aa'],
     ['unless it was written again', { stored: [deletion(2)], peers: [listing({ entry: value(3) })] }, 'ak', 'aa'],
     ["the parent's page is merged", { stored: values('bz'), parent: parent({ keys: ['a'], nextCursor: 'c' }) }, 'ab>c', ''],

@@ -66,7 +66,7 @@ describe('UpstreamRepair', () => {
     });
 
     it('does not ask an earlier release, which cannot list keys', async () => {
-      await moveTo(12);
+      await moveTo(10);
       expect(bench.transient.isBehindParent).toBe(false);
     });
   });
