@@ -61,6 +61,12 @@ const VALUES: readonly Mutation[] = [
     plant: method(Applier, 'apply', (_, apply, entry) => apply(expiringLater(entry, HOUR_MS))),
   },
   {
+    name: 'copies-expire-early-between-equal-clocks',
+    caughtBy: INVARIANTS.lifetime,
+    scenario: 'rolling-restart',
+    plant: method(Applier, 'apply', (_, apply, entry) => apply(expiringLater(entry, -50))),
+  },
+  {
     name: 'values-go-early',
     caughtBy: INVARIANTS.retention,
     scenario: 'mixed',

@@ -4,6 +4,7 @@ import { Roots } from '../../../src/gossip/peers/roots.js';
 import { Shortfall } from '../../../src/gossip/replication/repair/shortfall.js';
 import { Applier } from '../../../src/gossip/replication/writes/receiver.js';
 import { RightToVote } from '../../../src/gossip/voting/learning/right-to-vote.js';
+import { RegisterTable } from '../../../src/gossip/voting/memory/register-table.js';
 import { MemoryStore } from '../../../src/node/store/memory-store.js';
 import { INVARIANTS } from '../oracle/invariant.js';
 import { MODELS } from '../scenarios/programs/subject.js';
@@ -25,6 +26,12 @@ export const UNEQUAL: readonly Mutation[] = [
     scenario: 'mixed',
     seed: 116,
     plant: method(MemoryStore, 'countBeside', (_, count, bytes) => count(Math.max(0, bytes))),
+  },
+  {
+    name: 'a-full-voter-takes-any-number-of-votes',
+    caughtBy: INVARIANTS.bounds,
+    scenario: 'spare-votes',
+    plant: method(RegisterTable, 'hasRoomFor', () => true),
   },
   {
     name: 'unequal-volunteers-vote',

@@ -21,6 +21,10 @@ import { readFrame, readMessage } from './wire.js';
 /** The failure detector has separate limits for probes to verified and unverified members. */
 const MAX_PROBES = 2 * MAX_PROBES_IN_FLIGHT;
 
+/** These aren't imported, so that a change of the node can't move the bound. */
+const MAX_VOTES_ABOVE_CAP = 1024;
+const SMALLEST_VOTE_BYTES = 640;
+
 /** Checks that no queue, table or store exceeds its limit. Most limits are checked once a second. */
 export class BoundsHold implements Invariant {
   readonly #world: World;
@@ -94,11 +98,16 @@ export class BoundsHold implements Invariant {
       MAX_WAITING_SOCKETS,
     );
     this.#check(node, 'writes in its outbox', metrics.value('repram_tree_outbox_writes'), MAX_OUTBOX_WRITES);
-    if (config.maxStorageBytes > 0) {
-      // A voter must keep the votes that it has promised or learned, so only they may exceed the cap (docs/limits.md).
-      const bytes = metrics.value('repram_store_bytes') - metrics.value('repram_registers_bytes');
-      this.#check(node, 'bytes stored besides its votes', bytes, config.maxStorageBytes);
-    }
+    if (config.maxStorageBytes > 0) this.#checkStorage(node);
+  }
+
+  /** Only votes may exceed the storage cap (docs/limits.md), and only so many of them (docs/voting.md). */
+  #checkStorage(node: SimNode): void {
+    const { metrics, config } = node;
+    const bytes = metrics.value('repram_store_bytes') - metrics.value('repram_registers_bytes');
+    this.#check(node, 'bytes stored besides its votes', bytes, config.maxStorageBytes);
+    const fitting = Math.floor((config.maxStorageBytes - bytes) / SMALLEST_VOTE_BYTES);
+    this.#check(node, 'votes above its storage cap', metrics.value('repram_registers') - fitting, MAX_VOTES_ABOVE_CAP);
   }
 
   #addUp(node: SimNode): void {

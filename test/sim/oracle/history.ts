@@ -3,11 +3,11 @@ import type { Operation, WriteOutcome } from '../../support/history/operation.js
 import { reportViolations } from '../../support/history/report.js';
 import type { PutStatus, ReadOperation, SimHost, WriteOperation } from '../world/host.js';
 import type { World } from '../world/world.js';
+import { APART_MS } from './clock-gaps.js';
 import type { Invariant } from './invariant.js';
 import { INVARIANTS } from './invariant.js';
 import type { Cast } from './ledger.js';
 import { isOurs } from './ledger.js';
-import { APART_MS } from './replicas.js';
 
 const OUTCOMES: Readonly<Record<PutStatus, WriteOutcome>> = {
   201: 'quorum',

@@ -9,6 +9,7 @@ import { SimNode } from '../world/node.js';
 import type { WorldObserver } from '../world/observer.js';
 import type { SimProcess } from '../world/process.js';
 import type { World } from '../world/world.js';
+import { ClockGaps } from './clock-gaps.js';
 import type { Copy, OfferedEntry } from './invariant.js';
 
 /**
@@ -134,6 +135,7 @@ const KEPT_EXPIRED_MS = 5000;
 
 /** Tracks what each process should have in its store, based on the entries it was seen to store. */
 export class Ledger {
+  readonly clockGaps: ClockGaps;
   readonly #world: World;
   /** The stored copies, keyed by running process and then by key. `prune` drops expired copies. */
   readonly #holdings = new Map<SimNode, Map<string, Copy>>();
@@ -141,6 +143,7 @@ export class Ledger {
 
   constructor(world: World) {
     this.#world = world;
+    this.clockGaps = new ClockGaps(world);
     for (const node of world.nodes) this.start(node);
   }
 
@@ -155,6 +158,7 @@ export class Ledger {
   }
 
   stored(node: SimNode, entry: Entry, outcome: PutOutcome): OfferedEntry {
+    this.clockGaps.received(node, entry);
     const value = textOf(entry.bytes);
     const write = this.#world.clients.writes.get(value);
     const copies = this.#holdings.get(node);

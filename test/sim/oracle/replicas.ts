@@ -6,15 +6,10 @@ import { textOf } from '../world/host.js';
 import type { SimNode } from '../world/node.js';
 import { momentText, versionText } from '../world/observer.js';
 import type { World } from '../world/world.js';
+import { APART_MS } from './clock-gaps.js';
 import type { Copy } from './invariant.js';
 import { INVARIANTS, type Invariant, type InvariantName, type OfferedEntry } from './invariant.js';
 import { isOurs, type Ledger } from './ledger.js';
-
-/**
- * Maximum difference between the expiry times of a value's copies. It equals the longest transit time, which limits how
- * well two nodes that have just met can align their clocks.
- */
-export const APART_MS = 10_100;
 
 /** Maximum number of expiry times with a scheduled check. Further copies are checked only by client reads and scans. */
 const MAX_PLANNED = 10_000;
@@ -62,12 +57,9 @@ export class ExpiredIsGone implements Invariant {
     const isShortened = entry.ttlSeconds < (write?.ttlSeconds ?? 0);
     if (write !== undefined && lateMs > APART_MS && this.#cannotDate(node)) this.#undated.add(write);
     const isDated = write === undefined || !this.#undated.has(write);
+    const isEarly = dueMs !== undefined && !isShortened && -lateMs > this.#ledger.clockGaps.excusedMs(entry);
     // An entry that wasn't stored has no TTL to check.
-    if (
-      copy !== undefined &&
-      isDated &&
-      (lateMs > APART_MS || (dueMs !== undefined && lateMs < -APART_MS && !isShortened))
-    ) {
+    if (copy !== undefined && isDated && (lateMs > APART_MS || isEarly)) {
       const detail = `${node.id} stored version ${versionText(entry.version)} of ${entry.key} with an expiry time that is off by ${lateMs.toFixed(0)} ms`;
       this.#world.violated(INVARIANTS.lifetime, detail);
     }
@@ -316,20 +308,13 @@ function* differencesOf(
   const copy = newest && ledger.copy(newest.reference, key);
   if (newest === undefined || copy === undefined || !isVersioned(copy.write)) return;
   const { reference, expected } = newest;
+  const mayHaveExpired = copy.expiresAtMs - reference.core.clock.nowMs() <= ledger.clockGaps.excusedMs(copy);
   for (const node of nodes) {
     const held = node.core.store.get(key);
-    if (isSame(held, expected) || (held === undefined && !ledger.isOwed(node, copy))) continue;
-    if (isExcused(node, expected) || (held === undefined && hasExpiredFirst(ledger, node, reference, copy))) continue;
+    if (isSame(held, expected) || isExcused(node, expected) || (held === undefined && mayHaveExpired)) continue;
     const detail = `for ${key}, ${node.id} has ${textOfEntry(held)} but ${reference.id} has ${textOfEntry(expected)}`;
     yield { invariant: node.isTransient ? INVARIANTS.carried : INVARIANTS.replicas, detail };
   }
-}
-
-/** Whether the node's own copy of this version has expired, at most `APART_MS` before the reference's copy will. */
-function hasExpiredFirst(ledger: Ledger, node: SimNode, reference: SimNode, copy: Copy): boolean {
-  const own = ledger.copy(node, copy.key);
-  if (own === undefined || compareVersions(own.version, copy.version) !== 0 || ledger.isOwed(node, own)) return false;
-  return copy.expiresAtMs - reference.core.clock.nowMs() + node.core.clock.nowMs() - own.expiresAtMs <= APART_MS;
 }
 
 function isSame(held: Entry | undefined, expected: Entry): boolean {

@@ -199,6 +199,28 @@ const stopAfterNext: Scenario = {
   },
 };
 
+const IDLE_KEYS = Array.from({ length: 1300 }, (_, index) => `default/idle-${index}`);
+
+const spareVotes: Scenario = {
+  name: 'spare-votes',
+  summary: 'full voters are asked to delete more keys than they may vote on above their storage cap',
+  isUnrestricted: true,
+  play: async (world) => {
+    const cluster = new SimCluster(world);
+    cluster.add(3, 'default', { maxStorageBytes: IDLE_KEYS.length * 290 });
+    const [node] = (await running(cluster, 0)).nodes as [SimNode];
+    await world.run(5000);
+    for (const key of IDLE_KEYS) world.clients.put(node, key, 300);
+    await world.run(1000);
+    for (const key of IDLE_KEYS) {
+      world.contenders.delete(node, key);
+      await world.run(2);
+    }
+    await reached(world, 'full voters delete 1,000 keys', () => node.core.store.keys({}).keys.length <= 300, 1000);
+    await world.run(2000);
+  },
+};
+
 export const VOTES: readonly Scenario[] = [
   crossedBallots,
   cutOffProposer,
@@ -209,4 +231,5 @@ export const VOTES: readonly Scenario[] = [
   lockAcrossRestart,
   overtakenWrite,
   stopAfterNext,
+  spareVotes,
 ];
